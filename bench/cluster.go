@@ -30,6 +30,7 @@ type member struct {
 	peer   string          // host:port of the peer port
 	probes string          // host:port of its metrics URL, or empty
 	data   string          // data directory
+	state  string          // its --initial-cluster-state
 	disk   *faultdisk.Disk // the member's own disk, or nil
 	proc   *process
 	conn   *grpc.ClientConn
@@ -99,7 +100,7 @@ func (b *bench) layOut(system string, flags ...string) (*cluster, error) {
 
 // add adds one more member with its addresses, without starting it.
 func (k *cluster) add(client, peer string) error {
-	m := &member{name: fmt.Sprintf("m%d", len(k.members)+1), client: client, peer: peer}
+	m := &member{name: fmt.Sprintf("m%d", len(k.members)+1), client: client, peer: peer, state: "new"}
 	m.data = filepath.Join(k.dir, m.name+".data")
 	var err error
 	if m.conn, err = grpc.NewClient(m.client, k.certs.dialOption()); err != nil {
@@ -179,7 +180,7 @@ func (k *cluster) arguments(m *member) []string {
 		"--advertise-client-urls", scheme + m.client,
 		"--listen-peer-urls", scheme + m.peer,
 		"--initial-advertise-peer-urls", scheme + m.peer,
-		"--initial-cluster-state", k.state(),
+		"--initial-cluster-state", m.state,
 	}
 	if k.find != nil {
 		args = append(args, k.find...)
@@ -202,15 +203,6 @@ func (k *cluster) arguments(m *member) []string {
 		args = append(args, strings.ReplaceAll(flag, "{data}", m.data))
 	}
 	return args
-}
-
-// state returns the value of --initial-cluster-state for a member that starts for the first
-// time.
-func (k *cluster) state() string {
-	if len(k.members) > members {
-		return "existing"
-	}
-	return "new"
 }
 
 // awaitWrite waits until the member accepts a put.

@@ -14,7 +14,7 @@
 //	go run ./bench gaps       the leader's death, pause and disk hang: longest time without a write
 //	go run ./bench install    a member joins a cluster with a large state under load
 //	go run ./bench idle       processor time when nobody asks for anything
-//	go run ./bench large      a million keys: memory, rate of puts, restart
+//	go run ./bench large      a large state: memory, restart, snapshot, install, compaction
 //	go run ./bench shares     what polite callers lose while another one floods the leader
 //	go run ./bench cluster    a part of the load of 100,000 nodes of Kubernetes, while members fail
 //

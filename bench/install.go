@@ -20,7 +20,7 @@ const (
 const levelEvery = 100 * time.Millisecond
 
 // installLimit bounds the time until the new member has caught up.
-const installLimit = 15 * time.Minute
+const installLimit = time.Hour
 
 // installResult is the result of one install.
 type installResult struct {
@@ -85,7 +85,7 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	if r.before, err = w.rate(func() error { return pause(ctx, b.duration) }); err != nil {
 		return r, err
 	}
-	joiner, err := b.join(ctx, k, leader)
+	joiner, err := b.join(ctx, k, leader, asVoter)
 	if err != nil {
 		return r, err
 	}
@@ -98,15 +98,21 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	return r, err
 }
 
+// The ways to join.
+const (
+	asVoter   = false
+	asLearner = true
+)
+
 // join adds one more member and starts it.
-func (b *bench) join(ctx context.Context, k *cluster, leader *member) (*member, error) {
+func (b *bench) join(ctx context.Context, k *cluster, leader *member, learner bool) (*member, error) {
 	ports, err := freePorts(2)
 	if err != nil {
 		return nil, err
 	}
 	url := k.certs.scheme() + ports[1]
 	err = await(ctx, k.system+" to add a member", func(ctx context.Context) error {
-		_, err := pb.NewClusterClient(leader.conn).MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{url}})
+		_, err := pb.NewClusterClient(leader.conn).MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
 		return err
 	})
 	if err != nil {
@@ -116,6 +122,7 @@ func (b *bench) join(ctx context.Context, k *cluster, leader *member) (*member, 
 		return nil, err
 	}
 	m := k.members[len(k.members)-1]
+	m.state = "existing"
 	if err := b.giveDisk(k, m); err != nil {
 		return nil, err
 	}
@@ -129,6 +136,7 @@ func awaitLevel(ctx context.Context, leader, joiner *member) error {
 	defer cancel()
 	var goal int64
 	for {
+		joiner.conn.ResetConnectBackoff() // gRPC's pauses are no part of an install
 		if status, err := joiner.statusWithin(ctx, time.Second); err == nil && goal > 0 && status.Header.Revision >= goal {
 			return nil
 		}
@@ -149,11 +157,7 @@ func (m *member) statusWithin(ctx context.Context, limit time.Duration) (*pb.Sta
 
 func printInstalls(systems []string, results map[string][]installResult) {
 	column := func(system string, value func(installResult) float64) float64 {
-		var values []float64
-		for _, r := range results[system] {
-			values = append(values, value(r))
-		}
-		return median(values)
+		return medianOf(results[system], value)
 	}
 	fmt.Println("\nA member joins under load (medians):")
 	fmt.Println("| system   | writes/s before | during | ratio | level after s | leader: peak RSS (private) MiB | new member: peak RSS (private) MiB |")

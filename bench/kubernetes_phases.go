@@ -187,7 +187,7 @@ func (l *kubeLoad) install(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	joiner, err := l.join(ctx, l.cluster, leader)
+	joiner, err := l.join(ctx, l.cluster, leader, asVoter)
 	if err != nil {
 		return err
 	}

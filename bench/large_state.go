@@ -4,146 +4,133 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strconv"
+	"math/rand/v2"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 )
 
-// startLimit bounds the time until a member with many keys answers again.
-const startLimit = 10 * time.Minute
+const (
+	// fillLimit bounds the time to write each key once, and startLimit the time until a member
+	// answers again.
+	fillLimit  = 90 * time.Minute
+	startLimit = 20 * time.Minute
+	// looks is how many times a rate or a list is measured.
+	looks = 5
+	// fewKeys is the number of keys in the small cluster, for comparison.
+	fewKeys = 10_000
+	// listKeys is how many keys a list asks for, as kubectl does.
+	listKeys = 500
+	// smallValue is the size of the values that are put into a filled cluster, in bytes.
+	smallValue = 256
+)
 
-// defaultQuota is the quota of both systems without a flag, in bytes.
-const defaultQuota = 2 << 30
-
-// stateResult is what a large state costs beside single requests.
-type stateResult struct {
-	fill              float64 // keys per second, 100 in a transaction
-	alone, compacting float64 // p99 of puts, in ms: without a compaction, and beside one
-	compaction        time.Duration
-	snapshot, killed  time.Duration
-	joined            time.Duration // 0: no member joined
-}
-
-func (r stateResult) String() string {
-	return fmt.Sprintf("filled with %.0f keys/s, put p99 %.1f ms, beside a compaction of %.2f s %.1f ms, snapshot %.2f s, restart after kill -9 %.2f s, a member joined in %.2f s",
-		r.fill, r.alone, r.compaction.Seconds(), r.compacting, r.snapshot.Seconds(), r.killed.Seconds(), r.joined.Seconds())
-}
-
-// quotaFlags returns the flag that lets a cluster hold the keys, if the default quota is too small.
-func (o options) quotaFlags() []string {
-	need := int64(o.keys) * int64(o.versions+1) * int64(o.value+200)
-	if need <= defaultQuota {
-		return nil
-	}
-	return []string{"--quota-backend-bytes", strconv.FormatInt(need, 10)}
-}
-
-// measureState measures a filled cluster. It kills all members, and then adds one.
-func (b *bench) measureState(ctx context.Context, k *cluster, r *stateResult) error {
-	put := b.spec(k, opPut, 100)
-	put.Endpoints, put.Duration = k.endpoints(), 2*b.duration
-	alone, err := b.drive(ctx, k, put)
-	if err != nil {
-		return err
-	}
-	compacted := make(chan error, 1)
-	go func() {
-		began := time.Now()
-		err := k.compact(ctx)
-		r.compaction = time.Since(began)
-		compacted <- err
-	}()
-	beside, err := b.drive(ctx, k, put)
-	if err := errors.Join(err, <-compacted); err != nil {
-		return err
-	}
-	r.alone, r.compacting = alone.P99, beside.P99
-	k.tell("put p99 %.1f ms, beside a compaction of %.2f s %.1f ms", r.alone, r.compaction.Seconds(), r.compacting)
-	if r.snapshot, err = k.members[0].snapshot(ctx); err != nil {
-		return err
-	}
-	k.tell("snapshot %.2f s", r.snapshot.Seconds())
-	for _, m := range k.members {
-		if err := m.proc.kill(); err != nil {
-			return err
+// fillLarge writes each key as often as -versions says.
+func (b *bench) fillLarge(ctx context.Context, k *cluster) ([]float64, error) {
+	fill := b.spec(k, opBulk, stateClients)
+	fill.Endpoints, fill.Duration, fill.Pods = k.endpoints(), fillLimit, b.pods
+	began := time.Now()
+	for version := range b.versions {
+		fill.Seed = uint64(version)
+		if _, err := b.drive(ctx, k, fill); err != nil {
+			return nil, err
 		}
 	}
-	if r.killed, err = k.startAgain(ctx); err != nil {
-		return err
-	}
-	k.tell("restart after kill -9 %.2f s", r.killed.Seconds())
-	if b.members < 3 { // with two members, one could not write until the other has the state
-		return nil
-	}
-	return b.measureJoin(ctx, k, r)
+	took := time.Since(began).Seconds()
+	private, err := b.privateMemory(ctx, k)
+	size, sizeErr := k.members[0].fileGB(ctx)
+	return []float64{took, float64(b.keys*b.versions) / took, size, private}, errors.Join(err, sizeErr)
 }
 
-// measureJoin adds a member to an idle cluster, and waits until it has the whole state.
-func (b *bench) measureJoin(ctx context.Context, k *cluster, r *stateResult) error {
-	leader, err := k.leader(ctx)
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	joiner, err := b.join(ctx, k, leader)
-	if err != nil {
-		return err
-	}
-	if err := awaitLevel(ctx, leader, joiner); err != nil {
-		return err
-	}
-	r.joined = time.Since(began)
-	return nil
+// fileGB returns the size of the member's state file.
+func (m *member) fileGB(ctx context.Context) (float64, error) {
+	status, err := m.status(ctx)
+	return float64(status.GetDbSize()) / 1e9, err
 }
 
-// compact removes the whole history, and returns when it is gone from the first member's file.
-func (k *cluster) compact(ctx context.Context) error {
-	status, err := k.members[0].status(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = pb.NewKVClient(k.members[0].conn).Compact(ctx, &pb.CompactionRequest{Revision: status.Header.Revision, Physical: true})
-	return err
-}
-
-// snapshot returns how long it takes to receive a snapshot of a member.
-func (m *member) snapshot(ctx context.Context) (time.Duration, error) {
-	began := time.Now()
-	stream, err := pb.NewMaintenanceClient(m.conn).Snapshot(ctx, &pb.SnapshotRequest{})
-	if err != nil {
+// privateMemory lets the members rest, and returns their mean memory without pages of mapped
+// files, in MiB.
+func (b *bench) privateMemory(ctx context.Context, k *cluster) (mean float64, err error) {
+	if err := pause(ctx, looks*b.duration); err != nil {
 		return 0, err
 	}
-	size := 0
-	for {
-		part, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			break
-		}
+	for _, pid := range k.pids() {
+		m, err := memoryOf(pid)
 		if err != nil {
 			return 0, err
 		}
-		size += len(part.Blob)
+		mean += m.private / float64(len(k.members))
 	}
-	if size == 0 {
-		return 0, errors.New("the snapshot is empty")
-	}
-	return time.Since(began), nil
+	return mean, nil
 }
 
-func printStates(systems []string, results map[string][]largeResult) {
-	fmt.Println("\nA large state (medians; latencies are those of 100 clients that put):")
-	fmt.Println("| system   | filled, keys/s | put p99 ms | beside a compaction | compaction s | snapshot s | restart after kill -9 s | a member joins s |")
-	fmt.Println("|----------|----------------|------------|---------------------|--------------|------------|-------------------------|------------------|")
-	for _, s := range systems {
-		column := func(value func(stateResult) float64) float64 {
-			return medianOf(results[s], func(r largeResult) float64 { return value(r.state) })
-		}
-		fmt.Printf("| %-8s | %14.0f | %10.1f | %19.1f | %12.2f | %10.2f | %23.2f | %16.2f |\n", s,
-			column(func(r stateResult) float64 { return r.fill }), column(func(r stateResult) float64 { return r.alone }),
-			column(func(r stateResult) float64 { return r.compacting }), column(func(r stateResult) float64 { return r.compaction.Seconds() }),
-			column(func(r stateResult) float64 { return r.snapshot.Seconds() }), column(func(r stateResult) float64 { return r.killed.Seconds() }),
-			column(func(r stateResult) float64 { return r.joined.Seconds() }))
+// compareRates measures the rate of puts into the filled cluster and into one with few keys, in
+// turns. Otherwise changes of the machine's speed within a minute would exceed the difference.
+func (b *bench) compareRates(ctx context.Context, full *cluster) (_ []float64, err error) {
+	small, err := b.startCluster(ctx, full.system)
+	if err != nil {
+		return nil, err
 	}
+	defer func() { err = errors.Join(err, small.discard()) }()
+	rates := map[*cluster][]float64{}
+	for range looks {
+		for _, k := range []*cluster{small, full} {
+			put := b.spec(k, opPut, 1000)
+			put.Endpoints, put.Value = k.endpoints(), smallValue
+			if k == small {
+				put.Keys = fewKeys
+			}
+			result, err := b.drive(ctx, k, put)
+			if err != nil {
+				return nil, err
+			}
+			rates[k] = append(rates[k], result.Rate)
+		}
+	}
+	return []float64{median(rates[full]), pairedRatio(rates[full], rates[small])}, nil
+}
+
+// listLarge reads a page of keys with their values, from random keys on.
+func (b *bench) listLarge(ctx context.Context, k *cluster) ([]float64, error) {
+	var took []float64
+	for range looks {
+		page := &pb.RangeRequest{Key: []byte(keyName(rand.IntN(b.keys))), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(keyPrefix)), Limit: listKeys}
+		began := time.Now()
+		if _, err := pb.NewKVClient(k.members[0].conn).Range(ctx, page, grpc.MaxCallRecvMsgSize(1<<30)); err != nil {
+			return nil, err
+		}
+		took = append(took, millis(time.Since(began)))
+	}
+	return []float64{median(took)}, nil
+}
+
+// restartLarge kills all members and starts them again. It measures the time until each has
+// answered a linearizable read.
+func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error) {
+	for _, m := range k.members {
+		if err := m.proc.kill(); err != nil {
+			return nil, err
+		}
+	}
+	began := time.Now()
+	for _, m := range k.members {
+		if err := k.start(m); err != nil {
+			return nil, err
+		}
+	}
+	for _, m := range k.members {
+		err := awaitWithin(ctx, startLimit, fmt.Sprintf("%s %s to answer a get", k.system, m.name), func(ctx context.Context) error {
+			m.conn.ResetConnectBackoff() // gRPC's pauses are no part of a start
+			_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: []byte(keyName(0))})
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	took := time.Since(began).Seconds()
+	private, err := b.privateMemory(ctx, k)
+	return []float64{took, private}, err
 }

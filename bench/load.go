@@ -46,8 +46,9 @@ type loadSpec struct {
 	Warmup        time.Duration
 	Duration      time.Duration
 	Keys          int
-	Value         int // bytes
-	Pace          int // requests per second of all clients together; 0: no limit
+	Value         int  // bytes
+	Pods          bool // for opBulk: values are pods, and keys come in no order
+	Pace          int  // requests per second of all clients together; 0: no limit
 	Seed          uint64
 	Pids          []int     // server processes whose CPU time and memory are measured
 	Watch         watchSpec // watches during the load

@@ -44,6 +44,8 @@ type options struct {
 	leases     int           // leases: number of leases
 	members    int           // large: members of each cluster
 	versions   int           // large: how often each key is written to fill a cluster
+	pods       bool          // large: values are pods
+	compress   bool          // large: conclave compresses values
 	nodes      int           // cluster: nodes of the cluster of Kubernetes
 	scale      float64       // cluster: part of its load that is measured
 	servers    int           // cluster: number of API servers

@@ -15,11 +15,14 @@ import (
 // compactEvery is the time between two compactions. The default is five minutes.
 const compactEvery = 15 * time.Second
 
+// settle is how long the controllers get to follow a change.
+const settle = 5 * time.Second
+
 // runRecord writes down what a real kube-apiserver asks of its store.
 func runRecord(ctx context.Context, args []string) error {
 	o, err := parseOptions("record", defaults{systems: conclaveSystem, rounds: 1, duration: 30 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		set.StringVar(&o.kubernetes, "kubernetes", ".tools/kubernetes/bin", "directory with kube-apiserver, kube-controller-manager and kube-scheduler")
-		set.StringVar(&o.out, "out", "bench/recording.json", "file for the recording")
+		set.StringVar(&o.out, "out", "bench/recording.json", "file for the recording; pod.bin is written beside it")
 	}}, args)
 	if err != nil {
 		return err
@@ -42,6 +45,9 @@ func runRecord(ctx context.Context, args []string) error {
 		if err != nil {
 			return err
 		}
+		if err := os.WriteFile(filepath.Join(filepath.Dir(o.out), "pod.bin"), p.stored, 0o644); err != nil {
+			return err
+		}
 		return os.WriteFile(o.out, []byte(result.text()), 0o644)
 	})
 }
@@ -56,6 +62,7 @@ type plane struct {
 	api           *apiClient
 	server        *process
 	nodes, leases [recordedNodes]object
+	stored        []byte // a running pod, as the store has it
 }
 
 // newPlane writes the files that the programs need. etcd is the address of their store.

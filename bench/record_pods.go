@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 const podsPath = "/api/v1/namespaces/default/pods"
@@ -50,7 +52,15 @@ func (p *plane) runPods(ctx context.Context) error {
 	if err := p.api.do(ctx, "POST", "/apis/apps/v1/namespaces/default/deployments", deployment(recordedPods), nil); err != nil {
 		return err
 	}
-	return p.kubelet(ctx, recordedPods, func(o pod) bool { return o.Spec.NodeName != "" }, p.startPod)
+	if err := p.kubelet(ctx, recordedPods, func(o pod) bool { return o.Spec.NodeName != "" }, p.startPod); err != nil {
+		return err
+	}
+	first, err := pb.NewKVClient(p.store.members[0].conn).Range(ctx, &pb.RangeRequest{Key: []byte(registry + "pods/"), RangeEnd: []byte(registry + "pods0"), Limit: 1})
+	if err != nil {
+		return err
+	}
+	p.stored = first.Kvs[0].Value
+	return nil
 }
 
 // endPods lets the deployment delete all pods.

@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -158,8 +160,16 @@ func (w *worker) stream(ctx context.Context) error {
 func (w *worker) bulk(ctx context.Context, from int) error {
 	var puts []clientv3.Op
 	for n := from; n < min(from+bulkPuts, w.spec.Keys); n++ {
-		puts = append(puts, clientv3.OpPut(keyName(n), w.value))
+		key, value := n, w.value
+		if w.spec.Pods {
+			key, value = scattered(n, w.spec.Keys, w.spec.Seed), string(randomPod(w.random))
+		}
+		puts = append(puts, clientv3.OpPut(keyName(key), value))
 	}
-	_, err := w.client.Txn(ctx).Then(puts...).Commit()
-	return err
+	for {
+		_, err := w.client.Txn(ctx).Then(puts...).Commit()
+		if !errors.Is(err, rpctypes.ErrTooManyRequests) || pause(ctx, 20*time.Millisecond) != nil { // the member's disk is behind
+			return err
+		}
+	}
 }
