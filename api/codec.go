@@ -26,34 +26,43 @@ type eventsResponse struct {
 	events []*kv.Event
 }
 
-// codec is gRPC's own codec, with a faster path for eventsResponse.
+// codec is gRPC's own codec, with a faster path for eventsResponse, and with messageBuffers.
 type codec struct{ encoding.CodecV2 }
 
 // Marshal returns buffers that belong to the caller. They share no memory with the store.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	r, ok := v.(*eventsResponse)
-	if !ok {
-		return c.CodecV2.Marshal(v)
+	switch m := v.(type) {
+	case *eventsResponse:
+		size, header := m.size()
+		return encodeInto(size, func(b []byte) ([]byte, error) { return m.append(b, header) })
+	case proto.Message:
+		return encodeInto(proto.Size(m), func(b []byte) ([]byte, error) {
+			return proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
+		})
 	}
-	size, header := r.size()
-	if mem.IsBelowBufferPoolingThreshold(size) {
-		b, err := r.append(make([]byte, 0, size), header)
-		return mem.BufferSlice{mem.SliceBuffer(b)}, err
-	}
-	room := eventBuffers.Get(size)
-	if _, err := r.append((*room)[:0], header); err != nil {
-		eventBuffers.Put(room)
-		return nil, err
-	}
-	return mem.BufferSlice{mem.NewBuffer(room, eventBuffers)}, nil
+	return c.CodecV2.Marshal(v)
 }
 
-// eventBuffers has buffers of each power of two from 1 KiB to 1 MiB. gRPC's own pool has none
+// encodeInto returns a buffer to which encode has appended size bytes.
+func encodeInto(size int, encode func([]byte) ([]byte, error)) (mem.BufferSlice, error) {
+	if mem.IsBelowBufferPoolingThreshold(size) {
+		b, err := encode(make([]byte, 0, size))
+		return mem.BufferSlice{mem.SliceBuffer(b)}, err
+	}
+	room := messageBuffers.Get(size)
+	if _, err := encode((*room)[:0]); err != nil {
+		messageBuffers.Put(room)
+		return nil, err
+	}
+	return mem.BufferSlice{mem.NewBuffer(room, messageBuffers)}, nil
+}
+
+// messageBuffers has buffers of each power of two from 1 KiB to 1 MiB. gRPC's own pool has none
 // between 32 KiB and 1 MiB, and clears the larger one each time. That took a tenth of the time
 // to send events to watches that are behind.
-var eventBuffers = newEventBuffers()
+var messageBuffers = newMessageBuffers()
 
-func newEventBuffers() mem.BufferPool {
+func newMessageBuffers() mem.BufferPool {
 	var exponents []uint8
 	for e := uint8(10); e <= 20; e++ {
 		exponents = append(exponents, e)

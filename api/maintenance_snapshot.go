@@ -18,8 +18,9 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// snapshotBlob is the size of the data in one message of a snapshot, in bytes, as in etcd.
-const snapshotBlob = 32 << 10
+// snapshotBlob is the size of the data in one message of a snapshot, in bytes. etcd sends 32 KiB. But
+// a Go client clears a buffer of 1 MiB for each message that is longer than that with its other fields.
+const snapshotBlob = 31 << 10
 
 // snapshotPace limits how slowly a client may read a snapshot, because every open snapshot
 // occupies disk space of the member.
@@ -90,8 +91,9 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 // sendSnapshot sends a whole snapshot, and counts the bytes that the transport has taken.
 func sendSnapshot(snap member.Snapshot, srv pb.Maintenance_SnapshotServer, taken *atomic.Int64) error {
 	sum := sha256.New()
+	buf := make([]byte, snapshotBlob) // both servers have encoded a message when Send returns
 	for rest := snap.Size(); rest > 0; {
-		blob := make([]byte, min(rest, snapshotBlob)) // Send keeps it
+		blob := buf[:min(rest, snapshotBlob)]
 		if _, err := io.ReadFull(snap, blob); err != nil {
 			return snapshotError(err)
 		}

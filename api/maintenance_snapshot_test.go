@@ -80,7 +80,7 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 		sizes = append(sizes, len(m.Blob))
 		data.Write(m.Blob)
 	}
-	if len(sizes) != 4 || sizes[0] != 32<<10 || sizes[3] != 4096 {
+	if len(sizes) != 4 || sizes[0] != 31<<10 || sizes[3] != 4096 {
 		t.Errorf("blobs of %v bytes", sizes)
 	}
 	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {

@@ -63,6 +63,9 @@ func (c *call) takePart(b []byte, length int, ended bool) error {
 	if ended && len(c.body) == 0 {
 		return c.decode(b)
 	}
+	if len(c.body)+len(b) > cap(c.body) { // append would grow by a quarter, and copy a long message five times
+		c.body = append(make([]byte, 0, 2*len(c.body)+len(b)), c.body...)
+	}
 	c.body = append(c.body, b...)
 	if len(c.body) >= prefix {
 		if _, refused := c.sizeOf(c.body); refused != nil {

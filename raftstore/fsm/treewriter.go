@@ -99,7 +99,7 @@ func (w *treeWriter) flush(level, n int) {
 	if n > 0 {
 		first = elements[0].key
 	}
-	w.levels[level] = rest
+	*l = treeLevel{elements: append(l.elements[:0], rest.elements...), data: append(l.data[:0], rest.data...), size: rest.size}
 	w.add(level+1, treeElement{key: first, page: id}, nil)
 }
 

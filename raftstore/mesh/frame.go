@@ -34,7 +34,7 @@ const (
 	largeFrame = 512 << 10
 	// readStep is how much memory a frame gets for its announced length, before any of its
 	// bytes have arrived.
-	readStep = 256 << 10
+	readStep = 257 << 10 // a chunk of an install fits with its head
 )
 
 type frameType uint8
