@@ -136,6 +136,10 @@ func (d *Daemon) awaitReady(ctx context.Context) error {
 
 // knownToCluster reports whether the member table has this member's name.
 func (d *Daemon) knownToCluster() bool {
+	if d.node.Receiving() {
+		d.status.setWaiting("the leader's state to be received and loaded")
+		return false
+	}
 	if d.member.Leader() == 0 {
 		d.status.setWaiting("a leader")
 		d.status.setMissing(d.unreached())

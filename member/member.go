@@ -288,7 +288,7 @@ func (m *Member) publishSelf() {
 		if err == nil || done {
 			return 0, done
 		}
-		if m.ctx.Err() == nil {
+		if m.ctx.Err() == nil && !m.node.Receiving() { // nothing is applied meanwhile
 			m.cfg.Log.Warn().Err(err).Msg("could not publish this member's name yet")
 		}
 		return retryPublish, false

@@ -38,6 +38,9 @@ func (in *installer) report() *conclavepb.RaftInstall {
 	return r
 }
 
+// Receiving reports whether this member receives or loads another one's state.
+func (n *Node) Receiving() bool { return n.installs.report().ReceivingFrom != "" }
+
 // receiveSnapshot passes a frame of an install to the installer. It does not block.
 func (m *Mesh) receiveSnapshot(p *mesh.Peer, f mesh.Frame) {
 	in := m.installer.Load()

@@ -25,7 +25,10 @@ const (
 	paceSettle = 30 * time.Millisecond
 	// paceHarm is the slowdown of writes from which on the rate shrinks.
 	paceHarm = 1.5
-	paceStep = 1.5
+	// paceQuick is a time for writes that harms nobody, whatever they took before. On a fast and quiet host
+	// any install makes them take half a millisecond longer, and would be held at paceFloor for it.
+	paceQuick = 5 * time.Millisecond
+	paceStep  = 1.5
 	// paceFew is how many writes tell whether a rate harms them. Where they are rare, the rate
 	// changes less often. After paceQuiet without writes there are none to harm.
 	paceFew   = 3
@@ -117,7 +120,7 @@ func (p *installPace) adapt() {
 	switch known := p.beside.count >= paceFew && p.alone.count >= 1; {
 	case !known && time.Since(p.wroteAt) < paceQuiet:
 		return
-	case known && p.beside.mean() > paceHarm*p.alone.mean():
+	case known && p.beside.mean() > max(paceHarm*p.alone.mean(), paceQuick.Seconds()):
 		p.rate = max(p.rate/paceStep, paceFloor)
 	case float64(p.sent) > p.rate*paceSend.Seconds()/paceStep: // otherwise something else limits it
 		p.rate *= paceStep

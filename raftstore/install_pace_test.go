@@ -82,7 +82,7 @@ func (h *pacedHost) send(during time.Duration) (rate, slower float64) {
 func paced(t *testing.T, clients int, think time.Duration, speed float64, test func(t *testing.T, h *pacedHost)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		h := &pacedHost{speed: speed, write: time.Millisecond, think: think}
+		h := &pacedHost{speed: speed, write: paceQuick, think: think}
 		var writing sync.WaitGroup
 		for range clients {
 			writing.Go(func() {
@@ -108,6 +108,19 @@ func TestInstallPace_findsTheRoom(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Writes that stay quick do not hold an install up, although they take twice as long.
+func TestInstallPace_quickWrites(t *testing.T) {
+	paced(t, 2, 0, 1<<30, func(t *testing.T, h *pacedHost) {
+		h.mu.Lock()
+		h.write = time.Millisecond
+		h.mu.Unlock()
+		h.send(10 * time.Second)
+		if rate, slower := h.send(20 * time.Second); rate < 512 || slower > 5 {
+			t.Errorf("%.0f MiB/s on a disk of 1024 MiB/s, and writes take %.2f ms", rate, slower)
+		}
+	})
 }
 
 // Without writes an install is as fast as the disk.
@@ -151,17 +164,17 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 			h.speed, h.write = speed, write
 		}
 		h.send(10 * time.Second)
-		set(150<<20, time.Millisecond)
+		set(150<<20, paceQuick)
 		h.send(10 * time.Second) // to notice
 		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > 1.6 {
 			t.Errorf("a slower disk: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
-		set(1<<30, 5*time.Millisecond) // writes are slower by themselves
+		set(1<<30, 2*paceQuick) // writes are slower by themselves
 		h.send(10 * time.Second)
 		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > 1.6 {
 			t.Errorf("slower writes: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
-		set(10<<20, time.Millisecond)
+		set(10<<20, paceQuick)
 		h.send(20 * time.Second)
 		if rate, _ := h.send(20 * time.Second); rate < 5 || rate > 9 {
 			t.Errorf("%.1f MiB/s at the floor", rate)
