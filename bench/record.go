@@ -15,9 +15,6 @@ import (
 // compactEvery is the time between two compactions. The default is five minutes.
 const compactEvery = 15 * time.Second
 
-// settle is how long the controllers get to follow a change.
-const settle = 5 * time.Second
-
 // runRecord writes down what a real kube-apiserver asks of its store.
 func runRecord(ctx context.Context, args []string) error {
 	o, err := parseOptions("record", defaults{systems: conclaveSystem, rounds: 1, duration: 30 * time.Second, more: func(set *flag.FlagSet, o *options) {

@@ -8,6 +8,8 @@ import (
 )
 
 const (
+	// settle is how long programs get to finish what a start or a change has begun.
+	settle = 5 * time.Second
 	// atRest is the greatest processor time of a system with nothing to do, in seconds per
 	// second.
 	atRest = 0.1

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -155,7 +154,7 @@ func (d *Daemon) openState(context.Context) error {
 	}
 	machine, err := fsm.Open(fsm.Options{
 		Path: d.dir.statePath(), Quota: d.cfg.stateFileBound(),
-		PruneStep: int(min(d.cfg.CompactionBatchLimit, math.MaxInt32)), PruneApart: d.cfg.CompactionSleepInterval > 0,
+		PruneStep: member.PruneStep(d.cfg.CompactionBatchLimit), PruneApart: true,
 		HashCompactions: true, CompressValues: d.cfg.CompressValues, Log: d.log,
 	})
 	if err != nil {

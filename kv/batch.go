@@ -226,7 +226,9 @@ func (b *Batch) Compact(r *pb.CompactionRequest, a Answer) (*pb.CompactionRespon
 	b.scheduleHash(r.Revision)
 	b.compactRev = r.Revision
 	b.ch.schedule = r.Revision
-	b.st.prune.start(r.Revision)
+	if !b.st.prune.active {
+		b.st.prune.start(r.Revision)
+	}
 	if a == None {
 		return nil, nil
 	}

@@ -121,22 +121,22 @@ func BenchmarkView_countAll(b *testing.B) {
 // BenchmarkStore_memory reports the live heap per key of a million, as written
 // and as loaded from the file, and the time that a load takes.
 func BenchmarkStore_memory(b *testing.B) {
-	empty := heap()
+	empty := liveHeap()
 	f := filled(b, benchKeys)
-	b.ReportMetric(float64(heap()-empty)/benchKeys, "written-B/key")
+	b.ReportMetric(float64(liveHeap()-empty)/benchKeys, "written-B/key")
 	for b.Loop() {
 		f.s, f.queue = nil, nil
 		b.StopTimer()
-		empty = heap()
+		empty = liveHeap()
 		b.StartTimer()
 		f.open()
 		b.StopTimer()
-		b.ReportMetric(float64(heap()-empty)/benchKeys, "loaded-B/key")
+		b.ReportMetric(float64(liveHeap()-empty)/benchKeys, "loaded-B/key")
 		b.StartTimer()
 	}
 }
 
-func heap() uint64 {
+func liveHeap() uint64 {
 	runtime.GC()
 	runtime.GC()
 	var m runtime.MemStats

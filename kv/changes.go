@@ -1,11 +1,13 @@
 package kv
 
 import (
+	"bytes"
 	"fmt"
 	"sort"
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/readahead"
 	"github.com/conclave-kv/conclave/kv/compressed"
 )
 
@@ -101,15 +103,31 @@ func (c *Changes) WritePacked(tx *bbolt.Tx, values *Compressor) error {
 			return fmt.Errorf("write record %v: %w", r.revision, err)
 		}
 	}
-	for _, r := range c.drops {
-		if err := keys.Delete(appendRevKey(buf[:0], r)); err != nil {
-			return fmt.Errorf("delete compacted record %v: %w", r, err)
-		}
+	if err := c.writeDrops(keys); err != nil {
+		return err
 	}
 	if err := c.writeLeases(tx); err != nil {
 		return err
 	}
 	return c.writeMeta(tx)
+}
+
+// writeDrops deletes compacted records. Some may be gone already.
+func (c *Changes) writeDrops(keys *bbolt.Bucket) error {
+	var buf [revKeyLen + 1]byte
+	var ahead readahead.Window
+	for _, r := range c.drops {
+		cursor, want := keys.Cursor(), appendRevKey(buf[:0], r)
+		k, v := cursor.Seek(want)
+		if !bytes.Equal(k, want) {
+			continue
+		}
+		ahead.Reach(v)
+		if err := cursor.Delete(); err != nil {
+			return fmt.Errorf("delete compacted record %v: %w", r, err)
+		}
+	}
+	return nil
 }
 
 func (c *Changes) writeMeta(tx *bbolt.Tx) error {

@@ -13,7 +13,7 @@ const keepHashes = 10
 
 // A compaction removes some of the records that the hash at its revision covers. So etcd
 // computes that hash during the compaction, and returns it for as long as the process lives.
-// The store computes it before it removes anything. It does so for few keys only. Then, as after a
+// The store computes it before it removes anything. It does so for a Small state only. Otherwise, as after a
 // restart of etcd, a compaction's revision has the hash of what is left.
 type compactionHashes struct {
 	turn sync.Mutex // held while a hash is computed
@@ -50,9 +50,9 @@ func (c *compactionHashes) find(rev int64) (h Hash, found bool, due *dueHash) {
 }
 
 // scheduleHash makes the hash of the batch's newest compaction due. As in etcd there is none
-// if the previous compaction has not finished. All members count the same keys.
+// if the previous compaction has not finished.
 func (b *Batch) scheduleHash(rev int64) {
-	if b.st.opts.HashCompactions && rev > 0 && !b.st.prune.active && b.root.live <= b.st.opts.fewKeys {
+	if b.st.opts.HashCompactions && rev > 0 && !b.st.prune.active && b.small() {
 		b.hash = &dueHash{view: View{state{compactRev: b.compactRev}}, at: rev}
 	}
 }

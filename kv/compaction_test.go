@@ -184,6 +184,56 @@ func TestBatch_compactPassesKeysWithoutHistory(t *testing.T) {
 	f.check()
 }
 
+// Records leave in the order in which the file has them, whatever the order of their keys.
+func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
+	const keys = 3 * staleChunk
+	f := newFixture(t, Options{PruneStep: 100, PruneApart: true})
+	f.batch(func(b *Batch) {
+		for i := range 3 * keys {
+			b.beginRequest()
+			b.put(fmt.Appendf(nil, "k%05d", i*7919%keys), nil, 0)
+		}
+	})
+	f.del("k00100", "k00200")
+	f.put("end", "")
+	f.compact(f.s.View().Rev())
+	var drops []revision
+	for f.s.Pruning() {
+		_, c := f.s.Prune()
+		f.queue, drops = append(f.queue, c), append(drops, c.drops...)
+	}
+	if want := 2*keys + 2*100; len(drops) != want {
+		t.Errorf("%d records were removed, want %d", len(drops), want)
+	}
+	for i := 1; i < len(drops); i++ {
+		if !drops[i-1].before(drops[i]) {
+			t.Fatalf("record %v was removed after %v", drops[i], drops[i-1])
+		}
+	}
+	f.flushAll()
+	f.check()
+}
+
+// A compaction ends although a newer one comes with each step.
+func TestStore_prunesBesideFrequentCompactions(t *testing.T) {
+	f := newFixture(t, Options{PruneStep: 2})
+	for i := range 40 {
+		f.put(fmt.Sprint("k", i%20), "")
+	}
+	first := f.s.View().Rev()
+	for range 20 {
+		f.compact(f.s.View().Rev())
+		f.put("other", "")
+	}
+	if f.flushAll(); f.s.CompactedOnDisk() < first {
+		t.Errorf("compacted on disk to %d, want %d or more", f.s.CompactedOnDisk(), first)
+	}
+	if f.settle(); f.s.CompactedOnDisk() != f.s.View().CompactRev() {
+		t.Errorf("compacted on disk to %d of %d", f.s.CompactedOnDisk(), f.s.View().CompactRev())
+	}
+	f.check()
+}
+
 // A value that is not in memory leaves the file while a reader holds an old view.
 func TestView_readsWhatWasCompactedMeanwhile(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})

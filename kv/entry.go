@@ -129,6 +129,14 @@ func (e *entry) inlineSize() int64 {
 	return int64(len(e.enc()))
 }
 
+// oldest returns the revision of the entry's oldest record.
+func (e *entry) oldest() revision {
+	if old := e.old(); len(old) > 0 {
+		return old[0].unpack()
+	}
+	return e.rev()
+}
+
 // due returns the first revision at which a compaction makes one of the entry's records unreachable.
 func (e *entry) due() int64 {
 	oldest, next := e.rev(), int64(never)

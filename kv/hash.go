@@ -7,6 +7,8 @@ import (
 	"hash/crc32"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/readahead"
 )
 
 // A Hash is the checksum of a history. It equals etcd's HashKV of the same history.
@@ -17,10 +19,21 @@ type Hash struct {
 	CurrentRev int64
 }
 
-// FewKeys is the number of living keys up to which a state is hashed whenever that is of use. A hash
-// reads all records. So a larger state is hashed seldom: otherwise a start and each compaction would
-// take the longer, the larger it is.
-const FewKeys = 1 << 20
+// The bounds of a small state: its living keys, and the bytes of its plain records.
+const (
+	fewKeys  = 1 << 20
+	fewBytes = 2 << 30
+)
+
+// Small reports whether the state is hashed whenever that is of use. A hash reads all records. So a
+// larger state is hashed seldom: otherwise a start and each compaction would take the longer, the larger
+// it is.
+func (v *View) Small() bool { return v.small() }
+
+func (s *state) small() bool { return s.root.live <= s.st.opts.fewKeys && s.st.size.Load() <= fewBytes }
+
+// SetSize tells the store about how many bytes its records have in their plain form.
+func (s *Store) SetSize(bytes int64) { s.size.Store(bytes) }
 
 // hashRetries bounds how often HashKV starts again because a compaction removed records while
 // it was reading.
@@ -29,7 +42,7 @@ const hashRetries = 5
 // HashKV returns the hash that etcd returns for revision rev; 0 means the newest. It reads the
 // records up to rev from the whole file, in short transactions. For the revisions of the last
 // compactions it returns the hash from before the compaction, if Options.HashCompactions is
-// set and there were at most FewKeys. Errors: ErrCompacted, ErrFutureRevision, ErrCorrupt.
+// set and the state was Small. Errors: ErrCompacted, ErrFutureRevision, ErrCorrupt.
 func (s *Store) HashKV(rev int64) (Hash, error) {
 	rest := func() error { return nil }
 	h, found, due := s.hashes.find(rev)
@@ -105,6 +118,7 @@ type hasher struct {
 	sum    hash.Hash32
 	last   revision // newest record examined
 	buf    []byte   // reused
+	ahead  readahead.Window
 }
 
 // file hashes the records in the file, in transactions of bounded length.
@@ -144,6 +158,7 @@ func (h *hasher) chunk(tx *bbolt.Tx, c *bbolt.Cursor) (more bool, err error) {
 		if n == chunkRecords || size >= chunkBytes {
 			return true, nil
 		}
+		h.ahead.Reach(val)
 		r, err := parseRevKey(k)
 		if err != nil {
 			return false, err

@@ -181,3 +181,13 @@ func TestStore_noHashOfManyKeys(t *testing.T) {
 		t.Errorf("hash of what is left %+v, %v; of all %+v", after, err, before)
 	}
 }
+
+// Nor does a compaction of a few keys with many bytes.
+func TestStore_noHashOfManyBytes(t *testing.T) {
+	f := newFixture(t, Options{HashCompactions: true})
+	f.put("a", "1", "a", "2")
+	f.s.SetSize(fewBytes + 1)
+	if f.compact(3); f.s.hashes.awaits() || f.s.View().Small() {
+		t.Error("the state counts as small")
+	}
+}

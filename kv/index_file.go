@@ -318,10 +318,7 @@ func (l *loader) merge(newer *node, finished int64) {
 				return e
 			}
 			l.s.inline -= was.inlineSize()
-			first := e.rev()
-			if old := e.old(); len(old) > 0 {
-				first = old[0].unpack()
-			}
+			first := e.oldest()
 			revs := append(append([]oldRev(nil), was.old()...), packRev(was.rev()))
 			n := sort.Search(len(revs), func(i int) bool { return !revs[i].unpack().before(first) })
 			e = e.withOld(append(revs[:n], e.old()...))

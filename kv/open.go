@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/readahead"
 )
 
 // Open loads the state from tx. db is the database of tx, from which the store reads later.
@@ -137,9 +139,11 @@ func newestIn(keys *bbolt.Bucket) int64 {
 // load loads the records from a revision on.
 func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	room := min(int64(l.s.opts.loadChunk), keys.Tx().Size()/minRecord+1)
-	chunk := make([]unsorted, 0, room)
+	chunk, size := make([]unsorted, 0, room), 0
 	c := keys.Cursor()
+	var ahead readahead.Window
 	for k, v := c.Last(); k != nil; k, v = c.Prev() {
+		ahead.Reach(v)
 		if l.leftOut(v) && len(k) >= revKeyLen {
 			l.last = max(l.last, int64(binary.BigEndian.Uint64(k)))
 			continue
@@ -153,9 +157,9 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 		}
 		l.last = max(l.last, u.main)
 		l.loaded++
-		if chunk = append(chunk, u); len(chunk) == l.s.opts.loadChunk {
+		if chunk, size = append(chunk, u), size+len(v); len(chunk) == l.s.opts.loadChunk || size >= sortBytes {
 			l.insert(chunk)
-			chunk = chunk[:0]
+			chunk, size = chunk[:0], 0
 		}
 	}
 	l.insert(chunk)

@@ -11,6 +11,9 @@ import (
 // A chunk takes 28 MiB.
 const sortChunk = 512 << 10
 
+// sortBytes bounds their size. They are read again after sorting, so the kernel must still have them.
+const sortBytes = 256 << 20
+
 // minRecord is less than the size of any record in the file, in bytes.
 const minRecord = 40
 

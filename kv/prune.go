@@ -1,26 +1,33 @@
 package kv
 
 // Pruning removes what a compaction made unreachable, from the index and in the same batch from
-// the file. It takes bounded steps, one per batch, and visits only the parts of the index that have
-// something to remove: each node knows the revision from which that is so. The file has exactly the
-// records that the index lists, so pruning searches nothing on disk. If a crash interrupts it, it
-// starts over at the next open, because the index is then built from all records that are left.
+// the file. It takes bounded steps, one per batch.
+//
+// First it lists the keys that have something to remove. It visits only these parts of the index: each
+// node knows the revision from which that is so. Then it removes their records, the oldest first. That is
+// their order in the file, so each page is written about once. In the order of the keys it would be
+// written once for each of its records.
+//
+// The file has exactly the records that the index lists, so pruning searches nothing on disk. If a
+// crash interrupts it, it starts over at the next open, with the records that are left.
 
-// A pruning is the state of the newest compaction's pruning.
+// A pruning is the state of one compaction's pruning. A newer compaction waits for its end. Otherwise
+// frequent ones could keep it listing for ever.
 type pruning struct {
 	active bool
 	target int64  // revision of the compaction
-	next   []byte // key at which the next step begins
+	next   []byte // key at which the listing goes on
+	listed bool
+	stale  staleKeys
 }
 
 func (p *pruning) start(target int64) {
 	*p = pruning{active: true, target: target}
 }
 
-// A pruned says what a step does to one key: it removes the oldest revisions, or, if gone is set,
+// A pruned says what a compaction does to one key: it removes the oldest revisions, or, if gone is set,
 // the whole key.
 type pruned struct {
-	e    *entry
 	old  int // number of oldest revisions in e.old() to remove
 	gone bool
 }
@@ -32,46 +39,66 @@ func (b *Batch) pruneStep() {
 		return
 	}
 	limit := b.st.opts.PruneStep
-	var due []pruned
-	visits, drops := 0, 0
+	if !p.listed && !p.list(b.root, limit) {
+		return
+	}
+	for n := 0; n < limit && p.stale.Len() > 0; n++ {
+		if left := b.dropOldest(p.stale.first()); left != nil && left.due() <= p.target {
+			p.stale.postponeFirst(left.oldest())
+		} else {
+			p.stale.removeFirst()
+		}
+	}
+	b.tree.recount(b.root)
+	if p.stale.Len() > 0 {
+		return
+	}
+	b.ch.finished = p.target
+	*p = pruning{}
+	if b.compactRev > b.ch.finished {
+		p.start(b.compactRev)
+	}
+}
+
+// list looks at the next keys, up to limit, and reports whether it has come to the end.
+func (p *pruning) list(root *node, limit int) bool {
 	nothing := func(n *node) bool { return n.due > p.target }
-	end := b.root.walk(p.next, nil, nothing, func(e *entry) bool {
-		if visits == limit || drops >= limit {
+	p.listed = root.walk(p.next, nil, nothing, func(e *entry) bool {
+		if limit--; limit < 0 {
 			p.next = e.key()
 			return false
 		}
-		visits++
-		d := unreachable(e, p.target)
-		if d.old > limit-drops { // the next step removes the rest of this key
-			d.old, d.gone = limit-drops, false
-			due = append(due, d)
-			p.next = e.key()
-			return false
-		}
-		if d.old > 0 || d.gone {
-			due = append(due, d)
-		}
-		drops += d.old
-		if d.gone {
-			drops++
+		if e.due() <= p.target {
+			p.stale.add(e)
 		}
 		return true
 	})
-	for _, d := range due {
-		b.pruneKey(d)
+	return p.listed
+}
+
+// dropOldest removes the oldest record of a key. It returns what is left of the key, or nil.
+func (b *Batch) dropOldest(key []byte) (left *entry) {
+	e := b.root.get(key)
+	r := e.oldest()
+	b.ch.drops = append(b.ch.drops, r)
+	if r.tomb {
+		b.ch.removed = append(b.ch.removed, removedKey{key, r})
 	}
-	b.tree.recount(b.root)
-	if end {
-		b.ch.finished = p.target
-		*p = pruning{}
+	if len(e.old()) == 0 {
+		b.tree.remove(key)
+	} else {
+		left = e.without(1)
+		b.tree.upsert(key, func(*entry) *entry { return left })
 	}
+	b.root = b.tree.root
+	return left
 }
 
 // unreachable returns the revisions of e that no read at target or later sees: all revisions
 // before the newest one at or before target. That one is unreachable too if it is a deletion
 // before target.
 func unreachable(e *entry, target int64) pruned {
-	d := pruned{e: e}
+	var d pruned
 	old := e.old()
 	if e.main <= target {
 		d.old = len(old)
@@ -88,29 +115,4 @@ func unreachable(e *entry, target int64) pruned {
 		d.old--
 	}
 	return d
-}
-
-func (b *Batch) pruneKey(d pruned) {
-	var deletion revision
-	drop := func(r revision) {
-		b.ch.drops = append(b.ch.drops, r)
-		if r.tomb {
-			deletion = r
-		}
-	}
-	for _, o := range d.e.old()[:d.old] {
-		drop(o.unpack())
-	}
-	if d.gone {
-		drop(d.e.rev())
-	}
-	if deletion.tomb {
-		b.ch.removed = append(b.ch.removed, removedKey{d.e.key(), deletion})
-	}
-	if d.gone {
-		b.tree.remove(d.e.key())
-	} else {
-		b.tree.upsert(d.e.key(), func(e *entry) *entry { return e.without(d.old) })
-	}
-	b.root = b.tree.root
 }

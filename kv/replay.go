@@ -5,6 +5,8 @@ import (
 	"sort"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/readahead"
 )
 
 // replayLimits bound one step of reading history.
@@ -189,6 +191,7 @@ func (r *replayer) file(tx *bbolt.Tx, before int64) error {
 		return err
 	}
 	cursor := bucket.Cursor()
+	var ahead readahead.Window
 	var buf [revKeyLen + 1]byte
 	for k, enc := cursor.Seek(appendRevKey(buf[:0], revision{main: r.last + 1})); k != nil; k, enc = cursor.Next() {
 		rev, err := parseRevKey(k)
@@ -198,6 +201,7 @@ func (r *replayer) file(tx *bbolt.Tx, before int64) error {
 		if rev.main >= before || !r.fits(rev) {
 			return nil
 		}
+		ahead.Reach(enc)
 		if enc, err = r.view.st.records.copyOf(tx, enc); err != nil {
 			return err
 		}

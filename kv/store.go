@@ -26,7 +26,7 @@ type Options struct {
 	// PruneApart makes only Prune do this work, and not every batch.
 	PruneApart bool
 	// HashCompactions delays the removal of compacted records until HashCompaction has run.
-	// The caller must call that after each compaction. With more than FewKeys nothing is delayed.
+	// The caller must call that after each compaction. Only a Small state is delayed.
 	HashCompactions bool
 	// Within makes Open load only the keys of this request's range. It is for callers that
 	// only read. nil means all keys.
@@ -40,7 +40,7 @@ type Options struct {
 	Counts *Counts
 
 	loadChunk int // sortChunk; smaller in tests
-	fewKeys   int // FewKeys; fewer in tests
+	fewKeys   int // the constant; fewer in tests
 }
 
 const (
@@ -71,7 +71,7 @@ func (o Options) withDefaults() Options {
 		o.loadChunk = sortChunk
 	}
 	if o.fewKeys == 0 {
-		o.fewKeys = FewKeys
+		o.fewKeys = fewKeys
 	}
 	if o.Counts == nil {
 		o.Counts = &Counts{}
@@ -95,7 +95,8 @@ type Store struct {
 	mu      sync.Mutex // held to replace overlay
 	// compacted is the newest compaction whose deletions are all on disk.
 	compacted atomic.Int64
-	writing   atomic.Bool // a batch is open
+	size      atomic.Int64 // see SetSize
+	writing   atomic.Bool  // a batch is open
 	pinned    pinnedRevisions
 	hashes    compactionHashes
 	records   Decompressor // for what is read from the file

@@ -82,7 +82,7 @@ func newFixture(t testing.TB, id uint64, ln net.Listener, conf *conclavepb.Confi
 		}
 	}
 	f.peer.SetPeers(peers)
-	machine, err := fsm.Open(fsm.Options{Path: filepath.Join(f.dir, "db"), Quota: 64 << 20, Log: zerolog.Nop()})
+	machine, err := fsm.Open(fsm.Options{Path: filepath.Join(f.dir, "db"), Quota: 64 << 20, PruneApart: true, Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,25 +24,23 @@ const (
 	maxBacklog = 128 << 20
 )
 
-// prunesPerCommit bounds how much compacted history is removed with each commit: some ten
-// thousand keys.
-const prunesPerCommit = 32
-
 // A committer writes what was applied to the state file, in the background. It sleeps while
 // there is nothing to write.
 type committer struct {
-	ctx       context.Context // ends when the member stops
-	machine   *fsm.Machine
-	fatal     func(error) // ends the process
-	pruneStep func() bool // removes some compacted history; false: there is none
-	lowSpace  func() bool // the disk is nearly full
-	wrote     func(took time.Duration, ok bool)
+	ctx         context.Context // ends when the member stops
+	machine     *fsm.Machine
+	fatal       func(error)                                      // ends the process
+	prune       func(records uint64) (removed uint64, more bool) // Member.prune
+	historyLeft func() bool                                      // the state file has compacted records
+	lowSpace    func() bool                                      // the disk is nearly full
+	wrote       func(took time.Duration, ok bool)
 
 	work  chan struct{} // something is to be written
 	full  chan struct{} // so many changes wait that a commit is due
 	stuck time.Duration // commitStuck, less in tests
 	write func() error  // the Machine's Commit
 
+	pace prunePace
 	took atomic.Int64 // by the last commit, in nanoseconds
 
 	mu        sync.Mutex
@@ -52,8 +50,14 @@ type committer struct {
 func newCommitter(m *Member) *committer {
 	return &committer{
 		ctx: m.ctx, machine: m.machine, fatal: func(err error) { m.cfg.Fatal(err) },
-		pruneStep: func() bool { return !m.prunesApart() && m.pruneStep() },
-		lowSpace:  func() bool { return m.started.Load() && m.node.LowSpace() },
+		prune: func(records uint64) (uint64, bool) {
+			if m.prunesApart() {
+				return 0, false
+			}
+			return m.prune(records)
+		},
+		historyLeft: func() bool { return m.compactions.unfinished() },
+		lowSpace:    func() bool { return m.started.Load() && m.node.LowSpace() },
 		wrote: func(took time.Duration, ok bool) {
 			m.metrics.countCommit(took, m.machine.LastCommit())
 			if ok {
@@ -82,33 +86,41 @@ func (c *committer) flush() {
 // run commits until the member stops. Closing the Machine commits the rest.
 func (c *committer) run() {
 	wait.Signal(c.work) // for what was replayed
-	wait := time.NewTimer(commitInterval)
-	defer wait.Stop()
+	pause := commitInterval
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
 	for {
 		select {
 		case <-c.work:
 		case <-c.ctx.Done():
 			return
 		}
-		wait.Reset(commitInterval)
+		timer.Reset(pause)
 		select {
-		case <-wait.C:
+		case <-timer.C:
 		case <-c.full:
 		case <-c.ctx.Done():
 			return
 		}
+		start := time.Now()
+		removed, more := c.prune(c.pace.next(c.machine.Backlog()))
 		if err := c.commit(); err != nil {
 			c.fatal(err)
 			return
 		}
 		c.announce()
+		c.pace.committed(removed, c.machine.LastChanged())
+		if pause = commitInterval; more { // removing history takes half of the time
+			pause = min(time.Since(start), commitInterval)
+		}
+		if more || c.historyLeft() { // also while an answer still reads it, whose end wakes nobody
+			wait.Signal(c.work)
+		}
 	}
 }
 
-// commit removes compacted history, and writes what was applied. Nobody can end a write that
-// hangs, so a timer ends the process.
+// commit writes what was applied. Nobody can end a write that hangs, so a timer ends the process.
 func (c *committer) commit() error {
-	c.prune()
 	some, _ := c.machine.Pending()
 	if !some {
 		return nil
@@ -125,16 +137,6 @@ func (c *committer) commit() error {
 	c.took.Store(int64(time.Since(start)))
 	c.wrote(c.last(), err == nil)
 	return err
-}
-
-// prune removes some compacted history.
-func (c *committer) prune() {
-	for n := 0; c.pruneStep(); n++ {
-		if n == prunesPerCommit {
-			wait.Signal(c.work)
-			break
-		}
-	}
 }
 
 // last returns how long the last commit took.

@@ -1,7 +1,7 @@
 package member
 
 import (
-	"math"
+	"cmp"
 	"sync"
 	"time"
 
@@ -9,7 +9,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/wait"
-	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -20,35 +19,38 @@ const defaultCompactionBatch = 1000
 const minPrunePause = 10 * time.Millisecond
 
 // prunesApart reports whether pruneHistory removes compacted history, at the pace of
-// Config.CompactionSleep. Otherwise commits and writes do it along the way.
+// Config.CompactionSleep. Otherwise the committer does, at its prunePace.
 func (m *Member) prunesApart() bool { return m.cfg.CompactionSleep > 0 }
 
-// pruneStep does one step of removing history. It reports whether there was anything to remove.
-func (m *Member) pruneStep() bool {
-	start := time.Now()
-	if !m.machine.Prune() {
-		return false
+// idleSteps bounds the steps of one call of prune that only search for something to remove.
+const idleSteps = 256
+
+// prune removes about so many compacted records, in steps. It returns how many it has removed, and whether
+// there may be more.
+func (m *Member) prune(records uint64) (removed uint64, more bool) {
+	before := m.machine.Pruned()
+	for idle := 0; removed < records && idle < idleSteps && m.ctx.Err() == nil; {
+		start := time.Now()
+		if !m.machine.Prune() {
+			return removed, false
+		}
+		m.compactions.indexPause.Observe(milliseconds(time.Since(start)))
+		if now := m.machine.Pruned() - before; now > removed {
+			removed = now
+		} else {
+			idle++
+		}
 	}
-	m.compactions.indexPause.Observe(milliseconds(time.Since(start)))
-	return true
+	return removed, true
 }
 
-// pruneHistory removes Config.CompactionBatch revisions, then pauses, and so on. No entry can be
-// applied during a step of the Machine, so a step is small, and a large batch takes several.
+// pruneHistory removes Config.CompactionBatch revisions, then pauses, and so on.
 func (m *Member) pruneHistory() {
 	if !m.prunesApart() {
 		return
 	}
-	batch := m.cfg.CompactionBatch
-	if batch == 0 {
-		batch = defaultCompactionBatch
-	}
-	steps := (min(batch, math.MaxInt32) + kv.DefaultPruneStep - 1) / kv.DefaultPruneStep
 	for {
-		more := true
-		for n := uint(0); n < steps && more && m.ctx.Err() == nil; n++ {
-			more = m.pruneStep()
-		}
+		_, more := m.prune(uint64(cmp.Or(m.cfg.CompactionBatch, defaultCompactionBatch)))
 		m.committer.kick()
 		due, pause := m.compactions.due, (<-chan time.Time)(nil)
 		switch {

@@ -52,7 +52,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 	if _, err := f.Compact(limited(t), &pb.CompactionRequest{Revision: f.View().KV.Rev(), Physical: true}); err != nil {
 		t.Fatal(err)
 	}
-	// The first step is taken with the compaction, the second at once.
+	// The first batch is removed at once.
 	if took, least := time.Since(start), (keys/kv.DefaultPruneStep-1)*sleep; took < least {
 		t.Errorf("it took %v, less than the pauses, %v", took, least)
 	}

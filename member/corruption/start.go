@@ -8,8 +8,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"github.com/conclave-kv/conclave/kv"
 )
 
 // startTimeout bounds how long a start waits for the comparison. If it takes longer, the
@@ -25,7 +23,7 @@ func (c *Checker) AtStart(ctx context.Context) error {
 	if !c.cfg.AtStart || len(view.Members.All()) < 2 {
 		return nil
 	}
-	if view.KV.Len() > kv.FewKeys && !c.host.Damaged() {
+	if !view.KV.Small() && !c.host.Damaged() {
 		c.cfg.Log.Info().Int("keys", view.KV.Len()).Msg("the leader compares the data of members while they serve: before that, it would take long")
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -62,6 +63,7 @@ type Defrag struct {
 
 	values  *kv.Compressor // for the new file; nil: it gets plain values
 	records kv.Decompressor
+	ahead   readahead.Window
 }
 
 // defragChanges are the change sets that were committed since the last step of a defragmentation.
@@ -246,6 +248,7 @@ func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 			if v == nil {
 				return copied, fmt.Errorf("bucket %s has a bucket %x in it, which no state file has", name, k)
 			}
+			d.ahead.Reach(v)
 			put, err := d.form(from, name, v)
 			if err != nil {
 				return copied, err

@@ -115,3 +115,7 @@ func (m *Machine) LastCommit() CommitTimes {
 	}
 	return CommitTimes{}
 }
+
+// LastChanged returns about how many bytes of existing pages the newest commit has read, and written anew or
+// freed. Safe for concurrent use.
+func (m *Machine) LastChanged() int64 { return m.file.Load().changed.Load() }

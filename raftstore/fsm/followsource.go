@@ -9,6 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -102,7 +103,9 @@ func recordOf(k, v []byte) (*conclavepb.FollowRecord, error) {
 func (s *Source) Records(main int64, sub uint32, last int64, bytes int) (records []*conclavepb.FollowRecord, err error) {
 	after := revisionKey(main, min(sub, kv.WholeRevision)+1)
 	c := s.tx.Bucket([]byte("key")).Cursor()
+	var ahead readahead.Window
 	for k, v := c.Seek(after); k != nil && bytes > 0; k, v = c.Next() {
+		ahead.Reach(v)
 		r, err := recordOf(k, v)
 		if err != nil {
 			return nil, err

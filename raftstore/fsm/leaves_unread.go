@@ -24,7 +24,8 @@ type unreadLeaves struct {
 
 	mu     sync.Mutex
 	leaves []unreadLeaf
-	found  error // a damage, after which the member has to end, or kv.ErrClosed
+	buf    []byte // of read
+	found  error  // a damage, after which the member has to end, or kv.ErrClosed
 }
 
 // An unreadLeaf has records from revision first on. A file has fewer than 2^32 pages.
@@ -121,16 +122,19 @@ func (u *unreadLeaves) checkLeaf(i int) error {
 	return u.walk.leaf(s, p, true) // there are no buckets in it
 }
 
+// read returns pages, which are valid until the next call. The caller holds mu.
 func (u *unreadLeaves) read(id, count uint64) ([]byte, error) {
-	p, at := make([]byte, int64(count)*u.walk.pageSize), int64(id)*u.walk.pageSize
+	size := int(int64(count) * u.walk.pageSize)
+	u.buf = slices.Grow(u.buf[:0], size)
+	p, at := u.buf[:size], int64(id)*u.walk.pageSize
 	if _, err := u.file.ReadAt(p, at); err != nil {
 		return nil, damage{at, fmt.Sprintf("page %d cannot be read: %v", id, err)}
 	}
 	return p, nil
 }
 
-// leavesAtOnce is how many leaves all checks between two pauses.
-const leavesAtOnce = 256
+// leavesAtOnce is how many leaves all checks between two pauses. Reads of the file wait meanwhile.
+const leavesAtOnce = 32
 
 // all checks all leaves, the newest first, because most is read there. It calls rest now and then, and
 // ends if that returns an error. Errors: a damage, kv.ErrClosed, that of rest.

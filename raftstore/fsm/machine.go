@@ -191,7 +191,9 @@ func (m *Machine) Prune() bool {
 	_, keys := f.keys.Prune()
 	m.pruned.Add(uint64(keys.Pruned()))
 	m.notifyWatches(m.publishView(), keys)
-	f.queue.push(&changeSet{at: m.at, keys: keys})
+	if !keys.Empty() {
+		f.queue.push(&changeSet{at: m.at, keys: keys})
+	}
 	return true
 }
 

@@ -113,6 +113,7 @@ func (c *plainCopy) record(bucket, k, v []byte) (length int, err error) {
 		v, err = c.records.record(bucket, v)
 		length = len(v)
 	case bytes.Equal(bucket, kv.BucketKey):
+		c.records.ahead.Reach(v)
 		length, err = kv.PlainLength(v)
 	default:
 		length = len(v)

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/conclave-kv/conclave/internal/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -62,7 +63,9 @@ func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 func sampleKeys(tx *bbolt.Tx, every int) (samples [][]byte, err error) {
 	i := 0
 	mapped := residentOf(tx)
+	var ahead readahead.Window
 	err = tx.Bucket([]byte("key")).ForEach(func(k, v []byte) error {
+		ahead.Reach(v)
 		mapped.read(len(k) + len(v))
 		if i++; i%every != 0 {
 			return nil

@@ -21,13 +21,14 @@ import (
 // wait to be written to it. An install replaces all of it at once, so that changes for one file
 // never get into another.
 type stateFile struct {
-	path   string                   // its path, or the one that it gets when it is installed
-	db     atomic.Pointer[bbolt.DB] // replaced by a defragmentation, with commits held
-	keys   *kv.Store
-	queue  queue
-	synced atomic.Pointer[position]
-	used   atomic.Int64 // bytes in use; see measure
-	took   atomic.Pointer[CommitTimes]
+	path    string                   // its path, or the one that it gets when it is installed
+	db      atomic.Pointer[bbolt.DB] // replaced by a defragmentation, with commits held
+	keys    *kv.Store
+	queue   queue
+	synced  atomic.Pointer[position]
+	used    atomic.Int64 // bytes in use; see measure
+	changed atomic.Int64 // see Machine.LastChanged
+	took    atomic.Pointer[CommitTimes]
 
 	mapped    int64 // address space asked for, in bytes
 	minPinned int64 // the constant, less in tests
@@ -96,11 +97,12 @@ func openFile(path string, flag int, quota int64, keys kv.Options, newest uint32
 }
 
 // Pages of a new state file. A record never shares its last page with the next one if both together
-// do not fit, so on pages of 4 KiB a value of 2 KiB takes 4. Larger pages waste less, but each commit
-// writes whole ones. So only files for large states have them.
+// do not fit, so on pages of 4 KiB a value of 2 KiB takes 4, and on pages of 16 KiB a pod of 8 KiB
+// takes 16. Larger pages waste less, but each commit writes whole ones.
+// So only files for large states have them.
 const (
 	largeQuota = 8 << 30 // a quota above this is for a large state
-	largePage  = 16 << 10
+	largePage  = 32 << 10
 )
 
 // pageSize returns the size of the pages in a new file. 0 means the system's.
@@ -246,8 +248,10 @@ func (f *stateFile) commit() error {
 	at := sets[len(sets)-1].at
 	f.index.follow(sets)
 	err := f.db.Load().Update(func(tx *bbolt.Tx) error {
+		page := int64(tx.DB().Info().PageSize)
 		tx.OnCommit(func() {
 			s := tx.Stats()
+			f.changed.Store(s.GetNodeCount() * page)
 			f.took.Store(&CommitTimes{Rebalance: s.GetRebalanceTime().Seconds(), Spill: s.GetSpillTime().Seconds(), Write: s.GetWriteTime().Seconds()})
 		})
 		values, err := f.compressor(tx)

@@ -1,6 +1,13 @@
 package fsm
 
-import "go.etcd.io/bbolt"
+import (
+	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/kv"
+)
+
+// packedTimes is how many times larger values are taken to be than their compressed form. Pods are.
+const packedTimes = 8
 
 // Used returns how many bytes the state takes: those in use in the state file, and those that
 // wait to be written to it. Free pages do not count, even if the file cannot reuse them yet
@@ -16,6 +23,14 @@ func (f *stateFile) measure() {
 	if total, free, pending, err := f.pages(); err == nil {
 		f.used.Store(max(total-free-pending, 0))
 	}
+	_ = f.view(func(tx *bbolt.Tx) error {
+		plain := f.used.Load()
+		if tx.Bucket(kv.BucketDictionaries) != nil {
+			plain *= packedTimes
+		}
+		f.keys.SetSize(plain)
+		return nil
+	})
 }
 
 // size does the work of Machine.Size. As in etcd, replaced pages that readers still need count

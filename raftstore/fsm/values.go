@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -45,6 +46,7 @@ type plainReader struct {
 	tx      *bbolt.Tx
 	records kv.Decompressor
 	buf     []byte // reused
+	ahead   readahead.Window
 }
 
 // record returns a record of a bucket. It is valid until the next call.
@@ -52,6 +54,7 @@ func (p *plainReader) record(bucket, v []byte) ([]byte, error) {
 	if !bytes.Equal(bucket, kv.BucketKey) {
 		return v, nil
 	}
+	p.ahead.Reach(v)
 	plain, err := p.records.Plain(p.tx, v, p.buf)
 	if len(plain) > len(v) { // it was decompressed
 		p.buf = plain

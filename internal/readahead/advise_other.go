@@ -1,0 +1,6 @@
+//go:build !linux
+
+package readahead
+
+// willNeed leaves reading ahead to other systems.
+func willNeed(_, _ uintptr) {}

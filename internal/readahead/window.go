@@ -1,0 +1,43 @@
+package readahead
+
+import "unsafe"
+
+// Sizes in bytes, all powers of two.
+const (
+	least = 32 << 10 // of a Window
+	most  = 1 << 20
+	// request is how much the kernel is asked for at a time. With its default settings Linux may leave
+	// out the rest of a longer request.
+	request = 128 << 10
+)
+
+// A Window follows one reader. It grows while the reader goes on in the file, forwards or backwards,
+// and shrinks when the reader jumps. So little is read in vain where records lie scattered. The zero
+// value is ready for use.
+type Window struct{ from, size uintptr }
+
+// Reach says that the reader has come to b. Memory that is no mapped file does no harm.
+func (w *Window) Reach(b []byte) {
+	if len(b) == 0 {
+		return
+	}
+	first := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
+	w.reach(first, first+uintptr(len(b)), willNeed)
+}
+
+func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
+	for at := first; at < end; at = w.from + w.size {
+		if at-w.from < w.size {
+			continue
+		}
+		if near := at+w.size-w.from < 3*w.size; near {
+			w.size = min(2*w.size, most)
+		} else {
+			w.size = max(w.size/4, least)
+		}
+		w.from = at &^ (w.size - 1)
+		for part := uintptr(0); part < w.size; part += request {
+			read(w.from+part, min(w.size, request))
+		}
+	}
+}

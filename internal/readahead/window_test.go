@@ -1,0 +1,44 @@
+package readahead
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+// A reader that goes through a file waits seldom, and one that jumps has little read in vain.
+func TestWindow_follows(t *testing.T) {
+	const base, record, records = 1 << 30, 3000, 20_000
+	order := rand.New(rand.NewPCG(1, 1)).Perm(records)
+	for _, tt := range []struct {
+		name         string
+		nth          func(i int) int
+		waits, bytes int // at most
+	}{
+		{"forwards", func(i int) int { return i }, records / 100, records * record * 11 / 10},
+		{"backwards", func(i int) int { return records - i }, records / 100, records * record * 11 / 10},
+		{"at random", func(i int) int { return order[i] }, records, records * least * 3 / 2},
+	} {
+		var w Window
+		asked, waits, bytes := map[uintptr]bool{}, 0, 0
+		for i := range records {
+			at, before := uintptr(base+tt.nth(i)*record), bytes
+			w.reach(at, at+record, func(from, size uintptr) {
+				for part := from; part < from+size; part += least {
+					if !asked[part] || tt.name == "at random" { // whose file is too large for the cache
+						bytes += least
+					}
+					asked[part] = true
+				}
+			})
+			if bytes > before {
+				waits++
+			}
+			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {
+				t.Fatalf("%s: record %d was not asked for", tt.name, i)
+			}
+		}
+		if waits > tt.waits || bytes > tt.bytes {
+			t.Errorf("%s: %d waits for %d bytes, want at most %d and %d", tt.name, waits, bytes, tt.waits, tt.bytes)
+		}
+	}
+}
