@@ -68,7 +68,6 @@ func (u *unreadLeaves) find() error {
 			return err
 		}
 	}
-	slices.Reverse(w.unread)
 	u.leaves, u.walk = w.unread, walk{meta: m, seen: w.seen}
 	return nil
 }

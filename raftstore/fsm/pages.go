@@ -169,7 +169,7 @@ type walk struct {
 	next []step
 
 	leaves []uint64     // leaves that are not read, as a bitmap; nil: read all
-	unread []unreadLeaf // the same leaves, the last one first
+	unread []unreadLeaf // the same leaves, in order
 
 	resident resident
 }
@@ -264,7 +264,7 @@ func (w *walk) branch(s step, p []byte) error {
 	}
 	var prev []byte
 	end := pageHeader + count*elementSize // of the elements so far
-	unread := len(w.unread)
+	kids := len(w.next)
 	for i := range count {
 		at := pageHeader + i*elementSize
 		pos := binary.NativeEndian.Uint32(p[at:])
@@ -293,7 +293,7 @@ func (w *walk) branch(s step, p []byte) error {
 			w.prefetch(kid, w.pageSize)
 		}
 	}
-	slices.Reverse(w.unread[unread:]) // the walk comes to the last branch first
+	slices.Reverse(w.next[kids:]) // the first one next: the kernel reads ahead only forwards
 	return nil
 }
 
