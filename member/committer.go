@@ -27,13 +27,12 @@ const (
 // A committer writes what was applied to the state file, in the background. It sleeps while
 // there is nothing to write.
 type committer struct {
-	ctx         context.Context // ends when the member stops
-	machine     *fsm.Machine
-	fatal       func(error)                                      // ends the process
-	prune       func(records uint64) (removed uint64, more bool) // Member.prune
-	historyLeft func() bool                                      // the state file has compacted records
-	lowSpace    func() bool                                      // the disk is nearly full
-	wrote       func(took time.Duration, ok bool)
+	ctx      context.Context // ends when the member stops
+	machine  *fsm.Machine
+	fatal    func(error)                                      // ends the process
+	prune    func(records uint64) (removed uint64, more bool) // Member.prune
+	lowSpace func() bool                                      // the disk is nearly full
+	wrote    func(took time.Duration, ok bool)
 
 	work  chan struct{} // something is to be written
 	full  chan struct{} // so many changes wait that a commit is due
@@ -56,8 +55,7 @@ func newCommitter(m *Member) *committer {
 			}
 			return m.prune(records)
 		},
-		historyLeft: func() bool { return m.compactions.unfinished() },
-		lowSpace:    func() bool { return m.started.Load() && m.node.LowSpace() },
+		lowSpace: func() bool { return m.started.Load() && m.node.LowSpace() },
 		wrote: func(took time.Duration, ok bool) {
 			m.metrics.countCommit(took, m.machine.LastCommit())
 			if ok {
@@ -112,8 +110,6 @@ func (c *committer) run() {
 		c.pace.committed(removed, c.machine.LastChanged())
 		if pause = commitInterval; more { // removing history takes half of the time
 			pause = min(time.Since(start), commitInterval)
-		}
-		if more || c.historyLeft() { // also while an answer still reads it, whose end wakes nobody
 			wait.Signal(c.work)
 		}
 	}

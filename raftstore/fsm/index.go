@@ -67,9 +67,8 @@ type savedIndex struct {
 	saving    bool   // a new one is being written
 	meanwhile []byte // blocks that follow its entries
 
-	unread  atomic.Pointer[unreadLeaves] // of the state file; nil: all leaves have been checked
-	damaged error                        // found by follow, which has no result: mark returns it
-	found   atomic.Pointer[error]        // damage that a read has found
+	unread atomic.Pointer[unreadLeaves] // of the state file; nil: all leaves have been checked
+	found  atomic.Pointer[error]        // damage that a read has found
 }
 
 // count counts the records of committed sets.
@@ -82,15 +81,9 @@ func (x *savedIndex) count(sets []*changeSet) {
 	}
 }
 
-// follow prepares the commit of sets. It checks the leaves that the commit will read, and appends the keys
-// that sets remove to the index. If the latter fails, the index is given up.
+// follow appends the keys that sets remove to the index, before they are committed. If that fails, the
+// index is given up.
 func (x *savedIndex) follow(sets []*changeSet) {
-	if x.damaged = x.checkLeaves(sets); x.damaged != nil {
-		for _, set := range sets {
-			set.keys = nil // bbolt must not read the leaf before mark ends the commit
-		}
-		return
-	}
 	if x.file == nil && !x.saving {
 		return
 	}
@@ -173,9 +166,6 @@ func (x *savedIndex) giveUp() {
 
 // mark notes in the state file that this program writes the transaction, and how long the index is.
 func (x *savedIndex) mark(tx *bbolt.Tx) error {
-	if x.damaged != nil {
-		return x.damaged
-	}
 	if u := x.unread.Load(); u != nil && tx.DB() != u.db {
 		// A defragmentation has copied the file. There a damaged leaf looks right, and lacks records.
 		if err := x.checkAll(func() error { return nil }); err != nil {

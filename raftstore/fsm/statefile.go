@@ -246,21 +246,7 @@ func (f *stateFile) commit() error {
 	}
 	f.makeWay(bytes)
 	at := sets[len(sets)-1].at
-	f.index.follow(sets)
-	err := f.db.Load().Update(func(tx *bbolt.Tx) error {
-		page := int64(tx.DB().Info().PageSize)
-		tx.OnCommit(func() {
-			s := tx.Stats()
-			f.changed.Store(s.GetNodeCount() * page)
-			f.took.Store(&CommitTimes{Rebalance: s.GetRebalanceTime().Seconds(), Spill: s.GetSpillTime().Seconds(), Write: s.GetWriteTime().Seconds()})
-		})
-		values, err := f.compressor(tx)
-		if err != nil {
-			return err
-		}
-		return errors.Join(writeSets(tx, sets, values), f.index.mark(tx))
-	})
-	if err != nil {
+	if err := f.write(sets); err != nil {
 		f.failed = fmt.Errorf("write state file %s: %w", f.path, err)
 		f.queue.close()
 		return f.failed
@@ -277,6 +263,27 @@ func (f *stateFile) commit() error {
 	f.measure()
 	f.defragging.add(sets, bytes)
 	return nil
+}
+
+// write writes sets in one transaction. The caller holds commits.
+func (f *stateFile) write(sets []*changeSet) error {
+	if err := f.index.checkLeaves(sets); err != nil {
+		return err
+	}
+	f.index.follow(sets)
+	return f.db.Load().Update(func(tx *bbolt.Tx) error {
+		page := int64(tx.DB().Info().PageSize)
+		tx.OnCommit(func() {
+			s := tx.Stats()
+			f.changed.Store(s.GetNodeCount() * page)
+			f.took.Store(&CommitTimes{Rebalance: s.GetRebalanceTime().Seconds(), Spill: s.GetSpillTime().Seconds(), Write: s.GetWriteTime().Seconds()})
+		})
+		values, err := f.compressor(tx)
+		if err != nil {
+			return err
+		}
+		return errors.Join(writeSets(tx, sets, values), f.index.mark(tx))
+	})
 }
 
 // view runs fn in a read transaction. Error: kv.ErrClosed.
