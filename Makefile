@@ -170,7 +170,7 @@ manifests: ## deploy/kubernetes/manifests from the Helm chart
 	cd test/deploy && $(GO) test -count=1 -run '^TestManifests_current$$' . -write
 
 .PHONY: apiserver-requests
-apiserver-requests: $(TOOLS)/kubernetes/bin/kube-apiserver ## bench/recording.json: what a real kube-apiserver asks of its store
+apiserver-requests: $(TOOLS)/kubernetes/bin/kube-apiserver ## bench/recording.json and pod.bin: what a real kube-apiserver asks of its store
 	$(GO) run ./bench record -kubernetes $(abspath $(<D))
 
 snapshots: interop-programs ## snapshots of real etcd 3.4 to 3.7, and what those say of them, anew; on Debian 12
@@ -295,8 +295,9 @@ bench: interop-programs build ## keys against etcd: rates, mutual TLS, a million
 	$(GO) run ./bench run -rounds $(BENCH_ROUNDS) -mtls-only conclave -systems etcd,conclave -loads $(MTLS_LOADS)
 	$(GO) run ./bench large -rounds $(BENCH_ROUNDS)
 
-bench-test: ## the load of Kubernetes goes on through all that happens to members
+bench-test: ## the load of Kubernetes, and a state of pods, go through all that happens to members
 	$(GO) test ./bench -count=1 -run '^TestCluster_smallLoad$$' -everyphase
+	$(GO) run ./bench large -systems conclave -rounds 1 -duration 1s -keys 20000 -versions 2 -pods -compress
 
 failover: interop-programs build ## how long nobody leads, against etcd
 	$(GO) run ./bench failover

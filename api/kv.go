@@ -21,7 +21,7 @@ func (s *kvService) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRes
 	if !long(r) {
 		return s.backend.Range(ctx, r)
 	}
-	return within(ctx, s.sending, func(ctx context.Context) (*pb.RangeResponse, error) { return s.backend.Range(ctx, r) })
+	return within(ctx, s.sending, r, func(ctx context.Context) (*pb.RangeResponse, error) { return s.backend.Range(ctx, r) })
 }
 
 func (s *kvService) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
@@ -44,7 +44,7 @@ func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (
 	if !longDelete(r) {
 		return s.backend.DeleteRange(ctx, r)
 	}
-	return within(ctx, s.sending, func(ctx context.Context) (*pb.DeleteRangeResponse, error) { return s.backend.DeleteRange(ctx, r) })
+	return within(ctx, s.sending, r, func(ctx context.Context) (*pb.DeleteRangeResponse, error) { return s.backend.DeleteRange(ctx, r) })
 }
 
 func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
@@ -59,7 +59,7 @@ func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse,
 	if !longTxn(r) {
 		return s.backend.Txn(ctx, r)
 	}
-	return within(ctx, s.sending, func(ctx context.Context) (*pb.TxnResponse, error) { return s.backend.Txn(ctx, r) })
+	return within(ctx, s.sending, r, func(ctx context.Context) (*pb.TxnResponse, error) { return s.backend.Txn(ctx, r) })
 }
 
 func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {

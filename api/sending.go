@@ -35,11 +35,12 @@ func newSending(c encoding.CodecV2) *sending {
 // within runs a call whose answer may be long. It counts the memory of the answer until it is
 // sent; for a JSON client, until the client has all of it. If s is nil, the answer is not sent,
 // and nothing is counted.
-func within[T proto.Message](ctx context.Context, s *sending, call func(context.Context) (T, error)) (T, error) {
+func within[T proto.Message](ctx context.Context, s *sending, request any, call func(context.Context) (T, error)) (T, error) {
 	if s == nil {
 		return call(ctx)
 	}
 	ctx, a := member.WithAnswer(ctx)
+	a.To(request)
 	resp, err := call(ctx)
 	if err != nil || a.Bytes() < countedAnswer {
 		a.Sent()

@@ -32,7 +32,7 @@ func useOf(req any) (u use, counted bool) {
 	case *pb.DeleteRangeRequest:
 		u.key, u.method, u.write = r.Key, pb.KV_DeleteRange_FullMethodName, true
 	case *pb.TxnRequest:
-		u.key, u.method, u.write = firstKey(r), pb.KV_Txn_FullMethodName, changes(r)
+		u.key, u.method, u.write = shares.KeyOf(r), pb.KV_Txn_FullMethodName, changes(r)
 	case *pb.LeaseGrantRequest:
 		u.write = true
 	default:
@@ -46,26 +46,6 @@ func (u *use) pay(resp any) {
 	if u.answered != nil {
 		u.answered(func(prefix []byte) int { return sizeAbout(resp, prefix) })
 	}
-}
-
-// firstKey returns the key of a transaction's first operation or comparison.
-func firstKey(r *pb.TxnRequest) []byte {
-	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
-		if len(ops) > 0 {
-			switch o := ops[0].Request.(type) {
-			case *pb.RequestOp_RequestPut:
-				return o.RequestPut.GetKey()
-			case *pb.RequestOp_RequestRange:
-				return o.RequestRange.GetKey()
-			case *pb.RequestOp_RequestDeleteRange:
-				return o.RequestDeleteRange.GetKey()
-			}
-		}
-	}
-	if len(r.Compare) > 0 {
-		return r.Compare[0].Key
-	}
-	return nil
 }
 
 // touches reports whether a request names a key with a prefix, or a range that may have some.

@@ -23,6 +23,9 @@ const (
 	floodWatches = "watches" // of the keys that the others put
 )
 
+// floodAddress is where a flood comes from.
+const floodAddress = "127.0.0.1"
+
 // floodValue is the size of a value of floodValues, in bytes.
 const floodValue = 256 << 10
 
@@ -83,15 +86,15 @@ func runFlood(ctx context.Context, _ []string) error {
 	}
 	var conns []*grpc.ClientConn
 	for range spec.Conns {
-		conn, err := dialFrom(ctx, "127.0.0.1", spec.Endpoint, certs, grpc.WithInitialWindowSize(1<<20), grpc.WithDefaultCallOptions(grpc.ForceCodec(raw{}), grpc.MaxCallRecvMsgSize(1<<30)))
+		conn, err := dialFrom(ctx, floodAddress, spec.Endpoint, certs, grpc.WithInitialWindowSize(1<<20), grpc.WithDefaultCallOptions(grpc.ForceCodec(raw{}), grpc.MaxCallRecvMsgSize(1<<30)))
 		if err != nil {
 			return err
 		}
 		defer conn.Close()
 		conns = append(conns, conn)
 	}
-	ctx, cancel := context.WithTimeout(ctx, spec.Duration)
-	defer cancel()
+	ctx, cancel := context.WithCancel(ctx)
+	defer time.AfterFunc(spec.Duration, cancel).Stop() // with a deadline, the member would end the last requests
 	var answered, refused atomic.Int64
 	var work sync.WaitGroup
 	for i := range spec.Clients {

@@ -31,7 +31,7 @@ func (m measure) print(load string, systems []string, values map[string][]float6
 			continue
 		}
 		ratio, verdict := "", ""
-		if other := values[etcdSystem]; system != etcdSystem && len(other) > 0 {
+		if other := values[etcdSystem]; system != etcdSystem && len(other) > 0 && !slices.Contains(other, 0) {
 			ratio = fmt.Sprintf("%.2f", pairedRatio(of, other))
 		}
 		if system == conclaveSystem {

@@ -29,10 +29,19 @@ const (
 type flood struct {
 	kind           string
 	clients, conns int
+	own            bool // the polite requests are of the same caller, about another prefix
 }
 
 var floods = []flood{
-	{floodPuts, 1000, 100}, {floodValues, 300, 100}, {floodRanges, 1000, 100}, {floodWatches, 10000, 100},
+	{floodPuts, 1000, 100, false}, {floodValues, 300, 100, false}, {floodRanges, 1000, 100, false}, {floodWatches, 10000, 100, false},
+	{floodValues, 300, 100, true},
+}
+
+func (f flood) name() string {
+	if f.own {
+		return "own-" + f.kind
+	}
+	return f.kind
 }
 
 // runShares measures what polite callers lose while another caller floods the leader.
@@ -41,13 +50,13 @@ func runShares(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	chosen, err := choose(o.loads, floods, func(f flood) string { return f.kind })
+	chosen, err := choose(o.loads, floods, flood.name)
 	if err != nil {
 		return err
 	}
 	var trials []trial
 	for _, f := range chosen {
-		trials = append(trials, trial{name: f.kind, once: f.once, measures: []measure{
+		trials = append(trials, trial{name: f.name(), once: f.once, measures: []measure{
 			{name: "answered beside ÷ alone", digits: 3, bar: bar{itself: 0.9}},
 			{name: "p50 ms beside", digits: 1}, {name: "p99 ms beside", digits: 1}, {name: "p99 ms alone", digits: 1},
 			{name: "flood's answers/s"}, {name: "flood's refusals/s"},
@@ -62,7 +71,7 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 	if err != nil {
 		return nil, err
 	}
-	alone, err := polite(ctx, k, leader, b.duration)
+	alone, err := f.polite(ctx, k, leader, b.duration)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +87,7 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 	if err := pause(ctx, b.warmup); err != nil {
 		return nil, err
 	}
-	beside, err := polite(ctx, k, leader, b.duration)
+	beside, err := f.polite(ctx, k, leader, b.duration)
 	got := <-ended
 	if err := errors.Join(err, got.err); err != nil {
 		return nil, err
@@ -111,14 +120,18 @@ func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (ans
 	return answers, json.Unmarshal(out.Bytes(), &answers)
 }
 
-// polite runs the polite callers, each from an address of its own. It returns how long each
+// polite runs the polite callers, which differ by their addresses. It returns how long each
 // answered request took, sorted.
-func polite(ctx context.Context, k *cluster, at *member, duration time.Duration) ([]time.Duration, error) {
+func (f flood) polite(ctx context.Context, k *cluster, at *member, duration time.Duration) ([]time.Duration, error) {
 	conns := make([]*grpc.ClientConn, politeCallers)
 	errs := make([]error, politeCallers)
 	var dialing sync.WaitGroup
 	for c := range conns {
-		dialing.Go(func() { conns[c], errs[c] = dialFrom(ctx, fmt.Sprintf("127.0.0.%d", 2+c), at.client, k.certs) })
+		from := fmt.Sprintf("127.0.0.%d", 2+c)
+		if f.own {
+			from = floodAddress
+		}
+		dialing.Go(func() { conns[c], errs[c] = dialFrom(ctx, from, at.client, k.certs) })
 	}
 	dialing.Wait()
 	if err := errors.Join(errs...); err != nil {

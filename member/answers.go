@@ -53,7 +53,7 @@ func (a *answers) now() int64 { return a.used.Load() }
 // in memory leaves a quarter to those that have none, or clients that read slowly would shut out all others.
 // mu is held.
 func (a *answers) room(of *Answer) int64 {
-	others := a.has[of.caller]
+	others := a.has[of.flow.Caller]
 	if of.isLong {
 		others--
 	}
@@ -68,7 +68,7 @@ func (a *answers) room(of *Answer) int64 {
 // One goroutine at a time may use it.
 type Answer struct {
 	of     *answers
-	caller shares.Caller
+	flow   shares.Flow
 	isLong bool // counted in of.has
 	taken  int64
 	left   int64 // reserved and not taken yet
@@ -89,6 +89,9 @@ func answerOf(ctx context.Context) *Answer {
 	a, _ := ctx.Value(answerKey{}).(*Answer)
 	return a
 }
+
+// To names the request, whose keys say in which turns the answer is built.
+func (a *Answer) To(request any) { a.flow = a.flow.About(shares.KeyOf(request)) }
 
 // Bytes returns how many bytes the Answer accounts for.
 func (a *Answer) Bytes() int64 { return a.taken + a.left }
@@ -111,8 +114,8 @@ func (a *Answer) Shrink(n int64) {
 	defer a.of.mu.Unlock()
 	if a.isLong && n <= shortAnswer {
 		a.isLong = false
-		if a.of.has[a.caller]--; a.of.has[a.caller] == 0 {
-			delete(a.of.has, a.caller)
+		if a.of.has[a.flow.Caller]--; a.of.has[a.flow.Caller] == 0 {
+			delete(a.of.has, a.flow.Caller)
 		}
 	}
 	if a.of.freed != nil {
@@ -130,12 +133,12 @@ func (a *Answer) charge(n int64) bool {
 	if a.taken+n > shortAnswer {
 		a.of.mu.Lock()
 		defer a.of.mu.Unlock()
-		if !a.waited && (a.of.used.Load()+more > a.of.room(a) || !a.isLong && a.of.waiting.Load() > 0 && a.of.has[a.caller] > 0) {
+		if !a.waited && (a.of.used.Load()+more > a.of.room(a) || !a.isLong && a.of.waiting.Load() > 0 && a.of.has[a.flow.Caller] > 0) {
 			return false
 		}
 		if !a.isLong {
 			a.isLong = true
-			a.of.has[a.caller]++
+			a.of.has[a.flow.Caller]++
 		}
 	}
 	a.of.used.Add(more)
@@ -175,8 +178,8 @@ func withinMemory(ctx context.Context, m *Member, build func(*kv.Room) error) er
 	if a == nil {
 		return build(nil)
 	}
-	a.of, a.caller = m.answers, m.caller(ctx)
-	build = m.answers.inTurn(ctx, a.caller, build)
+	a.of, a.flow.Caller = m.answers, m.caller(ctx)
+	build = m.answers.inTurn(ctx, a.flow, build)
 	room := &kv.Room{Take: a.charge}
 	err := build(room)
 	if !errors.Is(err, kv.ErrNoRoom) {
@@ -190,9 +193,9 @@ func withinMemory(ctx context.Context, m *Member, build func(*kv.Room) error) er
 }
 
 // inTurn returns build, which then waits for its turn first.
-func (a *answers) inTurn(ctx context.Context, c shares.Caller, build func(*kv.Room) error) func(*kv.Room) error {
+func (a *answers) inTurn(ctx context.Context, f shares.Flow, build func(*kv.Room) error) func(*kv.Room) error {
 	return func(room *kv.Room) error {
-		if a.building.Begin(ctx, c) != nil {
+		if a.building.Begin(ctx, f) != nil {
 			return contextError(ctx)
 		}
 		defer a.building.End()
@@ -207,7 +210,7 @@ func (m *Member) waitForRoom(ctx context.Context, a *Answer, build func(*kv.Room
 	defer context.AfterFunc(m.ctx, cancel)()
 	m.answers.waiting.Add(1)
 	defer m.answers.waiting.Add(-1)
-	if m.answers.long.Begin(wait, a.caller) != nil {
+	if m.answers.long.Begin(wait, a.flow) != nil {
 		if m.ctx.Err() != nil {
 			return ErrStopped
 		}

@@ -1,6 +1,7 @@
 package proposal
 
 import (
+	"context"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/wait"
@@ -25,14 +26,19 @@ func (d *delayed) cost() int {
 	return d.size() + batchBytes/batchRequests + d.weight.keys*(batchBytes/heavyKeys)
 }
 
+// flow returns the flow of a request.
+func (p *Proposer) flow(ctx context.Context, w weight) shares.Flow {
+	return p.host.Caller(ctx).About(shares.KeyOf(w.of))
+}
+
 // delay puts a request in line. The caller holds p.mu.
-func (p *Proposer) delay(c shares.Caller, w weight, encode func([]byte) ([]byte, error), client *waiter) error {
+func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, error), client *waiter) error {
 	payload, err := encode(nil)
 	if err != nil {
 		return err
 	}
 	d := &delayed{payload: payload, weight: w, client: client, since: time.Now()}
-	p.line.Push(c, d.cost(), d)
+	p.line.Push(f, d.cost(), d)
 	p.count(d.size())
 	return nil
 }
@@ -71,12 +77,12 @@ func (p *Proposer) refuse(d *delayed) {
 // makeRoom decides whether a request may be added while much is waiting. Callers that write more
 // than others are refused first, and the member's own requests last. The caller holds p.mu. Error:
 // ErrTooManyRequests.
-func (p *Proposer) makeRoom(c shares.Caller, lag DiskLag) error {
-	if lag == DiskFarBehind || lag == DiskBehind && !c.IsMember() && p.lagging.Above(c) {
+func (p *Proposer) makeRoom(f shares.Flow, lag DiskLag) error {
+	if lag == DiskFarBehind || lag == DiskBehind && !f.IsMember() && p.lagging.Above(f) {
 		return ErrTooManyRequests
 	}
 	for p.queued > queueBytes {
-		d, ok := p.line.Drop(c, 1)
+		d, ok := p.line.Drop(f, 1)
 		if !ok {
 			return ErrTooManyRequests
 		}

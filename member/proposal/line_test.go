@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/conclave-kv/conclave/auth"
 )
 
@@ -45,6 +47,24 @@ func TestProposer_fillsInTurns(t *testing.T) {
 	p.forget(first)
 	if p.queued != 0 || p.unapplied.Load() != 0 {
 		t.Errorf("%d bytes are queued, %d unapplied, of none", p.queued, p.unapplied.Load())
+	}
+}
+
+// So is a request of the same caller about another prefix.
+func TestProposer_fillsInTurnsOfPrefixes(t *testing.T) {
+	p := newTestProposer(t)
+	put := func(key, letter string, n int) {
+		if err := p.enqueue(as(t, "apiserver"), weight{of: &pb.PutRequest{Key: []byte(key)}}, text(letter, n), newWaiter()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 40 {
+		put("/registry/events/a", "e", batchBytes/4)
+	}
+	put("/registry/leases/a", "l", 1)
+	p.nextBatch() // was full before
+	if second, _ := p.nextBatch(); !bytes.Contains(second.payload, []byte("l")) {
+		t.Error("the lease is not in the next batch")
 	}
 }
 

@@ -129,7 +129,7 @@ func (p *Proposer) ProposeEncoded(ctx context.Context, kind fsm.Kind, body []byt
 func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]byte, error)) (any, error) {
 	client := waiterPool.Get().(*waiter)
 	if w.keys > heavyKeys {
-		if err := p.awaitTurn(ctx, client); err != nil {
+		if err := p.awaitTurn(ctx, p.flow(ctx, w), client); err != nil {
 			return nil, err
 		}
 	}
@@ -170,20 +170,20 @@ func (p *Proposer) enqueue(ctx context.Context, w weight, encode func([]byte) ([
 	}
 	lag := p.host.DiskLag()
 	if lag > DiskKeepsUp || p.queued > queueBytes {
-		if err := p.makeRoom(p.host.Caller(ctx), lag); err != nil {
+		if err := p.makeRoom(p.flow(ctx, w), lag); err != nil {
 			return err
 		}
 	}
 	before := p.queued
 	if p.line.Len() > 0 || p.next != nil && p.next.full() {
-		if err := p.delay(p.host.Caller(ctx), w, encode, client); err != nil {
+		if err := p.delay(p.flow(ctx, w), w, encode, client); err != nil {
 			return err
 		}
 	} else if err := p.join(w, encode, client); err != nil {
 		return err
 	}
 	if lag > DiskKeepsUp {
-		p.lagging.Add(p.host.Caller(ctx), p.queued-before)
+		p.lagging.Add(p.flow(ctx, w), p.queued-before)
 	} else {
 		p.lagging.Reset()
 	}

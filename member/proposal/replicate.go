@@ -15,6 +15,7 @@ import (
 // the error of ctx the outcome is unknown.
 func (p *Proposer) Replicate(ctx context.Context, v *fsm.View, origin fsm.Origin, kind fsm.Kind, msg proto.Message) (any, error) {
 	w := weigh(v.KV, msg)
+	w.of = msg
 	if origin.User != "" {
 		w.keys += weighRights(v, origin.User, msg)
 	}

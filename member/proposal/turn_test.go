@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/raftstore/fsm"
+
+	"github.com/conclave-kv/conclave/member/shares"
 )
 
 // A request that takes long to apply keeps its turn until the outcome is known, even if its
@@ -14,21 +16,21 @@ import (
 func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 	p := newTestProposer(t)
 	first, second := newWaiter(), newWaiter()
-	if err := p.awaitTurn(t.Context(), first); err != nil {
+	if err := p.awaitTurn(t.Context(), shares.Flow{}, first); err != nil {
 		t.Fatal(err)
 	}
 	first.giveUp()
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := p.awaitTurn(gone, second); !errors.Is(err, context.Canceled) || second.turn != nil {
+	if err := p.awaitTurn(gone, shares.Flow{}, second); !errors.Is(err, context.Canceled) || second.turn != nil {
 		t.Fatalf("a second one while the first is under way: %v", err)
 	}
 	first.answer(fsm.Result{})
-	if err := p.awaitTurn(t.Context(), second); err != nil {
+	if err := p.awaitTurn(t.Context(), shares.Flow{}, second); err != nil {
 		t.Fatal(err)
 	}
 	p.cfg.RequestTimeout = time.Nanosecond
-	if err := p.awaitTurn(t.Context(), newWaiter()); !errors.Is(err, ErrTooManyRequests) {
+	if err := p.awaitTurn(t.Context(), shares.Flow{}, newWaiter()); !errors.Is(err, ErrTooManyRequests) {
 		t.Errorf("beyond the time that a request has: %v", err)
 	}
 	second.endTurn()

@@ -26,6 +26,8 @@ const (
 type weight struct {
 	keys  int // looked at or written
 	bytes int // of old values written again
+
+	of proto.Message // a client's request, whose keys say whose share it takes; nil: none
 }
 
 // weigh estimates a request. It counts both branches of a transaction.

@@ -1,28 +1,15 @@
 package shares
 
-import (
-	"container/heap"
-	"maps"
-)
+// maxFlows bounds the prefixes of one caller that have turns of their own. Further ones share one turn.
+// Otherwise ever new prefixes would always be next.
+const maxFlows = 64
 
-// A Queue holds things that callers wait for, and returns them in turns: each caller gets the same
-// share of the cost, however many things it has in the queue. It is start-time fair queueing
-// (Goyal, Vin and Cheng, 1996). Its user guards it.
+// A Queue holds things that callers wait for, and returns them in turns. Each caller gets the same share
+// of the cost, however many things it has in the queue. Its prefixes divide that share in the same way. The
+// user of a Queue guards it.
 type Queue[T any] struct {
-	flows   map[Caller]*flow[T]
-	waiting flows[T] // those with something in the queue
-	now     int64    // virtual time: the start of what was returned last
+	callers rounds[Caller, rounds[string, []item[T]]]
 	length  int
-	sweep   int // number of flows at which those of callers that have gone are dropped
-}
-
-// A flow is the part of one caller.
-type flow[T any] struct {
-	caller Caller
-	items  []item[T]
-	cost   int   // of items
-	start  int64 // virtual time at which its first item begins
-	at     int   // index in the heap, -1 if it has no items
 }
 
 type item[T any] struct {
@@ -34,22 +21,19 @@ type item[T any] struct {
 func (q *Queue[T]) Len() int { return q.length }
 
 // Push adds something. The cost is positive.
-func (q *Queue[T]) Push(c Caller, cost int, value T) {
-	f := q.flows[c]
-	if f == nil {
-		if q.flows == nil {
-			q.flows = make(map[Caller]*flow[T])
-		}
-		f = &flow[T]{caller: c, at: -1}
-		q.flows[c] = f
-	}
-	f.items = append(f.items, item[T]{value, cost})
-	f.cost += cost
+func (q *Queue[T]) Push(f Flow, cost int, value T) {
+	prefixes := &q.callers.add(f.Caller, cost).has
+	p := prefixes.add(turnOf(prefixes, f.Prefix), cost)
+	p.has = append(p.has, item[T]{value, cost})
 	q.length++
-	if f.at < 0 {
-		f.start = max(f.start, q.now)
-		heap.Push(&q.waiting, f)
+}
+
+// turnOf returns the prefix in whose turns those of a prefix go on.
+func turnOf[V any](prefixes *rounds[string, V], prefix string) string {
+	if prefixes.all[prefix] == nil && len(prefixes.all) >= maxFlows {
+		return ""
 	}
+	return prefix
 }
 
 // Pop removes the next thing and returns it. ok is false if there is none.
@@ -57,85 +41,37 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 	if q.length == 0 {
 		return value, false
 	}
-	f := q.waiting[0]
-	next := f.items[0]
-	f.items[0] = item[T]{}
-	f.items = f.items[1:]
-	f.cost -= next.cost
+	prefixes := &q.callers.next().has
+	p := prefixes.next()
+	first := p.has[0]
+	p.has[0] = item[T]{}
+	p.has = p.has[1:]
+	prefixes.served(first.cost)
+	q.callers.served(first.cost)
 	q.length--
-	q.now = f.start
-	f.start += int64(next.cost)
-	if len(f.items) > 0 {
-		heap.Fix(&q.waiting, 0)
-	} else {
-		heap.Pop(&q.waiting)
-		f.items = nil
-		q.forget()
-	}
-	return next.value, true
+	return first.value, true
 }
 
-// Drop removes the newest thing of the caller with the greatest cost in the queue. It removes
-// nothing if c would become that caller by adding cost.
-func (q *Queue[T]) Drop(c Caller, cost int) (value T, ok bool) {
-	if f := q.flows[c]; f != nil {
-		cost += f.cost
-	}
-	var most *flow[T]
-	for _, f := range q.waiting {
-		if f.caller != c && f.cost > cost {
-			most, cost = f, f.cost
+// Drop removes the newest thing of the greatest caller's greatest prefix, by their cost in the queue. It
+// removes nothing if f would become that flow by adding cost.
+func (q *Queue[T]) Drop(f Flow, cost int) (value T, ok bool) {
+	caller, least := q.callers.greatest(q.callers.costOf(f.Caller)+cost), 0
+	if caller == nil {
+		if caller = q.callers.all[f.Caller]; caller == nil {
+			return value, false
 		}
+		least = caller.has.costOf(turnOf(&caller.has, f.Prefix)) + cost
 	}
-	if most == nil {
+	p := caller.has.greatest(least)
+	if p == nil {
 		return value, false
 	}
-	last := most.items[len(most.items)-1]
-	most.items[len(most.items)-1] = item[T]{}
-	most.items = most.items[:len(most.items)-1]
-	most.cost -= last.cost
+	n := len(p.has) - 1
+	last := p.has[n]
+	p.has[n] = item[T]{}
+	p.has = p.has[:n]
+	caller.has.remove(p, last.cost)
+	q.callers.remove(caller, last.cost)
 	q.length--
-	if len(most.items) == 0 {
-		heap.Remove(&q.waiting, most.at)
-	}
 	return last.value, true
-}
-
-// forget drops callers without anything in the queue whenever the number of all has doubled. Those ahead
-// of the others stay, or they would get more than their share by coming back.
-func (q *Queue[T]) forget() {
-	if q.length == 0 {
-		*q = Queue[T]{}
-	} else if len(q.flows) > q.sweep {
-		maps.DeleteFunc(q.flows, func(_ Caller, f *flow[T]) bool { return f.at < 0 && f.start <= q.now })
-		q.sweep = 2*len(q.flows) + 16
-	}
-}
-
-// flows is a heap.Interface with the flow whose turn it is on top.
-type flows[T any] []*flow[T]
-
-func (h flows[T]) Len() int           { return len(h) }
-func (h flows[T]) Less(i, j int) bool { return h[i].start < h[j].start }
-
-func (h flows[T]) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].at, h[j].at = i, j
-}
-
-// Push implements heap.Interface.
-func (h *flows[T]) Push(x any) {
-	f := x.(*flow[T])
-	f.at = len(*h)
-	*h = append(*h, f)
-}
-
-// Pop implements heap.Interface.
-func (h *flows[T]) Pop() any {
-	last := len(*h) - 1
-	f := (*h)[last]
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	f.at = -1
-	return f
 }

@@ -10,6 +10,8 @@ import (
 
 func user(n int) Caller { return Caller{Name: fmt.Sprint("u", n)} }
 
+func flowOf(n int) Flow { return Flow{Caller: user(n)} }
+
 // While all callers always have something in the queue, the cost that each got differs by no more
 // than twice the greatest cost, whatever the callers send. Each caller's own things stay in order.
 func TestQueue_equalShares(t *testing.T) {
@@ -21,7 +23,7 @@ func TestQueue_equalShares(t *testing.T) {
 	push := func(c int) {
 		s := sent{c, next[c], 1 + random.IntN(1+greatest*c/callers)} // some send only small things
 		next[c]++
-		q.Push(user(c), s.cost, s)
+		q.Push(flowOf(c), s.cost, s)
 	}
 	for c := range callers {
 		push(c)
@@ -51,14 +53,14 @@ func TestQueue_equalShares(t *testing.T) {
 func TestQueue_lateCaller(t *testing.T) {
 	var q Queue[string]
 	for range 1000 {
-		q.Push(user(1), 10, "flood")
+		q.Push(flowOf(1), 10, "flood")
 	}
 	for range 100 {
 		q.Pop()
 	}
-	q.Push(user(2), 10, "polite")
-	q.Push(user(2), 10, "polite")
-	q.Push(user(2), 10, "polite")
+	q.Push(flowOf(2), 10, "polite")
+	q.Push(flowOf(2), 10, "polite")
+	q.Push(flowOf(2), 10, "polite")
 	var order []string
 	for range 6 {
 		s, _ := q.Pop()
@@ -72,16 +74,16 @@ func TestQueue_lateCaller(t *testing.T) {
 func TestQueue_drop(t *testing.T) {
 	var q Queue[int]
 	for i := range 10 {
-		q.Push(user(1), 10, i)
+		q.Push(flowOf(1), 10, i)
 	}
-	q.Push(user(2), 50, 100)
-	if v, ok := q.Drop(user(1), 10); ok {
+	q.Push(flowOf(2), 50, 100)
+	if v, ok := q.Drop(flowOf(1), 10); ok {
 		t.Errorf("the greatest caller pushed %d out", v)
 	}
-	if v, ok := q.Drop(user(2), 60); ok {
+	if v, ok := q.Drop(flowOf(2), 60); ok {
 		t.Errorf("a caller that would become the greatest pushed %d out", v)
 	}
-	if v, ok := q.Drop(user(3), 10); !ok || v != 9 {
+	if v, ok := q.Drop(flowOf(3), 10); !ok || v != 9 {
 		t.Errorf("pushed %d out, %v, and not the newest of the greatest", v, ok)
 	}
 	for q.Len() > 0 {
@@ -89,23 +91,23 @@ func TestQueue_drop(t *testing.T) {
 			t.Fatal("the length is wrong")
 		}
 	}
-	if len(q.flows) != 0 {
-		t.Errorf("%d callers are left of an empty queue", len(q.flows))
+	if len(q.callers.all) != 0 {
+		t.Errorf("%d callers are left of an empty queue", len(q.callers.all))
 	}
 }
 
 // Callers that sent something once do not stay in memory.
 func TestQueue_forgetsCallers(t *testing.T) {
 	var q Queue[int]
-	q.Push(user(0), 1, 0)
+	q.Push(flowOf(0), 1, 0)
 	for i := range 10_000 {
-		q.Push(user(i+1), 1, i)
-		q.Push(user(0), 1, i)
+		q.Push(flowOf(i+1), 1, i)
+		q.Push(flowOf(0), 1, i)
 		q.Pop()
 		q.Pop()
 	}
-	if len(q.flows) > 50 {
-		t.Errorf("%d callers are in memory", len(q.flows))
+	if len(q.callers.all) > 50 {
+		t.Errorf("%d callers are in memory", len(q.callers.all))
 	}
 }
 
@@ -115,7 +117,7 @@ func TestQueue_manyCallersAtOnce(t *testing.T) {
 	var q Queue[int]
 	const callers = 30_000
 	for n := range callers {
-		q.Push(user(n), 1, n)
+		q.Push(flowOf(n), 1, n)
 	}
 	began := time.Now()
 	for range callers {
@@ -124,7 +126,37 @@ func TestQueue_manyCallersAtOnce(t *testing.T) {
 	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("serving all took %v", took)
 	}
-	if q.Len() > 0 || q.flows != nil || q.waiting != nil {
+	if q.Len() > 0 || q.callers.all != nil || q.callers.waiting != nil {
 		t.Error("an empty queue takes memory")
+	}
+}
+
+// Prefixes divide the share of their caller, and many of them do not make it larger.
+func TestQueue_prefixes(t *testing.T) {
+	var q Queue[string]
+	for i := range 1000 {
+		q.Push(user(1).About([]byte("/registry/events/a")), 1, "event")
+		q.Push(user(2).About(fmt.Appendf(nil, "/%d/a", i)), 1, "spread")
+	}
+	leases := user(1).About([]byte("/registry/leases/a"))
+	for range 100 {
+		q.Push(leases, 1, "lease")
+	}
+	got := map[string]int{}
+	for range 200 {
+		v, _ := q.Pop()
+		got[v]++
+	}
+	if got["spread"] != 100 || got["event"] != 50 || got["lease"] != 50 {
+		t.Errorf("the turns went to %v", got)
+	}
+	if n := len(q.callers.all[user(2)].has.all); n > maxFlows+1 {
+		t.Errorf("%d prefixes are in memory", n)
+	}
+	if v, _ := q.Drop(leases, 1); v != "event" {
+		t.Errorf("%q made room for a lease", v)
+	}
+	if v, ok := q.Drop(user(1).About([]byte("/registry/events/b")), 1); ok {
+		t.Errorf("%q made room for an event", v)
 	}
 }

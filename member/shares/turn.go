@@ -20,19 +20,19 @@ type Turn struct {
 
 // A place is that of one waiting request.
 type place struct {
-	ready  chan struct{} // closed when the request holds the turn
-	gone   bool
-	caller Caller
+	ready chan struct{} // closed when the request holds the turn
+	gone  bool
+	flow  Flow
 }
 
 // Begin waits until the request holds the turn, which End gives back. The error is that of ctx.
-func (t *Turn) Begin(ctx context.Context, c Caller) error {
+func (t *Turn) Begin(ctx context.Context, f Flow) error {
 	if t.waiting.Load() == 0 && t.take() {
 		return nil
 	}
-	p := &place{ready: make(chan struct{}), caller: c}
+	p := &place{ready: make(chan struct{}), flow: f}
 	t.mu.Lock()
-	t.queue.Push(c, 1, p)
+	t.queue.Push(f, 1, p)
 	t.waiting.Add(1)
 	t.pass() // an End that did not see the request has left its seat
 	t.mu.Unlock()
@@ -102,7 +102,7 @@ func (t *Turn) sweep() {
 	var kept Queue[*place]
 	for p, ok := t.queue.Pop(); ok; p, ok = t.queue.Pop() {
 		if !p.gone {
-			kept.Push(p.caller, 1, p)
+			kept.Push(p.flow, 1, p)
 		}
 	}
 	t.queue = kept

@@ -15,13 +15,13 @@ import (
 func TestTurn_inTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turn Turn
-		if err := turn.Begin(t.Context(), user(1)); err != nil {
+		if err := turn.Begin(t.Context(), flowOf(1)); err != nil {
 			t.Fatal(err)
 		}
 		order := make(chan int, 200)
 		begin := func(c int) {
 			go func() {
-				if err := turn.Begin(t.Context(), user(c)); err != nil {
+				if err := turn.Begin(t.Context(), flowOf(c)); err != nil {
 					t.Error(err)
 				}
 				order <- c
@@ -49,14 +49,14 @@ func TestTurn_inTurns(t *testing.T) {
 func TestTurn_givenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turn Turn
-		if err := turn.Begin(t.Context(), user(1)); err != nil {
+		if err := turn.Begin(t.Context(), flowOf(1)); err != nil {
 			t.Fatal(err)
 		}
 		for range 10 {
 			ctx, cancel := context.WithCancel(t.Context())
 			for range 50 {
 				go func() {
-					if err := turn.Begin(ctx, user(1)); !errors.Is(err, context.Canceled) {
+					if err := turn.Begin(ctx, flowOf(1)); !errors.Is(err, context.Canceled) {
 						t.Errorf("a canceled request got %v", err)
 					}
 				}()
@@ -81,7 +81,7 @@ func TestTurn_seats(t *testing.T) {
 		var now, most atomic.Int64
 		for n := range 20 {
 			go func() {
-				if err := turn.Begin(t.Context(), user(n)); err != nil {
+				if err := turn.Begin(t.Context(), flowOf(n)); err != nil {
 					t.Error(err)
 				}
 				if n := now.Add(1); n > most.Load() {
@@ -105,7 +105,7 @@ func TestTurn_costsNothing(t *testing.T) {
 	turn := Turn{Seats: 2}
 	turn.mu.Lock() // it would hang if it waited for others
 	defer turn.mu.Unlock()
-	ctx, c := t.Context(), user(1)
+	ctx, c := t.Context(), flowOf(1)
 	n := testing.AllocsPerRun(100, func() {
 		if err := turn.Begin(ctx, c); err != nil {
 			t.Error(err)
@@ -129,7 +129,7 @@ func TestTurn_noneIsForgotten(t *testing.T) {
 				if i%5 == 0 {
 					go cancel()
 				}
-				if turn.Begin(ctx, user(n)) == nil {
+				if turn.Begin(ctx, flowOf(n)) == nil {
 					if now.Add(1) > 2 {
 						t.Error("too many hold the turn")
 					}

@@ -1,0 +1,44 @@
+package shares
+
+import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+// A Flow is the requests of one caller about the keys of one prefix. An API server of Kubernetes is one
+// caller, and a flood of its events must not hold up the leases of its nodes.
+type Flow struct {
+	Caller
+	Prefix string // see PrefixOf
+}
+
+// About returns the flow of the caller's requests about a key, which may be nil.
+func (c Caller) About(key []byte) Flow { return Flow{c, string(PrefixOf(key))} }
+
+// KeyOf returns the first key that a request names, or nil.
+func KeyOf(request any) []byte {
+	switch r := request.(type) {
+	case *pb.TxnRequest:
+		return firstKey(r)
+	case interface{ GetKey() []byte }:
+		return r.GetKey()
+	}
+	return nil
+}
+
+// firstKey returns the key of a transaction's first operation or comparison.
+func firstKey(r *pb.TxnRequest) []byte {
+	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
+		if len(ops) > 0 {
+			switch o := ops[0].Request.(type) {
+			case *pb.RequestOp_RequestPut:
+				return o.RequestPut.GetKey()
+			case *pb.RequestOp_RequestRange:
+				return o.RequestRange.GetKey()
+			case *pb.RequestOp_RequestDeleteRange:
+				return o.RequestDeleteRange.GetKey()
+			}
+		}
+	}
+	if len(r.Compare) > 0 {
+		return r.Compare[0].Key
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package shares
+
+import (
+	"container/heap"
+	"maps"
+)
+
+// rounds decides whose turn it is: each party gets the same share of the cost, however much it waits
+// with. It is start-time fair queueing (Goyal, Vin and Cheng, 1996). K names a party, and V has the things
+// that it waits with.
+type rounds[K comparable, V any] struct {
+	all     map[K]*party[K, V]
+	waiting parties[K, V] // those with a cost
+	now     int64         // virtual time: the start of what was served last
+	sweep   int           // number of parties at which those that have gone are dropped
+}
+
+type party[K comparable, V any] struct {
+	name  K
+	has   V
+	cost  int   // of what it has
+	start int64 // virtual time at which its next thing begins
+	at    int   // index in the heap while it waits
+}
+
+// add adds to the cost that a party waits with, and returns the party.
+func (r *rounds[K, V]) add(name K, cost int) *party[K, V] {
+	p := r.all[name]
+	if p == nil {
+		if r.all == nil {
+			r.all = make(map[K]*party[K, V])
+		}
+		p = &party[K, V]{name: name}
+		r.all[name] = p
+	}
+	if p.cost == 0 {
+		p.start = max(p.start, r.now)
+		heap.Push(&r.waiting, p)
+	}
+	p.cost += cost
+	return p
+}
+
+// next returns the party whose turn it is. Some party must be waiting.
+func (r *rounds[K, V]) next() *party[K, V] { return r.waiting[0] }
+
+// served ends the turn of the next party, in which it got something of this cost.
+func (r *rounds[K, V]) served(cost int) {
+	p := r.next()
+	r.now = p.start
+	p.start += int64(cost)
+	heap.Fix(&r.waiting, 0)
+	r.remove(p, cost)
+}
+
+// remove takes from the cost that a party waits with.
+func (r *rounds[K, V]) remove(p *party[K, V], cost int) {
+	if p.cost -= cost; p.cost == 0 {
+		heap.Remove(&r.waiting, p.at)
+		r.forget()
+	}
+}
+
+// greatest returns the party that waits with the greatest cost, or nil if none has more than least.
+func (r *rounds[K, V]) greatest(least int) (most *party[K, V]) {
+	for _, p := range r.waiting {
+		if p.cost > least {
+			most, least = p, p.cost
+		}
+	}
+	return most
+}
+
+// costOf returns the cost that a party waits with.
+func (r *rounds[K, V]) costOf(name K) int {
+	if p := r.all[name]; p != nil {
+		return p.cost
+	}
+	return 0
+}
+
+// forget drops parties that do not wait whenever the number of all has doubled. Those ahead of the others
+// stay, or they would get more than their share by coming back.
+func (r *rounds[K, V]) forget() {
+	if len(r.waiting) == 0 {
+		*r = rounds[K, V]{}
+	} else if len(r.all) > r.sweep {
+		maps.DeleteFunc(r.all, func(_ K, p *party[K, V]) bool { return p.cost == 0 && p.start <= r.now })
+		r.sweep = 2*len(r.all) + 16
+	}
+}
+
+// parties is a heap.Interface with the party whose turn it is on top.
+type parties[K comparable, V any] []*party[K, V]
+
+func (h parties[K, V]) Len() int           { return len(h) }
+func (h parties[K, V]) Less(i, j int) bool { return h[i].start < h[j].start }
+
+func (h parties[K, V]) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].at, h[j].at = i, j
+}
+
+// Push implements heap.Interface.
+func (h *parties[K, V]) Push(x any) {
+	p := x.(*party[K, V])
+	p.at = len(*h)
+	*h = append(*h, p)
+}
+
+// Pop implements heap.Interface.
+func (h *parties[K, V]) Pop() any {
+	last := len(*h) - 1
+	p := (*h)[last]
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	return p
+}
