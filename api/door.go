@@ -12,6 +12,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/tcpconn"
 )
 
 // preface opens every HTTP/2 connection without TLS (RFC 9113, section 3.4).
@@ -69,7 +71,7 @@ func (d *door) run(ctx context.Context) {
 				_ = raw.Close()
 				return
 			}
-			d.dispatch(&conn{Conn: raw})
+			d.dispatch(&conn{Conn: tcpconn.Wrap(raw)})
 			continue
 		}
 		if errors.Is(err, net.ErrClosed) || ctx.Err() != nil {

@@ -32,7 +32,7 @@ var rows = map[string][]string{
 		"api", "web", "audit", "backup", "member", "member/offline", "raftstore", "raftstore/fsm", "raftstore/mesh", "raftstore/wal", "auth/token", "auth/wanted",
 		"bootstrap", "bootstrap/discovery", "bootstrap/discovery/registry", "bootstrap/dnssrv", "pki", "pki/certificate", "pki/filetls", "pki/vault", "pki/acme", "pki/ledger", "internal/etcdlog", "internal/logging", "doctor",
 	},
-	"api": {"member", "member/shares", "audit", "kv", "auth", "auth/wanted", "pki/ledger", "doctor", "internal/grpcloop", "internal/lockpb"},
+	"api": {"member", "member/shares", "audit", "kv", "auth", "auth/wanted", "pki/ledger", "doctor", "internal/grpcloop", "internal/lockpb", "internal/tcpconn"},
 	"web": {},
 
 	// Floor 2: one cluster member.
@@ -50,7 +50,7 @@ var rows = map[string][]string{
 
 	// Floor 1: the engines, which never know each other.
 	"raftstore":                    {"raftstore/mesh", "raftstore/wal", "internal/prom", "internal/repeats"},
-	"raftstore/mesh":               {"internal/prom", "internal/repeats"},
+	"raftstore/mesh":               {"internal/prom", "internal/repeats", "internal/tcpconn"},
 	"raftstore/wal":                {},
 	"raftstore/fsm":                {"kv", "auth", "pki/ledger", "bootstrap/discovery/registry", "internal/readahead"},
 	"kv":                           {"kv/compressed", "internal/readahead"},
@@ -90,6 +90,7 @@ var rows = map[string][]string{
 	"internal/prom":       {},
 	"internal/readahead":  {},
 	"internal/repeats":    {},
+	"internal/tcpconn":    {},
 	"internal/stillness":  {},
 	"internal/version":    {},
 	"internal/wait":       {},

@@ -10,7 +10,7 @@ import (
 func TestTags_leaveNothingUnchecked(t *testing.T) { report(t, badTags(house(t))) }
 
 // badTags lists files that the linter does not see, or not with the others: it
-// reads the tree once, on Linux and with the tag interop.
+// reads the tree once, on Linux and with the tag interop. make race sets the tag race.
 func badTags(sources []source) []string {
 	var bad []string
 	for _, s := range sources {
@@ -25,7 +25,7 @@ func badTags(sources []source) []string {
 					continue
 				}
 				expr.Eval(func(tag string) bool {
-					if tag != "linux" && tag != "interop" {
+					if tag != "linux" && tag != "interop" && tag != "race" {
 						bad = append(bad, fmt.Sprintf("%s: the tag %s is not one that the linter and CI set", s.line(c.Pos()), tag))
 					}
 					return true
