@@ -19,8 +19,8 @@ const (
 	// hangs. So a supervisor of the process notices it. A healthy disk can take half as long, while
 	// the kernel writes gigabytes of other files. The log has its own, shorter limit.
 	commitStuck = time.Minute
-	// maxBacklog is how many applied bytes may wait for the state file before new requests
-	// are refused. At twice as many applying itself would have to wait.
+	// maxBacklog is how many applied bytes may wait for the state file before callers that write
+	// much are refused. At half as many more all are. At twice as many applying itself would have to wait.
 	maxBacklog = 128 << 20
 )
 

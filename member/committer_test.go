@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/member/proposal"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -138,7 +137,7 @@ func TestMember_refusesWhileTheDiskIsBehind(t *testing.T) {
 	}
 	release()
 	for _, f := range all {
-		if err := f.committer.await(limited(t), func() bool { return (proposalHost{f.Member}).DiskLag() == proposal.DiskKeepsUp }); err != nil {
+		if err := f.committer.await(limited(t), func() bool { return f.machine.Backlog() <= f.backlogLimit }); err != nil {
 			t.Fatal(err)
 		}
 	}

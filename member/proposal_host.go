@@ -17,17 +17,10 @@ func (h proposalHost) CheckLevel(kind fsm.Kind) error { return h.m.checkLevel(ki
 
 func (h proposalHost) TimeoutError() error { return h.m.timeoutError() }
 
-// DiskLag refuses new requests before applying has to wait for the disk.
-func (h proposalHost) DiskLag() proposal.DiskLag {
-	switch lag, limit := h.m.machine.Backlog(), h.m.backlogLimit; {
-	case lag <= limit/4:
-		return proposal.DiskKeepsUp
-	case lag <= limit:
-		return proposal.DiskLags
-	case lag <= limit/2*3:
-		return proposal.DiskBehind
-	}
-	return proposal.DiskFarBehind
+// DiskRoom ends before applying has to wait for the disk.
+func (h proposalHost) DiskRoom() (left int64, behind bool) {
+	backlog, limit := h.m.machine.Backlog(), h.m.backlogLimit
+	return limit/2*3 - backlog, backlog > limit
 }
 
 func (h proposalHost) Caller(ctx context.Context) shares.Caller { return h.m.caller(ctx) }

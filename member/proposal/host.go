@@ -18,24 +18,11 @@ type Host interface {
 	CompleteResponse(ctx context.Context, owed *kv.Owed) error
 	// TimeoutError returns the error for a request that got no outcome in time.
 	TimeoutError() error
-	// DiskLag returns how much waits for the state file. It does not block.
-	DiskLag() DiskLag
+	// DiskRoom returns how many more bytes may wait for the state file. behind: so much waits that
+	// callers have to share this room. It does not block.
+	DiskRoom() (left int64, behind bool)
 	// Caller returns who makes a request. It does not block.
 	Caller(ctx context.Context) shares.Caller
 	// Forward sends a message to Proposer.AnswerForward of the leader.
 	Forward(ctx context.Context, leader uint64, message []byte) ([]byte, error)
 }
-
-// DiskLag says how much waits for the state file.
-type DiskLag int
-
-// The least lag is the first.
-const (
-	DiskKeepsUp DiskLag = iota
-	// DiskLags: it is counted who writes how much.
-	DiskLags
-	// DiskBehind: callers that write more than an equal share are refused.
-	DiskBehind
-	// DiskFarBehind: all are refused.
-	DiskFarBehind
-)

@@ -11,6 +11,7 @@ import (
 
 // A delayed request is encoded, and in no batch yet, because the next one is full.
 type delayed struct {
+	flow    shares.Flow
 	payload []byte
 	weight  weight
 	client  *waiter
@@ -31,13 +32,29 @@ func (p *Proposer) flow(ctx context.Context, w weight) shares.Flow {
 	return p.host.Caller(ctx).About(shares.KeyOf(w.of))
 }
 
-// delay puts a request in line. The caller holds p.mu.
+// diskRoom is the host's. The reserve begins anew whenever the disk has caught up. The caller holds p.mu.
+func (p *Proposer) diskRoom() (left int64, behind bool) {
+	if left, behind = p.host.DiskRoom(); !behind {
+		p.reserve.Reset()
+	}
+	return left, behind
+}
+
+// delay puts a request in line. If that is full, the newest requests of the greatest flow make room. The
+// caller holds p.mu. Error: ErrTooManyRequests.
 func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, error), client *waiter) error {
+	for p.queued > queueBytes {
+		d, ok := p.line.Drop(f, 1)
+		if !ok {
+			return ErrTooManyRequests
+		}
+		p.refuse(d)
+	}
 	payload, err := encode(nil)
 	if err != nil {
 		return err
 	}
-	d := &delayed{payload: payload, weight: w, client: client, since: time.Now()}
+	d := &delayed{flow: f, payload: payload, weight: w, client: client, since: time.Now()}
 	p.line.Push(f, d.cost(), d)
 	p.count(d.size())
 	return nil
@@ -45,13 +62,18 @@ func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, e
 
 // fill begins the next batch with requests in line, in turns by their callers. A request that has
 // waited for most of its time is refused: it was not proposed, and that would no longer be certain
-// if its time ended later. The caller holds p.mu.
+// if its time ended later. So is one for which the disk has no room any more. Otherwise the line of one
+// flood would take all that the others have. The caller holds p.mu.
 func (p *Proposer) fill(now time.Time) {
+	left, behind := p.diskRoom()
 	for p.line.Len() > 0 && (p.next == nil || !p.next.full()) {
 		d, _ := p.line.Pop()
-		if d.client.left.Load() || now.Sub(d.since) > p.cfg.RequestTimeout/4*3 {
+		if d.client.left.Load() || now.Sub(d.since) > p.cfg.RequestTimeout/4*3 || !p.reserve.Allows(d.flow, left) {
 			p.refuse(d)
 			continue
+		}
+		if behind {
+			p.reserve.Take(d.flow, d.size())
 		}
 		if p.next == nil {
 			p.next = p.newBatch()
@@ -72,21 +94,4 @@ func (p *Proposer) fill(now time.Time) {
 func (p *Proposer) refuse(d *delayed) {
 	p.count(-d.size())
 	d.client.answer(fsm.Result{Err: ErrTooManyRequests})
-}
-
-// makeRoom decides whether a request may be added while much is waiting. Callers that write more
-// than others are refused first, and the member's own requests last. The caller holds p.mu. Error:
-// ErrTooManyRequests.
-func (p *Proposer) makeRoom(f shares.Flow, lag DiskLag) error {
-	if lag == DiskFarBehind || lag == DiskBehind && !f.IsMember() && p.lagging.Above(f) {
-		return ErrTooManyRequests
-	}
-	for p.queued > queueBytes {
-		d, ok := p.line.Drop(f, 1)
-		if !ok {
-			return ErrTooManyRequests
-		}
-		p.refuse(d)
-	}
-	return nil
 }

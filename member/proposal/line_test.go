@@ -96,40 +96,57 @@ func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 	}
 }
 
-// laggingHost has a disk that is behind.
-type laggingHost struct {
+// slowDisk is a host whose disk takes nothing. It is behind from queueBytes on, and has as much in reserve.
+type slowDisk struct {
 	testHost
-	lag *DiskLag
+	backlog int64
 }
 
-func (h laggingHost) DiskLag() DiskLag { return *h.lag }
+func (d *slowDisk) DiskRoom() (int64, bool) { return 2*queueBytes - d.backlog, d.backlog > queueBytes }
 
-// While the disk is behind, callers that write less than an equal share are accepted.
-func TestProposer_slowDiskRefusesTheGreatest(t *testing.T) {
-	lag := DiskLags
-	p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, laggingHost{lag: &lag})
-	put := func(who string, n int) error {
+// apply applies all batches that are queued.
+func (d *slowDisk) apply(p *Proposer) {
+	for b, _ := p.nextBatch(); b != nil; b, _ = p.nextBatch() {
+		d.backlog += int64(b.size())
+		p.forget(b)
+	}
+}
+
+// While the disk is behind, a flood is refused and others are accepted, wherever the flood comes from.
+func TestProposer_slowDiskRefusesFloods(t *testing.T) {
+	put := func(p *Proposer, who string, n int) error {
 		return p.enqueue(as(t, who), weight{}, text("x", n), newWaiter())
 	}
-	for range 10 {
-		if err := errors.Join(put("flood", 1000), put("polite", 10)); err != nil {
-			t.Fatal(err)
+	for name, flood := range map[string]func(*Proposer, *slowDisk){
+		"one request at a time": func(p *Proposer, disk *slowDisk) {
+			for n := 0; n < 1000 && put(p, "flood", batchBytes/2) == nil; n++ {
+				disk.apply(p)
+			}
+		},
+		"a full line": func(p *Proposer, disk *slowDisk) {
+			for n := 0; n < 1000 && put(p, "flood", batchBytes) == nil; {
+				n++
+			}
+			disk.apply(p)
+		},
+		"at another member": func(_ *Proposer, disk *slowDisk) { disk.backlog += queueBytes / 2 },
+	} {
+		disk := &slowDisk{backlog: queueBytes}
+		p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, disk)
+		flood(p, disk)
+		for range 100 {
+			if err := put(p, "polite", 1000); err != nil {
+				t.Fatalf("%s: another caller got %v", name, err)
+			}
 		}
-	}
-	lag = DiskBehind
-	if err := put("flood", 10); !errors.Is(err, ErrTooManyRequests) {
-		t.Errorf("the greatest caller got %v", err)
-	}
-	if err := errors.Join(put("polite", 10), p.enqueue(t.Context(), weight{}, text("m", 1), newWaiter())); err != nil {
-		t.Errorf("another caller, or the member, got %v", err)
-	}
-	lag = DiskFarBehind
-	if err := put("polite", 10); !errors.Is(err, ErrTooManyRequests) {
-		t.Errorf("far behind, another caller got %v", err)
-	}
-	lag = DiskKeepsUp
-	if err := put("flood", 10); err != nil {
-		t.Errorf("after that, the greatest caller got %v", err)
+		disk.backlog = 2 * queueBytes
+		if err := put(p, "polite", 1); !errors.Is(err, ErrTooManyRequests) {
+			t.Errorf("%s: without room, another caller got %v", name, err)
+		}
+		disk.backlog = queueBytes
+		if err := put(p, "flood", 1); err != nil {
+			t.Errorf("%s: when the disk has caught up, the flood got %v", name, err)
+		}
 	}
 }
 

@@ -58,7 +58,7 @@ type Proposer struct {
 	next     *batch                 // the next one to be sent; nil if it has no request yet
 	line     shares.Queue[*delayed] // requests that next has no room for
 	queued   int                    // bytes in next and line
-	lagging  shares.Tally           // bytes by caller since the disk lags
+	reserve  shares.Reserve         // bytes that went into batches since the disk is behind
 	nextID   uint64
 	proposed map[uint64]*batch // sent by this member, and without an outcome
 	lastSent time.Time         // when the newest batch left the queue
@@ -168,26 +168,22 @@ func (p *Proposer) enqueue(ctx context.Context, w weight, encode func([]byte) ([
 	if p.ended {
 		return ErrStopped
 	}
-	lag := p.host.DiskLag()
-	if lag > DiskKeepsUp || p.queued > queueBytes {
-		if err := p.makeRoom(p.flow(ctx, w), lag); err != nil {
-			return err
-		}
+	left, behind := p.diskRoom()
+	waits := p.line.Len() > 0 || p.next != nil && p.next.full()
+	if !waits && !behind {
+		return p.join(w, encode, client)
+	}
+	f := p.flow(ctx, w)
+	if !p.reserve.Allows(f, left) {
+		return ErrTooManyRequests
+	}
+	if waits {
+		return p.delay(f, w, encode, client)
 	}
 	before := p.queued
-	if p.line.Len() > 0 || p.next != nil && p.next.full() {
-		if err := p.delay(p.flow(ctx, w), w, encode, client); err != nil {
-			return err
-		}
-	} else if err := p.join(w, encode, client); err != nil {
-		return err
-	}
-	if lag > DiskKeepsUp {
-		p.lagging.Add(p.flow(ctx, w), p.queued-before)
-	} else {
-		p.lagging.Reset()
-	}
-	return nil
+	err := p.join(w, encode, client)
+	p.reserve.Take(f, p.queued-before)
+	return err
 }
 
 // join adds a request to the next batch, which has room for it. The caller holds p.mu.

@@ -37,7 +37,7 @@ type testHost struct{}
 func (testHost) CheckLevel(fsm.Kind) error                        { return nil }
 func (testHost) CompleteResponse(context.Context, *kv.Owed) error { return nil }
 func (testHost) TimeoutError() error                              { return ErrTimeout }
-func (testHost) DiskLag() DiskLag                                 { return DiskKeepsUp }
+func (testHost) DiskRoom() (int64, bool)                          { return 1 << 30, false }
 func (testHost) Forward(context.Context, uint64, []byte) ([]byte, error) {
 	return nil, errors.New("alone")
 }

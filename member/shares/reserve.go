@@ -1,0 +1,45 @@
+package shares
+
+// A Reserve divides the last room in something that fills up. A flow may take a quarter of the room that is
+// left, and a caller half. So some is left for others, however many take from it, also through other
+// members. These are dynamic thresholds (Choudhury and Hahne, 1998). The user of a Reserve guards it.
+type Reserve struct {
+	callers map[Caller]int64
+	flows   map[Flow]int64
+}
+
+// maxTakers bounds the callers and the flows that a Reserve knows. Further callers count as one, and
+// further flows only for their callers.
+const maxTakers = 10_000
+
+// Allows reports whether a flow may take more while so much room is left.
+func (r *Reserve) Allows(f Flow, left int64) bool {
+	f.Caller = r.known(f.Caller)
+	return 4*r.flows[f] < left && 2*r.callers[f.Caller] < left
+}
+
+// Take counts what a flow takes. The member itself may take all.
+func (r *Reserve) Take(f Flow, n int) {
+	if f.IsMember() {
+		return
+	}
+	if r.callers == nil {
+		r.callers, r.flows = make(map[Caller]int64), make(map[Flow]int64)
+	}
+	f.Caller = r.known(f.Caller)
+	r.callers[f.Caller] += int64(n)
+	if _, known := r.flows[f]; known || len(r.flows) < maxTakers {
+		r.flows[f] += int64(n)
+	}
+}
+
+// known returns the caller for whom c counts.
+func (r *Reserve) known(c Caller) Caller {
+	if _, known := r.callers[c]; !known && !c.IsMember() && len(r.callers) >= maxTakers {
+		return Caller{Addr: local}
+	}
+	return c
+}
+
+// Reset forgets what was taken.
+func (r *Reserve) Reset() { *r = Reserve{} }
