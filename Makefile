@@ -75,6 +75,12 @@ check: ## what to run before a change is sent; under three minutes
 test: ## everything that needs nothing but Go
 	$(GO) test -p $(PACKAGES_AT_ONCE) $(LONGEST) ./...
 
+# TestParting and the gateway's tests take most of the time.
+GRPC_GO_SKIP ?= ^Test(Parting|Gateway|WebSocket|Door_tenThousand)
+.PHONY: grpc-go
+grpc-go: ## the tests of api with --client-server grpc
+	$(GO) test ./api -skip '$(GRPC_GO_SKIP)' -grpc-go
+
 race: ## the same with the race detector; -short leaves out repetitions
 	$(GO) test -p $(PACKAGES_AT_ONCE) -vet=off -race -short $(RACE)
 
@@ -276,6 +282,7 @@ backups: $(TOOLS)/seaweedfs/bin/weed ## weeks of backups in fake time, and a rea
 full: ## every test in its long form, for some hours; .ci/run has the short ones
 	bash .ci/run
 	$(MAKE) lint race deploy-test certlint acme console formats simulation partitions histories follow kills trials starts patroni recoveries trust backups bench-test release packages
+	$(MAKE) grpc-go GRPC_GO_SKIP=
 
 release: ## archives, packages, an image and their checksums, in dist; RELEASE_KEY=FILE signs them
 	cd deploy/release && $(GO) run . $(if $(RELEASE_KEY),-key $(abspath $(RELEASE_KEY)))

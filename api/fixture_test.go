@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"flag"
 	"math/big"
 	"net"
 	"net/url"
@@ -103,6 +104,8 @@ type fixture struct {
 	metrics []url.URL
 }
 
+var grpcGo = flag.Bool("grpc-go", false, "serve clients with grpc-go's server, as --client-server grpc does")
+
 // start runs a server with one client socket for the schemes (all on one
 // port) and one metrics socket; it is closed and checked for leaked
 // goroutines at the end of the test.
@@ -118,7 +121,7 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	must(t, err)
 	o := Options{
 		Backend: f.backend, Listeners: ls, Registry: prometheus.NewRegistry(),
-		Log: zerolog.New(f.log).Level(zerolog.DebugLevel), StopTimeout: 2 * time.Second,
+		Log: zerolog.New(f.log).Level(zerolog.DebugLevel), StopTimeout: 2 * time.Second, GRPCServer: *grpcGo,
 	}
 	if strings.Contains(schemes, "https") {
 		f.pki = newTestPKI(t)
