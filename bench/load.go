@@ -33,6 +33,9 @@ const (
 // bulkPuts is how many keys a transaction of opBulk puts; servers allow 128.
 const bulkPuts = 100
 
+// refusedPause is how long a client of opBulk waits when the member's disk is behind.
+const refusedPause = 200 * time.Millisecond
+
 // opTimeout bounds one request; etcd itself gives up after 7 s.
 const opTimeout = 15 * time.Second
 

@@ -168,7 +168,7 @@ func (w *worker) bulk(ctx context.Context, from int) error {
 	}
 	for {
 		_, err := w.client.Txn(ctx).Then(puts...).Commit()
-		if !errors.Is(err, rpctypes.ErrTooManyRequests) || pause(ctx, 20*time.Millisecond) != nil { // the member's disk is behind
+		if !errors.Is(err, rpctypes.ErrTooManyRequests) || pause(ctx, refusedPause) != nil {
 			return err
 		}
 	}
