@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/gather"
 )
 
 var (
@@ -22,18 +23,9 @@ var (
 // first.
 const retryRead = 20 * time.Millisecond
 
-const (
-	// After a round of gatherSome reads or more, more reads are likely to follow. The next round
-	// waits up to gatherFirst for the first of them.
-	gatherSome, gatherFirst = 4, 20 * time.Millisecond
-	// After a round of gatherMany reads or more, the next round tries to grow. It waits up to
-	// gatherTimes as long as the last round took.
-	gatherMany, gatherTimes = 16, 3
-	// gatherMost bounds how long reads wait for more reads.
-	gatherMost = 20 * time.Millisecond
-	// gatherCalm bounds the number of rounds between two attempts to grow.
-	gatherCalm = 64
-)
+// After a round of gatherSome reads or more, more reads are likely to follow. The next round
+// waits up to gatherFirst for the first of them.
+const gatherSome, gatherFirst = 4, 20 * time.Millisecond
 
 // ReadIndex waits until this member's Machine has applied everything that any member
 // acknowledged before the call (section 6.4 of the raft thesis). Without a leader it waits until
@@ -66,9 +58,7 @@ type readRounds struct {
 	ended  bool                       // no round starts any more
 	waits  map[uint64][]chan struct{} // waits for the Machine, by index
 
-	// For gather: calm is the number of rounds until the next attempt to grow, and calmed the
-	// number of rounds that it waited for the last one.
-	calm, calmed int
+	sizes gather.Rounds // of the goroutine that runs rounds
 }
 
 var closedChan = func() chan struct{} {
@@ -111,38 +101,15 @@ func (r *readRounds) join() *readRound {
 	return r.next
 }
 
-// gather waits a moment until as many reads have joined the next round as the last one had.
-// Clients that got their answers are likely to send as many reads again, and a round costs the
-// same for any number of reads. Once the first read has joined, gather waits for the others no
-// longer than the last round took.
-//
-// After a round of many reads it waits longer, and for half as many more. The more reads share a
-// round, the less processor time each costs. Rounds cannot grow if all clients are already waiting
-// for their answers. So after a failed attempt gather tries to grow more and more rarely.
+// gather waits a moment for the reads of the next round, after one with so many took so long. Its
+// time counts from the first read.
 func (r *readRounds) gather(reads int, took time.Duration) {
 	var first time.Duration
 	if reads >= gatherSome {
 		first = gatherFirst
 	}
-	if !r.awaitJoined(1, first) {
-		return
-	}
-	wanted := reads
-	if reads >= gatherMany {
-		took *= gatherTimes
-		if r.calm == 0 {
-			wanted += reads / 2
-		}
-	}
-	came := r.awaitJoined(wanted, min(took, gatherMost))
-	switch {
-	case wanted == reads:
-		r.calm = max(r.calm-1, 0)
-	case came:
-		r.calmed = 0
-	default:
-		r.calmed = min(max(2*r.calmed, 1), gatherCalm)
-		r.calm = r.calmed
+	if wanted := r.sizes.Begin(reads); r.awaitJoined(1, first) {
+		r.awaitJoined(wanted, gather.Limit(reads, took))
 	}
 }
 

@@ -40,7 +40,7 @@ func TestNode_readsWhileClosing(t *testing.T) {
 	}
 }
 
-// A round waits longer while more reads come. If none come, it tries that more and more rarely.
+// A round waits longer while more reads come.
 func TestReadRounds_gather(t *testing.T) { synctest.Test(t, testGather) }
 
 func testGather(t *testing.T) {
@@ -66,7 +66,7 @@ func testGather(t *testing.T) {
 		r.join()
 		return had
 	}
-	const long, short = time.Minute, time.Millisecond
+	const long = time.Minute
 	if had := gather(1, long, 0); had != 0 {
 		t.Fatalf("of a single read no other is waited for, but %d joined", had)
 	}
@@ -75,15 +75,5 @@ func testGather(t *testing.T) {
 	}
 	if had := gather(20, long, 30); had < 30 {
 		t.Fatalf("%d had joined, want half as many again", had)
-	}
-	tries := 0
-	for range 200 {
-		if r.calm == 0 {
-			tries++
-		}
-		gather(gatherMany, short, gatherMany)
-	}
-	if tries < 2 || tries > 10 {
-		t.Fatalf("of 200 rounds without more reads %d tried to grow", tries)
 	}
 }

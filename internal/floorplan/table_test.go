@@ -45,11 +45,11 @@ var rows = map[string][]string{
 	"member/lease":      {"kv"},
 	"member/membership": {"raftstore", "raftstore/mesh", "raftstore/fsm"},
 	"member/offline":    {"raftstore", "raftstore/fsm", "kv", "internal/etcdlog"},
-	"member/proposal":   {"member/shares", "raftstore", "raftstore/mesh", "raftstore/fsm", "kv", "auth"},
+	"member/proposal":   {"member/shares", "raftstore", "raftstore/mesh", "raftstore/fsm", "kv", "auth", "internal/gather"},
 	"member/shares":     {},
 
 	// Floor 1: the engines, which never know each other.
-	"raftstore":                    {"raftstore/mesh", "raftstore/wal", "internal/prom", "internal/repeats"},
+	"raftstore":                    {"raftstore/mesh", "raftstore/wal", "internal/gather", "internal/prom", "internal/repeats"},
 	"raftstore/mesh":               {"internal/prom", "internal/repeats", "internal/tcpconn"},
 	"raftstore/wal":                {},
 	"raftstore/fsm":                {"kv", "auth", "pki/ledger", "bootstrap/discovery/registry", "internal/readahead"},
@@ -83,6 +83,7 @@ var rows = map[string][]string{
 	"internal/durable":    {},
 	"internal/etcdlog":    {},
 	"internal/floorplan":  {},
+	"internal/gather":     {},
 	"internal/grpcloop":   {},
 	"internal/lockpb":     {},
 	"internal/logging":    {},

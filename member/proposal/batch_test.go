@@ -88,6 +88,7 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 		t.Fatalf("a batch of %d requests, and %d in line", len(p.next.waiters), p.line.Len())
 	}
 	a, _ := p.nextBatch()
+	p.hold.lastSent = time.Now().Add(-batchPause)
 	b, _ := p.nextBatch()
 	if a.id+1 != b.id || p.queued != 0 {
 		t.Fatalf("batches %d and %d, %d bytes queued", a.id, b.id, p.queued)
@@ -116,7 +117,7 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 	}
 	waits := func() {
 		t.Helper()
-		p.lastSent = time.Now().Add(time.Hour) // however slow this test is
+		p.hold.lastSent = time.Now().Add(time.Hour) // however slow this test is
 		if b, wait := p.nextBatch(); b != nil || wait < time.Hour {
 			t.Fatalf("the next batch waits %v", wait)
 		}
@@ -145,7 +146,7 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 	second := leaves(4)
 	add(1)
 	waits()
-	p.lastSent = time.Now().Add(-batchPause)
+	p.hold.lastSent = time.Now().Add(-batchPause)
 	third := leaves(1)
 	add(1)
 	waits()

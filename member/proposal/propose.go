@@ -16,11 +16,8 @@ import (
 )
 
 const (
-	// inFlight bounds how many batches wait for their outcome at once. A small batch costs the
-	// members about as much as a large one. So while one is in flight, the next waits until it has
-	// half of all requests, but at most batchPause after the last one was sent.
-	inFlight   = 4
-	batchPause = 40 * time.Millisecond
+	// inFlight bounds how many batches wait for their outcome at once.
+	inFlight = 4
 	// queueBytes bounds the requests in the queue, in bytes.
 	queueBytes = 64 << 20
 	// retryPropose is the pause before a batch that was definitely not proposed is proposed
@@ -61,8 +58,7 @@ type Proposer struct {
 	reserve  shares.Reserve         // bytes that went into batches since the disk is behind
 	nextID   uint64
 	proposed map[uint64]*batch // sent by this member, and without an outcome
-	lastSent time.Time         // when the newest batch left the queue
-	holding  bool              // next waits for more requests
+	hold     hold              // how long next waits for more requests
 	opened   uint64            // newest term known to have begun
 	spares   []buffers         // of batches that were answered; one for each in flight
 	ended    bool              // the member stops, and new requests are refused
@@ -206,7 +202,7 @@ func (p *Proposer) join(w weight, encode func([]byte) ([]byte, error), client *w
 	p.count(b.size() - before)
 	if len(b.waiters) == 1 {
 		wait.Signal(p.wake)
-	} else if p.holding && p.ripe() {
+	} else if p.hold.holding && p.ripe() {
 		wait.Signal(p.grew)
 	}
 	return nil

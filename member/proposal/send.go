@@ -50,22 +50,22 @@ func (p *Proposer) nextBatch() (b *batch, delay time.Duration) {
 		return nil, 0
 	}
 	now := time.Now()
-	if p.holding = !p.ripe(); p.holding {
-		if delay = p.lastSent.Add(batchPause).Sub(now); delay > 0 {
+	if p.hold.holding = !p.ripe(); p.hold.holding {
+		if delay = p.hold.until(len(p.proposed)).Sub(now); delay > 0 {
 			return nil, delay
 		}
 	}
-	b, p.next, p.holding = p.next, nil, false
+	b, p.next = p.next, nil
 	p.queued -= b.size()
 	p.proposed[b.id] = b
-	p.lastSent = now
+	p.hold.sent(len(b.waiters), now)
 	p.fill(now)
 	return b, 0
 }
 
 // ripe reports whether the next batch should be sent at once. The caller holds p.mu.
 func (p *Proposer) ripe() bool {
-	return len(p.proposed) == 0 || p.ended || p.next.full() || 2*len(p.next.waiters) >= int(p.pending.Load())
+	return p.ended || p.next.full() || p.hold.enough(len(p.next.waiters), len(p.proposed), int(p.pending.Load()))
 }
 
 // Run sends batches until the member stops. Then it answers the requests in the queue with
@@ -89,6 +89,7 @@ func (p *Proposer) forget(b *batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.proposed, b.id)
+	p.hold.answered(len(b.waiters), time.Now())
 	p.unapplied.Add(-int64(b.size()))
 }
 
