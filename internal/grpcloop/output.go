@@ -198,7 +198,7 @@ func (c *conn) fill() {
 				c.conclude(call, call.status, http.StatusOK)
 			}
 			if call.stream != nil && call.left <= maxUnsent {
-				call.stream.wake()
+				call.stream.room.give()
 			}
 		}
 		clear(waiting[len(c.blocked):])

@@ -18,7 +18,9 @@ const maxUnsent = 64 << 10
 // A stream is a call with many messages, as its handler sees it.
 type stream struct {
 	*call
-	signal chan struct{} // has one when something came, or room for messages
+	// One goroutine may wait to read while another one waits to send.
+	came signal // something came
+	room signal // there is room for messages
 
 	// Under conn.mu.
 	in      []byte // what came, and was not read yet
@@ -30,7 +32,7 @@ var _ grpc.ServerStream = (*stream)(nil)
 
 // openStream begins a stream.
 func (c *call) openStream() {
-	s := &stream{call: c, signal: make(chan struct{}, 1)}
+	s := &stream{call: c, came: make(signal, 1), room: make(signal, 1)}
 	c.conn.mu.Lock()
 	c.stream, c.running = s, true
 	c.conn.streams++
@@ -46,29 +48,30 @@ func (c *call) runStream() {
 	c.conn.flush()
 }
 
-func (s *stream) wake() {
+// A signal wakes one goroutine, now or when it waits next.
+type signal chan struct{}
+
+func (s signal) give() {
 	select {
-	case s.signal <- struct{}{}:
+	case s <- struct{}{}:
 	default:
 	}
 }
 
-// take adds what the client sent. length is what it used of the window.
+// take adds what the client sent. length is what it used of the window. conn.mu is held.
 func (s *stream) take(b []byte, length int) error {
-	s.conn.mu.Lock()
-	defer s.conn.mu.Unlock()
 	if s.unread += length; s.unread > streamWindow {
 		return http2.StreamError{StreamID: s.id, Code: http2.ErrCodeFlowControl}
 	}
 	s.in = append(s.in, b...)
-	s.wake()
+	s.came.give()
 	return nil
 }
 
 // await waits for a signal, or the end of the call.
-func (s *stream) await() error {
+func (s *stream) await(what signal) error {
 	select {
-	case <-s.signal:
+	case <-what:
 		return nil
 	case <-s.Done():
 		return status.FromContextError(s.Err()).Err()
@@ -91,7 +94,7 @@ func (s *stream) RecvMsg(m any) error {
 		if b != nil {
 			return s.conn.decode(b, m)
 		}
-		if err := s.await(); err != nil {
+		if err := s.await(s.came); err != nil {
 			return err
 		}
 	}
@@ -154,7 +157,7 @@ func (s *stream) SendMsg(m any) error {
 		if ok, err := s.trySend(data); ok || err != nil {
 			return err
 		}
-		if err := s.await(); err != nil {
+		if err := s.await(s.room); err != nil {
 			data.free()
 			return err
 		}

@@ -19,16 +19,13 @@ const prefix = 5
 // takeData takes a part of what the client sends in a call.
 func (c *conn) takeData(f *http2.DataFrame) error {
 	call, err := c.receive(f)
-	switch {
-	case call == nil || err != nil:
-		return err // a call that is gone has ended, and the client does not know yet
-	case call.stream != nil:
-		return call.stream.take(f.Data(), int(f.Length))
+	if call == nil || err != nil {
+		return err
 	}
 	return call.takePart(f.Data(), int(f.Length), f.StreamEnded())
 }
 
-// receive counts a data frame, and finds its call.
+// receive counts a data frame. It gives the data to a stream, or returns the unary call that it is for.
 func (c *conn) receive(f *http2.DataFrame) (*call, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,13 +44,16 @@ func (c *conn) receive(f *http2.DataFrame) (*call, error) {
 	}
 	call := c.calls[f.StreamID]
 	if call == nil {
-		return nil, nil
+		return nil, nil // it has ended, and the client does not know yet
 	}
 	if call.received {
 		return nil, http2.StreamError{StreamID: f.StreamID, Code: http2.ErrCodeStreamClosed}
 	}
 	call.received = f.StreamEnded()
-	call.running = call.running || call.received // its handler begins now
+	if call.stream != nil { // under this lock, or the handler could see the end before the last message
+		return nil, call.stream.take(f.Data(), int(f.Length))
+	}
+	call.running = call.received // its handler begins now
 	return call, nil
 }
 
