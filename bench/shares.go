@@ -89,7 +89,7 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 	}
 	beside, err := f.polite(ctx, k, leader, b.duration)
 	got := <-ended
-	if err := errors.Join(err, got.err); err != nil {
+	if err := errors.Join(err, got.err, leader.dropHistory(ctx)); err != nil {
 		return nil, err
 	}
 	seconds := (b.warmup + b.duration + politeTimeout).Seconds()
@@ -97,6 +97,20 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 		float64(len(beside)) / float64(len(alone)), millis(percentile(beside, 0.5)), millis(percentile(beside, 0.99)), millis(percentile(alone, 0.99)),
 		float64(got.answers[0]) / seconds, float64(got.answers[1]) / seconds,
 	}, nil
+}
+
+// dropHistory makes room for the next round. A full store refuses everybody's puts, which says nothing
+// about shares.
+func (m *member) dropHistory(ctx context.Context) error {
+	status, err := m.status(ctx)
+	if err != nil {
+		return err
+	}
+	if len(status.Errors) > 0 {
+		return fmt.Errorf("after the flood the leader reports %q; if its quota is used up, choose a shorter -duration", status.Errors)
+	}
+	_, err = pb.NewKVClient(m.conn).Compact(ctx, &pb.CompactionRequest{Revision: status.Header.Revision, Physical: true})
+	return err
 }
 
 // flood runs a flood in a process of its own. That yields to the others, as if it were on
