@@ -80,11 +80,11 @@ func (s source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// hold makes the reader wait while too much is under way for this client.
+// hold makes the reader wait while too much waits to be written to this client.
 func (c *conn) hold() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !c.ended && (len(c.out) > maxOutput || c.abandoned > maxAbandoned) {
+	for !c.ended && len(c.out) > maxOutput {
 		c.eased.Wait()
 	}
 	if c.ended {

@@ -139,6 +139,36 @@ func TestFlood_endsConnection(t *testing.T) {
 	}
 }
 
+// The bound on calls that were reset also holds within one read of the server.
+func TestFlood_resetsInOneWrite(t *testing.T) {
+	const calls = 3 * maxAbandoned
+	began, release := make(chan struct{}, calls), make(chan struct{})
+	f := start(t, &service{talk: func(grpc.ServerStream) error {
+		began <- struct{}{}
+		<-release
+		return nil
+	}}, nil)
+	w := dial(t, f)
+	var burst bytes.Buffer
+	w.Framer = http2.NewFramer(&burst, nil)
+	for n := range uint32(calls) {
+		_ = errors.Join(w.begin(2*n+1, talkMethod), w.WriteRSTStream(2*n+1, http2.ErrCodeCancel)) // into memory
+	}
+	if _, err := burst.WriteTo(w.Conn); err != nil {
+		t.Fatal(err)
+	}
+	for range maxAbandoned + 1 {
+		await(t, began, "a handler")
+	}
+	if more := len(began); more > 0 {
+		t.Errorf("%d handlers ran at once", maxAbandoned+1+more)
+	}
+	close(release)
+	for range calls - maxAbandoned - 1 {
+		await(t, began, "the other handlers, after the first ones have ended")
+	}
+}
+
 func talkUntilEnd(running *atomic.Int32) talk {
 	return func(ss grpc.ServerStream) error {
 		running.Add(1)

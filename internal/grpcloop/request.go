@@ -223,6 +223,9 @@ func (c *conn) accept(id uint32, ended bool) (*call, error) {
 	if id <= c.last {
 		return nil, c.takeTrailers(id)
 	}
+	for c.abandoned > maxAbandoned { // for each call, because one read may bring a thousand with their resets
+		c.eased.Wait()
+	}
 	if c.refuseAll {
 		return nil, nil // the client knows that it has to make this call elsewhere
 	}
