@@ -24,7 +24,7 @@ type row struct {
 	before []string
 	// asks: both run it on one server, whose answer may change by itself.
 	asks bool
-	// soon: only as text, since etcd answers otherwise some seconds later.
+	// soon: only as text, and with either version, since etcd lowers that by itself at some moment.
 	soon bool
 	// in names the test that does it instead, where this takes more than a line.
 	in string
@@ -209,5 +209,8 @@ func (b *bench) try(r row, endpoint, line string, run func(args []string) outcom
 	}
 	got := run(words(line))
 	got.stdout = strings.ReplaceAll(chosenPattern.ReplaceAllString(got.stdout, "N"), endpoint, "ENDPOINT")
+	if r.soon {
+		got.stdout = strings.ReplaceAll(got.stdout, "cluster version 3.6", "cluster version 3.7")
+	}
 	return got
 }
