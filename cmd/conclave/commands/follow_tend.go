@@ -278,13 +278,12 @@ func (f *follower) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	at := &pb.HashKVRequest{Revision: st.GetRevision()}
-	there, err := f.maintenance().HashKV(ctx, at, untilReady)
-	if err = rpctypes.Error(err); err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
+	there, err := hashAt(ctx, f.maintenance(), st.GetRevision())
+	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 		return f.sourceError(err)
 	}
-	here, failed := pb.NewMaintenanceClient(f.cluster.ActiveConnection()).HashKV(ctx, at, untilReady)
-	switch failed = rpctypes.Error(failed); {
+	here, failed := hashAt(ctx, pb.NewMaintenanceClient(f.cluster.ActiveConnection()), st.GetRevision())
+	switch {
 	case errors.Is(err, rpctypes.ErrCompacted), errors.Is(failed, rpctypes.ErrCompacted):
 		return nil
 	case failed != nil:
@@ -293,7 +292,26 @@ func (f *follower) compare(ctx context.Context) error {
 		return nil
 	case here.GetHash() != there.GetHash():
 		return fmt.Errorf("the copy differs from %s at revision %d (HashKV %d and %d): do not cut over; compare the source's members with \"endpoint hashkv --cluster\", and follow it with a new cluster",
-			f.name(), at.GetRevision(), here.GetHash(), there.GetHash())
+			f.name(), st.GetRevision(), here.GetHash(), there.GetHash())
 	}
 	return nil
+}
+
+// hashAt asks a cluster for its hash at a revision. A member answers from what it has applied,
+// which may be less than another one has reported: then it asks again.
+func hashAt(ctx context.Context, cluster pb.MaintenanceClient, revision int64) (*pb.HashKVResponse, error) {
+	for limit := time.Now().Add(followPatience); ; {
+		hash, err := cluster.HashKV(ctx, &pb.HashKVRequest{Revision: revision}, untilReady)
+		if err = rpctypes.Error(err); !errors.Is(err, rpctypes.ErrFutureRev) {
+			return hash, err
+		}
+		if time.Now().After(limit) {
+			return nil, fmt.Errorf("revision %d has not arrived in %v: see \"conclave endpoint status --cluster\" for who is behind", revision, followPatience)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(followPause / 5):
+		}
+	}
 }

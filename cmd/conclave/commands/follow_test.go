@@ -1,13 +1,18 @@
 package commands
 
 import (
+	"context"
 	"errors"
+	"math"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -65,4 +70,29 @@ etcd_debugging_mvcc_watch_stream_total 3
 	if len(at.requests) != 1 || at.requests["3.5"] != 42 || at.watches != 3 {
 		t.Errorf("read %+v", at)
 	}
+}
+
+// lagging has a revision only after some questions for it.
+type lagging struct {
+	pb.MaintenanceClient
+	questions int
+}
+
+func (l *lagging) HashKV(_ context.Context, r *pb.HashKVRequest, _ ...grpc.CallOption) (*pb.HashKVResponse, error) {
+	if l.questions--; l.questions >= 0 {
+		return nil, rpctypes.ErrGRPCFutureRev
+	}
+	return &pb.HashKVResponse{HashRevision: r.GetRevision()}, nil
+}
+
+// One member tells the revision, and another one may be asked for its hash.
+func TestFollow_comparesWithAMemberThatLags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if hash, err := hashAt(t.Context(), &lagging{questions: 3}, 7); err != nil || hash.GetHashRevision() != 7 {
+			t.Errorf("a member that catches up: %v, %v", hash, err)
+		}
+		if _, err := hashAt(t.Context(), &lagging{questions: math.MaxInt}, 7); err == nil || !strings.Contains(err.Error(), "revision 7 has not arrived") {
+			t.Errorf("a member that stays behind: %v", err)
+		}
+	})
 }
