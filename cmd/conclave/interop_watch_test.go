@@ -155,6 +155,8 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 				last = "ZW5k"
 			case f == "simple" && hex == "--hex":
 				last = `\x65\x6e\x64`
+			case f == "fields": // a line at a time, and the lease comes after the value
+				last = "end\"\n\"Lease\" : 0"
 			}
 			sessions = append(sessions, session{nil, []string{"watch", "", "--prefix", "--rev", "2", "--prev-kv", "-w", f, hex}, last})
 		}
