@@ -12,9 +12,12 @@ const (
 )
 
 // A Window follows one reader. It grows while the reader goes on in the file, forwards or backwards,
-// and shrinks when the reader jumps. So little is read in vain where records lie scattered. The zero
-// value is ready for use.
-type Window struct{ from, size uintptr }
+// and shrinks when the reader jumps. So little is read in vain where records lie scattered. At its
+// largest, the kernel reads the next one while the reader is in this one. The zero value is ready for use.
+type Window struct {
+	from, size uintptr
+	next       uintptr // beginning of a largest window that was asked for in advance
+}
 
 // Reach says that the reader has come to b. Memory that is no mapped file does no harm.
 func (w *Window) Reach(b []byte) {
@@ -30,14 +33,28 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 		if at-w.from < w.size {
 			continue
 		}
+		before := *w
 		if near := at+w.size-w.from < 3*w.size; near {
 			w.size = min(2*w.size, most)
 		} else {
 			w.size = max(w.size/4, least)
 		}
 		w.from = at &^ (w.size - 1)
-		for part := uintptr(0); part < w.size; part += request {
-			read(w.from+part, min(w.size, request))
+		if w.from != w.next {
+			w.ask(w.from, read)
 		}
+		if w.next = 0; before.size == most && w.size == most {
+			if w.next = w.from + most; w.from < before.from {
+				w.next = w.from - most
+			}
+			w.ask(w.next, read)
+		}
+	}
+}
+
+// ask has the kernel read a window that begins at from.
+func (w *Window) ask(from uintptr, read func(from, size uintptr)) {
+	for part := uintptr(0); part < w.size; part += request {
+		read(from+part, min(w.size, request))
 	}
 }

@@ -14,14 +14,17 @@ func TestWindow_follows(t *testing.T) {
 		nth          func(i int) int
 		waits, bytes int // at most
 	}{
-		{"forwards", func(i int) int { return i }, records / 100, records * record * 11 / 10},
-		{"backwards", func(i int) int { return records - i }, records / 100, records * record * 11 / 10},
+		{"forwards", func(i int) int { return i }, 10, records * record * 11 / 10},
+		{"backwards", func(i int) int { return records - i }, 10, records * record * 11 / 10},
 		{"at random", func(i int) int { return order[i] }, records, records * least * 3 / 2},
 	} {
 		var w Window
 		asked, waits, bytes := map[uintptr]bool{}, 0, 0
 		for i := range records {
-			at, before := uintptr(base+tt.nth(i)*record), bytes
+			at := uintptr(base + tt.nth(i)*record)
+			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {
+				waits++
+			}
 			w.reach(at, at+record, func(from, size uintptr) {
 				for part := from; part < from+size; part += least {
 					if !asked[part] || tt.name == "at random" { // whose file is too large for the cache
@@ -30,9 +33,6 @@ func TestWindow_follows(t *testing.T) {
 					asked[part] = true
 				}
 			})
-			if bytes > before {
-				waits++
-			}
 			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {
 				t.Fatalf("%s: record %d was not asked for", tt.name, i)
 			}
