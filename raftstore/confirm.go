@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -69,11 +68,8 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 			f()
 		}
 	}()
-	// One timer for both: most answers come before the first, and each timer that somebody waits for
-	// may wake a thread.
-	late := time.NewTimer(n.cfg.ElectionTimeout / 100)
-	defer late.Stop()
-	askedAll := false
+	late := n.confirmLate.After(n.cfg.ElectionTimeout / 100)
+	var over <-chan struct{} // nil until it is late: most answers come before, and then need no timer
 	for ask(need); yes < need && waiting > 0; {
 		select {
 		case a := <-answers:
@@ -82,15 +78,13 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 				yes++
 			}
 			ask(need)
-		case <-late.C:
-			if askedAll {
-				return errDeposed
-			}
-			askedAll = true
-			late.Reset(n.cfg.ElectionTimeout)
+		case <-late:
+			limit, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
+			forget = append(forget, cancel)
+			late, over = nil, limit.Done()
 			n.confirmFirst.CompareAndSwap(first, first+uint64(need))
 			ask(len(others) + need)
-		case <-ctx.Done():
+		case <-over:
 			return errDeposed
 		case <-n.ctx.Done():
 			return ErrStopped

@@ -15,6 +15,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/prom"
+	"github.com/conclave-kv/conclave/internal/wait"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
@@ -117,6 +118,7 @@ type Node struct {
 	openTerm atomic.Uint64 // newest term that this member has opened as the leader
 	// confirmFirst selects the voter that confirmLead asks first.
 	confirmFirst atomic.Uint64
+	confirmLate  wait.SharedTimer
 
 	// instances has room for one. It is held while one instance of raft replaces another.
 	instances chan struct{}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/gather"
+	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 var (
@@ -36,12 +37,10 @@ func (n *Node) ReadIndex(ctx context.Context) error {
 	if r == nil {
 		return n.reads.confirmAlone(ctx)
 	}
-	select {
-	case <-r.done: // also closed soon after the node has stopped
-		return r.err
-	case <-ctx.Done():
+	if _, ok := wait.Receive(ctx, r.done, &n.reads.timer); !ok { // also closed soon after the node has stopped
 		return ctx.Err()
 	}
+	return r.err
 }
 
 // readRounds shares confirmations among concurrent reads. A read that comes while a round is
@@ -49,6 +48,7 @@ func (n *Node) ReadIndex(ctx context.Context) error {
 type readRounds struct {
 	node    *Node
 	running sync.WaitGroup
+	timer   wait.SharedTimer
 
 	mu     sync.Mutex
 	next   *readRound    // not started; new reads join it
@@ -128,12 +128,12 @@ func (r *readRounds) awaitJoined(reads int, limit time.Duration) bool {
 	enough := make(chan struct{})
 	r.enough, r.wanted = enough, reads
 	r.mu.Unlock()
-	wait := time.NewTimer(limit)
-	defer wait.Stop()
+	late := time.NewTimer(limit)
+	defer late.Stop()
 	select {
 	case <-enough:
 		return true
-	case <-wait.C:
+	case <-late.C:
 	case <-r.node.ctx.Done():
 	}
 	r.mu.Lock()

@@ -1,5 +1,5 @@
-// Package wait has two small things that loops in the background do: wait for a time that
-// a context may cut short, and wake another loop.
+// Package wait has small things that loops and requests do: wait for a time that a context may
+// cut short, wake another loop, and wait for an answer without a timer of their own.
 //
 // It knows no other package, and owns no goroutine.
 package wait

@@ -50,6 +50,7 @@ type Proposer struct {
 
 	heavy     shares.Turn // held by the one heavy request of this member that is not applied yet
 	forwarded forwarded
+	timer     wait.SharedTimer // of the requests that wait for their outcome
 
 	mu       sync.Mutex
 	next     *batch                 // the next one to be sent; nil if it has no request yet
@@ -135,21 +136,20 @@ func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]
 	}
 	p.pending.Add(1)
 	defer p.pending.Add(-1)
-	select {
-	case r := <-client.result:
-		waiterPool.Put(client)
-		if r.Owed != nil {
-			r.Err = p.host.CompleteResponse(ctx, r.Owed)
-		}
-		if noOutcome(r.Err) {
-			p.failed.Add(1)
-		}
-		return r.Response, r.Err
-	case <-ctx.Done():
+	r, ok := wait.Receive(ctx, client.result, &p.timer)
+	if !ok {
 		client.giveUp()
 		p.failed.Add(1)
 		return nil, ContextError(ctx)
 	}
+	waiterPool.Put(client)
+	if r.Owed != nil {
+		r.Err = p.host.CompleteResponse(ctx, r.Owed)
+	}
+	if noOutcome(r.Err) {
+		p.failed.Add(1)
+	}
+	return r.Response, r.Err
 }
 
 // noOutcome reports whether the outcome of a request is unknown after err.
