@@ -31,7 +31,7 @@ type conn struct {
 	headers headerReader
 	taken   int64 // bytes of data that the client may not send again yet
 	pings   pingGuard
-	lonely  int // calls in a row that came alone
+	lonely  int // calls in a row that came alone, less slowCalls for each that took long
 
 	here  atomic.Pointer[call] // the one whose handler the reader runs; nil: it reads
 	swept atomic.Bool          // the sweeper looks at this connection

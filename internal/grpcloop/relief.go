@@ -14,9 +14,11 @@ import (
 const (
 	// aloneCalls is how many calls in a row have to come alone before this begins.
 	aloneCalls = 16
-	// slowCalls is how many more come first after a handler that took long. The next ones are likely
-	// to take long too.
-	slowCalls = 1000
+	// slowCalls is how many of them a handler that took long cancels out. So this goes on through the
+	// hiccups of a busy machine, but at most one call in a hundred keeps the connection from being read.
+	slowCalls = 100
+	// mostCalls bounds how many count.
+	mostCalls = 5 * slowCalls
 	// sweepInterval is the time between two looks of the sweeper. A handler that it sees twice
 	// takes long.
 	sweepInterval = 2 * time.Millisecond
@@ -49,10 +51,13 @@ func (c *conn) alone() bool {
 	if len(c.calls)-c.streams != 1 || c.reader.Buffered() > 0 {
 		c.lonely = min(c.lonely, 0)
 	} else {
-		c.lonely++
+		c.lonely = min(c.lonely+1, mostCalls)
 	}
 	return c.lonely > aloneCalls
 }
+
+// tookLong notes that a handler has kept the connection from being read.
+func (c *conn) tookLong() { c.lonely -= slowCalls }
 
 // A sweeper looks at the connections whose readers run handlers. It runs only while there are some.
 type sweeper struct {
@@ -99,7 +104,7 @@ func (s *sweeper) sweep() bool {
 		delete(s.conns, c)
 		if now != nil && c.here.CompareAndSwap(now, nil) {
 			s.running.Go(func() {
-				c.lonely = -slowCalls
+				c.tookLong()
 				c.read()
 			})
 		}

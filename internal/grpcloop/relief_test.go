@@ -1,6 +1,7 @@
 package grpcloop
 
 import (
+	"bufio"
 	"context"
 	"testing"
 	"time"
@@ -53,5 +54,27 @@ func TestRelief_longHandler(t *testing.T) {
 		<-entered
 		cancel()
 		<-leave
+	}
+}
+
+// A few long handlers do not end the quick way for the others, and many hold up the reader seldom.
+func TestRelief_shareOfCallsOnTheReader(t *testing.T) {
+	const calls = 10_000
+	for _, c := range []struct{ longEvery, least, most int }{
+		{longEvery: 300, least: calls * 99 / 100, most: calls},
+		{longEvery: 1, least: 1, most: calls / 100},
+	} {
+		k, here := &conn{calls: map[uint32]*call{1: {}}, reader: new(bufio.Reader)}, 0
+		for i := 1; i <= calls; i++ {
+			if !k.alone() {
+				continue
+			}
+			if here++; i%c.longEvery == 0 {
+				k.tookLong()
+			}
+		}
+		if here < c.least || here > c.most {
+			t.Errorf("one call in %d takes long: the reader ran %d of %d, want %d to %d", c.longEvery, here, calls, c.least, c.most)
+		}
 	}
 }
