@@ -1,8 +1,11 @@
 package raftstore
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
@@ -104,17 +107,19 @@ func (n *Node) stillTerm(term uint64) error {
 	return nil
 }
 
-// confirmation encodes a member's term.
+// confirmation encodes a member's term as a conclavepb.Confirm. Each read needs four of them, and
+// package proto would take a fiftieth of its time.
 func confirmation(term uint64) []byte {
-	payload, err := proto.Marshal(&conclavepb.Confirm{Term: term})
-	if err != nil {
-		panic(err) // one number
-	}
-	return payload
+	const termField = 1
+	payload := protowire.AppendTag(make([]byte, 0, 1+binary.MaxVarintLen64), termField, protowire.VarintType)
+	return protowire.AppendVarint(payload, term)
 }
 
 // confirms reports whether a confirmation has the given term.
 func confirms(payload []byte, term uint64) bool {
+	if bytes.Equal(payload, confirmation(term)) {
+		return true
+	}
 	var msg conclavepb.Confirm
 	return proto.Unmarshal(payload, &msg) == nil && msg.Term == term
 }
