@@ -5,7 +5,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"time"
 )
@@ -49,6 +51,7 @@ func largeOptions(args []string) (options, error) {
 		set.IntVar(&o.versions, "versions", 1, "how often each key is written to fill a cluster: all but the last are history")
 		set.BoolVar(&o.pods, "pods", false, "values are pods of Kubernetes, and are written in no order of their keys")
 		set.BoolVar(&o.compress, "compress", false, "conclave gets --compress-values")
+		set.BoolVar(&o.cold, "cold", false, "each step begins with the members' files out of the page cache, as far as they are not mapped")
 	}}, args)
 	if o.pods {
 		o.value = len(recordedPod)
@@ -90,6 +93,9 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 	}
 	defer func() { err = errors.Join(err, k.discard()) }()
 	for _, s := range steps {
+		if err := b.cool(k); err != nil {
+			return err
+		}
 		values, err := s.run(b, ctx, k)
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
@@ -102,6 +108,26 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 		fmt.Println()
 	}
 	return nil
+}
+
+// cool takes a cluster's files out of the page cache, if -cold says so. Otherwise a small state is in
+// the cache and a large one may not be, and their times cannot be compared.
+func (b *bench) cool(k *cluster) error {
+	if !b.cold {
+		return nil
+	}
+	return filepath.WalkDir(k.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			var file *os.File
+			if file, err = os.Open(path); err == nil {
+				err = errors.Join(uncache(file), file.Close())
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) { // a member has removed it meanwhile
+			return nil
+		}
+		return err
+	})
 }
 
 // discard stops the cluster and removes its files, because the next one may need the room.

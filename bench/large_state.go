@@ -114,6 +114,9 @@ func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error)
 			return nil, err
 		}
 	}
+	if err := b.cool(k); err != nil { // now nothing is mapped
+		return nil, err
+	}
 	began := time.Now()
 	for _, m := range k.members {
 		if err := k.start(m); err != nil {

@@ -46,6 +46,7 @@ type options struct {
 	versions   int           // large: how often each key is written to fill a cluster
 	pods       bool          // large: values are pods
 	compress   bool          // large: conclave compresses values
+	cold       bool          // large: each step begins with the files out of the page cache
 	nodes      int           // cluster: nodes of the cluster of Kubernetes
 	scale      float64       // cluster: part of its load that is measured
 	servers    int           // cluster: number of API servers
