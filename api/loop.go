@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -9,6 +10,9 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/grpcloop"
 )
+
+// farewellTimeout is how long a member that stops lets a client take its last answer, as grpc-go does.
+const farewellTimeout = time.Second
 
 // services registers each service with several servers.
 type services []grpc.ServiceRegistrar
@@ -32,7 +36,7 @@ func newLoop(o Options, i *interceptor, sent *sending, creds credentials.Transpo
 		Unary: i.unary, Stream: i.stream,
 		Codec: sent, Append: sent.appendShort,
 		MaxMessage: o.MaxRequestBytes + grpcOverhead, MaxCalls: o.MaxStreams, MaxHeaders: maxHeaderList,
-		Workers: streamWorkers, GreetingTimeout: o.HandshakeTimeout,
+		Workers: streamWorkers, GreetingTimeout: o.HandshakeTimeout, FarewellTimeout: farewellTimeout,
 		Pings: o.pings(), ClientPings: o.pingPolicy(),
 	})}
 }

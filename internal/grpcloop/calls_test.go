@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"sync"
 	"testing"
 	"time"
 
+	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	_ "google.golang.org/grpc/encoding/gzip"
@@ -244,4 +246,71 @@ func TestServer_gracefulStop(t *testing.T) {
 		t.Errorf("a call that was under way: %v", err)
 	}
 	<-stopped
+}
+
+// The system drops what it has not sent yet when something comes for a socket that is closed. And
+// clients send pings and windows while they read.
+func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
+	const size = 256 << 10 // more than the client's socket takes, and less than the server's
+	entered, leave := make(chan struct{}), make(chan struct{})
+	f := start(t, &service{call: func(context.Context, *message) (*message, error) {
+		close(entered)
+		<-leave
+		return &message{Value: make([]byte, size)}, nil
+	}}, func(o *Options) { o.FarewellTimeout = time.Hour })
+	w := dial(t, f)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(errors.Join(w.Conn.(*net.TCPConn).SetReadBuffer(32<<10), w.SetReadDeadline(time.Now().Add(time.Minute)),
+		w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 2 * size}), w.WriteWindowUpdate(0, 2*size),
+		w.begin(1, callMethod), w.WriteData(1, true, make([]byte, prefix))))
+	<-entered
+	stopped := make(chan struct{})
+	go func() {
+		f.GracefulStop()
+		close(stopped)
+	}()
+	for got := 0; got < size; {
+		frame, err := w.ReadFrame()
+		if err != nil {
+			t.Fatalf("after %d bytes of %d: %v", got, size, err)
+		}
+		switch frame := frame.(type) {
+		case *http2.PingFrame:
+			must(w.WritePing(true, frame.Data))
+		case *http2.GoAwayFrame:
+			if frame.LastStreamID == 1 {
+				close(leave)
+			}
+		case *http2.DataFrame:
+			got += len(frame.Data())
+			must(w.WriteWindowUpdate(0, frame.Length))
+		}
+	}
+	must(w.Close())
+	<-stopped
+}
+
+func TestServer_gracefulStopEndsBesideAClientThatStays(t *testing.T) {
+	f := start(t, &service{}, func(o *Options) { o.FarewellTimeout = time.Millisecond })
+	w := dial(t, f)
+	if _, err := w.ReadFrame(); err != nil { // the server has the connection
+		t.Fatal(err)
+	}
+	go f.GracefulStop()
+	for pinged := false; !pinged; {
+		frame, err := w.ReadFrame()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, pinged = frame.(*http2.PingFrame)
+	}
+	if err := w.WritePing(true, drainPing); err != nil {
+		t.Fatal(err)
+	}
+	w.ended()
 }

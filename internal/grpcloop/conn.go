@@ -36,11 +36,12 @@ type conn struct {
 	here  atomic.Pointer[call] // the one whose handler the reader runs; nil: it reads
 	swept atomic.Bool          // the sweeper looks at this connection
 
-	heard atomic.Int64 // when something came last, in nanoseconds
+	born  time.Time
+	heard atomic.Int64 // age when something came last, in nanoseconds
 
 	mu        sync.Mutex
 	alive     *time.Timer      // the next look whether the client is there; nil: there are none
-	asked     int64            // when the client was pinged last, in nanoseconds
+	asked     int64            // age when the client was pinged last
 	calls     map[uint32]*call // open streams
 	streams   int              // those among calls that are not unary
 	last      uint32           // the highest stream of the client
@@ -54,7 +55,7 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, who credentials.AuthInfo) *conn {
-	c := &conn{Server: s, net: nc, calls: make(map[uint32]*call)}
+	c := &conn{Server: s, net: nc, born: time.Now(), calls: make(map[uint32]*call)}
 	c.base = peer.NewContext(context.Background(), &peer.Peer{Addr: nc.RemoteAddr(), LocalAddr: nc.LocalAddr(), AuthInfo: who})
 	c.output.init(&c.mu)
 	c.headers.init(s.opts.MaxHeaders)
@@ -76,7 +77,7 @@ func (s source) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := s.net.Read(p)
-	s.heard.Store(time.Now().UnixNano())
+	s.heard.Store(s.age())
 	return n, err
 }
 
@@ -316,7 +317,7 @@ func (c *conn) drained() {
 	}
 }
 
-// goodbye closes the connection after everything is written. c.mu is held.
+// goodbye ends the connection after everything is written. c.mu is held.
 func (c *conn) goodbye() {
 	if c.refuseAll {
 		c.closing = true

@@ -110,12 +110,16 @@ func (c *conn) watchClient() {
 	c.alive = time.AfterFunc(c.opts.Pings.Time, c.checkClient)
 }
 
+// age is the connection's time in nanoseconds. Unlike the time of day it never steps back, which would
+// make an answer look older than its ping.
+func (c *conn) age() int64 { return int64(time.Since(c.born)) }
+
 // checkClient pings a client that is silent. Without an answer the connection ends.
 func (c *conn) checkClient() {
 	defer c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	heard, now := c.heard.Load(), time.Now().UnixNano()
+	heard, now := c.heard.Load(), c.age()
 	switch silent := time.Duration(now - heard); {
 	case c.ended:
 	case c.asked > heard:

@@ -25,6 +25,8 @@ type Options struct {
 	Workers    int    // goroutines that wait for calls
 	// GreetingTimeout is how long a client may take to send its settings.
 	GreetingTimeout time.Duration
+	// FarewellTimeout is how long a client may take to close a connection that was drained.
+	FarewellTimeout time.Duration
 
 	Pings       keepalive.ServerParameters // only Time and Timeout
 	ClientPings keepalive.EnforcementPolicy

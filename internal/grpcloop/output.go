@@ -29,7 +29,7 @@ type output struct {
 	spare    buffer      // the array of the last write
 	soon     bool        // a goroutine that writes was started
 	writing  bool        // by some goroutine
-	closing  bool        // close the connection after the last write
+	closing  bool        // the connection ends after the last write
 	eased    sync.Cond
 	sent     uint64 // headers and data frames
 
@@ -259,7 +259,8 @@ func (c *conn) flush() {
 			c.spare = b
 		}
 		if err != nil {
-			c.out, c.closing = nil, true // the reader ends, and cancels all calls
+			c.out = nil
+			_ = c.net.Close() // the reader ends, and cancels all calls
 		}
 		if len(c.out) <= maxOutput {
 			c.eased.Broadcast()
@@ -267,6 +268,9 @@ func (c *conn) flush() {
 	}
 	c.writing = false
 	if c.closing && len(c.out) == 0 {
-		_ = c.net.Close()
+		// The reader goes on until the client closes. If something came for a closed socket, the system
+		// would drop what it has not sent yet.
+		c.closing = false
+		_ = c.net.SetReadDeadline(time.Now().Add(c.opts.FarewellTimeout))
 	}
 }
