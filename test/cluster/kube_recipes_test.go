@@ -216,12 +216,15 @@ func recipeLeasing(k *kube) {
 // recipeOrdering: reads of the members' own states, through all of them in turn,
 // never go back.
 func recipeOrdering(k *kube) {
-	kv := ordering.NewKV(k.KV, ordering.NewOrderViolationSwitchEndpointClosure(k.Client.Client))
+	// etcd's function gives up after 16 answers of members that lag, in its whole life. So each read has its own.
+	var lags ordering.OrderViolationFunc
+	kv := ordering.NewKV(k.KV, func(op clientv3.Op, resp clientv3.OpResponse, before int64) error { return lags(op, resp, before) })
 	last := int64(0)
 	for n := range 30 {
 		_, err := k.Put(k.ctx, k.key("a"), strconv.Itoa(n))
 		k.ok(err)
 		for range 3 {
+			lags = ordering.NewOrderViolationSwitchEndpointClosure(k.Client.Client)
 			resp, err := kv.Get(k.ctx, k.key("a"), clientv3.WithSerializable())
 			k.ok(err)
 			if resp.Header.Revision < last {
