@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 const (
@@ -308,10 +309,8 @@ func hashAt(ctx context.Context, cluster pb.MaintenanceClient, revision int64) (
 		if time.Now().After(limit) {
 			return nil, fmt.Errorf("revision %d has not arrived in %v: see \"conclave endpoint status --cluster\" for who is behind", revision, followPatience)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, followPause/5) {
 			return nil, ctx.Err()
-		case <-time.After(followPause / 5):
 		}
 	}
 }
