@@ -26,6 +26,9 @@ func withAll() []clientv3.OpOption {
 	return []clientv3.OpOption{clientv3.WithPrefix()}
 }
 
+// sameLeader is an election timeout for tests that need one leader throughout, on a busy machine too.
+const sameLeader = 1500 * time.Millisecond
+
 // within bounds what takes no time at all unless the machine is busy.
 func within(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

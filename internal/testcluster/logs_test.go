@@ -68,7 +68,7 @@ func repeatedKeys(line string) (twice []string, err error) {
 func TestLogs_peerOff(t *testing.T) {
 	t.Parallel()
 	var log lockedBuffer
-	c := testcluster.Start(t, 3, testcluster.Options{Log: &log, Configure: func(_ int, cfg *daemon.Config) {
+	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: sameLeader, Log: &log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.CompactHashCheckTime = 20 * time.Millisecond // tried again as long as one does not answer
 	}})
 	client := client(t, c.Endpoints()...)

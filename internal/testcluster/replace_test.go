@@ -47,7 +47,9 @@ func TestReplaceDead_flag(t *testing.T) {
 func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 	t.Parallel()
 	said := newWaitFor("is connected with it")
-	c := testcluster.Start(t, 3, testcluster.Options{Log: said, Configure: func(_ int, cfg *daemon.Config) { cfg.ReplaceDeadAfter = 5 * time.Second }})
+	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: sameLeader, Log: said, Configure: func(_ int, cfg *daemon.Config) {
+		cfg.ReplaceDeadAfter = 10 * sameLeader
+	}})
 	cl := client(t, c.Members[0].ClientURL)
 	standby := c.Extend()
 	until(t, "add a learner", func(ctx context.Context) error {
