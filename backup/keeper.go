@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 // Member is the Keeper's own member.
@@ -87,7 +89,8 @@ type Stats struct {
 // Keeper makes backups when they are due, and deletes old ones. When the next one is due
 // follows from the existing backups alone, so that another member can take over at any time.
 type Keeper struct {
-	o Options
+	o     Options
+	newer chan struct{} // Heard has noted a newer backup
 
 	// Of Run.
 	staged staged
@@ -98,7 +101,7 @@ type Keeper struct {
 }
 
 // New returns a Keeper. It does nothing until Run is called.
-func New(o Options) *Keeper { return &Keeper{o: o} }
+func New(o Options) *Keeper { return &Keeper{o: o, newer: make(chan struct{}, 1)} }
 
 // Stats returns the current state. It may be called at any time.
 func (k *Keeper) Stats() Stats {
@@ -114,6 +117,7 @@ func (k *Keeper) Heard(g Good) Good {
 	defer k.mu.Unlock()
 	if g.At.After(k.stats.Last.At) {
 		k.stats.Last = g
+		wait.Signal(k.newer)
 	}
 	return k.stats.Last
 }
@@ -130,24 +134,27 @@ func (k *Keeper) Run(ctx context.Context) {
 			mine, changed = true, nil
 		}
 		var again <-chan time.Time
+		var newer <-chan struct{}
 		if mine {
 			again = time.After(k.work(ctx))
-		} else if k.fails = 0; k.staged.at.Before(k.Stats().Last.At) {
-			k.drop()
+		} else {
+			k.fails, newer = 0, k.newer
+			k.dropSuperseded()
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 		case <-again:
+		case <-newer:
 		}
 	}
 }
 
 // work makes a backup if one is due, and returns when to look again.
 func (k *Keeper) work(ctx context.Context) time.Duration {
-	if wait := k.untilDue(); wait > 0 {
-		return wait
+	if left := k.untilDue(); left > 0 {
+		return left
 	}
 	begun := time.Now()
 	err := k.backUp(ctx)

@@ -144,3 +144,29 @@ func TestKeeper_lateFollower(t *testing.T) {
 		<-ended
 	})
 }
+
+// A member could not store its snapshot, and leads no longer. When the next leader has stored a newer
+// one, the member names that, and gives the room on its disk back.
+func TestKeeper_formerLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &simStore{files: map[Name]string{}, fault: "refuses"}
+		s := newSimulation(t, store, false)
+		defer s.end()
+		former := s.members[0].running()
+		time.Sleep(time.Minute)
+		s.lead(1)
+		time.Sleep(time.Minute)
+		file := former.Stats().Waiting
+		if file == "" {
+			t.Fatal("no snapshot waits")
+		}
+		store.set("")
+		time.Sleep(time.Hour)
+		if got, want := former.Stats().Newest(), s.members[1].running().Stats().Last.Name.String(); got != want {
+			t.Errorf("the former leader names %s, and not %s", got, want)
+		}
+		if _, err := os.Stat(file); err == nil {
+			t.Errorf("%s is still there", file)
+		}
+	})
+}

@@ -65,6 +65,13 @@ func (k *Keeper) drop() {
 	}
 }
 
+// dropSuperseded removes the staged snapshot if the store has a newer one.
+func (k *Keeper) dropSuperseded() {
+	if k.staged.at.Before(k.Stats().Last.At) {
+		k.drop()
+	}
+}
+
 // untilStale returns how long the staged snapshot is new enough, 0 if there is none.
 func (k *Keeper) untilStale() time.Duration {
 	if !k.staged.there() {

@@ -350,7 +350,8 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 					if lost := s.lost(have); lost > time.Hour {
 						return fmt.Sprintf("a restore would lose %v", lost)
 					}
-					if named, newest, ok := s.named(); ok && !tt.own && newest < have {
+					// The leader does not know what waits on the disk of the one before it.
+					if named, revision, ok := s.named(); ok && !tt.own && (revision < store.newest() || s.lost(revision) > time.Hour) {
 						return fmt.Sprintf("%s is named, and revision %d is there", named, have)
 					}
 					return ""
