@@ -13,6 +13,9 @@
 // must not look healthy. Answers follow the same rule, so a request and its answer usually
 // travel on different connections; a Peer joins them by the request's id.
 //
+// Only the answer of a QuickHandler returns on the connection of its request. So it carries
+// TCP's acknowledgement too, and a read costs two packets between members instead of four.
+//
 // # Who may open a session
 //
 // The first message on a connection, the hello, decides. A removed id is refused for

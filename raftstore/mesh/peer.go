@@ -18,7 +18,7 @@ import (
 
 // Peer is another member: the pair of connections with it, and the requests that wait for
 // its answers. They wait here and not at a connection, because a request and its answer
-// travel on different ones.
+// may travel on different ones.
 type Peer struct {
 	mesh *Mesh
 	id   uint64

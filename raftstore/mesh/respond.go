@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// receiveRequest gives a request to the handler of its kind. It does not block.
-func (p *Peer) receiveRequest(f Frame) {
+// receiveRequest gives a request that came on s to the handler of its kind. It does not block.
+func (p *Peer) receiveRequest(s *session, f Frame) {
 	if f.Kind >= FrameKinds && p.mesh.cfg.Frames != nil {
 		p.mesh.cfg.Frames(p, f)
 		return
@@ -14,7 +14,7 @@ func (p *Peer) receiveRequest(f Frame) {
 	h, quick := p.mesh.handlers(f.Kind)
 	if quick != nil {
 		if answer, ok := quick(p.id, f.Payload); ok {
-			p.TryRespond(f, answer)
+			p.respondOn(s, f, answer)
 			return
 		}
 	}
@@ -40,6 +40,18 @@ func (p *Peer) receiveRequest(f Frame) {
 			p.Respond(f.ID, payload, err)
 		}
 	})
+}
+
+// respondOn is TryRespond on the connection of the request, as long as that takes frames.
+func (p *Peer) respondOn(s *session, f Frame, payload []byte) {
+	if !f.Answered() {
+		return
+	}
+	if out := newResponse(f.ID, payload); out != nil {
+		if queued, _ := s.enqueue(Urgent, out); !queued {
+			p.sendOrDrop(Urgent, out)
+		}
+	}
 }
 
 // TryRespond answers a request if the peer's queue has room. It never waits.

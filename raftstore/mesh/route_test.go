@@ -154,6 +154,32 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 	awaitBoth(t, a, 2)
 }
 
+// The other connection is a black hole, so that the answer can only have come back on the
+// connection of its request.
+func TestMesh_quickAnswerReturnsTheSameWay(t *testing.T) {
+	a, b, p := proxiedPair(t, Times{Silence: time.Hour})
+	b.HandleQuickly(kindEcho, func(_ uint64, payload []byte) ([]byte, bool) { return payload, true })
+	p.blackhole(true)
+	if err := call(t, a, 2, "the same way", patience); err != nil {
+		t.Error(err)
+	}
+}
+
+// The connection of a request is being replaced, and takes no more frames.
+func TestMesh_quickAnswerDuringHandover(t *testing.T) {
+	a, b, _ := proxiedPair(t, Times{Silence: time.Hour})
+	b.HandleQuickly(kindEcho, func(from uint64, payload []byte) ([]byte, bool) {
+		p := b.Peer(from)
+		p.mu.Lock()
+		came := p.out
+		p.mu.Unlock()
+		return payload, came.retire()
+	})
+	if err := call(t, a, 2, "another way", patience); err != nil {
+		t.Error(err)
+	}
+}
+
 // Since counts from when the first connection came up, whichever it was, until
 // the last one ended.
 func TestMesh_connectedSince(t *testing.T) {

@@ -148,7 +148,7 @@ func (s *session) handleFrame(f Frame) {
 	case frameResponse, frameFailure:
 		s.peer.receiveResponse(f)
 	case frameRequest, frameOneWay:
-		s.peer.receiveRequest(f)
+		s.peer.receiveRequest(s, f)
 	case framePing:
 		pong := newOutFrame(framePong, 0, 0, 0, 16)
 		pong.b = append(pong.b, f.Payload[:min(8, len(f.Payload))]...)
