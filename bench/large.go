@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -51,7 +52,7 @@ func largeOptions(args []string) (options, error) {
 		set.IntVar(&o.versions, "versions", 1, "how often each key is written to fill a cluster: all but the last are history")
 		set.BoolVar(&o.pods, "pods", false, "values are pods of Kubernetes, and are written in no order of their keys")
 		set.BoolVar(&o.compress, "compress", false, "conclave gets --compress-values")
-		set.BoolVar(&o.cold, "cold", false, "each step begins with the members' files out of the page cache, as far as they are not mapped")
+		set.BoolVar(&o.cold, "cold", false, "each step begins with the members at rest, and their files out of the page cache as far as they are not mapped")
 	}}, args)
 	if o.pods {
 		o.value = len(recordedPod)
@@ -93,7 +94,7 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 	}
 	defer func() { err = errors.Join(err, k.discard()) }()
 	for _, s := range steps {
-		if err := b.cool(k); err != nil {
+		if err := errors.Join(b.awaitRest(ctx, k), b.cool(k)); err != nil {
 			return err
 		}
 		values, err := s.run(b, ctx, k)
@@ -108,6 +109,27 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 		fmt.Println()
 	}
 	return nil
+}
+
+// awaitRest waits until the members are nearly idle, if -cold says so. After a start they check their
+// pages. With a small state that is over at once, and with a large one it would slow the next steps.
+func (b *bench) awaitRest(ctx context.Context, k *cluster) error {
+	const look, idle = 6 * time.Second, 0.1 // the check begins 5 s after a start; processors
+	if !b.cold {
+		return nil
+	}
+	before, err := cpuOfAll(k.pids())
+	for began := time.Now(); err == nil && time.Since(began) < startLimit; {
+		var now float64
+		if err = pause(ctx, look); err == nil {
+			now, err = cpuOfAll(k.pids())
+		}
+		if now-before < idle*look.Seconds() {
+			return err
+		}
+		before = now
+	}
+	return cmp.Or(err, fmt.Errorf("the members are not at rest after %v", startLimit))
 }
 
 // cool takes a cluster's files out of the page cache, if -cold says so. Otherwise a small state is in
