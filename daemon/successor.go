@@ -23,6 +23,9 @@ const (
 	// successorEvery is the time between questions to peers that refuse this member: whether
 	// they were recovered.
 	successorEvery = 5 * time.Second
+	// quorumTimeouts is how many election timeouts a cluster may be without a leader, and still
+	// count as one with a quorum.
+	quorumTimeouts = 10
 )
 
 // errSucceeded: this member's cluster lost its quorum and was recovered without it.
@@ -69,7 +72,7 @@ func (d *Daemon) followSuccessor() {
 			if p.Inbound || p.Outbound || !answers(p.LastError) {
 				continue
 			}
-			if err := d.askSuccessor(p); err != nil {
+			if err := d.askSuccessor(p); err != nil && d.ctx.Err() == nil {
 				d.fail(err)
 				return
 			}
@@ -109,7 +112,29 @@ func answers(err error) bool {
 // still has a leader. Then its cluster had not lost its quorum at that time.
 func (d *Daemon) quorumSince(at string) bool {
 	then, err := time.Parse(time.RFC3339, at)
-	return err == nil && d.isReady() && d.readyAt.Before(then) && d.member.Leader() != 0
+	return err == nil && d.isReady() && d.readyAt.Before(then) && d.awaitLeader()
+}
+
+// awaitLeader reports whether this member has a leader, or gets one within quorumTimeouts. An
+// election that is under way must not end the members of a living cluster.
+func (d *Daemon) awaitLeader() bool {
+	limit := quorumTimeouts * d.cfg.ElectionTimeout
+	ctx, cancel := context.WithTimeout(d.ctx, limit)
+	defer cancel()
+	for first := true; ; first = false {
+		changed := d.member.LeaderChanged()
+		if d.member.Leader() != 0 {
+			return true
+		}
+		if first {
+			d.log.Warn().Stringer("at-most", limit).Msg("a peer was recovered as a new cluster: waiting for a leader, or this member stops")
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 // askSuccessor returns why this member must stop, if the peer was recovered. If this cluster

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -368,16 +369,37 @@ func TestRecover_usersAndLeases(t *testing.T) {
 }
 
 // A member that was only cut off is recovered by mistake: the others had their quorum all
-// the time, go on, and say which one has to go.
+// the time, go on, and say which one has to go. They do so even if they learn of it amid an election.
 func TestRecover_byMistake(t *testing.T) {
 	t.Parallel()
 	said := newWaitFor("and it was not: clients find two clusters")
-	c := testcluster.Start(t, 3, testcluster.Options{Log: said})
+	waits := newWaitFor("waiting for a leader, or this member stops")
+	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: sameLeader, Log: io.MultiWriter(said, waits)})
 	c.Isolate(0)
 	c.Members[0].Stop()
 	recovered(t, c.Members[0], daemon.RecoverOptions{})
 	c.Members[0].Launch()
 	c.Members[0].AwaitReady()
+	c.Cut(1, 2)
+	for _, m := range c.Members[1:] {
+		cl := client(t, m.ClientURL)
+		for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
+			status, err := cl.Status(ctx, m.ClientURL)
+			if err != nil {
+				t.Fatalf("%s still knows a leader: %v", m.Name, err)
+			}
+			if status.Leader == 0 {
+				break
+			}
+		}
+	}
+	c.Heal()
+	c.Cut(1, 2)
+	select {
+	case <-waits.found:
+	case <-time.After(time.Minute):
+		t.Fatal("nobody waits for the end of the election")
+	}
 	c.Heal()
 	select {
 	case <-said.found:
