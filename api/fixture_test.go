@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,11 +46,11 @@ func newTestPKI(t testing.TB) *testPKI {
 	must(t, err)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(pemOf("CERTIFICATE", caDER))
-	serial := int64(1)
+	var issued atomic.Int64 // handshakes ask for certificates at the same time
 	p := &testPKI{dir: t.TempDir()}
 	p.issue = func(t testing.TB, cn string, notAfter time.Time) tls.Certificate {
 		t.Helper()
-		serial++
+		serial := 1 + issued.Add(1)
 		key := newKey(t)
 		tmpl := &x509.Certificate{
 			SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: cn},

@@ -36,9 +36,19 @@ func openWatches(ctx context.Context, t *testing.T, conn *grpc.ClientConn) watch
 // create makes a watch, and reads the answer.
 func (w watchStream) create(r *pb.WatchCreateRequest) *pb.WatchResponse {
 	w.t.Helper()
+	w.ask(r)
+	return w.created()
+}
+
+func (w watchStream) ask(r *pb.WatchCreateRequest) {
+	w.t.Helper()
 	if err := w.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}); err != nil {
 		w.t.Fatal(err)
 	}
+}
+
+func (w watchStream) created() *pb.WatchResponse {
+	w.t.Helper()
 	resp, err := w.Recv()
 	if err != nil || !resp.GetCreated() {
 		w.t.Fatalf("%v, %v", resp, err)
@@ -194,8 +204,11 @@ func TestWatches_revokedCertificate(t *testing.T) {
 	alice, root := secureClient(t, c, "alice"), secureClient(t, c, "root")
 	stream := openWatches(within(t), t, alice.ActiveConnection())
 	const watches = 1000
-	for i := range watches {
-		stream.create(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)})
+	for i := range watches { // a round trip for each would take a minute on a busy machine
+		stream.ask(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)})
+	}
+	for range watches {
+		stream.created()
 	}
 	if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), &conclavepb.RevokeRequest{User: "alice"}); err != nil {
 		t.Fatal(err)
