@@ -59,6 +59,7 @@ func TestLog_failedWriteStays(t *testing.T) {
 	if err := s.Flush(nil); err == nil {
 		t.Error("flushed after a write that failed")
 	}
+	_ = s.Close() // waits for the writer, which tells the process after it has answered the caller
 	if fatal != 1 {
 		t.Errorf("the process was told to end %d times", fatal)
 	}
