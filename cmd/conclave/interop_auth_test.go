@@ -2,7 +2,10 @@
 
 package main
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // administration is a session about users and roles: the tutorials' first, then
 // every form and every mistake. Passwords come from arguments or the standard
@@ -63,9 +66,11 @@ func TestAuth_sameBytesAsEtcdctl(t *testing.T) {
 	const advertise = "http://127.0.0.1:2"
 	theirs, ours := startEtcd(t, advertise), startEtcd(t, advertise)
 	etcdctl := realTool(t, "etcdctl")
+	patient := words("--dial-timeout=50s --command-timeout=50s") // etcd hashes passwords slowly on a busy machine
 	for i, s := range administration() {
-		want := call(t, etcdctl, theirs, s.stdin, s.args...)
-		got := here(ours, s.stdin, s.args...)
+		args := slices.Concat(patient, s.args)
+		want := call(t, etcdctl, theirs, s.stdin, args...)
+		got := here(ours, s.stdin, args...)
 		if got != want {
 			t.Errorf("step %d: %q with stdin %q\nconclave: %+v\netcdctl:  %+v", i, s.args, s.stdin, got, want)
 		}

@@ -145,23 +145,26 @@ func (s *writerSet) more(n int) {
 	s.mu.Lock()
 	want := s.acked + n
 	s.mu.Unlock()
-	limit := time.After(outageOfWriters)
-	for {
+	var limit <-chan time.Time
+	for before := -1; ; {
 		s.mu.Lock()
 		acked, news := s.acked, s.news
 		s.mu.Unlock()
 		if acked >= want {
 			return
 		}
+		if acked > before { // a busy machine is slow, but goes on
+			before, limit = acked, time.After(outageOfWriters)
+		}
 		select {
 		case <-news:
 		case <-limit:
-			s.h.t.Fatalf("%d transactions of %d were acknowledged in %v", acked+n-want, n, outageOfWriters)
+			s.h.t.Fatalf("%d transactions of %d were acknowledged, and then none for %v", acked+n-want, n, outageOfWriters)
 		}
 	}
 }
 
-// outageOfWriters is how long some transactions may take, with what happens to
+// outageOfWriters is how long no transaction may be acknowledged, with what happens to
 // the members.
 const outageOfWriters = 30 * time.Second
 
