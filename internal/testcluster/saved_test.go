@@ -16,18 +16,20 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	client := dialer(t, c)(c.Members[0].ClientURL)
-	since := func() time.Time {
+	// The member names an age, at some moment between question and answer.
+	saved := func() (earliest, latest time.Time) {
 		t.Helper()
 		asked := time.Now()
 		r, err := conclavepb.NewDebugClient(client.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return asked.Add(-time.Duration(r.UnsavedSeconds * float64(time.Second)))
+		age := time.Duration(r.UnsavedSeconds * float64(time.Second))
+		return asked.Add(-age), time.Now().Add(-age)
 	}
 	before := time.Now()
-	if !since().Before(before) {
-		t.Errorf("nobody has saved a snapshot, and it was saved at %v", since())
+	if earliest, _ := saved(); !earliest.Before(before) {
+		t.Errorf("nobody has saved a snapshot, and it was saved at %v", earliest)
 	}
 	snapshot, err := client.Snapshot(within(t))
 	if err != nil {
@@ -38,8 +40,8 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 	}
 	_ = snapshot.Close()
 	until(t, "the snapshot to count", func(context.Context) error {
-		if at := since(); at.Before(before) {
-			return fmt.Errorf("the last one was saved at %v", at)
+		if _, latest := saved(); latest.Before(before) {
+			return fmt.Errorf("the last one was saved at %v", latest)
 		}
 		return nil
 	})
