@@ -33,6 +33,8 @@ interop_tests = $(shell grep -ohE '^func Test[A-Z][A-Za-z0-9_]*' $(interop_files
 INTEROP ?= ./test/cluster $(addprefix ./,$(sort $(dir $(interop_files))))
 # Tests of whole processes wait more than they compute.
 INTEROP_PARALLEL ?= 4
+# A pattern of tests to leave out.
+INTEROP_SKIP ?=
 
 # Clusters simulated under faults, from the seed FIRST on.
 SCHEDULES ?= 100000
@@ -228,7 +230,12 @@ interop-programs: ## real etcd, etcdctl, etcdutl and cfssl in bin/interop
 interop: interop-programs kvdiff h2spec faultfs release-test ## the tests that talk to them; needs Debian 12
 	.ci/install
 	test/interop/debian-etcd.sh
-	$(GO) test -tags interop -vet=off -count=1 -timeout 20m -parallel $(INTEROP_PARALLEL) -run '^($(interop_tests))$$' $(INTEROP)
+	$(GO) test -tags interop -vet=off -count=1 -timeout 20m -parallel $(INTEROP_PARALLEL) -run '^($(interop_tests))$$' -skip '$(INTEROP_SKIP)' $(INTEROP)
+
+.PHONY: interop-build
+interop-build: ## what interop runs, compiled into the build cache
+	$(GO) list -tags interop -deps -test -export $(INTEROP) >/dev/null
+	for module in test/kvdiff test/h2spec test/faultfs deploy/release; do $(GO) list -C $$module -deps -test -export ./... >/dev/null || exit; done
 
 h2spec: ## the server for gRPC clients keeps the rules of HTTP/2
 	cd test/h2spec && $(GO) test ./...
@@ -281,7 +288,7 @@ backups: $(TOOLS)/seaweedfs/bin/weed ## weeks of backups in fake time, and a rea
 
 full: ## every test in its long form, for some hours; .ci/run has the short ones
 	bash .ci/run
-	$(MAKE) lint race deploy-test certlint acme console formats simulation partitions histories follow kills trials starts patroni recoveries trust backups bench-test release packages
+	$(MAKE) lint race interop deploy-test certlint acme console formats simulation partitions histories follow kills trials starts patroni recoveries trust backups bench-test release packages
 	$(MAKE) grpc-go GRPC_GO_SKIP=
 
 release: ## archives, packages, an image and their checksums, in dist; RELEASE_KEY=FILE signs them
