@@ -33,6 +33,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 		}
 	}
 	put(0, 160)
+	awaitTruncation(g.members[:2])
 	const received = 60 << 20
 	part := filepath.Join(away.data, "member", "snap", "db.part")
 	away.launch(short...)
@@ -68,5 +69,13 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	}
 	if out, err := away.ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
 		t.Errorf("%v %s", err, out)
+	}
+}
+
+// awaitTruncation waits until each of the members has truncated its log. They do so some time
+// after the writes, and until then another member can catch up without an install.
+func awaitTruncation(members []*member) {
+	for _, m := range members {
+		m.proc.says(serveTimeout, "truncated the log")
 	}
 }

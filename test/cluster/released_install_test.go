@@ -36,6 +36,7 @@ func TestReleased_installs(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			awaitTruncation(g.members[:2])
 			g.program = c.receiver
 			away.launch(short...)
 			away.serves()
