@@ -71,11 +71,11 @@ func TestLogs_peerOff(t *testing.T) {
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: sameLeader, Log: &log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.CompactHashCheckTime = 20 * time.Millisecond // tried again as long as one does not answer
 	}})
-	client := client(t, c.Endpoints()...)
+	leader := c.Members[c.Leader()]
+	client := client(t, leader.ClientURL) // a client does not repeat a compaction that it sent to the stopped member
 	if _, err := client.Put(within(t), "a", "b"); err != nil {
 		t.Fatal(err)
 	}
-	leader := c.Members[c.Leader()]
 	off := c.Members[(c.Leader()+1)%3]
 	began, failed := len(log.String()), failedSends(t, leader)
 	off.Stop()
