@@ -82,12 +82,7 @@ func TestLogs_peerOff(t *testing.T) {
 	if _, err := client.Compact(within(t), 2); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); failedSends(t, leader) < failed+50; {
-		if time.Now().After(deadline) {
-			t.Fatalf("the leader has not failed to reach the peer often: %d", failedSends(t, leader)-failed)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	awaitTrue(t, "the leader to fail 50 times to reach the peer", func() bool { return failedSends(t, leader) >= failed+50 })
 	said := 0
 	for line := range strings.Lines(log.String()[began:]) {
 		if strings.Contains(line, `"log-of":"`+leader.Name+`"`) && !strings.Contains(line, `"level":"debug"`) {
