@@ -1,8 +1,6 @@
 package testcluster_test
 
 import (
-	"context"
-	"fmt"
 	"io"
 	"testing"
 	"time"
@@ -39,10 +37,8 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = snapshot.Close()
-	until(t, "the snapshot to count", func(context.Context) error {
-		if _, latest := saved(); latest.Before(before) {
-			return fmt.Errorf("the last one was saved at %v", latest)
-		}
-		return nil
+	awaitTrue(t, "the snapshot to count", func() bool {
+		_, latest := saved()
+		return !latest.Before(before)
 	})
 }
