@@ -3,7 +3,6 @@ package testcluster_test
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -321,11 +320,11 @@ func TestRestore_oneMemberWithoutURLs(t *testing.T) {
 	m.Launch()
 	m.AwaitReady()
 	cl := clientTLS(t, c, c.ClientTLS("alice"))
-	until(t, "the new peer URL", func(ctx context.Context) error {
-		list, err := cl.MemberList(ctx)
-		if err == nil && (len(list.Members) != 1 || list.Members[0].PeerURLs[0] != m.PeerURL) {
-			err = fmt.Errorf("members %v", list.Members)
+	awaitTrue(t, "the new peer URL", func() bool {
+		list, err := cl.MemberList(within(t))
+		if err != nil {
+			t.Fatal(err)
 		}
-		return err
+		return len(list.Members) == 1 && list.Members[0].PeerURLs[0] == m.PeerURL
 	})
 }
