@@ -122,12 +122,26 @@ func TestRevoked_memberComesBack(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 	admin := secureClient(t, c, "root")
+	admin.SetEndpoints(c.Members[0].ClientURL) // the one that stays
+	authority := conclavepb.NewPKIClient(admin.ActiveConnection())
 	for i, m := range c.Members[1:] {
 		id, away := m.Daemon.ID(), i == 1
+		awaitTrue(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
+			list, err := authority.List(within(t), &conclavepb.ListRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range list.GetCertificates() {
+				if r.GetMember() == id && r.GetProfile() == "peer" {
+					return true
+				}
+			}
+			return false
+		})
 		if away {
 			m.Stop()
 		}
-		if _, err := conclavepb.NewPKIClient(admin.ActiveConnection()).Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
+		if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 			t.Fatal(err)
 		}
 		if away {
