@@ -225,6 +225,7 @@ func (d *Daemon) openState(context.Context) error {
 		SnapshotCount:          d.host.Config.SnapshotCount,
 		SnapshotCatchUpEntries: d.host.Config.SnapshotCatchUpEntries,
 		Retain:                 d.retainForBackup,
+		CommitAwaited:          d.member.AwaitsCommits,
 		Self:                   d.host.ID.MemberID,
 		Mesh:                   d.mesh,
 		Machine:                machine,

@@ -9,6 +9,9 @@ type Stats struct {
 	Sent    int64 // events that consumers have taken since the start
 }
 
+// Watched reports whether any watch exists. It does not block.
+func (h *Hub) Watched() bool { return h.watching.Load() > 0 }
+
 // Stats returns the counts. It visits every stream, and holds up routing meanwhile.
 func (h *Hub) Stats() Stats {
 	h.mu.Lock()

@@ -3,10 +3,12 @@ package member
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/testwait"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -27,6 +29,24 @@ func await(ctx context.Context, t *testing.T, s *kv.Stream) kv.Update {
 			t.Fatal("no update came")
 		}
 	}
+}
+
+func TestMember_awaitsCommits(t *testing.T) {
+	f := newFixtures(t, 3)[0] // alone, so a write keeps waiting
+	f.begin(t)
+	stream := f.NewWatchStream()
+	if _, err := stream.Create(0, kv.Watch{Key: []byte("k")}); err != nil || !f.AwaitsCommits() {
+		t.Errorf("a watch does not count: %v", err)
+	}
+	stream.Close()
+	testwait.Until(t, "nothing waits", func() bool { return !f.AwaitsCommits() })
+
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	writer.Go(func() { _, _ = f.Put(ctx, &pb.PutRequest{Key: []byte("k")}) })
+	testwait.Until(t, "the write counts", f.AwaitsCommits)
 }
 
 // Watches on all members see each write once and in order, no matter which member accepted it.

@@ -45,30 +45,37 @@ func (n *Node) answerConfirm(uint64, []byte) ([]byte, bool) { return confirmatio
 // answerReadIndex answers a follower's read with a confirmed index. The term in the question
 // counts as the follower's confirmation.
 func (n *Node) answerReadIndex(ctx context.Context, asker uint64, payload []byte) ([]byte, error) {
-	lead, asker, ok := n.askedToRead(asker, payload)
+	lead, by, ok := n.askedToRead(asker, payload)
 	if !ok {
 		return nil, ErrNotLeader
 	}
-	index, err := n.confirmLead(ctx, lead.Term, asker)
+	index, err := n.confirmLead(ctx, lead.Term, by)
 	if err != nil {
 		return nil, err
 	}
-	return proto.Marshal(&conclavepb.ReadIndex{Index: index})
+	return n.readIndexFor(asker, index)
 }
 
 // answerReadIndexAtOnce answers a follower's read if that needs no confirmation by other
 // members, as in a cluster of three.
 func (n *Node) answerReadIndexAtOnce(asker uint64, payload []byte) ([]byte, bool) {
-	lead, asker, ok := n.askedToRead(asker, payload)
+	lead, by, ok := n.askedToRead(asker, payload)
 	if !ok {
 		return nil, false
 	}
-	index, _, need, err := n.beginConfirm(lead.Term, asker)
+	index, _, need, err := n.beginConfirm(lead.Term, by)
 	if err != nil || need > 0 || n.stillTerm(lead.Term) != nil {
 		return nil, false
 	}
-	answer, err := proto.Marshal(&conclavepb.ReadIndex{Index: index})
+	answer, err := n.readIndexFor(asker, index)
 	return answer, err == nil
+}
+
+// readIndexFor encodes a read index. The follower must apply up to it, so it also gets any commit
+// that was delayed.
+func (n *Node) readIndexFor(asker, index uint64) ([]byte, error) {
+	n.raft().transport.commits.await(asker, index)
+	return proto.Marshal(&conclavepb.ReadIndex{Index: index})
 }
 
 // askedToRead returns this member's leadership, and ok if it leads. by is the asker if its

@@ -67,8 +67,9 @@
 // votes split, the next timer is twice as long. So a member that has promised its vote
 // waits before it asks for votes itself (campaign).
 //
-// Followers learn of a commit at once: the leader's transport sends each new commit index
-// (Mesh.PushCommit). It never sends a follower an index beyond what that follower has
+// The leader's transport sends each new commit index (Mesh.PushCommit): at once to a follower
+// whose clients wait for it, and to the others with the next append or after commitDelay.
+// It never sends a follower an index beyond what that follower has
 // acknowledged in this term, because the library's follower commits up to the end of its
 // own log without a check. CommitTimeout is the fallback.
 //

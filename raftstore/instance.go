@@ -29,7 +29,7 @@ type instance struct {
 // start starts the next instance with the log and the Machine as they are.
 func (n *Node) start() error {
 	in := &instance{transport: n.cfg.Mesh.Transport(local{n.logs, n}), quit: make(chan struct{})}
-	in.transport.guard = n.guard
+	in.transport.guard, in.transport.awaited = n.guard, n.cfg.CommitAwaited
 	in.ended, in.end = context.WithCancel(context.Background())
 	fsm := &applier{
 		machine:   n.cfg.Machine,

@@ -37,7 +37,7 @@ var (
 const (
 	maxAppendEntries = 16
 	// minCommitTimeout is the least commit timeout. Followers normally learn of commits by
-	// pushes, at once. The timeout is only for lost pushes, so a shorter one would waste
+	// pushes. The timeout is only for lost pushes, so a shorter one would waste
 	// messages to idle followers.
 	minCommitTimeout = 50 * time.Millisecond
 )
@@ -95,6 +95,10 @@ type Config struct {
 	// Retain returns the index of the first entry that a reader of AppliedEntry still needs, 0 for
 	// none. The log keeps up to 512 MiB for it. May be nil.
 	Retain func() uint64
+	// CommitAwaited reports whether a write or a watch on this member waits for entries to be
+	// committed. If none does, the leader may send the commit index with its next append, up to
+	// 10 ms later. Linearizable reads never wait for that. It must not block. Nil means always.
+	CommitAwaited func() bool
 	// SlowApply is how long applying a group of entries may take. A longer time is counted and
 	// logged. Zero means DefaultSlowApply.
 	SlowApply time.Duration

@@ -210,6 +210,7 @@ func (s *simulation) open(run *simRun, log zerolog.Logger) (*Node, error) {
 		OpenTerm:        func(term uint64) []byte { return fmt.Appendf(nil, "open %d by %d", term, run.id) },
 		ElectionTimeout: simElection, RequestTimeout: 3 * time.Second,
 		PreVote: true, Log: log, Registry: reg, logs: logs,
+		CommitAwaited: func() bool { return run.id%3 == 0 }, // followers of both kinds
 		Fatal: func(err error) {
 			if errors.Is(err, ErrDiverged) && !run.gone.Load() {
 				s.history.fail("member %d: %w", run.id, err)

@@ -65,6 +65,29 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 	t.Logf("%d reads", reads)
 }
 
+// A follower without clients learns of a commit later, but a read on it does not wait for that.
+func TestNode_delayedCommitDelaysNoRead(t *testing.T) {
+	directedWith(t, schedule{seed: 1, members: 3}, func(t *testing.T, s *simulation) {
+		leader, term := s.leader(t)
+		propose(t, leader.node, term, "first")
+		s.have(t, s.runs(), "first")
+		others := s.others(leader)
+		idle := others[slices.IndexFunc(others, func(run *simRun) bool { return !run.node.cfg.CommitAwaited() })]
+		time.Sleep(2 * commitDelay)
+
+		propose(t, leader.node, term, "second")
+		time.Sleep(commitDelay / 4)
+		if idle.machine.has("second") {
+			t.Fatal("the commit was pushed to a follower that can wait")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), commitDelay/2)
+		defer cancel()
+		if err := idle.node.ReadIndex(ctx); err != nil || !idle.machine.has("second") {
+			t.Errorf("the read waited for the delayed commit: %v", err)
+		}
+	})
+}
+
 // successor waits for another leader whose term is open.
 func (s *simulation) successor(t *testing.T, old *simRun, term uint64) (next *simRun) {
 	t.Helper()

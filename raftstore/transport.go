@@ -46,6 +46,7 @@ type Transport struct {
 	mesh     *Mesh
 	local    replica
 	guard    *commitGuard // nil without a Node
+	awaited  func() bool  // Config.CommitAwaited; may be nil
 	consumer chan raft.RPC
 	commits  commitPusher
 	campaign campaign
@@ -131,6 +132,7 @@ func (t *Transport) Close() error {
 	}
 	t.mu.Unlock()
 	t.wg.Wait()
+	t.commits.pushDelayed()
 	return nil
 }
 
@@ -185,10 +187,11 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *
 	payload, err := t.call(p, mesh.Request{
 		Kind: kindAppend, Lane: lane, Timeout: timeout, Size: appendSize(args), Encode: t.appendEncoder(args),
 	})
+	canWait := false
 	if err == nil {
-		err = decodeAppendReply(payload, resp)
+		canWait, err = decodeAppendReply(payload, resp)
 	}
-	t.commits.answered(p.ID(), args, resp, err)
+	t.commits.answered(p.ID(), args, resp, canWait, err)
 	return err
 }
 
@@ -339,9 +342,9 @@ func (t *Transport) sendCommit(peer uint64, args *raft.AppendEntriesRequest) boo
 	})
 }
 
-// PushCommit sends the commit index to the followers at once, so that they need not wait for the
-// next append. Each gets it only up to the last entry that it has acknowledged. PushCommit never
-// blocks, and does nothing if this member does not lead.
+// PushCommit sends the commit index to the followers: at once, or within 10 ms to those that can
+// wait (see Config.CommitAwaited). Each gets it only up to the last entry that it has acknowledged.
+// PushCommit never blocks, and does nothing if this member does not lead.
 func (m *Mesh) PushCommit(index uint64) {
 	if t := m.transport.Load(); t != nil {
 		t.commits.push(index)

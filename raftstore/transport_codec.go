@@ -129,9 +129,13 @@ func encodeAppendReply(b []byte, r *raft.AppendEntriesResponse) []byte {
 	return putUint(b, 5, protowire.EncodeBool(r.NoRetryBackoff))
 }
 
-func decodeAppendReply(b []byte, r *raft.AppendEntriesResponse) error {
+// fieldCanWait is the number of RaftAppendReply's commit_can_wait, for which raft's response has no
+// field.
+const fieldCanWait = 6
+
+func decodeAppendReply(b []byte, r *raft.AppendEntriesResponse) (canWait bool, err error) {
 	*r = raft.AppendEntriesResponse{}
-	return eachField(b, func(num protowire.Number, n uint64, v []byte) error {
+	err = eachField(b, func(num protowire.Number, n uint64, v []byte) error {
 		switch num {
 		case 1:
 			return getHeader(v, &r.RPCHeader)
@@ -143,9 +147,12 @@ func decodeAppendReply(b []byte, r *raft.AppendEntriesResponse) error {
 			r.Success = n != 0
 		case 5:
 			r.NoRetryBackoff = n != 0
+		case fieldCanWait:
+			canWait = n != 0
 		}
 		return nil
 	})
+	return canWait, err
 }
 
 func putHeader(b []byte, num protowire.Number, h raft.RPCHeader) []byte {

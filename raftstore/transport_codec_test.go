@@ -63,12 +63,15 @@ func TestCodec_replies(t *testing.T) {
 		{RPCHeader: testHeader, NoRetryBackoff: true},
 	} {
 		got := raft.AppendEntriesResponse{Term: 99, Success: true}
-		body := encodeAppendReply(nil, &want)
-		if err := decodeAppendReply(body, &got); err != nil || !reflect.DeepEqual(got, want) {
+		body, err := encodeReplyTo(nil, raft.RPCResponse{Response: &want}, want.Success)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if canWait, err := decodeAppendReply(body, &got); err != nil || !reflect.DeepEqual(got, want) || canWait != want.Success {
 			t.Errorf("%+v became %+v, %v", want, got, err)
 		}
 		var msg conclavepb.RaftAppendReply
-		if err := proto.Unmarshal(body, &msg); err != nil || msg.Success != want.Success || msg.LastLog != want.LastLog {
+		if err := proto.Unmarshal(body, &msg); err != nil || msg.Success != want.Success || msg.LastLog != want.LastLog || msg.CommitCanWait != want.Success {
 			t.Errorf("the message is %v, %v", &msg, err)
 		}
 	}

@@ -1,14 +1,20 @@
 package raftstore
 
 import (
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 )
 
-// commitPusher sends the commit index to followers as soon as this leader knows it. A push is an
-// append without entries and without an answer.
+// commitDelay is how long a commit that nobody waits for may wait for the next append.
+const commitDelay = 10 * time.Millisecond
+
+// commitPusher sends the commit index to followers. A push is an append without entries and without
+// an answer. It is sent at once, unless the follower has said that it can wait. Then the next append
+// usually carries the index, which saves a message and the follower's wake-up for each write.
 //
 // The library's follower commits up to min(LeaderCommitIndex, its last index), without a check
 // that its log agrees with the leader's up to there. But it checks PrevLogEntry. So a push has
@@ -32,6 +38,7 @@ type commitPusher struct {
 	floor     uint64 // answers to appends of earlier terms are ignored
 	commit    uint64
 	followers map[uint64]*ackedBy
+	delayed   *time.Timer // runs pushDelayed; nil if no push is delayed
 }
 
 // ackedBy is the log that one follower has acknowledged to the leader of one term.
@@ -42,6 +49,7 @@ type ackedBy struct {
 	indexTerm uint64
 	stored    uint64 // last entry that it reported to be on stable storage
 	told      uint64 // newest commit index sent to it, by append or push
+	awaited   uint64 // commits up to this index are pushed at once
 }
 
 // push sends a new commit index to all followers.
@@ -57,9 +65,42 @@ func (c *commitPusher) push(index uint64) {
 	}
 }
 
-// pushTo sends a follower the commit index, as far as it has acknowledged the log, unless it
-// knows that already.
+// await records that a follower waits for the commit of index, as it does in a linearizable read.
+func (c *commitPusher) await(id, index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.followers[id]; f != nil {
+		f.awaited = max(f.awaited, index)
+		c.pushTo(id, f)
+	}
+}
+
+// pushTo pushes to a follower now if it waits for a commit, and otherwise within commitDelay.
 func (c *commitPusher) pushTo(id uint64, f *ackedBy) {
+	if f.told < f.awaited {
+		c.pushNow(id, f)
+	} else if f.told < min(c.commit, f.index) && c.delayed == nil {
+		c.delayed = time.AfterFunc(commitDelay, c.pushDelayed)
+	}
+}
+
+// pushDelayed sends the commits that no append has carried meanwhile.
+func (c *commitPusher) pushDelayed() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.delayed == nil {
+		return
+	}
+	c.delayed.Stop()
+	c.delayed = nil
+	for id, f := range c.followers {
+		c.pushNow(id, f)
+	}
+}
+
+// pushNow sends a follower the commit index, as far as it has acknowledged the log, unless it
+// knows that already.
+func (c *commitPusher) pushNow(id uint64, f *ackedBy) {
 	commit := min(c.commit, f.index)
 	if commit <= f.told {
 		return
@@ -83,7 +124,8 @@ func (c *commitPusher) sent(id uint64, args *raft.AppendEntriesRequest) {
 }
 
 // answered records up to which entry a follower's answer to an append acknowledges the log.
-func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, err error) {
+// canWait is the answer's commit_can_wait, which members before version 0.3.0 never set.
+func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, canWait bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.followers[id]
@@ -113,6 +155,10 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 	f.index, f.indexTerm = last, lastTerm
 	if len(args.Entries) > 0 {
 		f.stored = last
+	}
+	// A new term and a new membership matter to a follower even if it has no clients.
+	if !canWait || slices.ContainsFunc(args.Entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
+		f.awaited = max(f.awaited, last)
 	}
 	c.pushTo(id, f)
 }

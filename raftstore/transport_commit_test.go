@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,8 +14,9 @@ import (
 // pushLog is a commitPusher that records its pushes.
 type pushLog struct {
 	commitPusher
-	full   bool // the follower's slot cannot be reached
-	pushes []string
+	full    bool // the follower's slot cannot be reached
+	canWait bool // what the follower's answers say
+	pushes  []string
 }
 
 func newPushLog() *pushLog {
@@ -34,7 +37,7 @@ func newPushLog() *pushLog {
 func (p *pushLog) acks(peer, term, prev, last, commit uint64) {
 	args := appendOf(term, prev, last, commit)
 	p.sent(peer, args)
-	p.answered(peer, args, &raft.AppendEntriesResponse{Term: term, Success: true}, nil)
+	p.answered(peer, args, &raft.AppendEntriesResponse{Term: term, Success: true}, p.canWait, nil)
 }
 
 func appendOf(term, prev, last, commit uint64) *raft.AppendEntriesRequest {
@@ -50,6 +53,8 @@ func appendOf(term, prev, last, commit uint64) *raft.AppendEntriesRequest {
 
 func (p *pushLog) want(t *testing.T, pushes ...string) {
 	t.Helper()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if !slices.Equal(p.pushes, pushes) {
 		t.Errorf("pushed %q, want %q", p.pushes, pushes)
 	}
@@ -75,6 +80,53 @@ func TestCommitPusher_pushesUpToAcked(t *testing.T) {
 	p.want(t) // that append had the commit index itself
 }
 
+func TestCommitPusher_delaysWhatCanWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPushLog()
+		p.canWait = true
+		pass := func() { time.Sleep(commitDelay); synctest.Wait() }
+		p.acks(2, 5, 0, 10, 0)
+		p.push(10)
+		p.acks(2, 5, 10, 11, 10)
+		pass()
+		p.want(t) // the append has carried it
+		p.push(11)
+		p.want(t)
+		pass()
+		p.want(t, "to 2: term 5, after 11 of term 5, commit 11")
+
+		p.acks(2, 5, 11, 12, 11)
+		p.push(12)
+		p.follow(6)
+		pass()
+		p.want(t) // no longer the leader
+	})
+}
+
+func TestCommitPusher_pushesWhatIsAwaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPushLog()
+		p.acks(2, 5, 0, 10, 0)
+		p.canWait = true
+		p.acks(2, 5, 10, 11, 0)
+		p.push(10)
+		p.want(t, "to 2: term 5, after 11 of term 5, commit 10") // a later answer does not cancel the wait
+		p.push(11)
+		p.want(t)
+		p.await(2, 12)
+		p.want(t, "to 2: term 5, after 11 of term 5, commit 11")
+		p.push(12)
+		p.acks(2, 5, 11, 12, 11)
+		p.want(t, "to 2: term 5, after 12 of term 5, commit 12") // the read was ahead of the follower's log
+
+		membership := appendOf(5, 12, 13, 12)
+		membership.Entries[0].Type = raft.LogConfiguration
+		p.answered(2, membership, &raft.AppendEntriesResponse{Term: 5, Success: true}, true, nil)
+		p.push(13)
+		p.want(t, "to 2: term 5, after 13 of term 5, commit 13")
+	})
+}
+
 func TestCommitPusher_heartbeatsAcknowledgeNothing(t *testing.T) {
 	p := newPushLog()
 	p.acks(2, 5, 0, 0, 0)
@@ -90,7 +142,7 @@ func TestCommitPusher_failedAppendToldNothing(t *testing.T) {
 	p.sent(2, appendOf(5, 10, 11, 10))
 	p.push(10)
 	p.want(t) // the append under way has the commit index
-	p.answered(2, appendOf(5, 10, 11, 10), &raft.AppendEntriesResponse{}, errors.New("lost"))
+	p.answered(2, appendOf(5, 10, 11, 10), &raft.AppendEntriesResponse{}, false, errors.New("lost"))
 	p.push(11)
 	p.want(t, "to 2: term 5, after 10 of term 5, commit 10")
 }

@@ -269,7 +269,8 @@ func (in *inbox) respond(answers <-chan pendingReply, settled func() error) {
 			}
 			in.bytes.Add(-int64(pending.size))
 			if p := t.mesh.Peer(in.peer); p != nil {
-				p.RespondWith(pending.id, replySize, func(b []byte) ([]byte, error) { return encodeReplyTo(b, reply) })
+				canWait := t.awaited != nil && !t.awaited()
+				p.RespondWith(pending.id, replySize, func(b []byte) ([]byte, error) { return encodeReplyTo(b, reply, canWait) })
 			}
 		case <-t.done:
 			return
@@ -278,9 +279,12 @@ func (in *inbox) respond(answers <-chan pendingReply, settled func() error) {
 }
 
 // encodeReplyTo appends raft's reply to b. If the reply is an error, it returns that error.
-func encodeReplyTo(b []byte, reply raft.RPCResponse) ([]byte, error) {
+func encodeReplyTo(b []byte, reply raft.RPCResponse, canWait bool) ([]byte, error) {
 	if reply.Error != nil {
 		return b, reply.Error
+	}
+	if r, ok := reply.Response.(*raft.AppendEntriesResponse); ok && canWait {
+		return putUint(encodeAppendReply(b, r), fieldCanWait, 1), nil
 	}
 	return encodeReply(b, reply.Response)
 }

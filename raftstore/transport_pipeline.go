@@ -92,7 +92,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	id, err := p.send(f)
 	if err != nil {
 		p.fail(err)
-		p.transport.commits.answered(p.peer.ID(), args, resp, err) // the pipeline may have failed before commits.sent
+		p.transport.commits.answered(p.peer.ID(), args, resp, false, err) // the pipeline may have failed before commits.sent
 		return nil, err
 	}
 	p.mu.Lock()
@@ -166,9 +166,9 @@ func (p *pipeline) receive(f *appendFuture, a mesh.Answer) {
 // completeOldest passes the oldest append on to raft, with its answer. An error or a refusal
 // ends the pipeline. p.mu is held.
 func (p *pipeline) completeOldest(f *appendFuture) {
-	err := f.answer.Err
+	canWait, err := false, f.answer.Err
 	if err == nil {
-		err = decodeAppendReply(f.answer.Payload, f.resp)
+		canWait, err = decodeAppendReply(f.answer.Payload, f.resp)
 	}
 	if err != nil {
 		p.failLocked(err)
@@ -177,7 +177,7 @@ func (p *pipeline) completeOldest(f *appendFuture) {
 	p.sent[0] = nil // so that its entries can be freed
 	p.sent = p.sent[1:]
 	p.bytes -= f.size
-	p.transport.commits.answered(p.peer.ID(), f.args, f.resp, nil)
+	p.transport.commits.answered(p.peer.ID(), f.args, f.resp, canWait, nil)
 	f.finish(nil)
 	p.yielded <- f // never blocks: it has room for all appends in progress
 	if !f.resp.Success || f.resp.Term > f.args.Term {
@@ -233,7 +233,7 @@ func (p *pipeline) failLocked(err error) {
 	close(p.failed)
 	for _, f := range p.sent {
 		p.peer.Cancel(f.id)
-		p.transport.commits.answered(p.peer.ID(), f.args, f.resp, err)
+		p.transport.commits.answered(p.peer.ID(), f.args, f.resp, false, err)
 		f.finish(err)
 	}
 	p.sent = nil

@@ -654,8 +654,10 @@ type RaftAppendReply struct {
 	LastLog        uint64                 `protobuf:"varint,3,opt,name=last_log,json=lastLog,proto3" json:"last_log,omitempty"`
 	Success        bool                   `protobuf:"varint,4,opt,name=success,proto3" json:"success,omitempty"`
 	NoRetryBackoff bool                   `protobuf:"varint,5,opt,name=no_retry_backoff,json=noRetryBackoff,proto3" json:"no_retry_backoff,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// No request on this follower waits for these entries, so their commit may come with the next append.
+	CommitCanWait bool `protobuf:"varint,6,opt,name=commit_can_wait,json=commitCanWait,proto3" json:"commit_can_wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftAppendReply) Reset() {
@@ -719,6 +721,13 @@ func (x *RaftAppendReply) GetSuccess() bool {
 func (x *RaftAppendReply) GetNoRetryBackoff() bool {
 	if x != nil {
 		return x.NoRetryBackoff
+	}
+	return false
+}
+
+func (x *RaftAppendReply) GetCommitCanWait() bool {
+	if x != nil {
+		return x.CommitCanWait
 	}
 	return false
 }
@@ -1426,13 +1435,14 @@ const file_peer_proto_rawDesc = "" +
 	"\rprev_log_term\x18\x04 \x01(\x04R\vprevLogTerm\x12.\n" +
 	"\x13leader_commit_index\x18\x05 \x01(\x04R\x11leaderCommitIndex\x125\n" +
 	"\aentries\x18\x06 \x03(\v2\x1b.conclave.peer.v1.RaftEntryR\aentries\x12/\n" +
-	"\x14prev_log_appended_at\x18\a \x01(\x03R\x11prevLogAppendedAt\"\xba\x01\n" +
+	"\x14prev_log_appended_at\x18\a \x01(\x03R\x11prevLogAppendedAt\"\xe2\x01\n" +
 	"\x0fRaftAppendReply\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1c.conclave.peer.v1.RaftHeaderR\x06header\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
 	"\blast_log\x18\x03 \x01(\x04R\alastLog\x12\x18\n" +
 	"\asuccess\x18\x04 \x01(\bR\asuccess\x12(\n" +
-	"\x10no_retry_backoff\x18\x05 \x01(\bR\x0enoRetryBackoff\"\xcf\x01\n" +
+	"\x10no_retry_backoff\x18\x05 \x01(\bR\x0enoRetryBackoff\x12&\n" +
+	"\x0fcommit_can_wait\x18\x06 \x01(\bR\rcommitCanWait\"\xcf\x01\n" +
 	"\bRaftVote\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1c.conclave.peer.v1.RaftHeaderR\x06header\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12$\n" +
