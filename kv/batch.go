@@ -50,7 +50,7 @@ func (s *Store) NewBatch() *Batch {
 		panic("kv: another batch is already open")
 	}
 	b := &Batch{state: s.View().state, quick: quickKeys}
-	b.tree = tree{root: b.root, edit: s.nextEdit()}
+	b.tree = tree{root: b.root, edit: s.nextEdit(), slabs: true}
 	b.leaseTree = tree{root: b.leases, edit: b.tree.edit}
 	b.ch = &Changes{st: s, recs: make([]change, 0, s.recs), schedule: none, finished: none, clock: none}
 	b.own = b.ch

@@ -69,7 +69,7 @@
 //     number of live keys, so that a range is counted in O(log n).
 //   - entry.go: a key in the index. It holds the encoded mvccpb.KeyValue as on disk, in one
 //     allocation without pointers, which is cheap for the garbage collector. Large values stay on
-//     disk.
+//     disk; slab.go: the entries of a leaf that lack their values share an allocation.
 //   - rev.go, codec.go: revisions and records as bytes; packed.go: records with compressed values.
 //   - envelope.go, blocks.go: checksums and digests; record_reader.go, record_writer.go: all access
 //     to stored records; damage.go, repair.go, lost.go: what cannot be read, and its repair.

@@ -100,6 +100,9 @@ func TestOpen_revisionRaisedByRestore(t *testing.T) {
 	if rev := f.s.View().Rev(); rev != 1002 {
 		t.Errorf("revision %d", rev)
 	}
+	if n := f.s.View().Len(); n != 1 {
+		t.Errorf("%d keys, want 1: the empty record is no key", n)
+	}
 	v := f.put("a", "2")
 	resp, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
 	if err != nil || resp.Count != 1 || resp.Kvs[0].Version != 2 || resp.Kvs[0].ModRevision != 1003 {

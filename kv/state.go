@@ -150,6 +150,7 @@ func (s *state) unwritten(pending []*Changes, r revision) ([]byte, bool) {
 // loadChunk reads records from the file in one transaction, and returns how many it has read.
 func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (n int, err error) {
 	err = s.st.read(func(tx *bbolt.Tx) error {
+		s.st.readAhead(tx, which, hits)
 		records, size := s.st.reader(tx), 0
 		for n < len(which) && n < chunkRecords && size < chunkBytes {
 			i := which[n]
@@ -177,6 +178,23 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 		return 0, fmt.Errorf("read from the state file: %w", err)
 	}
 	return n, err
+}
+
+// leastAhead is the number of records from which on a read announces them.
+const leastAhead = 8
+
+// readAhead announces the records that loadChunk may read.
+func (s *Store) readAhead(tx *bbolt.Tx, which []int, hits []hit) {
+	pages, ok := s.opts.Pages.(PagesAhead)
+	if !ok || len(which) < leastAhead {
+		return
+	}
+	revs := make([]revision, min(len(which), chunkRecords)) // so that the hits of a get stay on the stack
+	for i := range revs {
+		revs[i] = hits[which[i]].rev
+	}
+	var buf [revKeyLen + 1]byte
+	pages.ReadAhead(tx, len(revs), func(i int) []byte { return appendRevKey(buf[:0], revs[i]) })
 }
 
 // fetch returns a verified copy of a record in the file, or nil if the file does not have it. Without value,

@@ -65,6 +65,14 @@ type Pages interface {
 	Guard(read func() error) error
 }
 
+// PagesAhead are Pages that can read many records from the disk at once.
+type PagesAhead interface {
+	Pages
+	// ReadAhead announces reads of n records in tx. id returns the key of each in the key bucket, which is
+	// valid until the next call.
+	ReadAhead(tx *bbolt.Tx, n int, id func(i int) []byte)
+}
+
 // DefaultPruneStep is small enough that requests in the same batch do not notice it.
 const DefaultPruneStep = 512
 

@@ -8,8 +8,8 @@ import (
 // Node capacities. The nodes fill allocations of 512 and 480 bytes. A put into a million keys, whose
 // tree has 4 levels, copies 1 KiB.
 const (
-	leafMax  = 45
-	innerMax = 47
+	leafMax  = 44
+	innerMax = 46
 	// maxDepth is enough for innerMax/4 to the power 15 leaves.
 	maxDepth = 16
 )
@@ -25,6 +25,7 @@ type node struct {
 	seps    *separators
 	entries []*entry // leaf
 	tags    []byte   // leaf: tagOf each entry's key; finds an entry without reading the others
+	stale   int      // leaf: at most this many entries have left its slab
 }
 
 // leafNode and innerNode allocate a node together with its arrays.

@@ -9,6 +9,9 @@ import (
 type tree struct {
 	root *node
 	edit uint64
+	// slabs lets the tree move entries; see slab.go. It is not for entries that change in place, as
+	// those of leases and of the loader do.
+	slabs bool
 }
 
 // own returns n if the writer may change it, otherwise a copy that it may change.
@@ -18,7 +21,7 @@ func (t *tree) own(n *node) *node {
 	}
 	if n.leaf() {
 		c := newLeaf(t.edit)
-		c.live, c.due = n.live, n.due
+		c.live, c.due, c.stale = n.live, n.due, n.stale
 		c.entries = append(c.entries, n.entries...)
 		c.tags = append(c.tags, n.tags...)
 		return c
@@ -66,6 +69,7 @@ func (t *tree) upsert(key []byte, next func(old *entry) *entry) {
 	var s treePath
 	t.descend(key, &s)
 	s.upsert(key, next)
+	t.reclaim(s.leaf)
 }
 
 // descend finds the leaf where key belongs. It copies the nodes on the path that a published view
@@ -106,6 +110,7 @@ func (s *treePath) upsert(key []byte, next func(old *entry) *entry) {
 		old := n.entries[i]
 		e = next(old)
 		n.entries[i] = e
+		n.release(old)
 		delta = alive(e) - alive(old)
 	} else {
 		i := n.slot(key)
@@ -138,18 +143,39 @@ func alive(e *entry) int {
 	return 1
 }
 
-// splitKid splits the full, owned child i of the owned node n to make room for key. If key
-// comes after all keys of a leaf, that leaf stays full, so that keys written in ascending order
-// fill their leaves.
+// runSlack is by how many places a key of an ascending run may be out of order, because several
+// clients write the run.
+const runSlack = 2
+
+// splitAt returns how many entries of a full leaf stay there when it is split to make room for key.
+// Nothing more will come before a key that continues an ascending run, so half a leaf there would stay
+// empty. A run may end in the middle of a leaf, as the keys of a namespace do before those of the next.
+func (n *node) splitAt(key []byte) int {
+	at := n.slot(key)
+	if at == leafMax {
+		return at
+	}
+	newest := 0
+	for i, e := range n.entries {
+		if e.main >= n.entries[newest].main {
+			newest = i
+		}
+	}
+	if at > leafMax/2 && max(at-newest-1, newest+1-at) <= runSlack {
+		return at
+	}
+	return leafMax / 2
+}
+
+// splitKid splits the full, owned child i of the owned node n to make room for key.
 func (t *tree) splitKid(n *node, i int, key []byte) {
 	left := n.kids[i]
 	var right *node
 	var sep string
 	if left.leaf() {
 		right = newLeaf(t.edit)
-		at := leafMax / 2
-		if bytes.Compare(key, left.entries[leafMax-1].key()) > 0 {
-			at = leafMax
+		at := left.splitAt(key)
+		if at == leafMax {
 			sep = string(key)
 		} else {
 			sep = string(left.entries[at].key())
@@ -158,6 +184,8 @@ func (t *tree) splitKid(n *node, i int, key []byte) {
 		right.tags = append(right.tags, left.tags[at:]...)
 		left.entries = truncate(left.entries, at)
 		left.tags = left.tags[:at]
+		t.renewSlab(left)
+		t.renewSlab(right)
 	} else {
 		right = newInner(t.edit)
 		at := innerMax / 2
@@ -200,6 +228,7 @@ func (t *tree) removeFrom(n *node, keys [][]byte) (delta int) {
 		t.shrinkKid(n, i)
 		keys = keys[part:]
 	}
+	t.reclaim(n)
 	n.live += delta
 	return delta
 }
@@ -211,6 +240,7 @@ func (n *node) removeEntry(key []byte) (delta int) {
 		panic("kv: removed key is not in the index")
 	}
 	delta = -alive(n.entries[i])
+	n.release(n.entries[i])
 	n.entries = removeAt(n.entries, i)
 	n.tags = removeAt(n.tags, i)
 	return delta
@@ -279,6 +309,7 @@ func (t *tree) shrinkKid(n *node, i int) {
 	if left.leaf() {
 		left.entries = append(left.entries, right.entries...)
 		left.tags = append(left.tags, right.tags...)
+		t.renewSlab(left)
 	} else {
 		left.seps = left.seps.join(n.seps.keys[i], right.seps)
 		left.kids = append(left.kids, right.kids...)

@@ -17,8 +17,9 @@ func (v *View) Rev() int64 { return v.rev }
 // none.
 func (v *View) CompactRev() int64 { return v.compactRev }
 
-// Len returns the number of keys that exist.
-func (v *View) Len() int { return v.root.live }
+// Len returns the number of keys that exist. It does not count the record with an empty key, which
+// a restore writes to raise the revision, and which no client can read.
+func (v *View) Len() int { return v.root.count([]byte{0}, nil) }
 
 // Count returns how many keys exist between key and end, which are as in a request. It takes
 // O(log n).

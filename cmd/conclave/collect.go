@@ -19,7 +19,7 @@ import (
 const (
 	minGrowth  = 64 << 20
 	maxGrowth  = 224 << 20 // while leastShare of the live heap is less
-	leastShare = 2         // half
+	leastShare = 6         // a sixth
 )
 
 // growthPercent returns the setting of Go's garbage collector for a number of live bytes.

@@ -31,8 +31,8 @@ const (
 
 // A fileScan reads the state in one transaction, bucket by bucket. In a checksummed file it verifies
 // everything that it reads: each key record before it is visited, and each bucket before its end is
-// reported. So a result may be released once the scan has ended without an error. Like bbolt, it
-// panics on a damaged page.
+// reported. So a result may be released once the scan has ended without an error. Its resident memory
+// is bounded. Like bbolt, it panics on a damaged page.
 type fileScan struct {
 	tx   *bbolt.Tx
 	form recordForm
@@ -53,11 +53,13 @@ type fileScan struct {
 	records     *kv.RecordReader
 	buf         []byte
 	ahead       readahead.Window
+	mapped      *resident
 }
 
 // start lists the buckets, and verifies the list.
 func (s *fileScan) start() error {
 	s.checksummed, s.records, s.names = digest.Enabled(s.tx), kv.NewRecordReader(s.tx, &s.values), [][]byte{}
+	s.mapped = residentOf(s.tx)
 	c := s.tx.Cursor()
 	for name, _ := c.First(); name != nil; name, _ = c.Next() {
 		if n := len(s.names); s.tx.Bucket(name) == nil || n > 0 && bytes.Compare(name, s.names[n-1]) <= 0 {
@@ -82,15 +84,12 @@ func (s *fileScan) start() error {
 	return errors.Join(listed(kv.BucketKey, digest.Sum{}), digest.Buckets(s.tx, listed))
 }
 
-// all runs the whole scan, with bounded resident memory.
+// all runs the whole scan.
 func (s *fileScan) all() error {
-	mapped := residentOf(s.tx)
 	for {
-		before := s.read
 		if more, err := s.step(); !more {
 			return err
 		}
-		mapped.read(int(s.read - before))
 	}
 }
 
@@ -135,6 +134,7 @@ func (s *fileScan) stepIn(name []byte) (more bool, err error) {
 			err = s.record(name, k, v)
 		}
 		s.after, s.read = append(s.after[:0], k...), s.read+int64(len(k)+len(stored))
+		s.mapped.read(len(k) + len(stored))
 		left, size = left-1, size+len(k)+len(v)
 		more = left == 0 || size >= stepBytes
 		return !more && err == nil, err

@@ -61,3 +61,38 @@ func TestOpen_forgetsPages(t *testing.T) {
 		t.Errorf("%d MiB of the file stay mapped", grown>>20)
 	}
 }
+
+// Pages that were read do not stay mapped: a scan unmaps them as it goes, and commits unmap the others.
+func TestMachine_forgetsPages(t *testing.T) {
+	const value = 64 << 10
+	m, err := Open(Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 30, Log: zerolog.Nop()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeMachine(t, m)
+	m.Configure(1, 1, members(1))
+	index := uint64(1)
+	write := func(bytes int) {
+		for range bytes / value {
+			index++
+			m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: fmt.Append(nil, index), Value: make([]byte, value)}))
+		}
+		m.Publish()
+		commit(t, m)
+	}
+	write(residentStep + 1<<20)
+	before := mappedFiles(t)
+	if _, err := m.Hash(); err != nil {
+		t.Fatal(err)
+	}
+	if grown := mappedFiles(t) - before; grown > residentStep/2 {
+		t.Errorf("%d MiB stay mapped after a scan", grown>>20)
+	}
+	if _, err := m.View().KV.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}); err != nil {
+		t.Fatal(err)
+	}
+	write(unmapEvery)
+	if grown := mappedFiles(t) - before; grown > residentStep/2 {
+		t.Errorf("%d MiB stay mapped after a list and more commits", grown>>20)
+	}
+}

@@ -103,9 +103,6 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	}
 	view := f.keys.View()
 	found.Revision, found.Keys = view.Rev(), view.Len()
-	if o.Bump > 0 {
-		found.Keys-- // the record that raises the revision
-	}
 	err = f.view(func(tx *bbolt.Tx) error {
 		found.Auth = auth.EnabledIn(tx)
 		var values unreadable

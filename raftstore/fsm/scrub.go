@@ -39,9 +39,7 @@ func (m *Machine) Scrub(pace func(bytes int) error) error {
 }
 
 func (m *Machine) scrubPart(step func(*stateFile) (read int, more bool, err error), pace func(bytes int) error) error {
-	mapped := resident{forget: func() {
-		_ = m.file.Load().view(func(tx *bbolt.Tx) error { return forgetPages(tx.DB(), tx.Size()) }) // only saves memory
-	}}
+	mapped := resident{forget: func() { m.file.Load().unmap() }}
 	for more := true; more; {
 		var read int
 		err := m.read(func(f *stateFile) error {

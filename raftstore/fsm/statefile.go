@@ -51,6 +51,7 @@ type stateFile struct {
 	opened     os.FileInfo    // of the file that db has open
 	values     *kv.Compressor // nil until it is needed
 	compress   bool           // Options.CompressValues
+	written    int64          // bytes committed since the pages were last unmapped
 }
 
 // loaded is the state in memory, except the keys.
@@ -295,6 +296,7 @@ func (f *stateFile) commitToMark() (*mark, error) {
 	f.queue.done(bytes)
 	f.measure()
 	f.defragging.add(sets, bytes)
+	f.unmapAfter(bytes)
 	return sets[len(sets)-1].mark, nil
 }
 

@@ -96,10 +96,14 @@ const maxDepth = 32
 
 // newTouched checks the list of buckets, which includes the content of small buckets.
 func newTouched(tx *bbolt.Tx) (*touched, error) {
-	size := int64(tx.DB().Info().PageSize)
-	t := &touched{tx: tx, pages: make(map[uint64][]step)}
-	t.walk = walk{meta: meta{pageSize: size, pages: uint64(tx.Size() / size)}, data: mapping(tx.DB(), tx.Size())}
+	t := &touched{tx: tx, walk: walkOf(tx), pages: make(map[uint64][]step)}
 	return t, t.descend(step{id: uint64(tx.Cursor().Bucket().Root())}, nil, nil, false, 0)
+}
+
+// walkOf returns a walk for single pages of a transaction.
+func walkOf(tx *bbolt.Tx) walk {
+	size := int64(tx.DB().Info().PageSize)
+	return walk{meta: meta{pageSize: size, pages: uint64(tx.Size() / size)}, data: mapping(tx.DB(), tx.Size())}
 }
 
 // record checks the pages for a write of one record.
