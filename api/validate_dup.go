@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -26,14 +27,15 @@ func (w *write) isPut() bool { return w.end == nil && !w.toEnd }
 // Each level merges the sorted writes of its operations. So besides the sorting, nesting costs
 // at most one comparison per write and level.
 func branchWrites(ops []*pb.RequestOp) ([]write, error) {
+	own := make([]write, 0, len(ops)) // without nested writes
 	var runs [][]write
 	for i, op := range ops {
 		switch u := op.GetRequest().(type) {
 		case *pb.RequestOp_RequestPut:
-			runs = append(runs, []write{{key: u.RequestPut.GetKey(), op: i}})
+			own = append(own, write{key: u.RequestPut.GetKey(), op: i})
 		case *pb.RequestOp_RequestDeleteRange:
 			if w, ok := deletedRange(u.RequestDeleteRange, i); ok {
-				runs = append(runs, []write{w})
+				own = append(own, w)
 			}
 		case *pb.RequestOp_RequestTxn:
 			for _, branch := range [][]*pb.RequestOp{u.RequestTxn.GetSuccess(), u.RequestTxn.GetFailure()} {
@@ -48,7 +50,8 @@ func branchWrites(ops []*pb.RequestOp) ([]write, error) {
 			}
 		}
 	}
-	ws := mergeAll(runs)
+	slices.SortFunc(own, func(a, b write) int { return order(&a, &b) })
+	ws := merge(mergeAll(runs), own)
 	if len(ws) > 1 && collide(ws) {
 		return nil, rpctypes.ErrGRPCDuplicateKey
 	}

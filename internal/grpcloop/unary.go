@@ -57,8 +57,11 @@ func (c *call) appendPart(b []byte, length int, ended bool) error {
 	if ended && len(c.body) == 0 {
 		return c.decode(b)
 	}
-	if len(c.body)+len(b) > cap(c.body) { // append would grow by a quarter, and copy a long message five times
-		c.body = append(make([]byte, 0, 2*len(c.body)+len(b)), c.body...)
+	if size := len(c.body) + len(b); size > cap(c.body) { // append would grow by a quarter, and copy a long message five times
+		if !ended {
+			size *= 2
+		}
+		c.body = append(make([]byte, 0, size), c.body...)
 	}
 	c.body = append(c.body, b...)
 	if len(c.body) >= prefix {
