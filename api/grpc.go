@@ -74,6 +74,7 @@ func (s *Server) newGRPC() {
 		debug:   o.Log.GetLevel() <= zerolog.DebugLevel,
 
 		learnersServe: o.LearnersServe,
+		readReplica:   o.ReadReplica,
 	}
 	enc := newAccountingCodec(codec{encoding.GetCodecV2(proto.Name)})
 	s.grpc = newGRPCServer(o, i, enc, s.mux.Credentials())

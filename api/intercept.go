@@ -43,10 +43,8 @@ type interceptor struct {
 	debug   bool          // every call is logged
 
 	learnersServe bool
+	readReplica   bool
 }
-
-// restricted reports whether this member serves only what etcd's learners do.
-func (i *interceptor) restricted() bool { return !i.learnersServe && i.backend.IsLearner() }
 
 func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	start := time.Now()
@@ -68,7 +66,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		err = decodeErr
 	case !wait.Passed(i.ready) && info.FullMethod != conclavepb.Debug_Raft_FullMethodName:
 		err = errNotReady
-	case i.restricted() && !servedByLearners(req):
+	case i.refusesAsLearner(info.FullMethod, req):
 		err = rpctypes.ErrGRPCNotSupportedForLearner
 	case i.backend.Damaged() && refusedWhileCorrupt(info.FullMethod):
 		err = rpctypes.ErrGRPCCorrupt
@@ -119,7 +117,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	if !wait.Passed(i.ready) {
 		return errNotReady
 	}
-	if i.restricted() && info.FullMethod != pb.Maintenance_Snapshot_FullMethodName {
+	if i.refusesAsLearner(info.FullMethod, nil) {
 		return rpctypes.ErrGRPCNotSupportedForLearner
 	}
 	if i.backend.Damaged() && refusedWhileCorrupt(info.FullMethod) {
@@ -182,18 +180,6 @@ func refusedWhileCorrupt(method string) bool {
 // mayBlock reports whether other clients decide how long a call takes.
 func mayBlock(method string) bool {
 	return method == lockpb.Lock_Lock_FullMethodName || method == lockpb.Election_Campaign_FullMethodName
-}
-
-// servedByLearners reports whether a learner serves a request: those about its state,
-// and reads of its own data.
-func servedByLearners(req any) bool {
-	switch r := req.(type) {
-	case *pb.StatusRequest, *conclavepb.RaftReportRequest, *conclavepb.WatchesReportRequest, *conclavepb.OverviewRequest, *conclavepb.UsageRequest:
-		return true
-	case *pb.RangeRequest:
-		return r.GetSerializable()
-	}
-	return false
 }
 
 // metadata checks the metadata that every call may carry, and counts the client's API version.

@@ -66,6 +66,8 @@ type Options struct {
 	Resize func(context.Context, *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error)
 	// LearnersServe makes a learner serve all requests, like a follower.
 	LearnersServe bool
+	// ReadReplica makes a learner serve watches and linearizable reads (--serve-as-learner).
+	ReadReplica bool
 	// Guests use another protocol on the client port; nil: there are none.
 	Guests *Guests
 	// Certificates issues certificates to clients that present one; nil disables the service.

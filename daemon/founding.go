@@ -65,7 +65,12 @@ func (d *Daemon) checkIncarnation(h mesh.Hello) error {
 	}
 	err := fmt.Errorf("%w: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", errClusterExists, d.memberLabel(h.From), h.Incarnation)
 	if !slices.ContainsFunc(d.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From }) {
-		d.fail(fmt.Errorf("%w; %s", err, d.rejoinAdvice())) // the first start hears only of planned members
+		advice := d.rejoinAdvice()
+		if d.host.Restored() {
+			advice = "if you have restored all voters, that member is left from before the restore, for example a learner: " +
+				"stop it, move its data directory aside, and start this host again. If you have restored only this host, move its data directory aside; " + advice
+		}
+		d.fail(fmt.Errorf("%w; %s", err, advice)) // the first start hears only of planned members
 	}
 	return err
 }

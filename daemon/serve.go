@@ -43,6 +43,7 @@ func (d *Daemon) serve(context.Context) error {
 		TakeBackup:        d.takeBackup,
 		Resize:            d.member.Resize,
 		LearnersServe:     c.Autopilot, // discovery leads clients to standbys too
+		ReadReplica:       c.ServeAsLearner,
 		Origins:           c.CORS,
 		Hosts:             c.HostWhitelist,
 		Names:             hostNames(c.AdvertiseClientURLs, c.ListenClientURLs, c.ListenClientHTTPURLs),

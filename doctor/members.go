@@ -212,7 +212,8 @@ func levels(all []Member) Finding {
 // levelsError returns why the feature level could not be read from members that have one.
 func levelsError(all []Member) string {
 	for _, m := range all {
-		if m.NoLevels != "" {
+		votes := slices.ContainsFunc(votersOf(m.Raft), func(s *conclavepb.RaftServer) bool { return s.GetId() == m.Raft.GetMemberId() })
+		if m.NoLevels != "" && votes { // a learner refuses the request
 			return fmt.Sprintf("%s did not report its feature level: %s", m.label(), m.NoLevels)
 		}
 		if m.Raft != nil && (!m.Raft.Ready || m.Raft.Leader == "") {

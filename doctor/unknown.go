@@ -117,8 +117,22 @@ func (p Patient) incomplete(ctx context.Context, members []Member, f Finding) Fi
 			names = append(names, cmp.Or(s.GetName(), s.GetId()))
 		}
 	}
-	if len(names) > 0 {
+	switch {
+	case len(names) == 0:
+	case onlyLearners(members):
+		f.Unknown = cmp.Or(f.Unknown, "not checked on "+strings.Join(names, ", ")+": a learner does not list the members; set --endpoints to a voter")
+	default:
 		f.addNote("skipped " + strings.Join(names, ", ") + " (not started, or an older version)")
 	}
 	return f
+}
+
+// onlyLearners reports whether no voter is among the members that have reported.
+func onlyLearners(members []Member) bool {
+	for _, s := range newest(members).GetMembership().GetServers() {
+		if s.GetSuffrage() == roleVoter && slices.ContainsFunc(members, func(m Member) bool { return m.Raft.GetMemberId() == s.GetId() }) {
+			return false
+		}
+	}
+	return true
 }

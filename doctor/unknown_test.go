@@ -70,6 +70,15 @@ func TestRun_neverPassesUnverified(t *testing.T) {
 		"one member down": {members: reports(func(all []Member) { all[2] = Member{At: "c", Err: "refused"} }), want: map[string]string{
 			"member-disks": "unknown:no report from c", "quota": Unknown, "member-clocks": Unknown, "leader": OK,
 		}},
+		"only a learner queried": {members: reports(func(all []Member) { all[2].Raft.Membership.Servers[2].Suffrage = roleLearner })[2:], want: map[string]string{
+			"member-disks": "unknown:set --endpoints to a voter",
+		}},
+		"a learner beside voters without levels": {members: reports(func(all []Member) {
+			for i := range all {
+				all[i].Levels, all[i].Raft.Membership.Servers[2].Suffrage = nil, roleLearner
+			}
+			all[2].NoLevels = "rpc not supported for learner"
+		}), passes: true, want: map[string]string{"feature-level": Skipped}},
 		"no free byte": {members: reports(func(all []Member) { all[1].Raft.Disk.FreeBytes = 0 }), want: map[string]string{"member-disks": "failed:m2 is full"}},
 		"quota during a write": {members: reports(func(all []Member) {
 			all[1].Raft.Disk, all[1].Figures.InUse = &conclavepb.RaftDisk{StuckSeconds: 0.01}, 1<<28

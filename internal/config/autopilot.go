@@ -37,6 +37,8 @@ func (c Config) validateAutopilot() error {
 	case (s.ListsAddresses || c.Autopilot && c.DiscoverySRV != "") && c.ClusterSize == 0 && c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == "":
 		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not found a cluster alone; to only join a cluster, set --initial-cluster-state existing", s.Flag)
 	case !c.Autopilot:
+	case c.ServeAsLearner:
+		return errors.New("--serve-as-learner cannot be combined with --autopilot, whose learners are standbys: they serve all requests, and are promoted or removed automatically; unset one of the two flags")
 	case !s.ListsMembers:
 		return errors.New("--autopilot requires " + sources)
 	case !c.BuiltInCA() && c.PeerTLS.effectiveForPeers().TrustedCAFile == "":

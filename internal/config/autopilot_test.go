@@ -27,6 +27,8 @@ func TestConfig_autopilot(t *testing.T) {
 		{func(c *Config) { c.ClusterSize, c.DiscoveryDNS = 0, "" }, "--autopilot requires --discovery-dns"},
 		{func(c *Config) { c.ClusterSecretFile = "" }, "requires mutual TLS"},
 		{func(c *Config) { c.MaxLearners = 0 }, "--max-learners"},
+		{func(c *Config) { c.ServeAsLearner = true }, "--serve-as-learner cannot be combined with --autopilot"},
+		{func(c *Config) { c.ServeAsLearner, c.Autopilot = true, false }, ""},
 		{func(c *Config) { c.Zone = "eu west" }, "--zone"},
 		{func(c *Config) { c.Zone = strings.Repeat("z", 64) }, "--zone"},
 		{func(c *Config) { c.DiscoveryDNS = "10.0.0.1" }, "is not a DNS name"},

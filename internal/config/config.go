@@ -76,6 +76,8 @@ type Config struct {
 	// MaxLearners bounds the number of learners.
 	StrictReconfigCheck bool
 	MaxLearners         int64
+	// ServeAsLearner makes this member serve watches and linearizable reads while it is a learner.
+	ServeAsLearner bool
 	// ReplaceDeadAfter is how long a voter may be unreachable before a learner on standby
 	// replaces it; 0 means never.
 	ReplaceDeadAfter time.Duration

@@ -26,6 +26,7 @@
 //	monitoring    metrics, alerts, the dashboard and logs
 //	proxy         the gateway and grpc-proxy commands
 //	recovery      disaster recovery
+//	replica       read replicas
 //	replication   sending the database to a member that lags
 //	restart       restarts with an intact, lost or copied data directory
 //	security      listeners, file modes, secrets and etcd's security advisories

@@ -74,6 +74,7 @@ func clusteringFlags() []Flag {
 		boolFlag("force-new-cluster", "create a one-member cluster from this member, once, after quorum is lost; see conclave recover", func(c *daemon.Config) *bool { return &c.ForceNewCluster }),
 		boolFlag("strict-reconfig-check", "reject membership changes that could cause quorum loss", func(c *daemon.Config) *bool { return &c.StrictReconfigCheck }),
 		numberFlag("max-learners", "maximum number of learners", func(c *daemon.Config) *int64 { return &c.MaxLearners }),
+		boolFlag("serve-as-learner", "serve watches and linearizable reads while this member is a learner, as a read replica", func(c *daemon.Config) *bool { return &c.ServeAsLearner }),
 		durationFlag("replace-dead-after", "how long a voter must be unreachable before a caught-up learner replaces it; 0 means never, or 1m with --autopilot", func(c *daemon.Config) *time.Duration { return &c.ReplaceDeadAfter }),
 		urlsFlag("initial-advertise-peer-urls", "peer URLs to advertise to the other members", func(c *daemon.Config) *daemon.URLs { return &c.AdvertisePeerURLs }).absent("from --listen-peer-urls"),
 		urlsFlag("advertise-client-urls", "client URLs to advertise", func(c *daemon.Config) *daemon.URLs { return &c.AdvertiseClientURLs }).absent("from --listen-client-urls"),
