@@ -74,19 +74,22 @@ soak    := simulation fuzz partitions heavy recoveries kills trials starts follo
 	robustness robustness-control rig mutations
 interop := interop-test kvdiff h2spec faultfs release-test acme certlint console patroni chart-test deploy-test packages \
 	robustness-test kubernetes-storage
-bench   := throughput failover bench-test
+bench   := throughput report failover bench-test
 
 .DEFAULT_GOAL := build
 .PHONY: help build check test grpc-go race race-interop lint linter vet fmt-check tidy-check apidiff dev-smoke clean \
 	generate generate-check reference manifests interop-programs interop-tagged race-build interop-build full release \
 	record $(record) soak $(soak) interop $(interop) bench $(bench)
 
+# install PACKAGE@VERSION builds a tool into the target's directory. go does not retry a download that times out.
+install = for attempt in 1 2 3; do GOBIN=$(@D) $(GO) install $(1) && exit; done; exit 1
+
 # A tool's path includes its version, so a new version is installed automatically. Building
 # the linter takes minutes, so conda-forge's build is preferred.
 LINTER := $(TOOLS)/golangci-lint-$(GOLANGCI_LINT)/bin/golangci-lint
 $(LINTER):
 	{ command -v micromamba && micromamba create -q -y -p $(abspath $(@D)/..) -c conda-forge golangci-lint=$(GOLANGCI_LINT); } || \
-		GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_LINT)
+		{ $(call install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_LINT)); }
 
 HELM := $(TOOLS)/helm/bin/helm
 $(HELM):
@@ -162,9 +165,9 @@ clean: ## Remove bin, dist and .tools
 PLUGINS := $(TOOLS)/pb-$(PROTOC_GEN_GO)-$(PROTOC_GEN_GO_GRPC)-$(PROTOC_GEN_GATEWAY)
 
 $(PLUGINS)/protoc-gen-go:
-	GOBIN=$(@D) $(GO) install google.golang.org/grpc/cmd/protoc-gen-go-grpc@$(PROTOC_GEN_GO_GRPC)
-	GOBIN=$(@D) $(GO) install github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-grpc-gateway@$(PROTOC_GEN_GATEWAY)
-	GOBIN=$(@D) $(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO)
+	$(call install,google.golang.org/grpc/cmd/protoc-gen-go-grpc@$(PROTOC_GEN_GO_GRPC))
+	$(call install,github.com/grpc-ecosystem/grpc-gateway/v2/protoc-gen-grpc-gateway@$(PROTOC_GEN_GATEWAY))
+	$(call install,google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO))
 
 # The packages with .proto files, and the modules that those files import.
 PB_DIRS := internal/conclavepb internal/lockpb
@@ -383,6 +386,9 @@ throughput: interop-programs build ### Request rates, mutual TLS and a million k
 	$(GO) run ./bench run -rounds $(BENCH_ROUNDS) -mtls -loads $(MTLS_LOADS)
 	$(GO) run ./bench run -rounds $(BENCH_ROUNDS) -mtls-only conclave -systems etcd,conclave -loads $(MTLS_LOADS)
 	$(GO) run ./bench large -rounds $(BENCH_ROUNDS)
+
+report: interop-programs ### The main loads in one run, as a table and two charts in bin/report
+	$(GO) run ./bench report -rounds $(BENCH_ROUNDS) -out bin/report
 
 failover: interop-programs build ### Time without a leader, compared with etcd
 	$(GO) run ./bench failover

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type member struct {
 	name   string
 	client string          // host:port of the client port
 	peer   string          // host:port of the peer port
+	listen string          // host:port on which it listens for peers, if peer is a proxy; else empty
 	probes string          // host:port of its metrics URL, or empty
 	data   string          // data directory
 	state  string          // its --initial-cluster-state
@@ -49,6 +51,8 @@ type cluster struct {
 	helpers []*process // processes through which the members find each other
 	fail    context.CancelCauseFunc
 	stopped bool
+	// killAtStop saves the seconds in which the last member of etcd tries to transfer leadership.
+	killAtStop bool
 }
 
 // startCluster starts the members of one system, and waits until each of them accepts a write.
@@ -67,7 +71,7 @@ func (b *bench) startCluster(ctx context.Context, system string, flags ...string
 			return nil, err
 		}
 	}
-	for _, m := range k.members {
+	for _, m := range k.serving() {
 		if err := k.awaitWrite(ctx, m); err != nil {
 			return nil, err
 		}
@@ -80,7 +84,7 @@ func (b *bench) layOut(system string, flags ...string) (*cluster, error) {
 	if system == conclaveSystem {
 		flags = append(strings.Fields(b.flags), flags...)
 	}
-	k := &cluster{system: system, binary: b.binaries[system], flags: flags, fail: b.fail}
+	k := &cluster{system: system, binary: b.binaries[system], flags: flags, fail: b.fail, killAtStop: b.killAtStop}
 	if b.secured(system) {
 		k.certs = b.certs
 	}
@@ -141,8 +145,11 @@ func freePorts(n int) ([]string, error) {
 // start starts a member, for the first time or again.
 func (k *cluster) start(m *member) error {
 	args := k.arguments(m)
-	if k.system == emptySystem {
+	switch k.system {
+	case emptySystem:
 		args = append([]string{"empty-server", "-listen", m.client}, k.certs.emptyServerFlags()...)
+	case bareSystem:
+		args = k.bareArguments(m)
 	}
 	proc, err := startProcess(k.system+" "+m.name, filepath.Join(k.dir, m.name+".log"), k.binary, args, k.fail)
 	if err != nil {
@@ -164,7 +171,7 @@ func (k *cluster) arguments(m *member) []string {
 		"--data-dir", m.data,
 		"--listen-client-urls", scheme + m.client,
 		"--advertise-client-urls", scheme + m.client,
-		"--listen-peer-urls", scheme + m.peer,
+		"--listen-peer-urls", scheme + cmp.Or(m.listen, m.peer),
 		"--initial-advertise-peer-urls", scheme + m.peer,
 		"--initial-cluster-state", m.state,
 	}
@@ -227,9 +234,9 @@ func awaitWithin(ctx context.Context, limit time.Duration, what string, try func
 	}
 }
 
-// leader returns the leader, or the first member of the empty system.
+// leader returns the leader, or m1 in a system without elections.
 func (k *cluster) leader(ctx context.Context) (*member, error) {
-	if k.system == emptySystem {
+	if k.system == emptySystem || k.system == bareSystem {
 		return k.members[0], nil
 	}
 	var leader *member
@@ -250,9 +257,17 @@ func (m *member) status(ctx context.Context) (*pb.StatusResponse, error) {
 	return pb.NewMaintenanceClient(m.conn).Status(ctx, &pb.StatusRequest{})
 }
 
+// serving returns the members that serve clients.
+func (k *cluster) serving() []*member {
+	if k.system == bareSystem {
+		return k.members[:1]
+	}
+	return k.members
+}
+
 func (k *cluster) endpoints() []string {
 	var all []string
-	for _, m := range k.members {
+	for _, m := range k.serving() {
 		all = append(all, m.client)
 	}
 	return all
@@ -274,6 +289,9 @@ func (k *cluster) stop() {
 			_, _ = m.disk.Do("release") // a process that hangs in its disk could not stop; Close reports errors
 		}
 		if m.proc != nil {
+			if k.killAtStop {
+				_ = m.proc.kill() // stop tries again
+			}
 			m.proc.stop()
 		}
 		if m.disk != nil {

@@ -2,10 +2,15 @@
 //
 // It starts three members of each system as processes, each with its own data directory. A
 // separate process sends requests to them with etcd's official client, to one system after the
-// other in every round. The bench compares results of the same round. A third system shows the
-// limit of the machine: a gRPC server that answers Put and Range with empty responses. Every
-// server runs with its shipped defaults and with fsync on; there is no switch for benchmarks.
+// other in every round. The bench compares results of the same round. Every server runs with its
+// shipped defaults and with fsync on; there is no switch for benchmarks.
 //
+// Two more systems show the limits of the machine. System empty is a gRPC server that answers Put
+// and Range with empty responses. System bare does the minimum for a replicated put: one append
+// and one acknowledgment per follower, and one sync per member. It serves only puts, only at its
+// leader, and without TLS.
+//
+//	go run ./bench report     the main loads in one run; writes a table and two charts to -out
 //	go run ./bench run        puts and gets: rates, latencies, CPU, ratios
 //	go run ./bench watch      watches and leases: events, delays, memory, renewals
 //	go run ./bench leases     puts beside 100,000 leases that are renewed
@@ -17,6 +22,8 @@
 //	go run ./bench large      a large state: memory, restart, snapshot, install, compaction
 //	go run ./bench shares     what polite callers lose while another one floods the leader
 //	go run ./bench cluster    a part of the load of 100,000 nodes of Kubernetes, while members fail
+//	go run ./bench distance   writes, reads and failover with network delay between the members
+//	go run ./bench/stages     each serial stage of the write path alone
 //
 // The load of cluster is made of the requests in recording.json. They are those of a real
 // kube-apiserver: `go run ./bench record` starts one with the other programs of a control plane,
@@ -25,10 +32,12 @@
 // With run's -fsync-delay, and for gaps, every member's data directory is on its own disk: the
 // file system of test/external/faultfs.
 //
-// The bench starts its subcommands empty-server, load and flood itself.
+// The bench starts its subcommands empty-server, bare-server, load and flood itself.
 //
 // The command must not know how conclave works: it only uses command lines, ports and the etcd
-// API. It owns one goroutine for each server process, which waits for its end. It also owns one
+// API. Only system bare shares code with conclave: its gRPC server, internal/grpcloop.
+//
+// The command owns one goroutine for each server process, which waits for its end. It also owns one
 // or two for each client of a load, one for each watch, one for each failover attempt, and one
 // for each thing that happens in a cluster of Kubernetes. All of them end before the command
 // does, and so does every process that it started, even on SIGINT.
@@ -37,5 +46,5 @@
 //
 // The package has more than 5,000 lines, because all commands start the same clusters and
 // processes, wait for them and kill them in the same ways, and share clients and statistics. Each
-// command is a file or two on top of that, and knows no other one.
+// command is a file or two on top of that, and only report knows other ones.
 package main

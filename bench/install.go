@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"os"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -66,6 +67,7 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	if err != nil {
 		return r, err
 	}
+	defer os.RemoveAll(k.dir)
 	defer k.stop()
 	fill := b.spec(k, opFill, stateClients)
 	fill.Endpoints, fill.Keys, fill.Value = k.endpoints(), max(b.state<<20/stateValue, 1), stateValue

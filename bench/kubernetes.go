@@ -39,6 +39,8 @@ type kubeLoad struct {
 	tally    *tally
 	block    string // random text; values are parts of it
 
+	cacheReads bool // the API servers read as those of Kubernetes 1.38 do; see apiServer.get
+
 	servers []*apiServer
 	leases  []*stored
 	status  []*stored            // of nodes
@@ -59,17 +61,24 @@ type pace struct {
 	on    atomic.Bool
 }
 
-func clusterOptions(args []string) (options, error) {
+// clusterOptions parses the flags of bench cluster. more defines further flags.
+func clusterOptions(args []string, more ...func(*flag.FlagSet)) (options, error) {
 	return parseOptions("cluster", defaults{systems: led, rounds: 1, duration: 20 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		set.IntVar(&o.nodes, "nodes", 100_000, "nodes of the cluster of Kubernetes")
 		set.Float64Var(&o.scale, "scale", 0.02, "part of that load which is measured")
 		set.IntVar(&o.servers, "apiservers", 3, "number of API servers")
+		for _, define := range more {
+			define(set)
+		}
 	}}, args)
 }
 
 // runCluster measures the load of a large cluster of Kubernetes.
 func runCluster(ctx context.Context, args []string) error {
-	o, err := clusterOptions(args)
+	var cacheReads bool
+	o, err := clusterOptions(args, func(set *flag.FlagSet) {
+		set.BoolVar(&cacheReads, "cache-reads", false, "read as Kubernetes 1.38 does: a get reads the current revision and waits for the watch cache, and watches omit prev_kv")
+	})
 	if err != nil {
 		return err
 	}
@@ -86,25 +95,31 @@ func runCluster(ctx context.Context, args []string) error {
 		results := clusterResults{}
 		for range b.rounds {
 			for _, system := range b.systems {
-				r, err := b.clusterOnce(ctx, system, chosen)
+				r, err := b.clusterOnce(ctx, system, chosen, func(l *kubeLoad) { l.cacheReads = cacheReads })
 				if err != nil {
 					return fmt.Errorf("%s: %w", system, err)
 				}
 				results[system] = append(results[system], r)
 			}
 		}
+		if cacheReads {
+			fmt.Println("\nWith -cache-reads, the latency of a get includes its wait for the watch cache.")
+		}
 		b.printClusters(results, chosen)
 		return nil
 	})
 }
 
-// newKubeLoad fills a cluster, and starts API servers and the load.
-func (b *bench) newKubeLoad(ctx context.Context, k *cluster) (*kubeLoad, error) {
+// newKubeLoad fills a cluster, and starts API servers and the load. configure is called first.
+func (b *bench) newKubeLoad(ctx context.Context, k *cluster, configure ...func(*kubeLoad)) (*kubeLoad, error) {
 	recorded, err := readRecording()
 	if err != nil {
 		return nil, err
 	}
 	l := &kubeLoad{bench: b, cluster: k, recorded: recorded, nodes: max(1, int(float64(b.nodes)*b.scale)), shared: map[string][]*stored{}, tally: newTally()}
+	for _, f := range configure {
+		f(l)
+	}
 	text := make([]byte, 1<<20)
 	for i := range text {
 		text[i] = 'a' + byte(rand.IntN(26))

@@ -48,14 +48,14 @@ type clusterResult struct {
 }
 
 // clusterOnce measures the chosen phases on a new cluster.
-func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase) (map[string]clusterResult, error) {
+func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase, configure ...func(*kubeLoad)) (map[string]clusterResult, error) {
 	k, err := b.startCluster(ctx, system)
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(k.dir)
 	defer k.stop()
-	l, err := b.newKubeLoad(ctx, k)
+	l, err := b.newKubeLoad(ctx, k, configure...)
 	if err != nil {
 		return nil, err
 	}

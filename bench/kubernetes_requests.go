@@ -80,11 +80,10 @@ func (s *apiServer) request(ctx context.Context, st step, of *stored, due time.T
 }
 
 func (s *apiServer) attempt(ctx context.Context, st step, of *stored) error {
-	client := s.client(st.resource)
 	if st.request == reqGet {
-		_, err := client.Get(ctx, of.key, clientv3.WithLimit(1))
-		return err
+		return s.get(ctx, st.resource, of.key)
 	}
+	client := s.client(st.resource)
 	of.mu.Lock()
 	defer of.mu.Unlock()
 	if st.stale {

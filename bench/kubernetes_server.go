@@ -33,7 +33,8 @@ const listAfter = time.Second
 // apiServer does what one API server does to the store.
 type apiServer struct {
 	*kubeLoad
-	resources []string // with a watch cache
+	resources []string      // with a watch cache
+	caches    []*watchCache // of these resources
 	clients   []*clientv3.Client
 	cancel    context.CancelFunc
 	wait      sync.WaitGroup
@@ -65,7 +66,9 @@ func (l *kubeLoad) startServer(ctx context.Context) (*apiServer, error) {
 	errs := make([]error, len(s.resources))
 	var filling sync.WaitGroup
 	for i, resource := range s.resources {
-		filling.Go(func() { errs[i] = s.cache(ctx, s.clients[i], resource) })
+		c := &watchCache{apiServer: s, client: s.clients[i], prefix: registry + resource + "/", wanted: make(chan struct{}, 1)}
+		s.caches = append(s.caches, c)
+		filling.Go(func() { errs[i] = c.start(ctx) })
 	}
 	filling.Wait()
 	if err := errors.Join(errs...); err != nil {
@@ -100,16 +103,16 @@ func (s *apiServer) client(resource string) *clientv3.Client {
 	return s.clients[(len(s.resources)+n)%len(s.clients)]
 }
 
-// cache fills the watch cache of a resource, and follows the resource from there on.
-func (s *apiServer) cache(ctx context.Context, client *clientv3.Client, resource string) error {
-	c := &watchCache{apiServer: s, client: client, prefix: registry + resource + "/"}
+// start fills the watch cache, and follows the resource from there on.
+func (c *watchCache) start(ctx context.Context) error {
 	if err := c.fill(ctx); err != nil {
 		return err
 	}
-	s.wait.Go(func() { c.keep(ctx) })
-	if resource == "pods" { // somebody always waits for a list of pods in its newest state
-		s.wait.Go(func() { c.requestProgress(ctx) })
+	if c.prefix == registry+"pods/" { // somebody always waits for a list of pods in its newest state
+		c.addReaders(1)
 	}
+	c.wait.Go(func() { c.keep(ctx) })
+	c.wait.Go(func() { c.requestProgress(ctx) })
 	return nil
 }
 
@@ -119,9 +122,13 @@ type watchCache struct {
 	client *clientv3.Client
 	prefix string
 	rev    int64
+	wanted chan struct{} // receives a signal when a reader begins to wait
 
-	mu    sync.Mutex
-	asked time.Time // time of the oldest progress request without an answer; zero: none
+	mu       sync.Mutex
+	asked    time.Time     // time of the oldest progress request without an answer; zero: none
+	readers  int           // that wait for a revision
+	reached  int64         // rev, as readers see it
+	advanced chan struct{} // closed when reached changes; nil: nobody waits for that
 }
 
 // keep follows the resource until ctx ends. If a watch ends, another one goes on after its last
@@ -173,6 +180,7 @@ func (c *watchCache) list(ctx context.Context) error {
 		}
 		c.rev = cmp.Or(c.rev, page.Header.Revision)
 		if !page.More {
+			c.advance()
 			return nil
 		}
 		from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
@@ -180,7 +188,11 @@ func (c *watchCache) list(ctx context.Context) error {
 }
 
 func (c *watchCache) watch(ctx context.Context) clientv3.WatchChan {
-	return c.client.Watch(clientv3.WithRequireLeader(ctx), c.prefix, clientv3.WithPrefix(), clientv3.WithRev(c.rev+1), clientv3.WithPrevKV(), clientv3.WithProgressNotify())
+	options := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithRev(c.rev + 1), clientv3.WithProgressNotify()}
+	if !c.cacheReads { // the feature gate WatchFromStorageWithoutPrevKV
+		options = append(options, clientv3.WithPrevKV())
+	}
+	return c.client.Watch(clientv3.WithRequireLeader(ctx), c.prefix, options...)
 }
 
 // errWrongEvent: a watch sent an event that cannot follow the one before, or is not of this load.
@@ -204,7 +216,6 @@ func (c *watchCache) follow(events clientv3.WatchChan) error {
 			}
 			c.asked = time.Time{}
 			c.mu.Unlock()
-			continue
 		}
 		for _, e := range resp.Events {
 			if e.Kv.ModRevision <= c.rev {
@@ -220,13 +231,15 @@ func (c *watchCache) follow(events clientv3.WatchChan) error {
 			}
 			c.tally.add(kindWatch, put, now)
 		}
+		c.advance()
 	}
 	return errors.New("ended by the server")
 }
 
-// requestProgress asks again and again, even while there is no answer.
+// requestProgress sends progress requests while a reader waits, even while there is no response. As in
+// kube-apiserver's ConditionalProgressRequester, they are at least progressEvery apart.
 func (c *watchCache) requestProgress(ctx context.Context) {
-	for pause(ctx, progressEvery) == nil {
+	for pause(ctx, progressEvery) == nil && c.awaitReader(ctx) {
 		c.mu.Lock()
 		if c.asked.IsZero() {
 			c.asked = time.Now()

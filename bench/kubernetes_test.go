@@ -62,11 +62,46 @@ func TestCluster_smallLoad(t *testing.T) {
 				}
 			}
 		}
-		return nil
+		return checkCacheReads(ctx, l)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// checkCacheReads starts an API server with -cache-reads beside a load, and reads through it.
+func checkCacheReads(ctx context.Context, beside *kubeLoad) error {
+	l := &kubeLoad{bench: beside.bench, cluster: beside.cluster, recorded: beside.recorded, tally: newTally(), cacheReads: true}
+	s, err := l.startServer(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	// Nothing writes secrets, so only a progress request advances their cache.
+	for _, resource := range []string{"secrets", "pods", "leases"} {
+		put, err := s.client("").Put(ctx, "unwatched", "")
+		if err != nil {
+			return err
+		}
+		if err := s.attempt(ctx, step{request: reqGet, resource: resource}, &stored{key: registry + resource + "/a"}); err != nil {
+			return err
+		}
+		if reached, _ := s.cacheOf(resource).progress(); reached < put.Header.Revision {
+			return fmt.Errorf("a get of %s returned at revision %d of its cache, after a put at %d", resource, reached, put.Header.Revision)
+		}
+	}
+	if err := s.get(ctx, "events", registry+"events/a"); err != nil { // they have no cache
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	for _, server := range []*apiServer{s, beside.servers[0]} {
+		resp := <-(&watchCache{apiServer: server, client: server.clients[0], prefix: registry + "leases/", rev: -1}).watch(ctx)
+		if len(resp.Events) == 0 || (resp.Events[0].PrevKv == nil) != server.cacheReads {
+			return fmt.Errorf("with cacheReads %t, a watch received %v, error %w", server.cacheReads, resp.Events, resp.Err())
+		}
+	}
+	return nil
 }
 
 func TestCluster_refusalNamesFlag(t *testing.T) {

@@ -50,11 +50,19 @@ func largeOptions(args []string) (options, error) {
 		set.IntVar(&o.value, "value-size", 256, "the same as -value")
 		set.IntVar(&o.members, "members", members, "members of each cluster")
 		set.IntVar(&o.versions, "versions", 1, "how often each key is written to fill a cluster: all but the last are history")
+		set.IntVar(&o.quota, "quota", 0, "quota of each member in GiB (default: twice the size of the keys)")
+		set.IntVar(&o.namespaces, "namespaces", 0, "spread the keys of each transaction over this many namespaces, and list one namespace at a time")
 		set.BoolVar(&o.pods, "pods", false, "values are pods of Kubernetes, and are written in no order of their keys")
 		set.BoolVar(&o.compress, "compress", false, "conclave gets --compress-values")
 		set.BoolVar(&o.cold, "cold", false, "each step begins with the members at rest, and their files out of the page cache as far as they are not mapped")
 	}}, args)
-	if o.pods {
+	switch {
+	case err != nil:
+	case o.quota < 0:
+		err = fmt.Errorf("-quota %d: use 1 or more", o.quota)
+	case o.namespaces < 0 || o.namespaces > o.keys || o.namespaces > 0 && o.pods:
+		err = fmt.Errorf("-namespaces %d: use 1 to %d, without -pods", o.namespaces, o.keys)
+	case o.pods:
 		o.value = len(recordedPod)
 	}
 	return o, err
@@ -158,11 +166,12 @@ func (k *cluster) discard() error {
 	return os.RemoveAll(k.dir)
 }
 
-// largeFlags returns the flags that let a cluster hold the keys: its quota is twice their size.
+// largeFlags returns the flags that let a cluster hold the keys: without -quota, its quota is twice their size.
 func (o options) largeFlags(system string) (flags []string) {
 	const beside = 100 // bytes of a record beside its value
-	if need := 2*int64(o.keys)*int64(o.versions)*int64(o.value+beside) + defaultQuota/2; need > defaultQuota {
-		flags = append(flags, "--quota-backend-bytes", strconv.FormatInt(need, 10))
+	need := 2*int64(o.keys)*int64(o.versions)*int64(o.value+beside) + defaultQuota/2
+	if quota := cmp.Or(int64(o.quota)<<30, max(need, defaultQuota)); quota != defaultQuota {
+		flags = append(flags, "--quota-backend-bytes", strconv.FormatInt(quota, 10))
 	}
 	if o.compress && system != etcdSystem {
 		flags = append(flags, "--compress-values")

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 )
 
@@ -29,12 +27,9 @@ const (
 
 // fillLarge writes each key as often as -versions says.
 func (b *bench) fillLarge(ctx context.Context, k *cluster) ([]float64, error) {
-	fill := b.spec(k, opBulk, stateClients)
-	fill.Endpoints, fill.Duration, fill.Pods = k.endpoints(), fillLimit, b.pods
 	began := time.Now()
 	for version := range b.versions {
-		fill.Seed = uint64(version)
-		if _, err := b.drive(ctx, k, fill); err != nil {
+		if err := b.fillVersion(ctx, k, version); err != nil {
 			return nil, err
 		}
 	}
@@ -42,6 +37,17 @@ func (b *bench) fillLarge(ctx context.Context, k *cluster) ([]float64, error) {
 	private, err := b.privateMemory(ctx, k)
 	size, sizeErr := k.members[0].fileGB(ctx)
 	return []float64{took, float64(b.keys*b.versions) / took, size, private}, errors.Join(err, sizeErr)
+}
+
+// fillVersion writes each key once.
+func (b *bench) fillVersion(ctx context.Context, k *cluster, version int) error {
+	if b.namespaces > 0 {
+		return b.fillNamespaces(ctx, k)
+	}
+	fill := b.spec(k, opBulk, stateClients)
+	fill.Endpoints, fill.Duration, fill.Pods, fill.Seed = k.endpoints(), fillLimit, b.pods, uint64(version)
+	_, err := b.drive(ctx, k, fill)
+	return err
 }
 
 // fileGB returns the size of the member's state file.
@@ -92,11 +98,10 @@ func (b *bench) compareRates(ctx context.Context, full *cluster) (_ []float64, e
 	return []float64{median(rates[full]), pairedRatio(rates[full], rates[small])}, nil
 }
 
-// listLarge reads a page of keys with their values, from random keys on.
+// listLarge reads pages of keys with their values.
 func (b *bench) listLarge(ctx context.Context, k *cluster) ([]float64, error) {
 	var took []float64
-	for range looks {
-		page := &pb.RangeRequest{Key: []byte(keyName(rand.IntN(b.keys))), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(keyPrefix)), Limit: listKeys}
+	for _, page := range b.listRequests() {
 		began := time.Now()
 		if _, err := pb.NewKVClient(k.members[0].conn).Range(ctx, page, grpc.MaxCallRecvMsgSize(1<<30)); err != nil {
 			return nil, err

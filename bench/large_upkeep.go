@@ -44,7 +44,7 @@ func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) (
 					}
 				}
 				errs[c] = awaitWithin(ctx, installLimit, "a put", func(ctx context.Context) error {
-					_, err := client.Put(ctx, &pb.PutRequest{Key: []byte(keyName(rand.IntN(b.keys))), Value: value})
+					_, err := client.Put(ctx, &pb.PutRequest{Key: []byte(b.largeKey(rand.IntN(b.keys))), Value: value})
 					return err
 				})
 				puts.add(kind, due, time.Now())

@@ -52,6 +52,7 @@ type loadSpec struct {
 	Value         int  // bytes
 	Pods          bool // for opBulk: values are pods, and keys come in no order
 	Pace          int  // requests per second of all clients together; 0: no limit
+	FromDue       bool // with Pace: a latency counts from when the request was due
 	Seed          uint64
 	Pids          []int     // server processes whose CPU time and memory are measured
 	Watch         watchSpec // watches during the load

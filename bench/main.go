@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 )
 
 // commands are the subcommands by name.
 var commands = map[string]func(context.Context, []string) error{
+	"report":       runReport,
 	"run":          runLoads,
 	"watch":        runWatch,
 	"leases":       runLeases,
@@ -24,11 +26,17 @@ var commands = map[string]func(context.Context, []string) error{
 	"large":        runLarge,
 	"cluster":      runCluster,
 	"record":       runRecord,
+	"distance":     runDistance,
 	"shares":       runShares,
 	"flood":        runFlood,
 	"load":         runLoad,
 	"empty-server": runEmptyServer,
+	"bare-server":  runBareServer,
 }
+
+// usage lists the commands for users. The package comment describes them.
+const usage = "report, run, watch, leases, auth, failover, forming, gaps, install, idle, large, cluster, shares or distance " +
+	"(-h lists the flags); go run ./bench/stages measures each serial stage of the write path alone"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -42,11 +50,15 @@ func main() {
 
 func dispatch(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: go run ./bench run, watch, leases, auth, failover, forming, gaps, install, idle, large, cluster or shares (-h lists the flags)")
+		return errors.New("specify what to measure: go run ./bench " + usage)
+	}
+	if slices.Contains([]string{"-h", "-help", "--help", "help"}, args[0]) {
+		fmt.Println("usage: go run ./bench " + usage)
+		return nil
 	}
 	command, ok := commands[args[0]]
 	if !ok {
-		return fmt.Errorf("unknown command %q: use run, watch, leases, auth, failover, forming, gaps, install, idle, large, cluster or shares", args[0])
+		return fmt.Errorf("unknown command %q: use %s", args[0], usage)
 	}
 	return command(ctx, args[1:])
 }

@@ -45,6 +45,8 @@ type options struct {
 	leases     int           // leases: number of leases
 	members    int           // large: members of each cluster
 	versions   int           // large: how often each key is written to fill a cluster
+	quota      int           // large: GiB; 0: enough for the keys
+	namespaces int           // large: the keys are spread over that many; 0: none
 	pods       bool          // large: values are pods
 	compress   bool          // large: conclave compresses values
 	cold       bool          // large: each step begins with the files out of the page cache

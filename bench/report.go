@@ -90,6 +90,15 @@ func printRows(s shape, systems []string, results map[string][]loadResult) {
 	if len(beside) > 0 {
 		fmt.Printf("\nBeside %s, puts/s: %s\n\n", s.name, strings.Join(beside, ", "))
 	}
+	if etcd := results[etcdSystem]; s.pace > 0 && len(etcd) > 0 {
+		fmt.Printf("\nServer CPU ÷ etcd, %s:", s.name)
+		for _, system := range systems {
+			if of := results[system]; system != etcdSystem && len(of) > 0 {
+				fmt.Printf(" %s %.2f", system, pairedRatio(column(of, cpuOf), column(etcd, cpuOf)))
+			}
+		}
+		fmt.Print("\n\n")
+	}
 	if ours, theirs := results[conclaveSystem], results[earlierSystem]; len(ours) > 0 && len(theirs) > 0 {
 		fmt.Printf("\nAgainst earlier, %s: rate %.3f, server CPU per request %.3f\n\n", s.name,
 			pairedRatio(column(ours, rateOf), column(theirs, rateOf)), pairedRatio(column(ours, cpuOf), column(theirs, cpuOf)))

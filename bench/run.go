@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -24,10 +25,20 @@ type shape struct {
 	leader  bool // all clients at the leader; otherwise spread over the members
 	writers int  // further clients, which put meanwhile and are not measured
 	content bool // the content of the answer matters: not for the empty server
+	pace    int  // requests per second of all clients together; 0: no limit
+}
+
+// appliesTo reports whether a system can serve the load.
+func (s shape) appliesTo(system string) bool {
+	if system == bareSystem {
+		return s.op == opPut
+	}
+	return !s.content || system != emptySystem
 }
 
 // shapes are the loads, in the order they run.
 var shapes = []shape{
+	{name: "steady-500", op: opPut, clients: 30, pace: 500},
 	{name: "put-1", op: opPut, clients: 1, leader: true},
 	{name: "put-100", op: opPut, clients: 100, leader: true},
 	{name: "put-1000", op: opPut, clients: 1000},
@@ -44,22 +55,28 @@ var shapes = []shape{
 type bench struct {
 	options
 	dir         string
-	self        string            // this program, for load and empty-server processes
+	self        string            // this program, for the processes of loads, and of the systems empty and bare
 	binaries    map[string]string // by system
 	diskProgram string            // program of test/external/faultfs; empty: members use the real disk
 	certs       *certs
 	clusters    []*cluster
 	audited     *cluster                // cluster with an audit log; nil until a load needs it
+	killAtStop  bool                    // see cluster.killAtStop
 	fail        context.CancelCauseFunc // ends the run
 }
 
 // runLoads measures every load on every system, in rounds.
 func runLoads(ctx context.Context, args []string) error {
-	o, err := parseOptions("run", defaults{systems: "etcd,conclave,empty", rounds: 5, duration: 4 * time.Second, more: func(set *flag.FlagSet, o *options) {
+	o, err := parseOptions("run", defaults{systems: "etcd,conclave,empty,bare", rounds: 5, duration: 4 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		set.DurationVar(&o.fsyncDelay, "fsync-delay", 0, "time added to every fsync of every server; needs root and FUSE")
 	}}, args)
 	if err != nil {
 		return err
+	}
+	if o.secured(bareSystem) {
+		if o.systems = slices.DeleteFunc(o.systems, func(s string) bool { return s == bareSystem }); len(o.systems) == 0 || o.mtlsOnly != "" {
+			return errors.New("system bare does not support TLS; run it without -mtls and -mtls-only")
+		}
 	}
 	chosen, err := choose(o.loads, shapes, func(s shape) string { return s.name })
 	if err != nil {
@@ -110,12 +127,24 @@ func withFilled(ctx context.Context, o options, measure func(context.Context, *b
 
 // withBench builds the programs, runs the measurement, and then stops and removes everything,
 // even after an error.
-func withBench(ctx context.Context, o options, measure func(context.Context, *bench) error) (err error) {
+func withBench(ctx context.Context, o options, measure func(context.Context, *bench) error) error {
+	return (&bench{options: o}).isolated(ctx, o.dir, func(ctx context.Context, b *bench) error {
+		if err := b.prepare(ctx); err != nil {
+			return err
+		}
+		return measure(ctx, b)
+	})
+}
+
+// isolated runs a measurement on a copy of the bench with its own clusters, in a new directory
+// under parent, and then stops and removes them. A failure cancels only this measurement.
+func (b *bench) isolated(ctx context.Context, parent string, measure func(context.Context, *bench) error) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	b := &bench{options: o, fail: fail}
-	if b.dir, err = os.MkdirTemp(o.dir, "conclave-bench-"); err != nil {
-		return fmt.Errorf("-dir %q: %w", o.dir, err)
+	b = new(*b)
+	b.clusters, b.fail = nil, fail
+	if b.dir, err = os.MkdirTemp(parent, "conclave-bench-"); err != nil {
+		return fmt.Errorf("-dir %q: %w", parent, err)
 	}
 	defer os.RemoveAll(b.dir)
 	defer func() {
@@ -123,9 +152,6 @@ func withBench(ctx context.Context, o options, measure func(context.Context, *be
 			k.stop()
 		}
 	}()
-	if err := b.prepare(ctx); err != nil {
-		return orCause(ctx, err)
-	}
 	return orCause(ctx, measure(ctx, b))
 }
 
@@ -153,7 +179,7 @@ func (b *bench) prepare(ctx context.Context) (err error) {
 			return fmt.Errorf("%w (run this from the top of the repository)", err)
 		}
 	}
-	b.binaries = map[string]string{etcdSystem: b.etcd, conclaveSystem: b.conclave, earlierSystem: b.earlier, emptySystem: b.self}
+	b.binaries = map[string]string{etcdSystem: b.etcd, conclaveSystem: b.conclave, earlierSystem: b.earlier, emptySystem: b.self, bareSystem: b.self}
 	if slices.Contains(b.systems, conclaveSystem) && b.conclave == "" {
 		b.binaries[conclaveSystem] = filepath.Join(b.dir, "conclave")
 		build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", b.binaries[conclaveSystem], "./cmd/conclave")
@@ -202,7 +228,7 @@ func (b *bench) measure(ctx context.Context, chosen []shape) error {
 		results := map[string][]loadResult{}
 		for round := range b.rounds {
 			for _, k := range b.clusters {
-				if s.content && k.system == emptySystem {
+				if !s.appliesTo(k.system) {
 					continue
 				}
 				result, err := b.once(ctx, k, s, uint64(round))
@@ -225,6 +251,7 @@ func (b *bench) once(ctx context.Context, k *cluster, s shape, seed uint64) (loa
 	}
 	spec := b.spec(k, s.op, s.clients)
 	spec.Seed, spec.Writers = seed, s.writers
+	spec.Pace, spec.FromDue = s.pace, s.pace > 0
 	spec.Endpoints = k.endpoints()
 	if s.leader {
 		spec.Endpoints = []string{leader.client}

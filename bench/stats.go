@@ -30,12 +30,15 @@ func percentile(sorted []time.Duration, p float64) time.Duration {
 
 // pairedRatio returns the median of a[i]/b[i] over all rounds: a disturbance of a whole round
 // affects both sides of its ratio.
-func pairedRatio(a, b []float64) float64 {
+func pairedRatio(a, b []float64) float64 { return median(ratiosOf(a, b)) }
+
+// ratiosOf returns a[i]/b[i] for each round.
+func ratiosOf(a, b []float64) []float64 {
 	var ratios []float64
 	for i := range min(len(a), len(b)) {
 		ratios = append(ratios, a[i]/b[i])
 	}
-	return median(ratios)
+	return ratios
 }
 
 // medianOf returns the median of one figure of all results.

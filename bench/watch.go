@@ -3,15 +3,18 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // watchTrials are the loads, in their order.
 var watchTrials = []trial{
-	{name: "fanout-1000", once: fanout, measures: []measure{
-		{name: "events/s", bar: bar{atLeast: 1.5}}, {name: "puts/s"}, {name: "put to event, p99 ms", digits: 1},
-		{name: "server CPU µs/event", digits: 1},
-	}},
+	fanout{}.trial("fanout-1000", bar{atLeast: 1.5}),
+	fanout{raw: true}.trial("fanout-raw", bar{}),
+	fanout{pace: 50}.trial("fanout-at-50", bar{}),
+	fanout{pace: 200}.trial("fanout-at-200", bar{}),
 	{name: "scatter-10000", once: scatter, measures: []measure{
 		{name: "put to event, p50 ms", digits: 2}, {name: "put to event, p99 ms", digits: 2, bar: bar{atMost: 1}},
 		{name: "server CPU µs/event", digits: 0},
@@ -53,24 +56,58 @@ func runWatch(ctx context.Context, args []string) error {
 	})
 }
 
-// fanout measures one client that puts one key without pause, and 1,000 watches of that key.
-// The writer is not in the watchers' process, because it would have to wait for them there.
-func fanout(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
+// fanout is one client that puts one key, and 1,000 watches of that key. Without a pace, events
+// can arrive faster than etcd's client reads them; their delay then measures its backlog.
+type fanout struct {
+	pace int  // puts per second; 0: without pause
+	raw  bool // see watchSpec.Raw
+}
+
+// trial returns the load with a target for its events per second.
+func (f fanout) trial(name string, events bar) trial {
+	return trial{name: name, once: f.once, measures: []measure{
+		{name: "events/s", bar: events}, {name: "puts/s"}, {name: "put to event, p99 ms", digits: 1},
+		{name: "server CPU µs/event", digits: 1}, {name: "cores used by the watchers", digits: 2},
+	}}
+}
+
+// writer starts the client that puts. The caller must close it.
+func (f fanout) writer(ctx context.Context, leader *member, value int) *rateWriter {
+	if f.pace == 0 {
+		return newKeyWriter(ctx, leader, keyName(0), value)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	w := &rateWriter{cancel: cancel}
+	began, rest := time.Now(), strings.Repeat("v", value)
+	w.wait.Go(func() {
+		w.write(ctx, leader, func(n int) *pb.PutRequest {
+			due := began.Add(time.Duration(n) * time.Second / time.Duration(f.pace))
+			_ = pause(ctx, time.Until(due)) // write checks ctx too
+			return &pb.PutRequest{Key: []byte(keyName(0)), Value: []byte(stamped(rest))}
+		})
+	})
+	return w
+}
+
+// once measures the load. The writer is not in the watchers' process, because it would have to
+// wait for them there.
+func (f fanout) once(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
 	leader, err := k.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
 	spec := b.spec(k, opWatch, 0)
 	spec.Keys, spec.Seed = 1, seed
-	spec.Watch = watchSpec{Endpoints: k.endpoints(), Keys: 1000, Conns: min(30, b.conns)}
-	writer := newKeyWriter(ctx, leader, keyName(0), b.value)
+	spec.Watch = watchSpec{Endpoints: k.endpoints(), Keys: 1000, Conns: min(30, b.conns), Raw: f.raw}
+	writer := f.writer(ctx, leader, b.value)
 	defer writer.close()
 	var r loadResult
 	rate, err := writer.rate(func() (err error) {
 		r, err = b.drive(ctx, k, spec)
 		return err
 	})
-	return []float64{float64(r.Events) / spec.Duration.Seconds(), rate, r.EventP99, r.ServerCPU / float64(r.Events) * 1e6}, err
+	seconds := spec.Duration.Seconds()
+	return []float64{float64(r.Events) / seconds, rate, r.EventP99, r.ServerCPU / float64(r.Events) * 1e6, r.ClientCPU / seconds}, err
 }
 
 // scatterPace is the number of puts per second in scatter.

@@ -144,6 +144,36 @@ func TestWatch_emptySystemEndToEnd(t *testing.T) {
 	}
 }
 
+func TestRawWatches_missingEventFails(t *testing.T) {
+	r := &rawWatches{watchers: &watchers{load: measuringLoad()}, versions: map[uint64]int64{}}
+	encode := func(id int64, versions ...int64) []byte {
+		response := &pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 99}, WatchId: id, Created: versions == nil, Canceled: id < 0}
+		for _, v := range versions {
+			response.Events = append(response.Events, &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: []byte("k"), ModRevision: 99, Version: v, Value: []byte(stamped(""))}})
+		}
+		b, err := r.Marshal(response)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	for _, response := range [][]byte{encode(0), encode(0, 7, 8), encode(1, 7), encode(0, 9)} {
+		if err := r.Unmarshal(response, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if r.created != 1 || len(r.delays) != 4 || r.delays[0] < 0 || r.delays[0] > time.Minute {
+		t.Errorf("%d watches with delays %v, want one watch and four short delays", r.created, r.delays)
+	}
+	for name, response := range map[string][]byte{
+		"missing": encode(1, 9), "repeated": encode(0, 9), "canceled": encode(-1), "truncated": encode(2, 1)[:12],
+	} {
+		if err := r.Unmarshal(response, nil); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+}
+
 // A load with a pace does not exceed it.
 func TestWorker_pace(t *testing.T) {
 	l := &load{spec: loadSpec{Pace: 1000, Clients: 10}, began: time.Now()}

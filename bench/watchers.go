@@ -18,6 +18,7 @@ type watchSpec struct {
 	Endpoints []string // connections are spread over them
 	Conns     int      // clients with one connection and one stream each
 	Keys      int      // watches of single keys that are written: watch n sees key n, and they start again after the last key
+	Raw       bool     // the watches of Keys are read without etcd's client
 	Idle      int      // watches of keys that nobody writes: in turn of a key and of a prefix
 	Stalled   int      // clients that watch all keys and do not read
 	Readers   int      // clients that list, watch, and request progress
@@ -89,9 +90,11 @@ func (w *watchers) open(ctx context.Context) error {
 	var opening sync.WaitGroup
 	for first, client := range w.clients {
 		opening.Go(func() {
+			var keys []string
 			for n := first; n < w.spec.Watch.Keys; n += len(w.clients) {
-				w.follow(ctx, client.Watch(ctx, keyName(n%w.spec.Keys)))
+				keys = append(keys, keyName(n%w.spec.Keys))
 			}
+			w.followKeys(ctx, client, keys)
 			for n := first; n < w.spec.Watch.Idle; n += len(w.clients) {
 				var options []clientv3.OpOption
 				if n/len(w.clients)%2 == 1 {
@@ -105,18 +108,36 @@ func (w *watchers) open(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
+// followKeys watches each key through one client.
+func (w *watchers) followKeys(ctx context.Context, client *clientv3.Client, keys []string) {
+	if w.spec.Watch.Raw {
+		if err := w.followRaw(ctx, client.ActiveConnection(), keys); err != nil {
+			w.fail(fmt.Errorf("watch: %w", err))
+		}
+		return
+	}
+	for _, key := range keys {
+		w.follow(ctx, client.Watch(ctx, key))
+	}
+}
+
 // follow reads a watch of one key until it ends. The load fails if an event is missing or comes
 // twice.
 func (w *watchers) follow(ctx context.Context, events clientv3.WatchChan) {
 	w.wait.Go(func() {
 		delays, err := w.collect(ctx, events)
-		if err != nil && ctx.Err() == nil {
-			w.fail(fmt.Errorf("watch: %w", err))
-		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.delays = append(w.delays, delays...)
+		w.finish(ctx, delays, err)
 	})
+}
+
+// finish stores the delays that a reader has measured. err is why it stopped.
+func (w *watchers) finish(ctx context.Context, delays []time.Duration, err error) {
+	if err != nil && ctx.Err() == nil {
+		w.fail(fmt.Errorf("watch: %w", err))
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.delays = append(w.delays, delays...)
 }
 
 func (w *watchers) collect(ctx context.Context, events clientv3.WatchChan) (delays []time.Duration, err error) {

@@ -49,12 +49,15 @@ func (w *worker) work(ctx context.Context) (seen []time.Duration, err error) {
 		defer w.lease.close()
 	}
 	for turn := 0; ; turn++ {
-		w.pace(ctx, turn)
+		due := w.pace(ctx, turn)
 		number, ok := w.next()
 		if !ok || ctx.Err() != nil {
 			return seen, nil
 		}
 		began := time.Now()
+		if w.spec.FromDue {
+			began = due
+		}
 		if err := w.request(ctx, number); err != nil {
 			return nil, fmt.Errorf("%s of %s through %s: %w", w.op, keyName(number), w.client.Endpoints()[0], err)
 		}
@@ -64,10 +67,10 @@ func (w *worker) work(ctx context.Context) (seen []time.Duration, err error) {
 	}
 }
 
-// pace waits for this client's turn, if the load has a pace.
-func (w *worker) pace(ctx context.Context, turn int) {
+// pace waits for this client's turn, if the load has a pace, and returns when the turn was due.
+func (w *worker) pace(ctx context.Context, turn int) time.Time {
 	if w.spec.Pace == 0 {
-		return
+		return time.Time{}
 	}
 	slot := turn*w.spec.Clients + w.number
 	at := w.began.Add(-w.spec.Warmup + time.Duration(float64(slot)/float64(w.spec.Pace)*float64(time.Second)))
@@ -75,6 +78,7 @@ func (w *worker) pace(ctx context.Context, turn int) {
 	case <-time.After(time.Until(at)):
 	case <-ctx.Done():
 	}
+	return at
 }
 
 // next returns the number of the next key. It returns false when the work is done.

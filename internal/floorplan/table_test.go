@@ -184,7 +184,8 @@ var rows = map[string][]string{
 	"internal/testports":   {},
 	"internal/testwait":    {},
 	"internal/released":    {},
-	"bench/...":            {"bench/...", "test/faultdisk", "internal/testports"},
+	"bench/...":            {"bench/...", "test/faultdisk", "internal/grpcloop", "internal/testports"},
+	"bench/stages":         {"kv", "member", "raftstore/fsm", "raftstore/wal"},
 	"test/...":             {"internal/testcluster", "internal/testports", "internal/released", "internal/lockpb", "daemon", "test/..."},
 	"test/faultdisk":       {},
 }
@@ -202,7 +203,7 @@ const anyone = "*"
 // doors lists every third-party library the module imports directly. The
 // longest matching library decides.
 var doors = []door{
-	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal"}, "consensus has one keeper; its log speaks of its entries"},
+	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal", "bench/stages"}, "consensus has one keeper; its log speaks of its entries"},
 	{"github.com/hashicorp/go-hclog", []string{"raftstore"}, "raft's logger is bridged to zerolog in one place"},
 	{"github.com/hashicorp/go-metrics", []string{"raftstore"}, "raft's metrics are bridged to Prometheus in one place"},
 	{"go.etcd.io/bbolt", []string{"raftstore/fsm", "internal/digest", "internal/salvage", "kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery", "bootstrap/discovery/registry"},

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// grpcGo is conclave with grpc-go's server instead of its own. Only the report measures it.
+const grpcGo = "grpc-go"
+
+// The charts of the report.
+const (
+	costChart       = "cost.svg"
+	throughputChart = "throughput.svg"
+)
+
+// reportRow is one load of the report. Each of its lines shows one of the values that it measures.
+type reportRow struct {
+	name    string
+	systems []string       // in the order of their turns
+	adjust  func(*options) // may be nil
+	// Either onCluster measures a cluster that serves all rounds, or alone starts its own.
+	onCluster func(context.Context, *bench, *cluster, uint64) ([]float64, error)
+	alone     func(context.Context, *bench, string) ([]float64, error)
+	lines     []reportLine
+}
+
+// reportLine is one line of the table.
+type reportLine struct {
+	what   string
+	value  int  // index in the values of a round
+	digits int  // after the decimal point
+	grpcGo bool // the column of conclave shows grpcGo
+	target target
+	chart  string // empty: none
+}
+
+var (
+	bothSystems = []string{etcdSystem, conclaveSystem}
+	withBare    = []string{etcdSystem, conclaveSystem, bareSystem}
+)
+
+// reportRows are in the order in which they run, the slow ones last.
+var reportRows = []reportRow{
+	{name: "steady-500", systems: withBare, adjust: lasting(2), onCluster: steadyCost, lines: []reportLine{
+		{what: "server CPU at 500 puts/s, ms per put", digits: 2, target: target{limit: 0.55}, chart: costChart},
+		{what: "p99 at 500 puts/s, ms", value: 1, digits: 1, chart: costChart},
+	}},
+	{name: "put-1", systems: withBare, onCluster: rateOfShape("put-1"), lines: []reportLine{
+		{what: "puts/s, 1 client", target: target{limit: 1.8, atLeast: true}, chart: throughputChart},
+	}},
+	{name: "put-100", systems: []string{etcdSystem, conclaveSystem, grpcGo, bareSystem}, onCluster: rateOfShape("put-100"), lines: []reportLine{
+		{what: "puts/s, 100 clients", target: target{limit: 2.4, atLeast: true}, chart: throughputChart},
+		{what: "puts/s, 100 clients, `--client-server grpc`", grpcGo: true},
+	}},
+	{name: "put-1000", systems: withBare, onCluster: rateOfShape("put-1000"), lines: []reportLine{
+		{what: "puts/s, 1,000 clients", target: target{limit: 2.4, atLeast: true}, chart: throughputChart},
+	}},
+	{name: "put-100-mtls", systems: bothSystems, adjust: func(o *options) { o.mtls = true }, onCluster: rateOfShape("put-100"), lines: []reportLine{
+		{what: "puts/s, 100 clients, mutual TLS", chart: throughputChart},
+	}},
+	{name: "get-1", systems: bothSystems, onCluster: rateOfShape("get-1"), lines: []reportLine{
+		{what: "linearizable gets/s, 1 client", chart: throughputChart},
+	}},
+	{name: "get-1000", systems: []string{etcdSystem, conclaveSystem, grpcGo}, onCluster: rateOfShape("get-1000"), lines: []reportLine{
+		{what: "linearizable gets/s, 1,000 clients", chart: throughputChart},
+		{what: "linearizable gets/s, 1,000 clients, `--client-server grpc`", grpcGo: true},
+	}},
+	{name: "fanout-1000", systems: bothSystems, adjust: lasting(1.5), onCluster: fanout{}.once, lines: []reportLine{
+		{what: "put to event with 1,000 watches, p99 ms", value: 2, target: target{limit: 0.25}},
+		{what: "events/s"},
+	}},
+	{name: "fanout-raw", systems: bothSystems, adjust: lasting(1.5), onCluster: fanout{raw: true}.once, lines: []reportLine{
+		{what: "put to event with 1,000 watches, without etcd's client, p99 ms", value: 2},
+		{what: "events/s"},
+	}},
+	{name: "cluster", systems: bothSystems, adjust: kubernetesAt(0.02), alone: clusterCost, lines: []reportLine{
+		{what: "server CPU under the Kubernetes load, cores", digits: 2, target: target{limit: 0.55}, chart: costChart},
+		{what: "resident memory of a member, MiB", value: 1, target: target{limit: 0.8}, chart: costChart},
+		{what: "private memory of a member (without mapped files), MiB", value: 2, chart: costChart},
+		{what: "p99 under the Kubernetes load, ms", value: 3, digits: 1, chart: costChart},
+		{what: "longest request, ms", value: 4, target: target{limit: 1}},
+	}},
+	{name: "install", systems: bothSystems, alone: installCost, lines: []reportLine{
+		{what: "time for a new member to catch up, s", digits: 1, target: target{limit: 1}, chart: costChart},
+		{what: "share of the write rate that is kept", value: 1, digits: 2, target: target{limit: 0.7, atLeast: true, absolute: true}},
+	}},
+	{name: "cluster-0.08", systems: []string{conclaveSystem}, adjust: kubernetesAt(0.08), alone: clusterLimit, lines: []reportLine{
+		{what: "p99 at four times the Kubernetes load, ms", target: target{limit: 250, absolute: true}},
+		{what: "share of the request rate that is sustained", value: 1, digits: 2, target: target{limit: 0.95, atLeast: true, absolute: true}},
+	}},
+}
+
+// lasting measures a load for a multiple of -duration.
+func lasting(times float64) func(*options) {
+	return func(o *options) { o.duration = time.Duration(times * float64(o.duration)) }
+}
+
+// kubernetesAt sets the options of bench cluster. With the default flags, the warm-up covers the
+// two seconds in which a pod starts, and memory is read 12 s after the fill: etcd's is inflated
+// during the first 10 s.
+func kubernetesAt(scale float64) func(*options) {
+	return func(o *options) {
+		o.scale, o.servers, o.warmup, o.duration = scale, 3, 4*o.warmup, 5*o.duration
+	}
+}
+
+// shapeNamed returns a load of bench run. It panics if there is none of that name.
+func shapeNamed(name string) shape {
+	return shapes[slices.IndexFunc(shapes, func(s shape) bool { return s.name == name })]
+}
+
+func rateOfShape(name string) func(context.Context, *bench, *cluster, uint64) ([]float64, error) {
+	s := shapeNamed(name)
+	return func(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
+		r, err := b.once(ctx, k, s, seed)
+		return []float64{r.Rate}, err
+	}
+}
+
+func steadyCost(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
+	r, err := b.once(ctx, k, shapeNamed("steady-500"), seed)
+	return []float64{cpuOf(r), r.P99}, err
+}
+
+func installCost(ctx context.Context, b *bench, system string) ([]float64, error) {
+	r, err := b.installOnce(ctx, system)
+	return []float64{r.level.Seconds(), r.during / r.before}, err
+}
+
+// clusterWithoutFaults measures the whole load of bench cluster. private is the mean private
+// memory of the members at the end, in MiB.
+func (b *bench) clusterWithoutFaults(ctx context.Context, system string) (r clusterResult, private float64, err error) {
+	all := phases[slices.IndexFunc(phases, func(p phase) bool { return p.name == "all" })]
+	run := all.run
+	all.run = func(l *kubeLoad, ctx context.Context) error {
+		if err := run(l, ctx); err != nil {
+			return err
+		}
+		for _, pid := range l.cluster.pids() {
+			used, err := memoryOf(pid)
+			if err != nil {
+				return err
+			}
+			private += used.private / float64(len(l.cluster.members))
+		}
+		return nil
+	}
+	results, err := b.clusterOnce(ctx, system, []phase{all})
+	return results[all.name], private, err
+}
+
+func clusterCost(ctx context.Context, b *bench, system string) ([]float64, error) {
+	r, private, err := b.clusterWithoutFaults(ctx, system)
+	return []float64{r.cores, r.memory, private, r.kinds[""].p99, r.kinds[""].longest}, err
+}
+
+// clusterLimit measures a load that the servers may not sustain. The load stops itself if too
+// many requests are waiting; such a round has no p99 and sustains nothing.
+func clusterLimit(ctx context.Context, b *bench, system string) ([]float64, error) {
+	recorded, err := readRecording()
+	if err != nil {
+		return nil, err
+	}
+	var r clusterResult
+	err = b.isolated(ctx, b.dir, func(ctx context.Context, b *bench) (err error) {
+		r, _, err = b.clusterWithoutFaults(ctx, system)
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		fmt.Printf("%s did not sustain the load: %v\n", system, err)
+		return []float64{math.Inf(1), 0}, nil
+	}
+	// Late requests delay their successors, so the rate that was due would hide an overload.
+	var wanted float64
+	for cause, every := range map[string]time.Duration{
+		causeRenewal: renewEvery, causeReport: reportEvery, causePod: podLife * time.Second, causeEnd: podLife * time.Second,
+	} {
+		d := recorded.demandOf(cause, max(1, int(float64(b.nodes)*b.scale)), every)
+		wanted += d.writes + d.gets
+	}
+	return []float64{r.kinds[""].p99, r.kinds[""].reached / wanted}, err
+}
