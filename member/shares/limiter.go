@@ -3,7 +3,6 @@ package shares
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -243,9 +242,11 @@ func (o *limit) pace(c Caller, now time.Time) *pace {
 	p := o.paces[name]
 	if p == nil {
 		if len(o.paces) >= o.sweep {
-			maps.DeleteFunc(o.paces, func(_ string, p *pace) bool {
-				return !slices.ContainsFunc(p[:], now.Before)
-			})
+			for user, p := range o.paces { // with maps.DeleteFunc, Go 1.26 cannot compile this for fuzzing
+				if !slices.ContainsFunc(p[:], now.Before) {
+					delete(o.paces, user)
+				}
+			}
 			o.sweep = max(pacesSwept, 2*len(o.paces))
 		}
 		p = &pace{}
