@@ -25,6 +25,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testwait"
 )
 
 var seaweed = flag.String("seaweedfs", "", "SeaweedFS' program weed, for tests against a real S3 server; make soak T=backups gives it")
@@ -102,15 +103,15 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(2 * time.Minute); ; {
-		if err = admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}); err == nil {
-			return s3Server{addr, admin}
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-		time.Sleep(100 * time.Millisecond)
+	testwait.NoError(t, 2*time.Minute, "the bucket", func() error { return admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) })
+	// A new server accepts one upload, and then can block for 15 seconds while it creates volumes.
+	for _, size := range []int64{1000, 1000, 2 * leastPart} {
+		testwait.NoError(t, 2*time.Minute, "the volumes", func() error {
+			_, err := admin.PutObject(t.Context(), "backups", "probe", bytes.NewReader(make([]byte, size)), size, minio.PutObjectOptions{})
+			return errors.Join(err, admin.RemoveObject(t.Context(), "backups", "probe", minio.RemoveObjectOptions{}))
+		})
 	}
+	return s3Server{addr, admin}
 }
 
 // as is the store as a user has it, at an address that leads to the server.

@@ -2,6 +2,7 @@ package token
 
 import (
 	"crypto/elliptic"
+	"crypto/rand"
 	"encoding/base64"
 	"strings"
 	"testing"
@@ -20,13 +21,14 @@ func FuzzJWT_forged(tf *testing.F) {
 	rsaPriv, rsaPub := rsaPair(f)
 	ecPriv, ecPub := ecPair(f, elliptic.P256())
 	edPriv, edPub := edPair(f)
+	secret := []byte(rand.Text()) // each fuzzing process needs its own, or the seeds of another would be valid
 	known := [][]byte{nil, []byte("x"), rsaPub, ecPub, edPub}
 	type signer struct {
 		*JWT
 		good string
 	}
 	var signers []signer
-	for method, key := range map[string][]byte{"HS256": []byte("a secret of some length"), "RS256": rsaPriv, "PS256": rsaPriv, "ES256": ecPriv, "EdDSA": edPriv} {
+	for method, key := range map[string][]byte{"HS256": secret, "RS256": rsaPriv, "PS256": rsaPriv, "ES256": ecPriv, "EdDSA": edPriv} {
 		j, err := NewJWT(method, key, nil, 24*time.Hour)
 		if err != nil {
 			f.Fatal(err)

@@ -48,10 +48,11 @@ func (l *lab) try(t *testing.T, line string) outcome {
 			o.stdout, o.errors = strings.ReplaceAll(o.stdout, form, "ID"), strings.ReplaceAll(o.errors, form, "ID")
 		}
 	}
-	if !strings.HasPrefix(o.stdout, "{") {
+	isJSON := strings.HasPrefix(o.stdout, "{")
+	o.stdout = fillPattern.ReplaceAllString(o.stdout, "·") // ids differ in length, so padding must not decide the order
+	if !isJSON {
 		o.stdout = inOrder(o.stdout)
 	}
-	o.stdout = fillPattern.ReplaceAllString(o.stdout, "·") // ids differ in length
 	return o
 }
 

@@ -237,6 +237,10 @@ func (w *world) unfinished() string {
 	if voters := len(w.with(autopilot.Voter)); voters != w.size {
 		return fmt.Sprintf("%d of %d voters", voters, w.size)
 	}
+	// The leader cannot know that the sender of a request has been terminated since, so it may still act on it.
+	if i := slices.IndexFunc(w.hosts, func(h *host) bool { return h.terminated && w.leader.standbys.has(h) }); i >= 0 {
+		return "the request of " + w.hosts[i].name + " has not expired"
+	}
 	learners := 0
 	for _, s := range w.seats {
 		switch voter := s.role == autopilot.Voter; {

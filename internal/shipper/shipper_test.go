@@ -53,7 +53,8 @@ func TestShipper_faults(t *testing.T) {
 					}
 				}
 				w.set(faults{})
-				w.pass(5*time.Minute, 0)
+				// The last listing may have missed a duplicate, and an idle leader lists only every idleEvery.
+				w.pass(idleEvery+5*upkeepEvery, 0)
 				window, err := w.restore()
 				c := w.catalog()
 				if err != nil || window.First.Revision != 1 || w.snapshots > 1 || len(c.Segments) > 2*fanIn || len(duplicates(c.Segments)) > 0 {
@@ -64,7 +65,8 @@ func TestShipper_faults(t *testing.T) {
 	}
 }
 
-// Leader changes alone cause neither overlaps nor more loss than configured, even with stale listings.
+// Leader changes between uploads cause neither overlaps nor more loss than configured, even with
+// stale listings. TestShipper_faults covers those during an upload.
 func TestShipper_boundsLoss(t *testing.T) {
 	for _, maxLoss := range []time.Duration{time.Second, 5 * time.Second} {
 		t.Run(maxLoss.String(), func(t *testing.T) {
@@ -73,6 +75,7 @@ func TestShipper_boundsLoss(t *testing.T) {
 				for i := range 50 {
 					w.pass(time.Second, 1)
 					if i%7 == 0 {
+						synctest.Wait() // the leader's timer fires at this instant too
 						w.elect(i % 3)
 					}
 					synctest.Wait()

@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testwait"
 )
 
 // Every small file of a data directory is restored after a flipped bit. Package durable tests all
@@ -21,6 +23,14 @@ func TestDamage_smallFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := testcluster.Start(t, 1, o).Members[0]
+			// The member records this shortly after it is ready. If it did so after the repair, the file would differ.
+			testwait.NoError(t, time.Minute, "the incarnation ID in the identity", func() error {
+				text, err := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json"))
+				if err == nil && !bytes.Contains(text, []byte(`"incarnation"`)) {
+					err = errors.New("not recorded")
+				}
+				return err
+			})
 			m.Stop()
 			good := flipSmallFiles(t, m.Dir)
 			m.Launch()

@@ -140,7 +140,7 @@ func (s *store) checkStored(ctx context.Context, t *testing.T, key string) {
 	if err := runtime.DecodeInto(s.codec, encoded, &pod); err != nil {
 		t.Fatalf("decode %s: %v", key, err)
 	}
-	if pod.ResourceVersion != "" || pod.SelfLink != "" {
+	if pod.ResourceVersion != "" || pod.SelfLink != "" { //nolint:staticcheck // the suite of the API server sets the deprecated field
 		t.Errorf("%s was stored with a resource version or a self link: %s", key, encoded)
 	}
 }

@@ -46,7 +46,7 @@ var actions = []action{
 		when: ifHost(func(m *model, h *host) bool { return h.hasData() && m.count((*host).hasData) > 1 })},
 	{name: "copy-directory", weight: 3, targets: hostNames, do: onHost(func(w *world, h *host) { w.copyDirectories(h) }),
 		when: ifHost(func(m *model, h *host) bool { return h.hasData() && !h.hasCopy && m.size() > 2 })},
-	{name: "roll-back", weight: 24, targets: hostNames, do: onHost((*world).rollBack),
+	{name: "roll-back", weight: 40, targets: hostNames, do: onHost((*world).rollBack),
 		when: ifHost(func(m *model, h *host) bool {
 			return h.hasCopy && m.count(func(o *host) bool { return o != h && o.up() }) == m.size()-1
 		})},
@@ -97,13 +97,13 @@ var actions = []action{
 	{name: "revoke", weight: 4, mixed: true, targets: users[:2], do: (*world).revoke, when: ifValidCert},
 	{name: "revoke-user", weight: 4, targets: users, do: (*world).revokeUser,
 		when: func(m *model, user string) bool { return ifValidCert(m, user) && (user != "root" || m.upgraded) }},
-	{name: "delete-user", weight: 3, targets: users[:2], do: (*world).deleteUser, when: ifValidCert},
+	{name: "delete-user", weight: 6, targets: users[:2], do: (*world).deleteUser, when: ifValidCert},
 	{name: "enable-auth", weight: 4, mixed: true, do: func(w *world, _ string) { w.ctl("", "auth", "enable"); w.auth = true },
 		when: func(m *model, _ string) bool { return m.quorum() && !m.auth }},
 
 	// CAs and keys.
 	{name: "rotate-ca", weight: 2, mixed: true, do: (*world).rotateCA, when: ifQuorum},
-	{name: "retire-ca", weight: 4, mixed: true, do: (*world).retireCA,
+	{name: "retire-ca", weight: 8, mixed: true, do: (*world).retireCA,
 		when: func(m *model, _ string) bool { return m.quorum() && m.oldCAs }},
 	{name: "rotate-secret", weight: 3, mixed: true, do: (*world).rotateSecret, when: ifQuorum},
 	{name: "forget-secret", weight: 2, do: (*world).forgetSecret,
@@ -116,13 +116,13 @@ var actions = []action{
 	{name: "back-up", weight: 5, mixed: true, do: (*world).backUp, when: ifQuorum},
 	{name: "restore", weight: 3, repairs: true, targets: []string{"1", "3"}, do: (*world).restore,
 		when: func(m *model, _ string) bool { return m.backup != nil }},
-	{name: "restore-keep-cas", weight: 3, repairs: true, targets: []string{"1", "3"}, do: (*world).restoreWithSecret,
+	{name: "restore-keep-cas", weight: 10, repairs: true, targets: []string{"1", "3"}, do: (*world).restoreWithSecret,
 		when: func(m *model, _ string) bool { return m.mayKeepCAs() && m.backup.secret != "" }},
 	{name: "restore-on-same-hosts", weight: 3, repairs: true, do: (*world).restoreWithHostKeys,
 		when: func(m *model, _ string) bool { return m.mayKeepCAs() && len(m.backupHosts()) > 0 }},
 	{name: "restore-with-recovery-key", weight: 36, repairs: true, do: (*world).restoreWithRecoveryKey,
 		when: func(m *model, _ string) bool { return m.mayKeepCAs() && m.backup.recoveryKey != "" }},
-	{name: "restore-with-revocations", weight: 6, do: (*world).restoreWithRevocations,
+	{name: "restore-with-revocations", weight: 12, do: (*world).restoreWithRevocations,
 		when: func(m *model, _ string) bool { return m.backup != nil && !m.backup.diverged && m.quorum() }},
 	{name: "restore-from", weight: 3, do: (*world).restoreFrom,
 		when: func(m *model, _ string) bool { return m.allUp() && m.upgraded && m.secret != "" }},
@@ -132,7 +132,7 @@ var actions = []action{
 	// Versions.
 	{name: "upgrade", weight: 40, mixed: true, targets: hostNames, do: onHost((*world).switchBinary),
 		when: ifHost(func(m *model, h *host) bool { return h.previous && h.up() && m.quorum() })},
-	{name: "downgrade", weight: 5, mixed: true, targets: hostNames, do: onHost((*world).switchBinary),
+	{name: "downgrade", weight: 12, mixed: true, targets: hostNames, do: onHost((*world).switchBinary),
 		when: ifHost(func(m *model, h *host) bool {
 			return !m.upgraded && !m.autopilot && !h.previous && h.up() && m.quorum() && m.count(func(o *host) bool { return o.started && !o.up() }) == 0
 		})},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -108,8 +109,10 @@ func TestRootWAL_survivesEveryCrash(t *testing.T) {
 			t.Fatalf("crash %d: %v", seed, err)
 		}
 		checkWAL(t, log, first, stored)
-		for range 10 {
-			must(t, log.StoreLog(entry(stored+1)))
+		// The last entry is too small to fill a segment. A full one is rotated in the background,
+		// and in an abandoned log that would continue after the crash.
+		for _, size := range append(slices.Repeat([]int{3000}, 10), 8) {
+			must(t, log.StoreLog(entry(stored+1, size)))
 			stored++
 		}
 		if seed%5 == 4 {
@@ -125,8 +128,8 @@ func TestRootWAL_survivesEveryCrash(t *testing.T) {
 	}
 }
 
-func entry(index uint64) *raft.Log {
-	data := make([]byte, 3000)
+func entry(index uint64, size int) *raft.Log {
+	data := make([]byte, size)
 	binary.BigEndian.PutUint64(data, index)
 	return &raft.Log{Index: index, Term: 1, Data: data}
 }
