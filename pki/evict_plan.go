@@ -77,7 +77,7 @@ func (r *Renewer) recordKeptCaller(ctx context.Context, c TrustCluster, req *pb.
 	if cert == nil || !req.GetConfirmed() || !slices.Contains(req.GetKeep(), cert.SerialNumber.Text(16)) {
 		return nil
 	}
-	g := r.ring.Load().signerOf(cert)
+	g := r.current().signerOf(cert)
 	if g == nil || c.Ledger().InInventory(cert.SerialNumber.Bytes(), cert.Raw) {
 		return nil
 	}

@@ -64,13 +64,16 @@ func (r *Renewer) Joins(o JoinsOptions) *Joins {
 // TLS returns the settings of a connection for JoinProtocol. The member shows its server certificate
 // with the CA, and demands no certificate.
 func (j *Joins) TLS() (*tls.Config, error) {
-	ring := j.r.ring.Load()
+	ring := j.r.current()
 	if ring.roots == nil || ring.server == nil {
 		return nil, errNotReady
 	}
 	cred, by := ring.server, ring.signerOf(ring.server.leaf())
-	if by == nil || by.distrusted {
+	if by == nil || by.distrusted || by.retired {
 		var err error
+		if ring, _, err = j.r.signing(); err != nil {
+			return nil, err
+		}
 		if cred, err = j.newest(ring); err != nil {
 			return nil, err
 		}
@@ -90,9 +93,6 @@ func (j *Joins) TLS() (*tls.Config, error) {
 func (j *Joins) newest(ring *keyring) (*credential, error) {
 	if own := j.own.Load(); own != nil && own.ring == ring && !own.cred.due(j.r.o.Now()) {
 		return own.cred, nil
-	}
-	if ring.cas == nil {
-		return nil, errNotReady
 	}
 	cred, err := j.r.issueOwn(ring.cas.client, certificate.ProfileServer, j.r.o.ServerHosts, certificate.AdmissionLifetime)
 	if err == nil {
@@ -223,6 +223,9 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	}
 	if waiting := j.requestJoin(t); waiting != "" {
 		return elsewhere("%s", waiting)
+	}
+	if ring, _, err = j.r.signing(); err != nil { // the token can be newer than the adopted CAs
+		return elsewhere("%v", err)
 	}
 	issue, err := j.authorize(ring, t, req, now)
 	if err != nil {

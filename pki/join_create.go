@@ -56,7 +56,7 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 		return nil, fmt.Errorf("enter the join token into the ledger: %w", err)
 	}
 	resp := &pb.CreateJoinTokenResponse{Token: t, TrustDomain: i.r.trustDomain}
-	for _, g := range ring.known {
+	for _, g := range i.r.current().known {
 		if !g.retired && !g.distrusted { // the keys of distrusted CAs may be compromised
 			resp.CaKeys = append(resp.CaKeys, caKeyOf(g.clientCA))
 		}

@@ -433,6 +433,10 @@ func TestJoin_afterEviction(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.settle(p.members[:2]...)
+	if _, err := p.joins[2].TLS(); err == nil {
+		t.Error("the evicted member accepts join requests")
+	}
+	before.Token.urls = before.Token.urls[:2]
 	if _, err := before.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false); !errors.Is(err, ErrJoin) {
 		t.Errorf("a token of before: %v", err)
 	}

@@ -72,6 +72,7 @@ type Renewer struct {
 
 	mu      sync.Mutex // one writer of ring
 	ring    atomic.Pointer[keyring]
+	pending atomic.Pointer[pendingRing] // caches the result of current
 	cluster atomic.Pointer[TrustCluster]
 	host    atomic.Pointer[vault.HostKey] // nil: none yet
 	port    atomic.Pointer[portConfig]    // made from ring at the first handshake

@@ -99,7 +99,7 @@ func (r *Renewer) toRevoke(req *pb.RevokeRequest, view *ledger.View) (*pb.Revoke
 		if err != nil {
 			return nil, fmt.Errorf("not a certificate: %w", err)
 		}
-		g := r.ring.Load().signerOf(cert)
+		g := r.current().signerOf(cert)
 		if g == nil || cert.CheckSignatureFrom(g.clientCA) != nil && cert.CheckSignatureFrom(g.peer) != nil {
 			return nil, certificate.ForeignError(cert, r.trustDomain)
 		}

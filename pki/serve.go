@@ -79,7 +79,7 @@ var tls12Suites = []uint16{
 // clientConfig returns the client port's configuration with the current certificates. It returns
 // the same pointer until they change.
 func (r *Renewer) clientConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
-	ring := r.ring.Load()
+	ring := r.current()
 	if ring.roots == nil || ring.server == nil {
 		return nil, errNotReady
 	}

@@ -33,7 +33,7 @@ func (r *Renewer) checkGeneration(view *ledger.View, cert *x509.Certificate, n c
 	if latest.GetEvicted() {
 		return wording.Refuse(errEvicted, "%s was evicted (conclave member evict): add it as a new member, on a host with no data or keys of the old one", n)
 	}
-	g := r.ring.Load().signerOf(cert)
+	g := r.current().signerOf(cert)
 	switch {
 	case g == nil:
 		return nil

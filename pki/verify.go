@@ -135,7 +135,7 @@ func (r *Renewer) member(cs tls.ConnectionState, use x509.ExtKeyUsage) (certific
 
 // trusted returns by which CA a member's certificate is trusted.
 func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use x509.ExtKeyUsage) (trust, error) {
-	ring := r.ring.Load()
+	ring := r.current()
 	if by, err := r.trustedByRunning(ring, leaf, rest, use); by != 0 || err != nil {
 		return by, err
 	}

@@ -1,0 +1,95 @@
+package pki
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"testing"
+
+	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/pkitest"
+)
+
+// In these tests a member has applied a change, but Run has not adopted it, as on a slow or full disk.
+
+func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
+	m := newWorld(t).hosts(2)
+	alice, _ := user(t, m[0], "alice")
+	if _, err := m[0].Issuer().RotateCA(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	bob, trusts := user(t, m[0], "bob")
+	if err := errors.Join(opens(t, m[1], alice, trusts), opens(t, m[1], bob, trusts)); err != nil {
+		t.Errorf("after the rotation: %v", err)
+	}
+	if _, err := m[1].Issuer().Revoke(t.Context(), &pb.RevokeRequest{Certificate: bob.Leaf.Raw}); err != nil {
+		t.Errorf("revoke a certificate of the new CA: %v", err)
+	}
+	if _, err := m[0].Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true}); err != nil {
+		t.Fatal(err)
+	}
+	if opens(t, m[1], alice, trusts) == nil {
+		t.Error("a certificate of the retired CA is accepted")
+	}
+	pkitest.WantError(t, m[1].ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
+}
+
+func TestCurrent_rotatedSecret(t *testing.T) {
+	w := newWorld(t)
+	m := w.hosts(2)
+	if _, err := m[0].Issuer().RotateSecret(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	h := pkitest.Shake(t, w.start(3, t.TempDir()).PeerClient(2), m[1].PeerServer())
+	pkitest.WantError(t, h.ServerErr, certificate.ErrForeign, "no longer accepted")
+}
+
+func TestCurrent_eviction(t *testing.T) {
+	p := newPorch(t, 3)
+	m := p.members
+	root, trusts := user(t, m[0], "root")
+	stolen := m[2].ring.Load().cas.client
+	if _, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
+		t.Fatal(err)
+	}
+	if opens(t, m[1], signAs(t, stolen, root.Leaf, nil), trusts) == nil {
+		t.Error("a certificate that the evicted host signed is accepted")
+	}
+	if err := opens(t, m[1], root, trusts); err != nil {
+		t.Errorf("a certificate in the inventory: %v", err)
+	}
+
+	token, err := m[1].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{User: "bob", Key: make([]byte, ed25519.PublicKeySize)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	config, err := p.joins[1].TLS()
+	if err != nil {
+		t.Fatal(err)
+	}
+	presented, err := x509.ParseCertificate(config.Certificates[0].Certificate[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if presented.Equal(stolen.Certificate()) || !slices.EqualFunc(token.GetCaKeys(), [][]byte{caKeyOf(presented)}, bytes.Equal) {
+		t.Error("a new join token does not trust exactly the new CA")
+	}
+}
+
+func TestCurrent_olderLedgerIsIgnored(t *testing.T) {
+	w := newWorld(t)
+	r := w.hosts(1)[0]
+	alice, _ := user(t, r, "alice")
+	before := r.view()
+	_, rotateErr := r.Issuer().RotateCA(t.Context(), nil)
+	_, retireErr := r.Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true})
+	if err := errors.Join(rotateErr, retireErr); err != nil {
+		t.Fatal(err)
+	}
+	w.settle(r)
+	w.log.view = before
+	pkitest.WantError(t, r.ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
+}
