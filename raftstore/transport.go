@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/wait"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -121,6 +122,15 @@ func (t *Transport) abandon() {
 	}
 }
 
+// pauseIfAbandoned replaces the backoff that raft skips once it shuts down. A leadership transfer
+// retries replication until it times out or raft's main loop exits. If that loop waits for the disk,
+// the retries would occupy a CPU.
+func (t *Transport) pauseIfAbandoned() {
+	if wait.Passed(t.leaving) {
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // Close ends the transport's goroutines. Raft calls it when it shuts down. The Mesh stays open.
 func (t *Transport) Close() error {
 	t.mesh.transport.CompareAndSwap(t, nil)
@@ -168,6 +178,7 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 // AppendEntries sends one append and waits for its answer: up to five seconds with entries, up
 // to an election timeout without.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	t.pauseIfAbandoned()
 	p, err := t.peer(id)
 	if err != nil {
 		return err

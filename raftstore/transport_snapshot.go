@@ -47,6 +47,7 @@ var errSnapshotStalled = fmt.Errorf("raftstore: the snapshot transfer made no pr
 // gives up after ten seconds without a sign of life from the peer. All installs that a member
 // sends share one installPace.
 func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	t.pauseIfAbandoned()
 	p, err := t.peer(id)
 	if err != nil {
 		return err

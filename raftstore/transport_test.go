@@ -273,6 +273,23 @@ func TestTransport_abandonedCallsEnd(t *testing.T) {
 	}
 }
 
+func TestTransport_abandonedRetriesPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a, _ := transportPair(t)
+		a.abandon()
+		to := raft.ServerID(memberText(9)) // not a peer, so each call fails immediately
+		for name, call := range map[string]func() error{
+			"append":   func() error { return a.AppendEntries(to, "", entry(1), new(raft.AppendEntriesResponse)) },
+			"snapshot": func() error { return a.InstallSnapshot(to, "", new(raft.InstallSnapshotRequest), nil, nil) },
+		} {
+			began := time.Now()
+			if err := call(); err == nil || time.Since(began) == 0 {
+				t.Errorf("%s returned %v after %v, want an error after a pause", name, err, time.Since(began))
+			}
+		}
+	})
+}
+
 func TestTransport_lostPeerIsNoticed(t *testing.T) { synctest.Test(t, lostPeerIsNoticed) }
 
 func lostPeerIsNoticed(t *testing.T) {
