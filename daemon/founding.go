@@ -59,8 +59,17 @@ func (d *Daemon) rejoinAdvice() string {
 
 // checkIncarnation refuses a peer that has an incarnation ID while this member is still founding. A
 // cluster gets that ID only after all its members have started, so this host has lost its data.
+//
+// Later it refuses members of the cluster that this one was restored from. The mesh cannot recognize
+// them until the restored cluster has its own ID, and with their longer logs they would win elections.
 func (d *Daemon) checkIncarnation(h mesh.Hello) error {
-	if h.Incarnation == "" || d.host.ID.Joining || d.ranBefore || d.table.Load() != nil {
+	founding := !d.host.ID.Joining && !d.ranBefore && d.table.Load() == nil
+	switch {
+	case h.Incarnation == "":
+		return nil
+	case !founding && h.Incarnation == d.host.ID.Predecessor:
+		return fmt.Errorf("member %s is left from before the restore of this cluster: stop it, move its data directory aside, and add it again", d.memberLabel(h.From))
+	case !founding:
 		return nil
 	}
 	err := fmt.Errorf("%w: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", errClusterExists, d.memberLabel(h.From), h.Incarnation)

@@ -91,7 +91,7 @@ func (r *Renewer) PeerID(cs tls.ConnectionState) (uint64, error) {
 }
 
 func alreadyCertified(id uint64) error {
-	return wording.Refuse(certificate.ErrCertified, "member %x is already certified but rejoined without its certificate: start it with its own --data-dir or, if its data was lost, run \"conclave member readmit NAME\" with its name on the cluster, and start it with an empty data directory and --initial-cluster-state existing", id)
+	return wording.Refuse(certificate.ErrCertified, "member %x is already certified but rejoined without its certificate: start it with its own --data-dir or, if its data was lost, run \"conclave member readmit NAME\" with its name on the cluster, and start it with an empty data directory and --initial-cluster-state existing. If you have restored all voters, do neither: stop the members that were not restored", id)
 }
 
 func (r *Renewer) notMember(n certificate.Name) error {

@@ -30,6 +30,8 @@ type Identity struct {
 	Members    []bootstrap.Member `json:"first_members"`
 	// Incarnation is a copy of the incarnation ID in the state, empty until there is one.
 	Incarnation string `json:"incarnation,omitempty"`
+	// Predecessor is the incarnation ID of the snapshot that the member was restored from, if it had one.
+	Predecessor string `json:"predecessor,omitempty"`
 	// Learners are those of Members that have no vote, and may never have started. Only a
 	// cluster that was taken over from an etcd begins with some.
 	Learners []uint64 `json:"first_learners,omitempty"`

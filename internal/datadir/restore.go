@@ -187,6 +187,7 @@ func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, at func(offlin
 		return found, err
 	}
 	id.Instance = NewInstance() + OriginMark + found.Origin[:originDigits] + at(found)
+	id.Predecessor = found.Predecessor
 	return found, staged.Save(id)
 }
 

@@ -61,6 +61,8 @@ type Imported struct {
 	Auth bool
 	// Origin is a hash of the whole state. All initial members of a cluster must have the same.
 	Origin string
+	// Predecessor is the incarnation ID of the snapshot's cluster, or empty if it had none.
+	Predecessor string
 	// Warning names the keys whose values are not in the state, and says what to do. It is empty if
 	// there are none. The file keeps its checksums, so such values are never served.
 	Warning string
@@ -86,6 +88,7 @@ var imported = []string{"key", "meta"}
 // the keys with their history, leases, users and roles. Errors: ErrNotSnapshot.
 func Import(path string, o ImportOptions) (found Imported, err error) {
 	err = editSnapshot(path, func(tx *bbolt.Tx) error {
+		found.Predecessor = loadIncarnation(tx)
 		err := o.rewrite(tx)
 		if err != nil || !o.NewCAs {
 			return err

@@ -17,6 +17,7 @@ func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
 	}
 	s.peer, s.inbound, s.instance, s.nonce = p, inbound, h.instance, h.nonce
 	s.renews, s.expires, s.shown, s.skew = h.renews, h.expires, h.shown, h.skew
+	s.incarnation = h.incarnation
 	for {
 		duplicates, err := p.attach(s)
 		if len(duplicates) == 0 {

@@ -38,6 +38,8 @@ type handshake struct {
 	expires  time.Time           // end of the other side's certificate; zero for none
 	shown    []*x509.Certificate // by the other side
 	ends     time.Time           // end of this side's, as the other side sees it; zero for none
+
+	incarnation string // of the other side; empty if it knew none
 }
 
 func writeHello(w io.Writer, msg proto.Message) error {
@@ -116,7 +118,7 @@ func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionS
 	}
 	h := handshake{
 		from: peer, instance: reply.Instance, nonce: reply.Nonce, renews: renews, expires: expiry(state), shown: peerCertificates(state),
-		skew: time.Unix(0, reply.UnixNanos).Sub(sent.Add(half)),
+		skew: time.Unix(0, reply.UnixNanos).Sub(sent.Add(half)), incarnation: reply.Incarnation,
 	}
 	if reply.Expires != 0 { // by the other side's clock
 		h.ends = time.Now().Add(time.Duration(reply.Expires - reply.UnixNanos))
@@ -132,7 +134,7 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 		return handshake{}, connectionEnd(err)
 	}
 	h := handshake{
-		from: hello.From, instance: hello.Instance, nonce: hello.Nonce, renews: hello.Renews,
+		from: hello.From, instance: hello.Instance, nonce: hello.Nonce, renews: hello.Renews, incarnation: hello.Incarnation,
 		expires: expiry(state), shown: peerCertificates(state), skew: time.Until(time.Unix(0, hello.UnixNanos)),
 	}
 	switch {

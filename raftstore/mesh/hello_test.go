@@ -9,6 +9,7 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -193,4 +194,19 @@ func TestMesh_callersAreBounded(t *testing.T) {
 	if statusOf(a, 2).ID != 2 {
 		t.Error("a peer was forgotten")
 	}
+}
+
+func TestMesh_laterIncarnationClosesSessions(t *testing.T) {
+	var learned atomic.Value
+	learned.Store("")
+	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Incarnation = func() string { return learned.Load().(string) } })
+	b, urlB := tcpMesh(t, 2, func(c *Config) { c.Incarnation = func() string { return "old" } })
+	a.SetPeers(map[uint64][]string{2: {urlB}})
+	b.SetPeers(map[uint64][]string{1: {urlA}})
+	awaitBoth(t, a, 2)
+	learned.Store("new")
+	testwait.Until(t, "both connections are closed", func() bool {
+		p := statusOf(a, 2)
+		return !p.Inbound && !p.Outbound
+	})
 }

@@ -42,7 +42,7 @@ func (m *Mesh) keepaliveLoop() {
 	}
 }
 
-// keepalive closes a connection that is silent or whose certificate is no longer valid. It
+// keepalive closes a connection that is silent or whose peer is no longer trusted. It
 // pings if we dialled the connection: ping and pong show both sides that the other lives.
 func (s *session) keepalive(now time.Time) {
 	heard := time.Duration(s.conn.heard.Load())
@@ -51,6 +51,11 @@ func (s *session) keepalive(now time.Time) {
 			s.close(err)
 			return
 		}
+	}
+	// This member may have learned its incarnation ID after the hello.
+	if err := s.mesh.checkIncarnation(s.peer.id, s.incarnation); err != nil {
+		s.close(err)
+		return
 	}
 	switch {
 	case now.Sub(s.mesh.start)-heard > s.mesh.times.Silence:

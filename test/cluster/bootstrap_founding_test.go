@@ -223,6 +223,27 @@ func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 	notFounded(t, later, "was restored or founded again")
 }
 
+// A restored cluster has no incarnation ID while one of its hosts is missing.
+func TestFounding_predecessorIsRefused(t *testing.T) {
+	t.Parallel()
+	var log lockedBuffer
+	c := testcluster.Start(t, 3, testcluster.Options{Log: &log})
+	incarnationOf(t, c, c.Members[0])
+	later := addLearner(t, c)
+	file := save(t, client(t, c.Members[0].ClientURL))
+	c.Stop()
+	c.Members = c.Members[:3]
+	t.Cleanup(later.Stop)
+	for _, m := range c.Members[:2] {
+		destroy(t, m)
+		restore(t, m, file, 0)
+	}
+	launchAll(c.Members[:2]...)
+	later.Launch()
+	testwait.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
+	putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
+}
+
 // Empty hosts at the addresses of lost members are not voters of the survivor's cluster.
 func TestRecover_emptyHostsAreNoVoters(t *testing.T) {
 	t.Parallel()
