@@ -63,7 +63,7 @@ func withoutAutopilot(reports []*conclavepb.RaftReport) string {
 		return ""
 	}
 	slices.Sort(names)
-	return "--autopilot is not set on " + strings.Join(slices.Compact(names), ", ") + ", so it stops while such a member leads: set it on all members"
+	return "--autopilot is not set on " + strings.Join(slices.Compact(names), ", ") + ", so it stops while such a member leads: set it, and the same discovery flag, on all members"
 }
 
 // autopilot checks the target size, and that all members have the flag.

@@ -19,6 +19,7 @@ var hints = []struct{ phrase, hint string }{
 	{"than defragmenting can follow", "defragmentation cannot keep up with the write rate; retry when there are fewer writes"},
 	{"no member has an intact copy", "read it from a backup with conclave snapshot get FILE KEY, then put or delete the key; conclave doctor lists lost keys (docs/damage.md)"},
 	{"rpc not supported for learner", "this member is a learner; set --endpoints to a voter"},
+	{"too many learner members", "promote or remove a learner, or raise --max-learners on all voters"},
 	{"is damaged on this member", "retry, or use another endpoint; if the error persists, run conclave doctor"},
 }
 

@@ -358,6 +358,8 @@ func (c *candidate) report(reason string) {
 	if reason != c.reason {
 		c.reason = reason
 		c.Waiting(reason)
-		c.Host.Log.Info().Str("missing", reason).Msg("waiting to found or join a cluster")
+		if reason != "" {
+			c.Host.Log.Info().Str("missing", reason).Msg("waiting to found or join a cluster")
+		}
 	}
 }

@@ -39,8 +39,8 @@ func joinTokenCommand() *cli.Command {
 					"member's name and URLs to this command. Anyone who has the file can use it: protect it like a password.",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "user", Usage: "user to issue the certificate for"},
-					&cli.StringFlag{Name: "member", Usage: "name of a member that was added but has not started"},
-					&cli.StringFlag{Name: "peer-urls", Usage: "comma-separated peer URLs that the member was added with"},
+					&cli.StringFlag{Name: "member", Usage: "name of a member that was added but has not started, or of a host that autopilot will add"},
+					&cli.StringFlag{Name: "peer-urls", Usage: "comma-separated peer URLs of that member"},
 					&cli.DurationFlag{Name: "lifetime", Value: pki.JoinTokenLifetime, Usage: "validity period of the token, up to 168h"},
 					&cli.StringFlag{Name: "out", Usage: "output file, created with mode 0600, or - for standard output (default: NAME.token)"},
 				},
@@ -156,10 +156,13 @@ func runJoinTokenCreate(c *cli.Context) error {
 	}
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		r, err := f.Create(ctx, cl)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case f.Path == "-":
+		}
+		if member != "" {
+			defer s.NoteAutopilot(ctx, cl)
+		}
+		if f.Path == "-" {
 			return f.PrintUsage(c.App.ErrWriter, r)
 		}
 		return s.Print.Report(printing.Report{Text: func(w io.Writer) error { return f.PrintUsage(w, r) }, Value: printing.Regular(struct {

@@ -123,6 +123,7 @@ func runMemberAdd(c *cli.Context) error {
 		if err := s.Print.MemberAdd(resp); err != nil {
 			return err
 		}
+		defer s.NoteAutopilot(ctx, cl)
 		if token.Path != "" {
 			token.Request.PeerUrls = resp.Member.GetPeerURLs()
 			r, err := token.Create(ctx, cl)

@@ -1,0 +1,22 @@
+package session
+
+import (
+	"context"
+	"fmt"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/internal/conclavepb"
+)
+
+// NoteAutopilot says what a new member needs if the cluster runs with autopilot. It prints nothing if
+// the cluster does not report that, as etcd does not.
+func (s *Session) NoteAutopilot(ctx context.Context, cl *clientv3.Client) {
+	report, err := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(ctx, &conclavepb.RaftReportRequest{})
+	if err != nil || report.GetAutopilot() == nil {
+		return
+	}
+	fmt.Fprint(s.CLI.App.ErrWriter, "This cluster runs with autopilot. Add the new host to discovery, and start it with --autopilot and\n"+
+		"the same discovery flag as the other members, and no other.\n"+
+		"Autopilot removes voters beyond its target size. To grow the cluster, run conclave member resize first.\n")
+}
