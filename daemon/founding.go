@@ -68,7 +68,7 @@ func (d *Daemon) checkIncarnation(h mesh.Hello) error {
 	case h.Incarnation == "":
 		return nil
 	case !founding && h.Incarnation == d.host.ID.Predecessor:
-		return fmt.Errorf("member %s is left from before the restore of this cluster: stop it, move its data directory aside, and add it again", d.memberLabel(h.From))
+		return fmt.Errorf("member %s is left from before the restore of this cluster: stop it, move its data directory aside, and add it again once all restored members have started", d.memberLabel(h.From))
 	case !founding:
 		return nil
 	}

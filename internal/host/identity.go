@@ -167,7 +167,8 @@ func (h *Host) plaintextMemberError() error {
 // plaintext, or in which members use TLS without certificates.
 func (h *Host) CheckSchemes(plan bootstrap.Plan) error {
 	secure := plan.Secure || h.Config.ClusterSecretFile != ""
-	if secure && !config.HasCertificate(h.Config.PeerTLS, h.Config.ClusterSecretFile) {
+	needsNoSecret := h.Config.JoinTokenFile != "" || !h.Fresh && h.hasPKI()
+	if secure && !needsNoSecret && !config.HasCertificate(h.Config.PeerTLS, h.Config.ClusterSecretFile) {
 		return fmt.Errorf("peer URL %s is https, but neither --cluster-secret-file nor --peer-cert-file is set; set one of them, or change the URL to http", strings.Join(plan.PeerURLs, ","))
 	}
 	for _, m := range plan.Members {
