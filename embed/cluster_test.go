@@ -170,13 +170,14 @@ func TestDocs_outsideModule(t *testing.T) {
 	run(root, "mod", "graph") // a workspace needs the go.mod files of all dependencies
 	t.Setenv("GOPROXY", "off")
 	t.Setenv("GOWORK", "")
-	// The go command would download this module only to check that it lacks the packages of its nested modules.
-	const unused = "google.golang.org/genproto"
-	empty := t.TempDir()
-	run(empty, "mod", "init", unused)
 	run(dir, "mod", "init", "example.com/store")
 	run(dir, "work", "init", ".", root)
-	run(dir, "work", "edit", "-replace", unused+"="+empty)
+	// The go command would download these modules only to check that they lack the packages of their nested modules.
+	for _, unused := range []string{"google.golang.org/genproto", "github.com/grpc-ecosystem/grpc-gateway"} {
+		empty := t.TempDir()
+		run(empty, "mod", "init", unused)
+		run(dir, "work", "edit", "-replace", unused+"="+empty)
+	}
 	if out := run(dir, "test", "-vet=off", "-v", "."); !bytes.Contains(out, []byte("--- PASS: TestGreeting")) {
 		t.Errorf("the test did not run:\n%s", out)
 	}
