@@ -105,13 +105,32 @@ func (s *stages) round(l *load, round int) {
 	if _, err := os.Stat(defragFile(first)); stage == "defragmentation" && err == nil {
 		s.hits[stage]++
 	}
-	for _, m := range victims {
+	s.restart(victims)
+}
+
+// restart starts killed members, which must delete the copy of an interrupted defragmentation. The
+// name does not identify that copy: a member that has no checksums yet creates a new one at once.
+func (s *stages) restart(killed []*member) {
+	copies := map[*member]*os.File{}
+	for _, m := range killed {
+		if f, err := os.Open(defragFile(m)); err == nil {
+			defer f.Close()
+			copies[m] = f
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			s.t.Fatal(err)
+		}
 		m.launch()
 	}
-	for _, m := range victims {
+	for _, m := range killed {
 		m.serves()
-		if _, err := os.Stat(defragFile(m)); !errors.Is(err, fs.ErrNotExist) {
-			s.t.Errorf("%s has left %s: %v", m.name, defragFile(m), err)
+	}
+	for m, f := range copies {
+		info, err := f.Stat()
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		if info.Sys().(*syscall.Stat_t).Nlink != 0 {
+			s.t.Errorf("%s did not delete %s", m.name, f.Name())
 		}
 	}
 }
