@@ -2,6 +2,7 @@ package pki
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -48,9 +49,11 @@ type agreed struct {
 	older     bool  // a member of an earlier version may be there
 	level     uint32
 	proposals int
+	applied   []*ledger.Changes
 }
 
-func newAgreed(t testing.TB) *agreed {
+// newAgreed returns an empty ledger, or the one that a restore creates from the given changes.
+func newAgreed(t testing.TB, restored ...*ledger.Changes) *agreed {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	if err != nil {
@@ -58,6 +61,17 @@ func newAgreed(t testing.TB) *agreed {
 	}
 	defer db.Close()
 	a := &agreed{changed: make(chan struct{}), leader: 1, level: ledger.OriginLevel}
+	if len(restored) > 0 {
+		if err := db.Update(func(tx *bbolt.Tx) error {
+			err := ledger.CreateBuckets(tx)
+			for _, changes := range restored {
+				err = errors.Join(err, changes.Write(tx))
+			}
+			return errors.Join(err, ledger.ForgetMembers(tx))
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if err := db.View(func(tx *bbolt.Tx) (err error) {
 		a.l, err = ledger.Open(tx)
 		return err
@@ -100,7 +114,8 @@ func (s seat) Propose(_ context.Context, cmd []byte) error {
 	}
 	s.l.SetLevel(s.level)
 	changed, err := s.l.Apply(cmd)
-	s.view, _ = s.l.Freeze()
+	view, changes := s.l.Freeze()
+	s.view, s.applied = view, append(s.applied, changes)
 	if changed {
 		close(s.changed)
 		s.changed = make(chan struct{})

@@ -72,8 +72,8 @@ func (r *Renewer) closeAdmission(d *trustDraft) {
 
 // allHaveHostKeys returns an error if a member other than but depends on the cluster secret.
 func (r *Renewer) allHaveHostKeys(d *trustDraft, but uint64) error {
-	for _, m := range r.trustStatus(d.view).GetMembers() {
-		if !m.GetHostKey() && m.GetId() != but {
+	for _, m := range d.view.Members() {
+		if m.GetHostKey() == "" && m.GetId() != but && r.o.Known(m.GetId()) && !m.GetEvicted() {
 			return fmt.Errorf("%w: member %x has no host key, and could not renew its certificates without the cluster secret: see --host-key-file, and conclave cert ca status", certificate.ErrRequest, m.GetId())
 		}
 	}

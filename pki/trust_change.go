@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	pb "github.com/conclave-kv/conclave/internal/conclavepb"
@@ -21,7 +22,7 @@ const resealDelay = 5 * time.Second
 // does it, or another member if the leader does not.
 func (r *Renewer) maintainVault(ctx context.Context, c TrustCluster, view *ledger.View) error {
 	ring := r.ring.Load()
-	if ring.keys == nil || !c.Capable() || vault.SameOpeners(ring.trust.GetVault().GetOpeners(), r.openers(ring.trust, ring.keys, view)) {
+	if ring.keys == nil || !c.Capable() || vault.SameOpeners(ring.trust.GetVault().GetOpeners(), r.resealOpeners(ring.trust, ring.keys, view)) {
 		r.unsealed = time.Time{}
 		return nil
 	}
@@ -31,7 +32,10 @@ func (r *Renewer) maintainVault(ctx context.Context, c TrustCluster, view *ledge
 	if !c.IsLeader() && time.Since(r.unsealed) < resealDelay {
 		return nil
 	}
-	err := r.changeTrust(ctx, c, func(*trustDraft) error { return nil })
+	err := r.changeTrust(ctx, c, func(d *trustDraft) error {
+		d.openers = r.resealOpeners(d.trust, d.keys, d.view)
+		return nil
+	})
 	if errors.Is(err, ledger.ErrConflict) {
 		return nil // another member made the same change
 	}
@@ -57,6 +61,30 @@ func (r *Renewer) openers(t *pb.Trust, keys *pb.VaultKeys, view *ledger.View) []
 		}
 	}
 	return list
+}
+
+// resealOpeners returns the openers for a vault whose content does not change. After a restore, the
+// members record their host keys again one by one. Until all have, an unrecorded key of the vault may
+// belong to one of them, so it is kept. It decrypts the same content in the backup anyway.
+func (r *Renewer) resealOpeners(t *pb.Trust, keys *pb.VaultKeys, view *ledger.View) []*pb.Opener {
+	list := r.openers(t, keys, view)
+	unrecorded := func(id uint64) bool {
+		m, _ := view.Certified(id)
+		return m.GetHostKey() == ""
+	}
+	if !slices.ContainsFunc(r.clusterMembers().GetMembers(), func(m *pb.ClusterMember) bool { return unrecorded(m.GetId()) }) {
+		return list
+	}
+	for _, o := range t.GetVault().GetOpeners() {
+		if o.GetMember() != 0 && unrecorded(o.GetMember()) && !hasRecipient(list, o.GetRecipient()) {
+			list = append(list, o)
+		}
+	}
+	return list
+}
+
+func hasRecipient(openers []*pb.Opener, recipient string) bool {
+	return slices.ContainsFunc(openers, func(o *pb.Opener) bool { return o.GetRecipient() == recipient })
 }
 
 // trustDraft is a change of trust before it is proposed.

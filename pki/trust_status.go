@@ -43,7 +43,9 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 	}
 	for _, m := range view.Members() {
 		if r.o.Known(m.GetId()) && !m.GetEvicted() {
-			resp.Members = append(resp.Members, &pb.MemberTrust{Id: m.GetId(), Generation: m.GetGeneration(), HostKey: m.GetHostKey() != ""})
+			// Operators remove other keys when they see a host key, so it must already open the vault.
+			opens := hasRecipient(t.GetVault().GetOpeners(), m.GetHostKey())
+			resp.Members = append(resp.Members, &pb.MemberTrust{Id: m.GetId(), Generation: m.GetGeneration(), HostKey: opens})
 		}
 	}
 	if a := t.GetAdmission(); a == nil {
