@@ -171,7 +171,7 @@ func openMirror(dataDir string, k vault.Keychain) (*authorities, error) {
 	}
 	keys, err := k.Open(m.GetTrust())
 	if errors.Is(err, vault.ErrLocked) {
-		return nil, fmt.Errorf("--data-dir %s: %w. If the cluster secret was rotated, specify the current file, or the --host-key-file of this host", dataDir, err)
+		return nil, fmt.Errorf("--data-dir %s: %w. If the cluster secret was rotated, specify the current --cluster-secret-file, or the --host-key-file of this host", dataDir, err)
 	}
 	if err != nil {
 		return nil, err

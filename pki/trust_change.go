@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -139,6 +140,9 @@ func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, edit func(*tru
 	}
 	if d.openers == nil {
 		d.openers = r.openers(t, keys, view)
+	}
+	if len(d.openers) == 0 {
+		return view, fmt.Errorf("%w: no member has registered a host key yet: after a restore, start all founding members first", certificate.ErrRequest)
 	}
 	if d.change.Vault, err = vault.Seal(t.GetVault().GetNumber()+1, keys, d.openers); err != nil {
 		return view, err

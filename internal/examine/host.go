@@ -219,7 +219,7 @@ func (e *Examination) Keys() (doctor.Keys, error) {
 	h := e.host
 	out := doctor.Keys{SecretFile: h.Config.ClusterSecretFile, RecoveryKeyFile: h.Config.RecoveryKeyFile, HostKeyFile: config.HostKeyFile(h.Config)}
 	own, err := h.UsesBuiltInCA()
-	if out.BuiltIn = own; err != nil || !own {
+	if out.BuiltIn = own || h.Config.JoinTokenFile != ""; err != nil || !own {
 		return out, err
 	}
 	o, err := h.RenewerOptions(0)

@@ -23,7 +23,7 @@ const (
 
 // ErrUnseal means that a sealed text is damaged, or was sealed with another cluster secret or for
 // another purpose.
-var ErrUnseal = errors.New("cannot be unsealed: another --cluster-secret-file, or damaged")
+var ErrUnseal = errors.New("cannot be unsealed: wrong key, or damaged")
 
 // Seal encrypts plain for the purpose named by context.
 func (s *Secret) Seal(context string, plain []byte) ([]byte, error) {

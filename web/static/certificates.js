@@ -135,7 +135,7 @@ export function open(main, params, session) {
         Number(c.retired) ? badge('neutral', 'Retired ', when(c.retired)) : c.generation === newest ? badge('good', 'Active') : badge('warn', 'Trusted until retired'),
         when(c.created), when(c.not_after), c.certificates ?? 0])),
       table(['Member', 'Certificate from', 'Host key'], members.map(m => [h('b', null, nameOf(m.id)), m.generation === newest ? 'current CAs' : badge('warn', 'Generation ' + (m.generation ?? 'unknown')),
-        m.host_key ? 'yes' : badge('warn', 'None: requires the cluster secret')])),
+        m.host_key ? 'yes' : badge('warn', 'Not registered')])),
       h('p', null, Number(secret) ? ['Hosts can join with the cluster secret, created ', when(secret), '.'] : 'There is no cluster secret: hosts join with a token.', ' ',
         Number(recovery) ? ['A recovery key was created ', when(recovery), '.'] : 'There is no recovery key.'),
       h('p', null, 'To rotate the CAs, run:'), command('conclave cert ca rotate'),

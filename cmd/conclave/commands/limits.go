@@ -114,7 +114,7 @@ func explainLimitsError(err error) error {
 	case status.Code(err) == codes.Unimplemented:
 		return errors.New("the member does not support limits: it is not conclave, or runs an older version; upgrade it, or specify a newer member with --endpoints")
 	case errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable):
-		return errors.New("the cluster does not support this yet: after all members run this version, run conclave upgrade finish")
+		return session.ErrFeatureLevel
 	}
 	return client.StripStatus(err)
 }

@@ -52,7 +52,7 @@ func changeRight(c *cli.Context, done string, change func(ctx context.Context, a
 		case status.Code(err) == codes.Unimplemented:
 			return errNoRights
 		case errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable):
-			return errors.New("the cluster does not support this yet: after all members run this version, run conclave upgrade finish")
+			return session.ErrFeatureLevel
 		case err != nil:
 			return client.StripStatus(err)
 		}

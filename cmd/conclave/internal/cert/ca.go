@@ -140,7 +140,7 @@ func trustText(t *pb.TrustResponse, next string) string {
 	for _, m := range t.GetMembers() {
 		key := "has a host key"
 		if !m.GetHostKey() {
-			key = "has no host key and requires the cluster secret file"
+			key = "has no host key registered; keep the secret or key that it started with"
 		}
 		fmt.Fprintf(&b, "member %x: certificate from CA %d; %s\n", m.GetId(), m.GetGeneration(), key)
 	}

@@ -158,7 +158,7 @@ func certificateText(r *pb.CertificateRecord) string {
 // ExplainError adds the remedy to an error of the certificate service.
 func ExplainError(err error) error {
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
-		return errors.New("the cluster does not support this yet: after all members run this version, run conclave upgrade finish")
+		return session.ErrFeatureLevel
 	}
 	return withoutPKI(err)
 }

@@ -122,7 +122,7 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 	for _, m := range slices.SortedFunc(slices.Values(t.GetMembers()), byName) {
 		key := term.Plain.Text("yes")
 		if !m.GetHostKey() {
-			key = term.Warn.Text("no; requires the cluster secret file")
+			key = term.Warn.Text("not registered; keep the secret or key that it started with")
 		}
 		members.Row(names.Of(m.GetId()), m.GetGeneration(), key)
 	}
