@@ -200,7 +200,11 @@ func levels(all []Member) Finding {
 			}
 		}
 		if len(silent) == 0 {
-			return Finding{Note: fmt.Sprintf("feature level %d; not all members have started yet", best.GetLevel())}
+			f.Note = fmt.Sprintf("feature level %d; not all members have started yet", best.GetLevel())
+			if best.GetLevel() == 1 { // not a failure: this may be the host that is about to start
+				f.Note += ", so the built-in CA cannot revoke or rotate"
+			}
+			return f
 		}
 		f.add("not all members have reported their feature level: start %s with this version", strings.Join(silent, ", "))
 	default:

@@ -122,6 +122,9 @@ func (m *Member) changeAuth(ctx context.Context, kind fsm.Kind, msg proto.Messag
 	if err := m.authorizeWrite(ctx, kind, msg); err != nil {
 		return nil, err
 	}
+	if err := m.checkFounded(ctx, kind); err != nil {
+		return nil, err
+	}
 	if _, err := m.proposer.Propose(ctx, m.origin(ctx), kind, msg); err != nil {
 		return nil, err
 	}
@@ -194,7 +197,7 @@ func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 	return &pb.AuthUserChangePasswordResponse{Header: h}, nil
 }
 
-// UserDelete removes a user.
+// UserDelete removes a user. Errors: ErrFounding, those of auth.Store.UserDelete.
 func (m *Member) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest) (*pb.AuthUserDeleteResponse, error) {
 	h, err := m.changeAuth(ctx, fsm.KindUserDelete, r)
 	if err != nil {

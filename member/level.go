@@ -27,6 +27,32 @@ func (m *Member) checkLevel(kind fsm.Kind) error {
 	return nil
 }
 
+// foundingWait is how long checkFounded waits for members that are starting right now.
+const foundingWait = 2 * time.Second
+
+// checkFounded refuses to delete a user while a new or restored cluster with CAs waits for its
+// feature level. At the first level the user's certificates would stay valid, and identify a later
+// user of the same name. Error: ErrFounding.
+func (m *Member) checkFounded(ctx context.Context, kind fsm.Kind) error {
+	if kind != fsm.KindUserDelete {
+		return nil
+	}
+	timeout := time.After(foundingWait)
+	for {
+		changed := m.Changed()
+		if view := m.View(); view.Level > fsm.FirstLevel || len(view.Ledger.Trust().GetGenerations()) == 0 {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			return ErrFounding
+		case <-ctx.Done():
+			return ErrFounding
+		}
+	}
+}
+
 // raiseLevel raises the feature level of a new cluster, as the leader, to the highest one that
 // all initial members understand. A running cluster keeps its level until FinishUpgrade, so that
 // each member can go back to its last version.

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -63,7 +64,8 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 		return nil, err
 	}
 	for _, step := range steps {
-		if err := m.checkLevel(kindOf(step.Request)); err != nil {
+		kind := kindOf(step.Request)
+		if err := cmp.Or(m.checkLevel(kind), m.checkFounded(ctx, kind)); err != nil {
 			return nil, fmt.Errorf("%s: %w", step.Text, err) // before any is taken
 		}
 	}

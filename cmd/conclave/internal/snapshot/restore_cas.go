@@ -44,11 +44,11 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 		return
 	case cfg.RevocationsFrom != "":
 		fmt.Fprintf(out, "Took the CAs, the cluster secret and the revocations from %s. Revoked certificates added: %d.\n", c.String("revocations-from"), kept.Revoked)
-		fmt.Fprintln(warn, "Warning: revocations, evictions and rotations that this source does not contain are undone. Repeat them after the start.")
+		fmt.Fprintln(warn, "Warning: revocations, evictions and rotations that this source does not contain are undone. Start all members, then repeat them.")
 	case cfg.CRLFile != "":
 		fmt.Fprintf(out, "Applied %s. Revoked certificates added: %d.\n", cfg.CRLFile, kept.Revoked)
 		fmt.Fprintf(warn, "Warning: revocations newer than the CRL (valid from %s) are undone. So are evictions and secret rotations after\n"+
-			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Repeat them after the start.\n", kept.ListSigned.UTC().Format(time.RFC3339))
+			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Start all members, then repeat them.\n", kept.ListSigned.UTC().Format(time.RFC3339))
 	case cfg.Backup == nil: // otherwise printBuilt has said which revocations are kept
 		printUndone(warn)
 	}
@@ -61,5 +61,5 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 func printUndone(w io.Writer) {
 	fmt.Fprintln(w, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates and cluster secrets are valid again.\n"+
 		"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+
-		"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise repeat those commands after the start.")
+		"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise start all members, then repeat those commands.")
 }
