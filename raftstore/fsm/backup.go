@@ -47,7 +47,8 @@ type Backup struct {
 	checksummed bool
 	found       func(error) // gets the damage that a scan meets
 
-	install atomic.Bool // another member receives it
+	install  atomic.Bool   // another member receives it
+	released chan struct{} // closed when its transaction has ended
 
 	mu   sync.Mutex
 	tx   *bbolt.Tx // nil once it is closed
@@ -83,7 +84,7 @@ func (f *stateFile) backup() (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Backup{size: tx.Size(), length: tx.Size(), owner: &f.backups, db: tx.DB(), tx: tx, file: file}
+	b := &Backup{size: tx.Size(), length: tx.Size(), owner: &f.backups, db: tx.DB(), tx: tx, file: file, released: make(chan struct{})}
 	// bbolt writes the two meta pages in the form that a copy needs. Then errHeadDone stops
 	// it, and Read reads the rest from the file, piece by piece.
 	head := &headWriter{want: 2 * tx.DB().Info().PageSize}
@@ -179,6 +180,7 @@ func (b *Backup) release(why error) error {
 	}
 	err := errors.Join(b.tx.Rollback(), b.file.Close())
 	b.tx, b.head, b.plain, b.why = nil, nil, nil, why
+	close(b.released)
 	return err
 }
 

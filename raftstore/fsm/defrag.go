@@ -396,7 +396,14 @@ type Replaced struct {
 // Close waits until nobody reads the file, and closes it. Call it a while after the
 // defragmentation: a reader that still begins on the file while it is being closed has to wait for
 // all others.
-func (r *Replaced) Close() error { return r.db.Close() }
+func (r *Replaced) Close() error {
+	// While bbolt's Close waits for readers, it holds a lock that every rollback needs. Ending one
+	// copy would then block until all others have ended.
+	for b := r.copies.oldest(r.db); b != nil; b = r.copies.oldest(r.db) {
+		<-b.released
+	}
+	return r.db.Close()
+}
 
 // EndBackups ends the copies of this file that are being read, as Machine.EndBackups ends all.
 func (r *Replaced) EndBackups(why string) { r.copies.endClients(r.db, why) }

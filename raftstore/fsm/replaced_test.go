@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 // deletedFiles returns the files below a directory that this process has open and that were
@@ -65,6 +66,39 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 	if now := hashOf(t, c); now != was {
 		t.Errorf("the copy of the old file hashes to %s, the state was %s", now, was)
 	}
+}
+
+// Copies end independently of each other while Close waits for them.
+func TestReplaced_closeBlocksNoCopy(t *testing.T) {
+	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
+	feed(t, m, "a", 1, 50)
+	commit(t, m)
+	for range 2 {
+		if _, err := m.Backup(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	old, err := defragment(m, func() {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed := make(chan error, 1)
+	go func() { closed <- old.Close() }()
+	select {
+	case err := <-closed:
+		t.Fatalf("closed while two copies are open: %v", err)
+	case <-time.After(100 * time.Millisecond):
+	}
+	go old.EndBackups("a test")
+	select {
+	case err := <-closed:
+		if err != nil {
+			t.Error(err)
+		}
+	case <-time.After(30 * time.Second):
+		t.Fatal("Close and EndBackups wait for each other")
+	}
+	closeMachine(t, m)
 }
 
 // Ending the copies of the replaced file frees its space, and does not affect copies of the new
