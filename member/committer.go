@@ -117,8 +117,8 @@ func (c *committer) run() {
 
 // commit writes what was applied. Nobody can end a write that hangs, so a timer ends the process.
 func (c *committer) commit() error {
-	some, _ := c.machine.Pending()
-	if !some {
+	// The backlog includes what another goroutine is committing. write waits for that, too.
+	if c.machine.Backlog() == 0 {
 		return nil
 	}
 	if c.lowSpace() {

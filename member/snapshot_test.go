@@ -6,7 +6,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -112,6 +114,30 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 	for i := range all {
 		if hashes[i] != hashes[0] || histories[i] != histories[0] {
 			t.Errorf("hashes %x and %x", hashes, histories)
+		}
+	}
+}
+
+// A comparison commits too. If the committer did not wait for that, it would wake a snapshot too
+// early, and an idle member would never wake it again.
+func TestCommitter_waitsForAnotherCommit(t *testing.T) {
+	m := startCluster(t, 1)[0]
+	for range 20 {
+		if _, err := m.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
+			t.Fatal(err)
+		}
+		applied := m.machine.Applied()
+		other := make(chan error, 1)
+		go func() { other <- m.machine.Commit() }()
+		for some := true; some; some, _ = m.machine.Pending() {
+			runtime.Gosched()
+		}
+		c := newCommitter(m.Member)
+		c.wrote = func(time.Duration, bool) {}
+		err := c.commit()
+		synced, _ := m.machine.Synced().Position()
+		if err := errors.Join(err, <-other); err != nil || synced < applied {
+			t.Fatalf("synced up to %d of %d: %v", synced, applied, err)
 		}
 	}
 }
