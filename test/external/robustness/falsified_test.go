@@ -94,6 +94,30 @@ func TestValidators_falsifiedHistory(t *testing.T) {
 	})
 }
 
+// A transaction leaves the search only if it failed and the log lacks its put.
+func TestKnownOutcomes_putAndDelete(t *testing.T) {
+	txn := func(value string) model.EtcdRequest {
+		return model.EtcdRequest{Type: model.Txn, Txn: &model.TxnRequest{OperationsOnSuccess: []model.EtcdOperation{
+			{Type: model.PutOperation, Put: model.PutOptions{Key: "a", Value: model.ToValueOrHash(value)}},
+			{Type: model.DeleteOperation, Delete: model.DeleteOptions{Key: "b"}},
+		}}}
+	}
+	for _, c := range []struct {
+		value, failure string
+		kept           int
+	}{
+		{"logged", "timeout", 1},
+		{"missing", "timeout", 0},
+		{"missing", "", 1},
+	} {
+		h := &history{Log: []model.EtcdRequest{txn("logged")}}
+		addClient(h, porcupine.Operation{Input: txn(c.value), Output: model.MaybeEtcdResponse{Error: c.failure}})
+		if kept := len(h.withKnownOutcomes()[0].KeyValue); kept != c.kept {
+			t.Errorf("%+v: kept %d operations", c, kept)
+		}
+	}
+}
+
 func mustLoad(t *testing.T, dir string) *history {
 	t.Helper()
 	h, err := loadHistory(dir)

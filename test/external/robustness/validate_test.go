@@ -149,9 +149,18 @@ func responseOf(op *porcupine.Operation) model.MaybeEtcdResponse {
 // of its model. The model allows both outcomes, so choosing one never makes an invalid history valid.
 func (h *history) withKnownOutcomes() []report.ClientReport {
 	applied, unknown := map[string]int{}, map[string]int{} // of requests without a response
-	total := map[string]int{}
+	total, logged := map[string]int{}, map[model.PutOptions]bool{}
 	for _, request := range h.Log {
 		applied[signature(request)]++
+		for _, put := range putsOf(request) {
+			logged[put] = true
+		}
+	}
+	// etcd's validator assumes that a transaction was applied if any request deleted a key that it
+	// deletes, and then tries it at every later position. A put that the log lacks rules that out.
+	unapplied := func(request model.EtcdRequest) bool {
+		puts := putsOf(request)
+		return len(h.Log) > 0 && len(puts) > 0 && len(request.Txn.Conditions) == 0 && !logged[puts[0]]
 	}
 	for op := range h.operations {
 		s := signature(requestOf(op))
@@ -170,6 +179,8 @@ func (h *history) withKnownOutcomes() []report.ClientReport {
 			switch s := signature(request); {
 			case failure != "" && request.Type == model.LeaseGrant:
 				continue // no client knows that lease
+			case failure != "" && unapplied(request):
+				continue
 			case failure == "" || s == "" || len(h.Log) == 0 || request.Type == model.Txn && total[s] == 1:
 			case applied[s] == 0 || failure == rpctypes.ErrLeaseNotFound.Error():
 				continue
