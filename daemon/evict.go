@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,6 +18,7 @@ import (
 type issuer struct {
 	*pki.Issuer
 	checkEviction func(*conclavepb.EvictRequest) error
+	hostName      func(member uint64) string
 }
 
 // Evict invalidates everything that the host of a member could have issued.
@@ -24,7 +26,25 @@ func (i issuer) Evict(ctx context.Context, r *conclavepb.EvictRequest) (*conclav
 	if err := i.checkEviction(r); err != nil {
 		return nil, err
 	}
+	r.Name = cmp.Or(r.GetName(), i.hostName(r.GetMember()))
 	return i.Issuer.Evict(ctx, r)
+}
+
+// hostName returns the name of a current or removed member, its ID if no name is known, and "" for
+// any other ID. An eviction uses it to find what the host issued under an earlier member ID.
+func (d *Daemon) hostName(id uint64) string {
+	members := d.member.View().Members
+	current, listed := members.Get(id)
+	if !listed && !members.Removed(id) {
+		return ""
+	}
+	var initial string
+	for _, m := range d.host.ID.Members {
+		if m.ID == id {
+			initial = m.Name
+		}
+	}
+	return cmp.Or(current.Name, members.Formers()[id].Name, initial, fmt.Sprintf("%x", id))
 }
 
 // checkNotRejoined refuses to evict a removed member whose host autopilot may have added again. That

@@ -195,5 +195,5 @@ func (d *Daemon) certificates() conclavepb.PKIServer {
 	if d.security.renewer == nil {
 		return nil
 	}
-	return issuer{d.security.renewer.Issuer(), d.checkEviction}
+	return issuer{d.security.renewer.Issuer(), d.checkEviction, d.hostName}
 }

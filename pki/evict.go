@@ -28,8 +28,11 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	}
 	var plan evictionPlan
 	c, err := i.change(ctx, func(d *trustDraft) (err error) {
+		// A member that never started has no certificate, but after a restore or a readmission its
+		// host may have the CA keys. The name distinguishes it from a mistyped ID.
 		m, ok := d.view.Certified(id)
-		if !ok {
+		traces := storesOrigins(*i.r.cluster.Load())
+		if !ok && (!traces || req.GetName() == "") {
 			return fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
 		}
 		if plan, err = i.r.planEviction(d.view, req); err != nil {
@@ -38,7 +41,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		if m.GetEvicted() || !req.GetConfirmed() {
 			return errUnconfirmed
 		}
-		if storesOrigins(*i.r.cluster.Load()) {
+		if traces {
 			d.change.Eviction = plan.eviction
 		}
 		if err := i.r.allHaveHostKeys(d, id); err != nil {

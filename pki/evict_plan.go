@@ -24,6 +24,13 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 	if e.GetHost().GetName() == "" {
 		e.Host.Name = ledger.HostName(req.GetName())
 	}
+	if m, _ := view.Certified(req.GetMember()); len(m.GetSerial()) == 0 { // it never started
+		for _, other := range r.clusterMembers().GetMembers() {
+			if other.GetId() != req.GetMember() {
+				e.Others = append(e.Others, r.hostOf(other.GetId()))
+			}
+		}
+	}
 	inventory := map[string]*pb.Issued{}
 	for _, i := range view.Issued() {
 		inventory[certificate.SerialText(i.GetSerial())] = i

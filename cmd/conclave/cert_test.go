@@ -20,6 +20,7 @@ func TestCertScripts(t *testing.T) {
 			"appears":   cmdAppears,
 			"freeports": cmdFreePorts,
 			"reachable": cmdReachable,
+			"says":      cmdSays,
 			"exitcode":  cmdExitCode,
 		},
 	})

@@ -705,7 +705,10 @@ type Eviction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  *Host                  `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	// Serial numbers that stay valid, with what was requested with them.
-	Keep          [][]byte `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
+	Keep [][]byte `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
+	// The other members, if the evicted one never started. Its earlier name and ID are then
+	// unknown, so every host that is not among these counts as its host.
+	Others        []*Host `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -750,6 +753,13 @@ func (x *Eviction) GetHost() *Host {
 func (x *Eviction) GetKeep() [][]byte {
 	if x != nil {
 		return x.Keep
+	}
+	return nil
+}
+
+func (x *Eviction) GetOthers() []*Host {
+	if x != nil {
+		return x.Others
 	}
 	return nil
 }
@@ -4552,10 +4562,11 @@ const file_pki_proto_rawDesc = "" +
 	"\bdistrust\x18\x05 \x01(\bR\bdistrust\x12\x14\n" +
 	"\x05evict\x18\x06 \x01(\x04R\x05evict\x12\"\n" +
 	"\rpeer_ca_cross\x18\a \x01(\fR\vpeerCaCross\x125\n" +
-	"\beviction\x18\b \x01(\v2\x19.conclave.pki.v1.EvictionR\beviction\"I\n" +
+	"\beviction\x18\b \x01(\v2\x19.conclave.pki.v1.EvictionR\beviction\"x\n" +
 	"\bEviction\x12)\n" +
 	"\x04host\x18\x01 \x01(\v2\x15.conclave.pki.v1.HostR\x04host\x12\x12\n" +
-	"\x04keep\x18\x02 \x03(\fR\x04keep\"2\n" +
+	"\x04keep\x18\x02 \x03(\fR\x04keep\x12-\n" +
+	"\x06others\x18\x03 \x03(\v2\x15.conclave.pki.v1.HostR\x06others\"2\n" +
 	"\x04Host\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\xd9\x01\n" +
@@ -4961,74 +4972,75 @@ var file_pki_proto_depIdxs = []int32{
 	18, // 16: conclave.pki.v1.ChangeTrust.admission:type_name -> conclave.pki.v1.Admission
 	9,  // 17: conclave.pki.v1.ChangeTrust.eviction:type_name -> conclave.pki.v1.Eviction
 	10, // 18: conclave.pki.v1.Eviction.host:type_name -> conclave.pki.v1.Host
-	10, // 19: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
-	10, // 20: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
-	24, // 21: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
-	13, // 22: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
-	15, // 23: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
-	17, // 24: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
-	11, // 25: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
-	19, // 26: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
-	14, // 27: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
-	18, // 28: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
-	19, // 29: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
-	25, // 30: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
-	33, // 31: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 32: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 33: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	10, // 34: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
-	24, // 35: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	24, // 36: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
-	24, // 37: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	28, // 38: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
-	25, // 39: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
-	44, // 40: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
-	45, // 41: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
-	48, // 42: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
-	51, // 43: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
-	52, // 44: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
-	54, // 45: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
-	50, // 46: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	33, // 47: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 48: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 49: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
-	50, // 50: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	33, // 51: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
-	27, // 52: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
-	29, // 53: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
-	31, // 54: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
-	34, // 55: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
-	36, // 56: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
-	38, // 57: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
-	40, // 58: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
-	46, // 59: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
-	49, // 60: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
-	53, // 61: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
-	55, // 62: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
-	57, // 63: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
-	59, // 64: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
-	60, // 65: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
-	61, // 66: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
-	28, // 67: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
-	30, // 68: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
-	32, // 69: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
-	35, // 70: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
-	37, // 71: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
-	39, // 72: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
-	41, // 73: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
-	47, // 74: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
-	50, // 75: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
-	50, // 76: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
-	56, // 77: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
-	58, // 78: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
-	50, // 79: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
-	50, // 80: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
-	62, // 81: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
-	67, // [67:82] is the sub-list for method output_type
-	52, // [52:67] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	10, // 19: conclave.pki.v1.Eviction.others:type_name -> conclave.pki.v1.Host
+	10, // 20: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
+	10, // 21: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
+	24, // 22: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
+	13, // 23: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
+	15, // 24: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
+	17, // 25: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
+	11, // 26: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
+	19, // 27: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
+	14, // 28: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
+	18, // 29: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
+	19, // 30: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
+	25, // 31: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
+	33, // 32: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 33: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 34: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	10, // 35: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
+	24, // 36: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	24, // 37: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
+	24, // 38: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	28, // 39: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
+	25, // 40: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
+	44, // 41: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
+	45, // 42: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
+	48, // 43: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
+	51, // 44: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
+	52, // 45: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
+	54, // 46: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
+	50, // 47: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	33, // 48: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 49: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 50: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
+	50, // 51: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	33, // 52: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
+	27, // 53: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
+	29, // 54: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
+	31, // 55: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
+	34, // 56: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
+	36, // 57: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
+	38, // 58: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
+	40, // 59: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
+	46, // 60: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
+	49, // 61: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
+	53, // 62: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
+	55, // 63: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
+	57, // 64: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
+	59, // 65: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
+	60, // 66: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
+	61, // 67: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
+	28, // 68: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
+	30, // 69: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
+	32, // 70: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
+	35, // 71: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
+	37, // 72: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
+	39, // 73: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
+	41, // 74: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
+	47, // 75: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
+	50, // 76: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
+	50, // 77: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
+	56, // 78: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
+	58, // 79: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
+	50, // 80: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
+	50, // 81: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
+	62, // 82: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
+	68, // [68:83] is the sub-list for method output_type
+	53, // [53:68] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_pki_proto_init() }

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,7 +81,7 @@ const (
 // Exposed returns the certificates of the inventory that an eviction revokes, by serial number. A
 // certificate descends from the one with which it was requested.
 func (v *View) Exposed(e *pb.Eviction) map[string]Exposure {
-	t := tracer{view: v, host: e.GetHost(), found: map[string]Exposure{}, users: map[string]Exposure{}}
+	t := tracer{view: v, host: e.GetHost(), others: e.GetOthers(), found: map[string]Exposure{}, users: map[string]Exposure{}}
 	for _, serial := range e.GetKeep() {
 		t.found[string(serial)] = NotExposed
 	}
@@ -101,10 +102,11 @@ func (v *View) Exposed(e *pb.Eviction) map[string]Exposure {
 // A tracer follows certificates back to where they came from. A parent is in the inventory before its
 // children or has no parent itself, so the result does not depend on the order of the calls.
 type tracer struct {
-	view  *View
-	host  *pb.Host
-	found map[string]Exposure // by serial number
-	users map[string]Exposure // the strongest among each user's offline certificates
+	view   *View
+	host   *pb.Host
+	others []*pb.Host          // see Eviction.Others
+	found  map[string]Exposure // by serial number
+	users  map[string]Exposure // the strongest among each user's offline certificates
 }
 
 func (t *tracer) exposure(i *pb.Issued) Exposure {
@@ -145,5 +147,9 @@ func (t *tracer) trace(i *pb.Issued) Exposure {
 }
 
 func (t *tracer) isHost(h *pb.Host) bool {
-	return h != nil && (h.GetMember() == t.host.GetMember() || h.GetName() != "" && h.GetName() == t.host.GetName())
+	same := func(o *pb.Host) bool {
+		return h.GetMember() == o.GetMember() || h.GetName() != "" && h.GetName() == o.GetName()
+	}
+	unaccounted := len(t.others) > 0 && h.GetMember() != 0 && !slices.ContainsFunc(t.others, same)
+	return h != nil && same(t.host) || unaccounted
 }

@@ -56,7 +56,11 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	if c.GetDistrust() {
 		l.revokeTokens(func(*pb.JoinToken) bool { return true }, now) // the evicted host may have created some
 	}
-	if m := l.current().members[c.GetEvict()]; m != nil {
+	m := l.current().members[c.GetEvict()]
+	if m == nil && c.GetEviction() != nil { // it never started; only from OriginLevel on
+		m = &pb.CertifiedMember{Id: c.GetEvict()}
+	}
+	if m != nil {
 		m = proto.CloneOf(m)
 		m.Evicted, m.HostKey = true, ""
 		l.ownMembers()[m.GetId()] = m
