@@ -24,6 +24,11 @@ func commandHint(line cmdline.Line, err error) string {
 			return fmt.Sprintf("%s lacks permission; to see why, run with the same credentials: conclave auth explain %s", who, args)
 		}
 		return who + " lacks permission; administration requires the root role, and conclave auth explain checks access to keys"
+	case strings.Contains(text, "etcdserver: user name is empty") && !slices.Contains(line.Rest, ""):
+		return "authentication is enabled: set --user, or --cert with a user's certificate; if you did, the user may have been deleted: check with conclave cert verify FILE"
+	case strings.Contains(text, "eviction refused: no certificate names member"):
+		return "if that member never started, run conclave member remove ID, wait a few seconds, and repeat the eviction; " +
+			"it requires feature level 5 (conclave upgrade status)"
 	case strings.Contains(text, "cannot connect to") && session.UnusedContext(line.App) != "":
 		return session.UnusedContext(line.App)
 	case strings.Contains(text, "etcdserver: unhealthy cluster"):
