@@ -38,13 +38,17 @@ func (d *Daemon) hostName(id uint64) string {
 	if !listed && !members.Removed(id) {
 		return ""
 	}
+	hex := fmt.Sprintf("%x", id)
 	var initial string
 	for _, m := range d.host.ID.Members {
-		if m.ID == id {
+		if m.ID == id && m.Name != hex {
 			initial = m.Name
 		}
 	}
-	return cmp.Or(current.Name, members.Formers()[id].Name, initial, fmt.Sprintf("%x", id))
+	former := members.Formers()[id]
+	urls := slices.Concat(current.PeerURLs, former.PeerURLs)
+	readmitted, _ := members.LastRemoved(func(f fsm.Former) bool { return f.Name != "" && slices.Equal(f.PeerURLs, urls) })
+	return cmp.Or(current.Name, former.Name, initial, readmitted.Name, hex)
 }
 
 // checkNotRejoined refuses to evict a removed member whose host autopilot may have added again. That

@@ -1,11 +1,13 @@
 package pki
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	pb "github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 // Evict invalidates everything that the host of a member holds or could have signed. Its disk has the CA
@@ -28,12 +30,12 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	}
 	var plan evictionPlan
 	c, err := i.change(ctx, func(d *trustDraft) (err error) {
-		// A member that never started has no certificate, but after a restore or a readmission its
-		// host may have the CA keys. The name distinguishes it from a mistyped ID.
 		m, ok := d.view.Certified(id)
 		traces := storesOrigins(*i.r.cluster.Load())
-		if !ok && (!traces || req.GetName() == "") {
-			return fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
+		if !ok {
+			if err := i.r.checkUncertified(d.view, req, traces); err != nil {
+				return err
+			}
 		}
 		if plan, err = i.r.planEviction(d.view, req); err != nil {
 			return err
@@ -76,6 +78,38 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	}
 	plan.response.Trust = i.r.trustStatus(c.Ledger())
 	return plan.response, nil
+}
+
+// checkUncertified decides on the eviction of a member that never started in this cluster. After a
+// restore, a recovery or a readmission, its host may have the CA keys nevertheless. The request has
+// a name if the ID is or was in the member list; any other ID must appear in the inventory.
+func (r *Renewer) checkUncertified(view *ledger.View, req *pb.EvictRequest, traces bool) error {
+	id := req.GetMember()
+	name, recorded := recordedHost(view, id)
+	if !traces || !recorded && req.GetName() == "" {
+		return fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
+	}
+	for _, m := range r.clusterMembers().GetMembers() {
+		if req.GetName() == "" && name != "" && ledger.HostName(m.GetName()) == name {
+			return fmt.Errorf("%w: the host of member %x may now be member %x, which has the same name and would get the new keys; evict that member instead",
+				certificate.ErrRequest, id, m.GetId())
+		}
+	}
+	return nil
+}
+
+// recordedHost reports whether the inventory mentions a member, and returns its name if it has that.
+func recordedHost(view *ledger.View, id uint64) (name string, recorded bool) {
+	if id == 0 {
+		return "", false
+	}
+	for _, i := range view.Issued() {
+		if host, _ := ledger.HostOf(i); host.GetMember() == id {
+			name, recorded = cmp.Or(name, host.GetName()), true
+		}
+		recorded = recorded || i.GetMember() == id
+	}
+	return name, recorded
 }
 
 // revokeExposed revokes the certificates of an evicted host one by one. From ledger.OriginLevel on,

@@ -24,7 +24,9 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 	if e.GetHost().GetName() == "" {
 		e.Host.Name = ledger.HostName(req.GetName())
 	}
-	if m, _ := view.Certified(req.GetMember()); len(m.GetSerial()) == 0 { // it never started
+	if m, _ := view.Certified(req.GetMember()); len(m.GetSerial()) == 0 { // see checkUncertified
+		resp.Warnings = append(resp.Warnings, "this member never started in this cluster, so its host cannot be recognized. "+
+			"If that host is in conclave member list under another ID, evict that member too")
 		for _, other := range r.clusterMembers().GetMembers() {
 			if other.GetId() != req.GetMember() {
 				e.Others = append(e.Others, r.hostOf(other.GetId()))
@@ -54,6 +56,8 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 	if serial := inventory[own].GetSerial(); exposed[string(serial)] == ledger.HostUnknown && !req.GetRevokeOwn() {
 		e.Keep = append(e.Keep, serial) // nothing links it to the host, and the operator holds it
 		exposed = view.Exposed(e)
+		resp.Warnings = append(resp.Warnings, fmt.Sprintf("your own certificate (serial %s) may come from that host, and stays valid only because this command uses it. "+
+			"Unless you know that it does not, run the eviction with --revoke-own-certificate", own))
 	}
 	survives := func(i *pb.Issued) bool {
 		return len(i.GetSha256()) > 0 && exposed[string(i.GetSerial())] == ledger.NotExposed

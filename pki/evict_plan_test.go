@@ -3,6 +3,7 @@ package pki
 import (
 	"crypto/x509"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -148,6 +149,11 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 	wantSerials(t, "revoked", resp.GetRevoked(), offline, renewal)
 	wantStanding(t, m[0], ledger.Revoked, "may be from the host", offline, renewal)
 	wantStanding(t, m[0], ledger.Valid, "the caller's, and one that a user requested", own, online)
+	if !strings.Contains(strings.Join(resp.GetWarnings(), ""), serialOf(own)) {
+		t.Errorf("no warning names the caller's certificate: %q", resp.GetWarnings())
+	}
+	evict3(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true})
+	wantStanding(t, m[0], ledger.Revoked, "after following the warning", own)
 }
 
 func TestList_showsRetiredCAs(t *testing.T) {

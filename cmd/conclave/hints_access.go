@@ -27,8 +27,8 @@ func commandHint(line cmdline.Line, err error) string {
 	case strings.Contains(text, "etcdserver: user name is empty") && !slices.Contains(line.Rest, ""):
 		return "authentication is enabled: set --user, or --cert with a user's certificate; if you did, the user may have been deleted: check with conclave cert verify FILE"
 	case strings.Contains(text, "eviction refused: no certificate names member"):
-		return "if that member never started, run conclave member remove ID, wait a few seconds, and repeat the eviction; " +
-			"it requires feature level 5 (conclave upgrade status)"
+		return "check the ID. Evicting a member that never started requires feature level 5: if it is still listed, run conclave member remove ID; " +
+			"then conclave upgrade status shows what the level waits for"
 	case strings.Contains(text, "cannot connect to") && session.UnusedContext(line.App) != "":
 		return session.UnusedContext(line.App)
 	case strings.Contains(text, "etcdserver: unhealthy cluster"):

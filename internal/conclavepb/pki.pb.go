@@ -706,8 +706,8 @@ type Eviction struct {
 	Host  *Host                  `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	// Serial numbers that stay valid, with what was requested with them.
 	Keep [][]byte `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
-	// The other members, if the evicted one never started. Its earlier name and ID are then
-	// unknown, so every host that is not among these counts as its host.
+	// The other members, if the evicted one never started in this cluster. Its earlier names and IDs
+	// are then uncertain, so every host that is not among these counts as its host.
 	Others        []*Host `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4442,7 +4442,9 @@ type EvictResponse struct {
 	// were requested with such a certificate.
 	Revoked []*CertificateRecord `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	// The serial number of the caller's certificate, if the eviction invalidates it.
-	Own           string `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
+	Own string `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
+	// What the eviction cannot rule out, for the operator to check.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4510,6 +4512,13 @@ func (x *EvictResponse) GetOwn() string {
 		return x.Own
 	}
 	return ""
+}
+
+func (x *EvictResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 var File_pki_proto protoreflect.FileDescriptor
@@ -4850,13 +4859,14 @@ const file_pki_proto_rawDesc = "" +
 	"\n" +
 	"revoke_own\x18\x04 \x01(\bR\trevokeOwn\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x16\n" +
-	"\x06caller\x18\x06 \x01(\fR\x06caller\"\x89\x02\n" +
+	"\x06caller\x18\x06 \x01(\fR\x06caller\"\xa5\x02\n" +
 	"\rEvictResponse\x128\n" +
 	"\x05ended\x18\x01 \x03(\v2\".conclave.pki.v1.CertificateRecordR\x05ended\x128\n" +
 	"\x05renew\x18\x02 \x03(\v2\".conclave.pki.v1.CertificateRecordR\x05renew\x124\n" +
 	"\x05trust\x18\x03 \x01(\v2\x1e.conclave.pki.v1.TrustResponseR\x05trust\x12<\n" +
 	"\arevoked\x18\x04 \x03(\v2\".conclave.pki.v1.CertificateRecordR\arevoked\x12\x10\n" +
-	"\x03own\x18\x05 \x01(\tR\x03own2\xa9\r\n" +
+	"\x03own\x18\x05 \x01(\tR\x03own\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings2\xa9\r\n" +
 	"\x03PKI\x12r\n" +
 	"\x05Issue\x12\x1d.conclave.pki.v1.IssueRequest\x1a\x1e.conclave.pki.v1.IssueResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/certificates/issue\x12v\n" +
 	"\x06Revoke\x12\x1e.conclave.pki.v1.RevokeRequest\x1a\x1f.conclave.pki.v1.RevokeResponse\"+\x82\xd3\xe4\x93\x02%:\x01*\" /v3/conclave/certificates/revoke\x12n\n" +

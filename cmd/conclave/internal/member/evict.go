@@ -68,7 +68,7 @@ func runMemberEvict(c *cli.Context) error {
 		// The member may have been removed already: its host still has the keys of the CAs.
 		m, err := client.FindMember(list.Members, c.Args().First())
 		if errors.Is(err, client.ErrNoMember) {
-			err = fmt.Errorf("%w; if the member was removed, specify its ID, which the leader logged as changed-member-id", err)
+			err = fmt.Errorf("%w; if the member was removed, specify its ID, which the leader logged as changed-member-id%s", err, lastIDHint(ctx, cl, c.Args().First()))
 		}
 		if err != nil {
 			return exit.With(exit.BadArgs, err)
@@ -93,6 +93,21 @@ func runMemberEvict(c *cli.Context) error {
 		}
 		return evictMember(s, cl, m, request, plan.GetOwn())
 	})
+}
+
+// lastIDHint names the member ID under which a host last issued a certificate, or returns "".
+func lastIDHint(ctx context.Context, cl *clientv3.Client, name string) string {
+	list, _ := pb.NewPKIClient(cl.ActiveConnection()).List(ctx, &pb.ListRequest{}) // the hint is optional
+	var last *pb.CertificateRecord
+	for _, r := range list.GetCertificates() {
+		if name != "" && r.GetIssuedOn().GetName() == name && r.GetIssued() >= last.GetIssued() {
+			last = r
+		}
+	}
+	if last == nil {
+		return ""
+	}
+	return fmt.Sprintf("; a host of that name issued certificates as member %016x", last.GetIssuedOn().GetMember())
 }
 
 // explainEviction replaces the prefix that all refusals of the certificate service have.
@@ -278,6 +293,9 @@ func evictionText(name string, plan *pb.EvictResponse, down []string) string {
 	}
 	if own := plan.GetOwn(); own != "" {
 		fmt.Fprintf(&b, "Warning: your own certificate, which this command uses (serial %s), will be revoked.\n", own)
+	}
+	for _, text := range plan.GetWarnings() {
+		fmt.Fprintf(&b, "Warning: %s.\n", text)
 	}
 	b.WriteString("Certificates that were issued offline and are not in the inventory yet will be rejected.\n")
 	b.WriteString("The cluster cannot replace other secrets that were on the host: keys of user certificates, keys for --auth-token jwt, backup credentials, passwords.\n")
