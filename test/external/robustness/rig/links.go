@@ -29,9 +29,9 @@ type links struct {
 func (c *Cluster) link(server *member, peer string) (string, error) {
 	return c.relays.listen(func(ctx context.Context, conn net.Conn) (net.Conn, gate, error) {
 		upstream, err := (&net.Dialer{}).DialContext(ctx, "tcp", peer)
-		var client *member // guarded by links.mu
+		findClient := clientFinder(conn)
 		return upstream, func(toServer bool) {
-			if healed := c.links.blocks(conn, &client, server, toServer); healed != nil {
+			if healed := c.links.blocks(findClient, server, toServer); healed != nil {
 				select {
 				case <-healed:
 				case <-ctx.Done():
@@ -41,25 +41,41 @@ func (c *Cluster) link(server *member, peer string) (string, error) {
 	})
 }
 
-// blocks returns a channel to wait for if the direction is cut. It finds the client when it first matters.
-func (l *links) blocks(conn net.Conn, client **member, server *member, toServer bool) <-chan struct{} {
+// blocks returns a channel to wait for if the direction is cut. It finds the client when it first
+// matters. That is slow on a busy machine, so other connections must not wait for it.
+func (l *links) blocks(findClient func(map[*member]int) *member, server *member, toServer bool) <-chan struct{} {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.cuts == nil {
+	cut, pids := l.cuts != nil, l.pids
+	l.mu.Unlock()
+	if !cut {
 		return nil
 	}
-	for attempt := 0; *client == nil && attempt < 3; attempt++ { // the kernel's list is not a snapshot
-		*client = dialer(conn, l.pids)
-	}
-	d := direction{server, *client}
+	client := findClient(pids)
+	d := direction{server, client}
 	if toServer {
-		d = direction{*client, server}
+		d = direction{client, server}
 	}
-	if *client != nil && !l.cuts[d] { // a connection that its client has closed has no owner
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cuts == nil || client != nil && !l.cuts[d] { // a connection that its client has closed has no owner
 		return nil
 	}
 	l.held[d] = true
 	return l.healed
+}
+
+// clientFinder returns a function that finds the dialer of a connection, and remembers it.
+func clientFinder(conn net.Conn) func(map[*member]int) *member {
+	var mu sync.Mutex
+	var client *member
+	return func(pids map[*member]int) *member {
+		mu.Lock()
+		defer mu.Unlock()
+		for attempt := 0; client == nil && attempt < 3; attempt++ { // the kernel's list is not a snapshot
+			client = dialer(conn, pids)
+		}
+		return client
+	}
 }
 
 // dialer returns the member whose process has the other end of an accepted connection, or nil. All
@@ -68,6 +84,9 @@ func dialer(conn net.Conn, pids map[*member]int) *member {
 	table, _ := os.ReadFile("/proc/net/tcp") // without it everything is held, and the fault fails
 	local, remote := fmt.Sprintf(":%04X", conn.RemoteAddr().(*net.TCPAddr).Port), fmt.Sprintf(":%04X", conn.LocalAddr().(*net.TCPAddr).Port)
 	for line := range strings.Lines(string(table)) {
+		if !strings.Contains(line, local) {
+			continue
+		}
 		f := strings.Fields(line)
 		if len(f) < 10 || !strings.HasSuffix(f[1], local) || !strings.HasSuffix(f[2], remote) {
 			continue
