@@ -32,10 +32,6 @@ func (d *Daemon) peerHTTP(w http.ResponseWriter, r *http.Request) {
 	if incarnation := d.incarnation(); incarnation != "" {
 		w.Header().Set(host.IncarnationHeader, incarnation)
 	}
-	if former := formerClusters(d.host.ID); former != "" {
-		w.Header().Set(host.RecoveredFromHeader, former)
-		w.Header().Set(host.RecoveredAtHeader, d.host.ID.Recovered.At)
-	}
 	var answer any
 	switch r.URL.Path {
 	case "/version":

@@ -66,6 +66,7 @@ func (d *Daemon) startMesh(context.Context) error {
 		Plaintext:       d.mayDialPlain,
 		Dial:            d.host.Dialer(),
 		HTTP:            http.HandlerFunc(d.peerHTTP),
+		HTTPHeader:      successorHeader(d.host.ID),
 		Guests:          d.guests(),
 		ElectionTimeout: d.host.Config.ElectionTimeout,
 		Log:             d.log,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -27,16 +28,17 @@ const (
 // errSuperseded: this member's cluster lost its quorum and was recovered without it.
 var errSuperseded = errors.New("this member's cluster was recovered without it")
 
-// formerClusters returns the value of host.RecoveredFromHeader.
-func formerClusters(id datadir.Identity) string {
-	if id.Recovered == nil {
-		return ""
+// successorHeader names the clusters that this one was recovered from. Refusals have it too: a former
+// member must learn that it has to exit even if it was evicted, or its CA was retired.
+func successorHeader(id datadir.Identity) http.Header {
+	if id.Recovered == nil || len(id.Recovered.Clusters) == 0 {
+		return nil
 	}
 	var ids []string
 	for _, c := range id.Recovered.Clusters {
 		ids = append(ids, hex(c))
 	}
-	return strings.Join(ids, ",")
+	return http.Header{host.RecoveredFromHeader: {strings.Join(ids, ",")}, host.RecoveredAtHeader: {id.Recovered.At}}
 }
 
 // watchSuccessor stops this process if its cluster was recovered without this member. Otherwise
@@ -136,6 +138,12 @@ func (d *Daemon) checkSuccessor(p mesh.PeerStatus) error {
 			d.log.Error().Str("peer", d.memberLabel(p.ID)).Str("url", u).Str("its-cluster", reply.Header.Get(host.ClusterIDHeader)).
 				Msg("a peer was recovered as a new cluster although this cluster had not lost its quorum, so clients can reach two clusters; stop that member, remove it here, add it again, and start it with a new, empty data directory and --initial-cluster-state existing")
 			return nil
+		}
+		if reply.Code == http.StatusForbidden {
+			return fmt.Errorf("--data-dir %q: %w: cluster %s lost its quorum and continues at %s, which no longer trusts this host's certificate. "+
+				"Keep this directory, which may have writes that the new cluster lacks. Unless this host was compromised, you can add it as a new member, "+
+				"with an empty data directory, a new host key, --initial-cluster-state existing, and the current cluster secret or a join token",
+				d.host.Dir.Path, errSuperseded, hex(d.host.ID.ClusterID), u)
 		}
 		return fmt.Errorf("--data-dir %q: %w: cluster %s lost its quorum and continues as cluster %s at %s. To use this host again, run \"conclave member add %s --peer-urls=%s\" there, "+
 			"and start it with a new, empty data directory, --initial-cluster-state existing and the --initial-cluster that the command prints (with --autopilot, only the directory and the state are needed); keep this directory, which may have writes that the new cluster lacks",

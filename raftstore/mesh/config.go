@@ -66,6 +66,8 @@ type Config struct {
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// HTTP answers HTTP/1 requests on the peer port; may be nil.
 	HTTP http.Handler
+	// HTTPHeader is added to every HTTP response, including refusals; may be nil.
+	HTTPHeader http.Header
 	// Guests speak another protocol on the peer port; nil: there are none.
 	Guests *Guests
 	// Frames gets the frames of kinds from FrameKinds on, in the order in which they

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -74,6 +75,7 @@ func (w *httpServer) serve(conn net.Conn) {
 }
 
 func (w *httpServer) serveRequest(rw http.ResponseWriter, req *http.Request) {
+	maps.Copy(rw.Header(), w.mesh.cfg.HTTPHeader.Clone())
 	if state, _ := req.Context().Value(tlsStateKey{}).(*tls.ConnectionState); state != nil {
 		req.TLS = state
 		if w.mesh.cfg.Refusal != nil {

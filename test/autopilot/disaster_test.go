@@ -3,6 +3,7 @@
 package autopilot_test
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -39,6 +40,30 @@ func TestDisaster_restoreFrom(t *testing.T) {
 	}
 }
 
+// The steps of "Restore with missing hosts" in docs/recovery.md.
+func TestDisaster_restoreOnFewerHosts(t *testing.T) {
+	long(t)
+	g := newGroup(t, 4, 3)
+	backups := "file://" + t.TempDir() + "?shared=true"
+	g.configure = func(cfg *daemon.Config) { cfg.BackupTo = backups }
+	g.form("m1 m2 m3")
+	g.awaitTarget("m1", 3)
+	g.run("m1", "snapshot", "take")
+	g.wipe("m1 m2 m3")
+
+	g.configure = func(cfg *daemon.Config) { cfg.RestoreFrom, cfg.RestoreCAs, cfg.ClusterSize = backups, "keep", 2 }
+	g.list("m1 m2")
+	g.start("m1 m2")
+	g.awaitData("m1 m2")
+	g.run("m1", "member", "resize", "3")
+
+	g.configure = nil
+	g.list("m1 m2 m4")
+	g.start("m4")
+	g.awaitData("m1 m2 m4")
+	g.awaitVoters("m1 m2 m4")
+}
+
 func TestDisaster_recoverAndRegrow(t *testing.T) {
 	long(t)
 	g := newGroup(t, 3, 3)
@@ -55,11 +80,46 @@ func TestDisaster_recoverAndRegrow(t *testing.T) {
 	g.awaitData("m1 m2")
 
 	// m3 may have writes that the recovery has lost, so it keeps its data until the operator moves it.
-	g.start("m3")
-	if err := g.host("m3").AwaitEnd(); err == nil || !strings.Contains(err.Error(), "recovered without it") {
-		t.Fatalf("m3 exits with %v", err)
-	}
+	g.startSuperseded("m3")
 	must(t, os.Rename(g.host("m3").Dir, g.path("old")))
 	g.start("m3")
 	g.awaitData("m1 m2 m3")
+}
+
+// The recovered cluster rejects the old members' certificates. They must exit nevertheless, or two of
+// them would form the old cluster again.
+func TestDisaster_rejectedOldMembersExit(t *testing.T) {
+	g := newGroup(t, 3, 3)
+	g.form("m1 m2 m3")
+	g.awaitTarget("m1", 3)
+	g.await("three host keys", func() error {
+		if out, _ := g.try(g.admin, "m1", "cert", "ca", "status"); strings.Count(out, "has a host key") != 3 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	g.newUser("app", g.host("m3")) // the inventory now has the ID of m3
+	g.run("m1", "put", "k", "v")
+	stolen := g.id("m3", "m1")
+	g.stop("m1 m2 m3")
+	_, err := g.command("recover", "--yes", "--data-dir", g.host("m1").Dir, "--cluster-secret-file", g.SecretFile)
+	must(t, err)
+	g.start("m1")
+	g.awaitData("m1")
+	g.admin = g.newUser("root", g.host("m1"))
+
+	g.run("m1", "member", "evict", stolen, "--yes")
+	g.startSuperseded("m3")
+	g.admin = g.newUser("root", g.host("m1"))
+	g.run("m1", "cert", "ca", "retire", "--yes")
+	g.startSuperseded("m2")
+}
+
+// startSuperseded starts a member that a recovery has left out, and waits until it exits for that reason.
+func (g *group) startSuperseded(name string) {
+	g.t.Helper()
+	g.start(name)
+	if err := g.host(name).AwaitEnd(); err == nil || !strings.Contains(err.Error(), "recovered without it") {
+		g.t.Fatalf("%s exits with %v", name, err)
+	}
 }
