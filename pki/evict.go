@@ -40,6 +40,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		if plan, err = i.r.planEviction(d.view, req); err != nil {
 			return err
 		}
+		plan.response.AlreadyEvicted = m.GetEvicted()
 		if m.GetEvicted() || !req.GetConfirmed() {
 			return errUnconfirmed
 		}

@@ -4444,9 +4444,11 @@ type EvictResponse struct {
 	// The serial number of the caller's certificate, if the eviction invalidates it.
 	Own string `protobuf:"bytes,5,opt,name=own,proto3" json:"own,omitempty"`
 	// What the eviction cannot rule out, for the operator to check.
-	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// An earlier request has evicted the member, so this one changes neither the CAs nor the secret.
+	AlreadyEvicted bool `protobuf:"varint,7,opt,name=already_evicted,json=alreadyEvicted,proto3" json:"already_evicted,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *EvictResponse) Reset() {
@@ -4519,6 +4521,13 @@ func (x *EvictResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *EvictResponse) GetAlreadyEvicted() bool {
+	if x != nil {
+		return x.AlreadyEvicted
+	}
+	return false
 }
 
 var File_pki_proto protoreflect.FileDescriptor
@@ -4859,14 +4868,15 @@ const file_pki_proto_rawDesc = "" +
 	"\n" +
 	"revoke_own\x18\x04 \x01(\bR\trevokeOwn\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x16\n" +
-	"\x06caller\x18\x06 \x01(\fR\x06caller\"\xa5\x02\n" +
+	"\x06caller\x18\x06 \x01(\fR\x06caller\"\xce\x02\n" +
 	"\rEvictResponse\x128\n" +
 	"\x05ended\x18\x01 \x03(\v2\".conclave.pki.v1.CertificateRecordR\x05ended\x128\n" +
 	"\x05renew\x18\x02 \x03(\v2\".conclave.pki.v1.CertificateRecordR\x05renew\x124\n" +
 	"\x05trust\x18\x03 \x01(\v2\x1e.conclave.pki.v1.TrustResponseR\x05trust\x12<\n" +
 	"\arevoked\x18\x04 \x03(\v2\".conclave.pki.v1.CertificateRecordR\arevoked\x12\x10\n" +
 	"\x03own\x18\x05 \x01(\tR\x03own\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarnings2\xa9\r\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12'\n" +
+	"\x0falready_evicted\x18\a \x01(\bR\x0ealreadyEvicted2\xa9\r\n" +
 	"\x03PKI\x12r\n" +
 	"\x05Issue\x12\x1d.conclave.pki.v1.IssueRequest\x1a\x1e.conclave.pki.v1.IssueResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/certificates/issue\x12v\n" +
 	"\x06Revoke\x12\x1e.conclave.pki.v1.RevokeRequest\x1a\x1f.conclave.pki.v1.RevokeResponse\"+\x82\xd3\xe4\x93\x02%:\x01*\" /v3/conclave/certificates/revoke\x12n\n" +

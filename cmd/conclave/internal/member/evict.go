@@ -33,8 +33,8 @@ func memberEvictCommand() *cli.Command {
 		Description: "Use this command for a host that was stolen or compromised. The member is removed, the cluster gets new CAs, and the\n" +
 			"cluster secret becomes invalid. Certificates issued on that host are revoked, including their renewals and any\n" +
 			"certificates requested with them. So are certificates that are not in conclave cert list. The command first lists the\n" +
-			"consequences and asks for confirmation. If it is interrupted, run it again, with the ID if the member has already been\n" +
-			"removed. At least one endpoint must belong to another member.",
+			"consequences and asks for confirmation. If it is interrupted, run it again with the same --keep flags, and with the ID\n" +
+			"if the member has already been removed. At least one endpoint must belong to another member.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation, unless the client certificate in use would be revoked"},
 			&cli.StringSliceFlag{Name: "keep", Usage: "serial number of a certificate to keep valid, along with those requested with it (repeatable)"},
@@ -68,7 +68,7 @@ func runMemberEvict(c *cli.Context) error {
 		// The member may have been removed already: its host still has the keys of the CAs.
 		m, err := client.FindMember(list.Members, c.Args().First())
 		if errors.Is(err, client.ErrNoMember) {
-			err = fmt.Errorf("%w; if the member was removed, specify its ID, which the leader logged as changed-member-id%s", err, lastIDHint(ctx, cl, c.Args().First()))
+			err = fmt.Errorf("%w; if the member was removed, specify its ID, which the leader logged as changed-member-id%s", err, lastIDHint(ctx, cl, list.Members, c.Args().First()))
 		}
 		if err != nil {
 			return exit.With(exit.BadArgs, err)
@@ -96,7 +96,7 @@ func runMemberEvict(c *cli.Context) error {
 }
 
 // lastIDHint names the member ID under which a host last issued a certificate, or returns "".
-func lastIDHint(ctx context.Context, cl *clientv3.Client, name string) string {
+func lastIDHint(ctx context.Context, cl *clientv3.Client, members []*etcdpb.Member, name string) string {
 	list, _ := pb.NewPKIClient(cl.ActiveConnection()).List(ctx, &pb.ListRequest{}) // the hint is optional
 	var last *pb.CertificateRecord
 	for _, r := range list.GetCertificates() {
@@ -107,7 +107,19 @@ func lastIDHint(ctx context.Context, cl *clientv3.Client, name string) string {
 	if last == nil {
 		return ""
 	}
-	return fmt.Sprintf("; a host of that name issued certificates as member %016x", last.GetIssuedOn().GetMember())
+	return formerIDText(last.GetIssuedOn().GetMember(), members)
+}
+
+// formerIDText describes the ID of a former host. A restore derives IDs from peer URLs, so a new host
+// at the same address may have it now.
+func formerIDText(id uint64, members []*etcdpb.Member) string {
+	text := fmt.Sprintf("; a host of that name issued certificates as member %016x", id)
+	for _, m := range members {
+		if m.GetID() == id && m.GetName() != "" {
+			text += fmt.Sprintf(". That ID now belongs to %s: evicting it evicts both hosts, so you must add %[1]s again afterwards", m.GetName())
+		}
+	}
+	return text
 }
 
 // explainEviction replaces the prefix that all refusals of the certificate service have.
@@ -231,6 +243,7 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 				"check it and its renewals with conclave cert list, and the member with conclave member list", own, cert.ExplainError(err))
 		}
 		last.Revoked, last.Ended = append(r.GetRevoked(), last.GetRevoked()...), r.GetEnded()
+		last.AlreadyEvicted = r.GetAlreadyEvicted()
 		r = last
 	}
 	if removal != nil {
@@ -247,11 +260,15 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 
 // evictedText reports a finished eviction, and the next steps.
 func evictedText(name string, r *pb.EvictResponse) string {
-	text := fmt.Sprintf("Evicted %s. The cluster has new CAs and no cluster secret. Certificates revoked: %d.\n", name, len(r.GetRevoked())+len(r.GetEnded()))
+	result, next := "Evicted "+name+". The cluster has new CAs and no cluster secret.", "next: "
+	if r.GetAlreadyEvicted() {
+		result, next = "Already evicted: "+name+". The CAs and the cluster secret are unchanged.", "next: unless you have done so since the eviction, "
+	}
+	text := fmt.Sprintf("%s Certificates revoked: %d.\n", result, len(r.GetRevoked())+len(r.GetEnded()))
 	if r.GetOwn() != "" {
 		text += "Your own certificate is revoked. Issue a new one on another member's host: conclave cert issue --profile client --cn NAME --host-key-file FILE --data-dir DIR\n"
 	}
-	return text + "next: renew every remaining client certificate (conclave cert renew --force FILE), run conclave cert ca retire, " +
+	return text + next + "renew every remaining client certificate (conclave cert renew --force FILE), run conclave cert ca retire, " +
 		"and renew them again to remove the old CA from their ca.pem\n"
 }
 
@@ -297,7 +314,7 @@ func evictionText(name string, plan *pb.EvictResponse, down []string) string {
 	for _, text := range plan.GetWarnings() {
 		fmt.Fprintf(&b, "Warning: %s.\n", text)
 	}
-	b.WriteString("Certificates that were issued offline and are not in the inventory yet will be rejected.\n")
+	b.WriteString("Certificates that are not in conclave cert list will be rejected, such as those issued offline just now, or after a backup that was restored.\n")
 	b.WriteString("The cluster cannot replace other secrets that were on the host: keys of user certificates, keys for --auth-token jwt, backup credentials, passwords.\n")
 	return b.String()
 }

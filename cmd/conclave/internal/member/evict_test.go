@@ -5,6 +5,7 @@ import (
 	"flag"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/urfave/cli/v2"
@@ -87,6 +88,15 @@ func TestEvict_removesFirstIfTheQuorumNeedsTheMember(t *testing.T) {
 	} {
 		if got := removalNeedsItsVote(c.members, c.members[0], c.down); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestEvict_warnsOfAReusedID(t *testing.T) {
+	members := []*etcdpb.Member{{ID: 1, Name: "m4"}, {ID: 2}}
+	for id, want := range map[uint64]bool{1: true, 2: false, 3: false} {
+		if text := formerIDText(id, members); strings.Contains(text, "now belongs to") != want {
+			t.Errorf("ID %d: %q", id, text)
 		}
 	}
 }
