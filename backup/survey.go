@@ -105,7 +105,7 @@ func (k *Keeper) reportOthers(l listing) {
 			own[0].Revision, lost.Newest().Revision, lost.Newest().Name)
 	}
 	if l.foreign > 0 || len(others) > 0 {
-		note = "the destination also has backups of another cluster or incarnation: retention does not delete them, and a restore needs the name of a backup"
+		note = "the destination also has backups of another cluster or incarnation: retention does not delete them, and unless this cluster was restored from them, a restore must specify which to use"
 	}
 	was := k.Stats()
 	k.update(func(s *Stats) { s.Conflict, s.Others = conflict, note })

@@ -127,3 +127,20 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	_, err = NewRenewer(o)
 	pkitest.WantError(t, err, nil, "--keep-cas")
 }
+
+func TestEvict_explainsAStaleSecret(t *testing.T) {
+	w := newWorld(t)
+	m := w.hosts(4)
+	for id := uint64(4); id > 2; id-- { // each eviction makes the members' certificate chain longer
+		if _, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: id, Confirmed: true}); err != nil {
+			t.Fatal(err)
+		}
+		w.settle(m[:id-1]...)
+		stale, err := NewRenewer(w.options(5, t.TempDir()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := pkitest.Shake(t, stale.PeerClient(0), m[0].PeerServer())
+		pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "--cluster-secret-file is stale")
+	}
+}

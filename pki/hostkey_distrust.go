@@ -93,7 +93,8 @@ func (r *Renewer) checkSecret() error {
 	switch replaced, stolen := host.Marked(r.trustDomain, r.o.Secret.KeyID()); {
 	case stolen:
 		return fmt.Errorf("--cluster-secret-file %s: %w", r.o.SecretFile, wording.Refuse(ErrStolenCAs,
-			"an evicted host has this secret, as %s records: use the file that `conclave cluster-secret rotate` wrote after the eviction. "+
+			"an evicted host has this secret, as %s records. If this is the evicted host, reinstall it without that host key file. "+
+				"Otherwise use the file that `conclave cluster-secret rotate` wrote after the eviction. "+
 				"If there is none, join a running cluster with a join token; for a restored cluster, generate a secret with `conclave cluster-secret new` and copy it to every member", host.Path()))
 	case replaced && !r.o.ReadOnly:
 		r.o.Log.Warn().Str("cluster-secret-file", r.o.SecretFile).

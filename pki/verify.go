@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -152,7 +153,11 @@ func (r *Renewer) trusted(leaf *x509.Certificate, rest []*x509.Certificate, use 
 	if ring.roots != nil {
 		return 0, certificate.ForeignError(leaf, r.trustDomain)
 	}
-	if err = r.chain(leaf, admission, rest, use); certificate.IsUnknownAuthority(err) {
+	// If the admission CA has certified none of the presented CAs, the search for a path runs into
+	// their length constraint.
+	err = r.chain(leaf, admission, rest, use)
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	if certificate.IsUnknownAuthority(err) || ok && invalid.Reason == x509.TooManyIntermediates {
 		err = certificate.ForeignError(leaf, r.trustDomain)
 	}
 	return byCross, err

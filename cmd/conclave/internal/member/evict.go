@@ -235,7 +235,10 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 	}
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	removal := removeEvicted(ctx, cl, m.GetID())
+	var removal error
+	if listed := len(m.GetPeerURLs()) > 0; listed {
+		removal = removeEvicted(ctx, cl, m.GetID())
+	}
 	if own != "" {
 		last, err := send(request.GetKeep())
 		if err != nil {
@@ -268,6 +271,7 @@ func evictedText(name string, r *pb.EvictResponse) string {
 	if r.GetOwn() != "" {
 		text += "Your own certificate is revoked. Issue a new one on another member's host: conclave cert issue --profile client --cn NAME --host-key-file FILE --data-dir DIR\n"
 	}
+	text += "Before you use that host again, reinstall it. Never reuse its host key file, which would decrypt the new CA keys.\n"
 	return text + next + "renew every remaining client certificate (conclave cert renew --force FILE), run conclave cert ca retire, " +
 		"and renew them again to remove the old CA from their ca.pem\n"
 }
@@ -296,6 +300,9 @@ func removeEvicted(ctx context.Context, cl *clientv3.Client, id uint64) error {
 func evictionText(name string, plan *pb.EvictResponse, down []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Evicting %s.\n", name)
+	if plan.GetAlreadyEvicted() {
+		b.WriteString("This member is already evicted. Repeating the eviction only revokes certificates, which may include newer ones.\n")
+	}
 	if len(down) > 0 {
 		fmt.Fprintf(&b, "These members do not respond. Start them first, or readmit them afterwards with an empty data directory (conclave member readmit): %s\n", strings.Join(down, ", "))
 	}
