@@ -22,6 +22,7 @@ var (
 	All = []Release{
 		{Version: "0.1.0", Commit: "5e86dc9", Level: 2},
 		{Version: "0.2.0", Commit: "16bd07f", Level: 4},
+		{Version: "0.3.0", Commit: "95359ce", Level: 6},
 	}
 	// First is the oldest release.
 	First = All[0]

@@ -105,9 +105,15 @@ func TestWriteOn(t *testing.T) {
 }
 `
 
-// The latest release and the current version each start from the index that the other saved.
-func TestSaveIndex_sharedWithLatestRelease(t *testing.T) {
-	program := released.Latest.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": indexDriver})
+// A release and the current version each start from the index that the other saved.
+func TestSaveIndex_sharedWithReleases(t *testing.T) {
+	for _, r := range released.All[1:] { // 0.1.0 saves no index
+		t.Run(r.Version, func(t *testing.T) { sharesIndex(t, r) })
+	}
+}
+
+func sharesIndex(t *testing.T, r released.Release) {
+	program := r.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": indexDriver})
 	x := newIndexed(t)
 	if n := x.loadsAfter(program, ""); n > fewRecords {
 		t.Errorf("the release's index was not used: %d records were read", n)

@@ -17,11 +17,19 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// A cluster of the latest release uses everything that feature levels 3 and 4 store. All of it
+// A cluster of a release uses everything that feature levels 3 and 4 store. All of it
 // survives a rolling upgrade, a rollback, `upgrade finish`, and a restore of the release's backup.
 func TestReleased_dataOfLevels3And4(t *testing.T) {
 	t.Parallel()
-	old := released.Latest.Binary(t)
+	released.Each(t, func(t *testing.T, r released.Release) {
+		if r.Level >= 4 {
+			dataOfLevels3And4(t, r)
+		}
+	})
+}
+
+func dataOfLevels3And4(t *testing.T, r released.Release) {
+	old := r.Binary(t)
 	c := newReleasedCluster(t, old)
 	c.populate()
 	backups := c.takeBackup()
@@ -30,7 +38,7 @@ func TestReleased_dataOfLevels3And4(t *testing.T) {
 
 	c.restart(conclave, c.members[0])
 	c.verify("with one upgraded member")
-	if out, err := c.members[0].ctl(conclave, "upgrade", "finish"); c.level() != released.Latest.Level {
+	if out, err := c.members[0].ctl(conclave, "upgrade", "finish"); c.level() != r.Level {
 		t.Fatalf("the feature level rose although members of the release remain: %v %s", err, out)
 	} else if err == nil {
 		t.Errorf("upgrade finish succeeded although members of the release remain: %s", out)
@@ -54,7 +62,9 @@ func TestReleased_dataOfLevels3And4(t *testing.T) {
 		}
 		return nil
 	})
-	converts(c.members...)
+	if r.Level < fsm.ChecksumLevel {
+		converts(c.members...)
+	}
 	c.redeem(conclave, "erin")
 	c.stop()
 	c.restart(conclave, c.members...)
@@ -101,7 +111,7 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 	c.serve()
 	testwait.NoError(t, serveTimeout, "a key for each host", func() error {
 		out, err := c.members[0].ctl(old, "cert", "ca", "status")
-		if err == nil && strings.Count(out, "its host has a key of its own") != len(c.members) {
+		if err == nil && strings.Count(out, "its host has a key of its own")+strings.Count(out, "has a host key") != len(c.members) {
 			err = fmt.Errorf("%s", out)
 		}
 		return err

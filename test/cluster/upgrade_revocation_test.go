@@ -13,7 +13,7 @@ import (
 )
 
 // Certificates of a released version stay valid through an upgrade and the revocation of another
-// user. With 0.2.0, a late report is also rejected while released members are in the cluster.
+// user. From 0.2.0, a late report is also rejected while released members are in the cluster.
 func TestReleased_certificatesAndRevocations(t *testing.T) {
 	t.Parallel()
 	released.Each(t, func(t *testing.T, r released.Release) {

@@ -61,7 +61,9 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		t.Errorf("upgrade finish: %v %s", err, out)
 	}
 	status("nothing to finish")
-	converts(g.members...) // under load
+	if r.Level < fsm.ChecksumLevel {
+		converts(g.members...) // under load
+	}
 	hostKeysAndNewCAs(t, g)
 	writes.end()
 	acked, _ := writes.soFar()

@@ -126,8 +126,8 @@ func (m *member) awaitFile(ctx context.Context, name string) error {
 	})
 }
 
-// upgrade restarts one released member after the other with the current binary, raises the feature
-// level, and waits until each has converted its database.
+// upgrade restarts one released member after the other with the current binary, and raises the
+// feature level.
 func upgrade(ctx context.Context, c *Cluster) error {
 	current, err := currentBinary()
 	if err != nil {
@@ -151,15 +151,11 @@ func upgrade(ctx context.Context, c *Cluster) error {
 	if err := c.hold(ctx); err != nil {
 		return err
 	}
-	err = await(ctx, "the upgrade to finish", func(ctx context.Context) error {
+	return await(ctx, "the upgrade to finish", func(ctx context.Context) error {
 		status, err := conclavepb.NewUpgradeClient(members[0].conn).Finish(ctx, &conclavepb.UpgradeFinishRequest{})
 		if err == nil && int(status.GetLevel()) <= released.Latest.Level {
 			err = fmt.Errorf("level %d is active", status.GetLevel())
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	return awaitOutput(ctx, addedChecksums, members...)
 }
