@@ -4,7 +4,7 @@ package floorplan
 const modulePath = "github.com/conclave-kv/conclave"
 
 // floor lists our packages that every other one may import: helpers that import only each other.
-var floor = []string{"internal/digest", "internal/durable", "internal/duration", "internal/conclavepb", "internal/moment", "internal/pemfile", "internal/textfile", "internal/timeline", "internal/version", "internal/wait"}
+var floor = []string{"internal/copies", "internal/digest", "internal/durable", "internal/duration", "internal/conclavepb", "internal/moment", "internal/pemfile", "internal/textfile", "internal/timeline", "internal/version", "internal/wait"}
 
 // rows is the floor plan: each package of the module, by its directory, and
 // what it may import of ours besides floor. A name ending in /... stands for
@@ -156,6 +156,7 @@ var rows = map[string][]string{
 
 	// Floor 0: helpers that know nobody.
 	"internal/conclavepb": {},
+	"internal/copies":     {},
 	"internal/digest":     {},
 	"internal/durable":    {},
 	"internal/etcdlog":    {},
