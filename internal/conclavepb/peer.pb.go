@@ -129,7 +129,9 @@ type PeerHello struct {
 	// takes: what travels on that one is not lost.
 	Renews bool `protobuf:"varint,9,opt,name=renews,proto3" json:"renews,omitempty"`
 	// The incarnation ID of the dialling member's cluster; empty while it knows none.
-	Incarnation   string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Incarnation string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// The latest start IDs of its data directory, comma-separated and oldest first; empty up to 0.3.0.
+	Starts        string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +236,13 @@ func (x *PeerHello) GetIncarnation() string {
 	return ""
 }
 
+func (x *PeerHello) GetStarts() string {
+	if x != nil {
+		return x.Starts
+	}
+	return ""
+}
+
 // PeerHelloReply is the answer; without a refusal the session is open.
 type PeerHelloReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -251,6 +260,7 @@ type PeerHelloReply struct {
 	Expires int64 `protobuf:"varint,9,opt,name=expires,proto3" json:"expires,omitempty"`
 	// As in PeerHello.
 	Incarnation   string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Starts        string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,6 +361,13 @@ func (x *PeerHelloReply) GetExpires() int64 {
 func (x *PeerHelloReply) GetIncarnation() string {
 	if x != nil {
 		return x.Incarnation
+	}
+	return ""
+}
+
+func (x *PeerHelloReply) GetStarts() string {
+	if x != nil {
+		return x.Starts
 	}
 	return ""
 }
@@ -1366,7 +1383,7 @@ var File_peer_proto protoreflect.FileDescriptor
 const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"peer.proto\x12\x10conclave.peer.v1\"\x89\x02\n" +
+	"peer.proto\x12\x10conclave.peer.v1\"\xa1\x02\n" +
 	"\tPeerHello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x1d\n" +
 	"\n" +
@@ -1380,7 +1397,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x05nonce\x18\b \x01(\x06R\x05nonce\x12\x16\n" +
 	"\x06renews\x18\t \x01(\bR\x06renews\x12 \n" +
 	"\vincarnation\x18\n" +
-	" \x01(\tR\vincarnation\"\xc2\x02\n" +
+	" \x01(\tR\vincarnation\x12\x16\n" +
+	"\x06starts\x18\v \x01(\tR\x06starts\"\xda\x02\n" +
 	"\x0ePeerHelloReply\x127\n" +
 	"\arefusal\x18\x01 \x01(\v2\x1d.conclave.peer.v1.PeerRefusalR\arefusal\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x1d\n" +
@@ -1394,7 +1412,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x05nonce\x18\b \x01(\x06R\x05nonce\x12\x18\n" +
 	"\aexpires\x18\t \x01(\x03R\aexpires\x12 \n" +
 	"\vincarnation\x18\n" +
-	" \x01(\tR\vincarnation\"\x8f\x02\n" +
+	" \x01(\tR\vincarnation\x12\x16\n" +
+	"\x06starts\x18\v \x01(\tR\x06starts\"\x8f\x02\n" +
 	"\vPeerRefusal\x126\n" +
 	"\x04code\x18\x01 \x01(\x0e2\".conclave.peer.v1.PeerRefusal.CodeR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\xb3\x01\n" +

@@ -17,13 +17,16 @@ func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
 	}
 	s.peer, s.inbound, s.instance, s.nonce = p, inbound, h.instance, h.nonce
 	s.renews, s.expires, s.shown, s.skew = h.renews, h.expires, h.shown, h.skew
-	s.incarnation = h.incarnation
+	s.incarnation, s.starts = h.incarnation, h.starts
 	for {
 		duplicates, err := p.attach(s)
 		if len(duplicates) == 0 {
 			return err
 		}
 		if m.anyAlive(duplicates) {
+			if m.cfg.Copy != nil {
+				m.cfg.Copy(h.hello())
+			}
 			return refuse(conclavepb.PeerRefusal_DUPLICATE, "%s", duplicateText(p, duplicates))
 		}
 	}
@@ -55,7 +58,7 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	slot := p.slot(s)
 	old := *slot
 	*slot = s
-	p.instance = s.instance
+	p.instance, p.starts = s.instance, s.starts
 	p.skew = s.skew
 	back := p.since.IsZero()
 	if back {

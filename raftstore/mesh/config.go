@@ -19,6 +19,8 @@ type Hello struct {
 	Instance string
 	// Incarnation identifies its cluster. It is empty if the other end knows none.
 	Incarnation string
+	// Starts is its Config.Starts. It is empty for versions up to 0.3.0.
+	Starts string
 }
 
 // Config configures a Mesh.
@@ -27,6 +29,8 @@ type Config struct {
 	Self, ClusterID uint64
 	// Instance is the random id of this member's data directory.
 	Instance string
+	// Starts lists the latest start IDs of that directory, as package copies describes.
+	Starts string
 	// Incarnation returns the random ID of this member's cluster, or "" while it is unknown. Members
 	// with different IDs refuse each other, even if their cluster IDs are equal. It must not
 	// block. Nil: always unknown.
@@ -56,8 +60,16 @@ type Config struct {
 	// asked for both directions, and the text of an error is sent to the
 	// dialling side. Nil admits all.
 	Admit func(Hello) error
+	// Rejected returns an error for a process that is a known copy. That process gets no session,
+	// its sessions end at the next ping, and its refusals are ignored. It gets the error's text
+	// with ErrDuplicate. Rejected must not block. Nil rejects none.
+	Rejected func(Hello) error
+	// Copy is called with a process that is refused because another one runs under its ID, which
+	// may be this member's own. It must not block, and may be nil.
+	Copy func(Hello)
 	// Addresses may add URLs to those that SetPeers names for a peer; nil adds
-	// none. It must not block.
+	// none. It must not block. A copy may answer at an added address, so a refusal from there
+	// never matches ErrRemoved, and does not count toward Duplicate.
 	Addresses func(id uint64, urls []string) []string
 	// Plaintext says whether a peer may be dialled without TLS, where its URL is
 	// http. It must not block. Nil: all may.

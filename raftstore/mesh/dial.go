@@ -25,7 +25,11 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 			var s *session
 			target := urls[attempt%len(urls)]
 			s, err = p.mesh.dial(ctx, p, target)
-			p.noteDial(err)
+			if err == nil || p.mesh.isNamed(p.id, target) {
+				p.noteDial(err)
+			} else { // a copy may have answered
+				err = discountRemoval(err)
+			}
 			if err == nil {
 				retry.Reset()
 				if s.awaitEnd(ctx) {

@@ -29,6 +29,17 @@
 // guards against mistakes. It does not help in a partition that keeps both processes apart,
 // each with some of the peers.
 //
+// # Copies
+//
+// The hello also carries Config.Starts, which tells a copy from its original after restarts
+// too. Config.Copy learns of each second process, and Config.Rejected says which ones the
+// cluster has rejected. A rejected process gets no session, and its answer to a hello is
+// ignored: it cannot tell this member that it was removed, is a duplicate or is revoked.
+//
+// A copy that nobody has rejected yet may answer at an address that only Config.Addresses
+// added. A refusal from there neither counts toward Mesh.Duplicate nor resets its timer, and
+// never matches ErrRemoved.
+//
 // # Replacing a connection
 //
 // A connection is dialled again before a certificate expires, and for other URLs. The new one
@@ -47,6 +58,7 @@
 //	accept.go     connections that came          dial.go      connections that it makes
 //	hello.go      the first message              attach.go    a session becomes a peer's
 //	duplicate.go  two processes under one id     former.go    members that left
+//	copies.go     copies of a data directory
 //	session.go    one connection                 writer.go, direct.go  writing to it
 //	queue.go      frames that wait               handover.go  one connection replaces another
 //	keepalive.go  pings and silence              clock.go     clocks that differ

@@ -9,6 +9,7 @@ import (
 // another one runs under its id: peers have refused this one for ten seconds in a row, and
 // no more peers than these are connected with it. The error says where the other process
 // is. A process that was replaced because it did not answer pings learns it here too.
+// Only refusals at the addresses of SetPeers count. It yields again while they continue.
 func (m *Mesh) Duplicate() <-chan error { return m.duplicate }
 
 func (p *Peer) noteDial(err error) {

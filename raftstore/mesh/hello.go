@@ -40,6 +40,7 @@ type handshake struct {
 	ends     time.Time           // end of this side's, as the other side sees it; zero for none
 
 	incarnation string // of the other side; empty if it knew none
+	starts      string // of the other side
 }
 
 func writeHello(w io.Writer, msg proto.Message) error {
@@ -85,7 +86,7 @@ func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionS
 	err := writeHello(conn, &conclavepb.PeerHello{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, From: m.cfg.Self, To: peer,
 		Instance: m.cfg.Instance, UnixNanos: sent.UnixNano(), Plan: printable(m.cfg.Plan),
-		Nonce: m.nonce, Renews: renews, Incarnation: m.incarnation(),
+		Nonce: m.nonce, Renews: renews, Incarnation: m.incarnation(), Starts: m.cfg.Starts,
 	})
 	if err != nil {
 		return handshake{}, err
@@ -95,6 +96,10 @@ func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionS
 		return handshake{}, err
 	}
 	half := time.Since(sent) / 2
+	other := Hello{From: reply.MemberId, Instance: reply.Instance, Incarnation: reply.Incarnation, Starts: reply.Starts}
+	if err := m.checkRejected(other); err != nil { // first, so that nothing in a copy's reply counts
+		return handshake{}, err
+	}
 	if reply.ClusterId != m.cfg.ClusterID {
 		return handshake{}, m.otherCluster(fmt.Sprintf("the address of member %x leads", peer), reply.ClusterId, reply.Plan)
 	}
@@ -103,7 +108,7 @@ func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionS
 	}
 	if no := reply.Refusal; no != nil {
 		refused := refuse(no.Code, "%s", printable(no.Text))
-		refused.ByPeer, refused.Peer = true, Hello{From: reply.MemberId, Instance: reply.Instance}
+		refused.ByPeer, refused.Peer = true, Hello{From: reply.MemberId, Instance: reply.Instance, Starts: reply.Starts}
 		if no.Code == conclavepb.PeerRefusal_REVOKED && m.cfg.Renew != nil {
 			m.cfg.Renew()
 		}
@@ -113,12 +118,12 @@ func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionS
 		return handshake{}, refuse(conclavepb.PeerRefusal_OTHER_MEMBER,
 			"the address of member %x leads to member %x", peer, reply.MemberId)
 	}
-	if err := m.authorize(Hello{From: peer, Instance: reply.Instance, Incarnation: reply.Incarnation}); err != nil {
+	if err := m.authorize(other); err != nil {
 		return handshake{}, err
 	}
 	h := handshake{
 		from: peer, instance: reply.Instance, nonce: reply.Nonce, renews: renews, expires: expiry(state), shown: peerCertificates(state),
-		skew: time.Unix(0, reply.UnixNanos).Sub(sent.Add(half)), incarnation: reply.Incarnation,
+		skew: time.Unix(0, reply.UnixNanos).Sub(sent.Add(half)), incarnation: reply.Incarnation, starts: reply.Starts,
 	}
 	if reply.Expires != 0 { // by the other side's clock
 		h.ends = time.Now().Add(time.Duration(reply.Expires - reply.UnixNanos))
@@ -135,7 +140,10 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 	}
 	h := handshake{
 		from: hello.From, instance: hello.Instance, nonce: hello.Nonce, renews: hello.Renews, incarnation: hello.Incarnation,
-		expires: expiry(state), shown: peerCertificates(state), skew: time.Until(time.Unix(0, hello.UnixNanos)),
+		expires: expiry(state), shown: peerCertificates(state), skew: time.Until(time.Unix(0, hello.UnixNanos)), starts: hello.Starts,
+	}
+	if hello.From == m.cfg.Self && hello.ClusterId == m.cfg.ClusterID {
+		m.reportOwnCopy(h, state)
 	}
 	switch {
 	case hello.Protocol != peerProtocol:
@@ -158,7 +166,10 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 			return h, err
 		}
 	}
-	return h, m.authorize(Hello{From: hello.From, Instance: hello.Instance, Incarnation: hello.Incarnation})
+	if err := m.checkRejected(h.hello()); err != nil {
+		return h, err
+	}
+	return h, m.authorize(h.hello())
 }
 
 // replyToHello answers a hello; refused is nil when the session is open.
@@ -166,7 +177,7 @@ func (m *Mesh) replyToHello(w io.Writer, h handshake, refused *RefusedError) err
 	msg := &conclavepb.PeerHelloReply{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, MemberId: m.cfg.Self,
 		Instance: m.cfg.Instance, UnixNanos: time.Now().UnixNano(), Plan: printable(m.cfg.Plan),
-		Nonce: m.nonce, Incarnation: m.incarnation(),
+		Nonce: m.nonce, Incarnation: m.incarnation(), Starts: m.cfg.Starts,
 	}
 	if !h.expires.IsZero() {
 		msg.Expires = h.expires.UnixNano()

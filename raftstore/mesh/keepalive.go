@@ -57,6 +57,10 @@ func (s *session) keepalive(now time.Time) {
 		s.close(err)
 		return
 	}
+	if err := s.mesh.checkRejected(Hello{From: s.peer.id, Instance: s.instance, Incarnation: s.incarnation, Starts: s.starts}); err != nil {
+		s.close(err)
+		return
+	}
 	switch {
 	case now.Sub(s.mesh.start)-heard > s.mesh.times.Silence:
 		s.close(errSilent)

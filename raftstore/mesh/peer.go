@@ -37,6 +37,7 @@ type Peer struct {
 	removed   bool
 	in, out   *session // dialled by the peer, dialled by us
 	instance  string
+	starts    string
 	since     time.Time
 	// duplicate is the time at which the peer began to refuse this process because of another
 	// one under its id; zero: it does not.
@@ -259,7 +260,7 @@ func (p *Peer) status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return PeerStatus{
-		ID: p.id, URLs: slices.Clone(p.urls), Instance: p.instance,
+		ID: p.id, URLs: slices.Clone(p.urls), Instance: p.instance, Starts: p.starts,
 		Inbound: p.in != nil, Outbound: p.out != nil, Addr: p.addrLocked(),
 		Since: p.since, LastError: p.lastErr, RTT: p.rtt, Skew: p.skew,
 	}

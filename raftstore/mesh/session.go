@@ -47,7 +47,7 @@ type session struct {
 	renewAt  time.Time           // when we dial the next one; zero for not at all
 	skew     time.Duration
 
-	incarnation string // in the peer's hello
+	incarnation, starts string // in the peer's hello
 
 	done  chan struct{} // closed by close
 	full  chan struct{} // closed once the queue takes nothing more

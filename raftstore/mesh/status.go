@@ -14,6 +14,8 @@ type PeerStatus struct {
 	URLs []string
 	// Instance is the id of the data directory it last spoke from.
 	Instance string
+	// Starts is the Config.Starts of the process that last had a session.
+	Starts string
 	// Inbound: it has a connection to us. Outbound: we have one to it.
 	Inbound, Outbound bool
 	// Addr is the address at which it was dialled or, without a connection to it,

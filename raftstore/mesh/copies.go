@@ -1,0 +1,56 @@
+package mesh
+
+import (
+	"crypto/tls"
+	"errors"
+	"slices"
+
+	"github.com/conclave-kv/conclave/internal/conclavepb"
+)
+
+func (h handshake) hello() Hello {
+	return Hello{From: h.from, Instance: h.instance, Incarnation: h.incarnation, Starts: h.starts}
+}
+
+// checkRejected refuses a process that the cluster has recorded as a copy.
+func (m *Mesh) checkRejected(h Hello) error {
+	if m.cfg.Rejected == nil {
+		return nil
+	}
+	if err := m.cfg.Rejected(h); err != nil {
+		return refuse(conclavepb.PeerRefusal_DUPLICATE, "%v", err)
+	}
+	return nil
+}
+
+// reportOwnCopy reports a hello under this member's ID, if it is authentic and from another process.
+// A member reaches itself when a peer's address leads to it.
+func (m *Mesh) reportOwnCopy(h handshake, state *tls.ConnectionState) {
+	if m.cfg.Copy != nil && h.nonce != m.nonce && m.checkIncarnation(h.from, h.incarnation) == nil &&
+		(state == nil || m.verifyCertificate(*state, h.from) == nil) {
+		m.cfg.Copy(h.hello())
+	}
+}
+
+// isNamed reports whether SetPeers named the address of target for a peer. The scheme may differ,
+// as it does while a cluster changes to TLS.
+func (m *Mesh) isNamed(peer uint64, target string) bool {
+	_, addr, _, _ := dialTarget(target)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.named[peer], func(url string) bool {
+		_, named, _, _ := dialTarget(url)
+		return named == addr
+	})
+}
+
+// discountRemoval turns a refusal with ErrRemoved into a passing one.
+func discountRemoval(err error) error {
+	if refused, ok := errors.AsType[*RefusedError](err); ok && errors.Is(err, ErrRemoved) {
+		passing := *refused
+		passing.code = conclavepb.PeerRefusal_CLOSING
+		passing.Text = "it reports that this member was removed; ignored, because the address is not in the member list"
+		return handshakeError{&passing}
+	}
+	return err
+}
