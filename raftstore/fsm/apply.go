@@ -95,6 +95,8 @@ func (m *Machine) apply(index uint64, t *task, wanted bool) Result {
 		m.clusterVersion, m.changed.clusterVersion = v.Version, v.Version
 	case KindClusterSize:
 		m.applySize(index, req.body)
+	case KindCopy:
+		m.applyCopy(index, req.body)
 	case KindFeatureLevel:
 		return m.applyLevel(index, req.body)
 	case KindLost:

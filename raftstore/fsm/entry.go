@@ -48,6 +48,8 @@ const (
 	KindLost Kind = 22
 	// KindClusterSize sets the number of voters that autopilot keeps, from level 6 on.
 	KindClusterSize Kind = 23
+	// KindCopy records or lifts rejections of copies of a member's data directory, from level 7 on.
+	KindCopy Kind = 24
 	// KindReserved is above every level, and never in a log.
 	KindReserved Kind = 255
 

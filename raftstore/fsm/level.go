@@ -39,6 +39,8 @@ func LevelOf(kind Kind) uint32 {
 		return 4
 	case KindCompare, KindLost, KindClusterSize:
 		return ChecksumLevel
+	case KindCopy:
+		return copiesLevel
 	}
 	return FirstLevel
 }

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/copies"
 	"github.com/conclave-kv/conclave/internal/digest"
 )
 
@@ -30,6 +31,7 @@ type Members struct {
 	list    []Member
 	removed map[uint64]Former
 	size    int
+	copies  []copies.Rejection
 }
 
 // Former describes a removed member. All fields are zero if an earlier version stored the removal.
@@ -89,13 +91,14 @@ func (m *Members) configure(index uint64, conf *conclavepb.Configuration) *Membe
 			next.removed[old.ID] = Former{Name: old.Name, PeerURLs: old.PeerURLs, Learner: old.Learner, At: index}
 		}
 	}
+	next.copies = slices.DeleteFunc(slices.Clone(m.copies), func(r copies.Rejection) bool { return next.Removed(r.Member) })
 	return next
 }
 
 // publish returns the table after a member has published its name, client URLs and level. It
 // ignores a member that was removed meanwhile.
 func (m *Members) publish(a *conclavepb.Attributes) *Members {
-	next := &Members{list: slices.Clone(m.list), removed: m.removed, size: m.size}
+	next := &Members{list: slices.Clone(m.list), removed: m.removed, size: m.size, copies: m.copies}
 	for i := range next.list {
 		if next.list[i].ID == a.Member {
 			next.list[i].Name, next.list[i].ClientURLs, next.list[i].Level = a.Name, a.ClientUrls, a.Level
@@ -140,6 +143,9 @@ func (m *Members) write(tx *bbolt.Tx) error {
 			return err
 		}
 	}
+	if err := writeCopies(tx, m.copies); err != nil {
+		return err
+	}
 	return writeSize(tx, m.size)
 }
 
@@ -158,6 +164,11 @@ func (f Former) row() ([]byte, error) {
 // from etcd's buckets.
 func loadMembers(tx *bbolt.Tx, conf *conclavepb.Configuration) (*Members, error) {
 	m := &Members{removed: make(map[uint64]Former), size: loadSize(tx)}
+	if raw := storedCopies(tx); raw != nil {
+		if err := json.Unmarshal(raw, &m.copies); err != nil {
+			return nil, fmt.Errorf("read rejected copies: %w", err)
+		}
+	}
 	if conf != nil {
 		m = m.configure(0, conf)
 	}

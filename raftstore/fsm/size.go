@@ -20,7 +20,7 @@ func (m *Machine) applySize(index uint64, body []byte) {
 	var r conclavepb.ClusterSize
 	m.decode(index, body, &r)
 	if !r.Seed || m.members.size == 0 {
-		m.members = &Members{list: m.members.list, removed: m.members.removed, size: int(r.Size)}
+		m.members = &Members{list: m.members.list, removed: m.members.removed, size: int(r.Size), copies: m.members.copies}
 		m.changed.members = m.members
 	}
 }
