@@ -181,6 +181,8 @@ func targetOfCluster(req any) audit.Target {
 		return audit.Target{Facts: facts("id", hexID(r.GetID()))}
 	case *conclavepb.ResizeRequest:
 		return audit.Target{Facts: facts("size", int64(r.GetSize()))}
+	case *conclavepb.AcceptCopyRequest:
+		return audit.Target{Facts: facts("id", hexID(r.GetMember()))}
 	case *pb.MoveLeaderRequest:
 		return audit.Target{Facts: facts("id", hexID(r.GetTargetID()))}
 	case *pb.AlarmRequest:

@@ -89,7 +89,7 @@ func TestAudit_everyMethodHasALevel(t *testing.T) {
 		"Auth/UserGrantRole", "Auth/UserRevokeRole", "Auth/RoleAdd", "Auth/RoleDelete", "Auth/RoleGrantPermission", "Auth/RoleRevokePermission",
 		"Lock/Lock", "Lock/Unlock", "Election/Campaign", "Election/Proclaim", "Election/Resign", "PKI/Issue", "PKI/Revoke", "PKI/RotateCA", "PKI/RetireCA", "PKI/RotateSecret", "PKI/ForgetSecret", "PKI/SetRecoveryKey", "PKI/Evict",
 		"Upgrade/Finish", "Access/Apply", "Backups/Take",
-		"Access/GrantRight", "Access/RevokeRight", "Shares/SetLimit", "Shares/RemoveLimit", "Membership/Readmit", "Membership/Resize", "Follow/Step", "Relay/Serve",
+		"Access/GrantRight", "Access/RevokeRight", "Shares/SetLimit", "Shares/RemoveLimit", "Membership/Readmit", "Membership/Resize", "Membership/AcceptCopy", "Follow/Step", "Relay/Serve",
 	}
 	f := start(t, "http", nil)
 	for service, info := range f.grpc.GetServiceInfo() {

@@ -15,7 +15,15 @@ type clusterService struct {
 	pb.UnsafeClusterServer
 	conclavepb.UnsafeMembershipServer
 	ClusterBackend
-	resize func(context.Context, *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error)
+	resize     func(context.Context, *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error)
+	acceptCopy func(context.Context, *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error)
+}
+
+func (s *clusterService) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error) {
+	if s.acceptCopy == nil {
+		return nil, member.ErrNoRejection
+	}
+	return s.acceptCopy(ctx, r)
 }
 
 func (s *clusterService) Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error) {

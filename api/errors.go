@@ -67,6 +67,7 @@ var errorTable = []struct {
 	{member.ErrNameUnknown, status.Error(codes.NotFound, "etcdserver: "+member.ErrNameUnknown.Error())},
 	{member.ErrNameDoubled, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrNameDoubled.Error())},
 	{member.ErrNoAutopilot, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrNoAutopilot.Error())},
+	{member.ErrNoRejection, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrNoRejection.Error())},
 	{member.ErrBadSize, status.Error(codes.InvalidArgument, "etcdserver: "+member.ErrBadSize.Error())},
 	{member.ErrMemberAlive, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrMemberAlive.Error())},
 	{member.ErrMemberExists, rpctypes.ErrGRPCMemberExist},

@@ -64,6 +64,8 @@ type Options struct {
 	TakeBackup func(context.Context) (*conclavepb.TakeBackupResponse, error)
 	// Resize sets the target size of the cluster; nil: the member has no autopilot.
 	Resize func(context.Context, *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error)
+	// AcceptCopy lifts the rejections of a member's copies; nil: there are none.
+	AcceptCopy func(context.Context, *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error)
 	// LearnersServe makes a learner serve all requests, like a follower.
 	LearnersServe bool
 	// ReadReplica makes a learner serve watches and linearizable reads (--serve-as-learner).

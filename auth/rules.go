@@ -70,8 +70,9 @@ var rules = map[string]rule{
 	pb.Cluster_MemberPromote_FullMethodName: {who: administrator},
 	pb.Cluster_MemberList_FullMethodName:    {who: user},
 
-	conclavepb.Membership_Readmit_FullMethodName: {who: administrator},
-	conclavepb.Membership_Resize_FullMethodName:  {who: administrator},
+	conclavepb.Membership_Readmit_FullMethodName:    {who: administrator},
+	conclavepb.Membership_Resize_FullMethodName:     {who: administrator},
+	conclavepb.Membership_AcceptCopy_FullMethodName: {who: administrator},
 
 	pb.Maintenance_Alarm_FullMethodName: {who: user, may: by(func(_ access, r *pb.AlarmRequest) bool {
 		return r.GetAction() == pb.AlarmRequest_GET

@@ -42,6 +42,7 @@ func (d *Daemon) serve(context.Context) error {
 		History:           reuse(d.clusterHistory),
 		TakeBackup:        d.takeBackup,
 		Resize:            d.member.Resize,
+		AcceptCopy:        d.member.AcceptCopy,
 		LearnersServe:     c.Autopilot, // discovery leads clients to standbys too
 		ReadReplica:       c.ServeAsLearner,
 		Origins:           c.CORS,

@@ -21,4 +21,6 @@ const (
 	kindConnected mesh.Kind = 12
 	// kindFingerprint asks a member for the fingerprint of its state file, before a conversion.
 	kindFingerprint mesh.Kind = 56
+	// kindStart asks a member which start of another member it has a session with.
+	kindStart mesh.Kind = 64
 )

@@ -84,7 +84,7 @@ func newFixture(t testing.TB, id uint64, ln net.Listener, conf *conclavepb.Confi
 	t.Helper()
 	f := &fixture{listener: ln, reg: prometheus.NewRegistry(), dir: t.TempDir(), conf: conf, election: election, conns: map[net.Conn]bool{}}
 	f.peer = raftstore.NewMesh(mesh.Config{
-		Self: id, ClusterID: 7, Instance: fmt.Sprintf("i%d", id), ElectionTimeout: election,
+		Self: id, ClusterID: 7, Instance: fmt.Sprintf("i%d", id), Starts: fmt.Sprintf("a,o%d", id), ElectionTimeout: election,
 		Dial: f.dial, Log: zerolog.Nop(), Registry: f.reg,
 	})
 	t.Cleanup(f.peer.Close)
@@ -103,7 +103,7 @@ func newFixture(t testing.TB, id uint64, ln net.Listener, conf *conclavepb.Confi
 	t.Cleanup(func() { machine.Close() })
 	f.peer.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })
 	f.Member = New(Config{
-		ID: id, ClusterID: 7, Name: fmt.Sprintf("m%d", id), RequestTimeout: testRequestTimeout,
+		ID: id, ClusterID: 7, Name: fmt.Sprintf("m%d", id), Starts: fmt.Sprintf("a,o%d", id), RequestTimeout: testRequestTimeout,
 		MaxRequestBytes: 1 << 20, FirstBatch: id << 48,
 		StrictReconfig: true, MaxLearners: 1, HealthInterval: time.Nanosecond, MemberID: testMemberID, SameURL: strings.EqualFold,
 		Fatal: func(err error) { t.Errorf("member %d: %v", id, err) },

@@ -33,6 +33,7 @@
 //   - founder: gives a new cluster its first users and roles
 //   - feature-level: raises the feature level of a new cluster
 //   - reconciler: makes the membership changes and leadership transfers that package autopilot decides
+//   - copy-check: asks the members about a second process under one ID, and proposes its rejection
 //
 // # Size
 //

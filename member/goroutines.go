@@ -36,6 +36,7 @@ func (m *Member) goroutines() []goroutine {
 		{"founder", m.foundCluster},
 		{"feature-level", m.raiseLevel},
 		{"reconciler", m.reconcile},
+		{"copy-check", m.rejectCopies},
 	}
 }
 

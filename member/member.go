@@ -38,6 +38,8 @@ type Config struct {
 	// Name and ClientURLs are published to the cluster at each start.
 	Name       string
 	ClientURLs []string
+	// Starts is mesh.Config.Starts.
+	Starts string
 	// RequestTimeout bounds how long a request may wait for its outcome.
 	RequestTimeout time.Duration
 	// MaxRequestBytes bounds one encoded request.
@@ -154,6 +156,7 @@ type Member struct {
 	scrubber     *repair.Scrubber
 	metrics      *memberMetrics
 	compactions  *compactions
+	sightings    sightings
 	ctx          context.Context
 	cancel       context.CancelFunc
 	work         sync.WaitGroup
@@ -193,6 +196,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 		backlogLimit: maxBacklog,
 		hashing:      make(turns, 1),
 		responses:    newResponseLimiter(responseBytes),
+		sightings:    sightings{queue: make(chan sighting, maxSightings), seen: map[sighting]time.Time{}},
 
 		passwords: cfg.Passwords,
 		logins:    token.NewLogins(cfg.Passwords),
@@ -231,6 +235,7 @@ func (m *Member) Start(node *raftstore.Node) {
 	m.mesh.Handle(kindLeaseRenew, m.handleLeaseRenew)
 	m.mesh.Handle(kindLeaseTTL, m.handleLeaseTTL)
 	m.mesh.Handle(kindConnected, m.handleConnected)
+	m.mesh.Handle(kindStart, m.handleStart)
 	m.startGoroutines()
 }
 
@@ -429,6 +434,9 @@ func (m *Member) publish(view *fsm.View) {
 	old := m.published
 	if old.KV.CompactRev() != view.KV.CompactRev() {
 		m.compactions.compacted()
+	}
+	if old.Members != view.Members {
+		m.noteRejections(old.Members, view.Members)
 	}
 	if !old.Following.SamePhase(view.Following) {
 		m.lessor.Wake()

@@ -12,7 +12,7 @@ import (
 // if a context selects it.
 var destructive = []string{
 	"del", "txn", "revert", "compaction", "lease revoke", "defrag", "alarm disarm", "follow", "check perf", "check datascale",
-	"member add", "member remove", "member update", "member promote", "member apply", "member evict", "member readmit", "member resize", "move-leader",
+	"member add", "member remove", "member update", "member promote", "member apply", "member evict", "member readmit", "member resize", "member accept-copy", "move-leader",
 	"upgrade finish", "downgrade enable", "apply", "limits set", "limits remove", "auth enable", "auth disable",
 	"user delete", "user passwd", "user revoke-role", "role delete", "role revoke-permission", "role revoke-right",
 	"cert revoke", "cert ca rotate", "cert ca retire", "join-token revoke", "cluster-secret rotate", "cluster-secret forget", "recovery-key new",

@@ -81,6 +81,7 @@ func memberCommand() *cli.Command {
 			memberResizeCommand(),
 			memberReadmitCommand(),
 			memberEvictCommand(),
+			memberAcceptCopyCommand(),
 		},
 	}
 }
