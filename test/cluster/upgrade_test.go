@@ -146,7 +146,9 @@ func recoverReleased(t *testing.T, r released.Release) {
 	g.program = conclave
 	survivor.launch()
 	survivor.serves()
-	converts(survivor)
+	if r.Level < fsm.ChecksumLevel {
+		converts(survivor)
+	}
 	if revision := holds(t, survivor.name, survivor.dial(), acked); revision < highest+1e9 {
 		t.Errorf("clients that saw revision %d are given %d", highest, revision)
 	}
