@@ -45,9 +45,11 @@ type LevelCluster interface {
 }
 
 // storesOrigins reports whether all members understand the commands of ledger.OriginLevel.
-func storesOrigins(c Cluster) bool {
+func storesOrigins(c Cluster) bool { return hasLevel(c, ledger.OriginLevel) }
+
+func hasLevel(c Cluster, level uint32) bool {
 	l, ok := c.(LevelCluster)
-	return ok && l.Level() >= ledger.OriginLevel
+	return ok && l.Level() >= level
 }
 
 // errJustFormed is the error of the certificate service before Run has started.

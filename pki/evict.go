@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	pb "github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -44,13 +45,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		if m.GetEvicted() || !req.GetConfirmed() {
 			return errUnconfirmed
 		}
-		if traces {
-			d.change.Eviction = plan.eviction
-		}
 		if err := i.r.allHaveHostKeys(d, id); err != nil {
-			return err
-		}
-		if err := i.r.ownHostKey(d, m); err != nil {
 			return err
 		}
 		if err := i.r.nextCAs(d, nil); err != nil {
@@ -58,12 +53,9 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		}
 		d.change.Distrust, d.change.Evict, d.change.Generation.PeerCaCross = true, id, nil
 		i.r.closeAdmission(d)
-		for _, o := range i.r.openers(d.trust, d.keys, d.view) {
-			if o.GetMember() != id {
-				d.openers = append(d.openers, o)
-			}
-		}
-		return nil
+		openers := append([]*pb.Opener{}, i.r.openers(d.trust, d.keys, d.view)...) // nil would mean all of them
+		d.openers = slices.DeleteFunc(openers, func(o *pb.Opener) bool { return o.GetMember() == id })
+		return i.r.addEviction(ctx, d, plan.eviction)
 	})
 	if err != nil && err != errUnconfirmed { //nolint:errorlint // it is returned as it is
 		return nil, err
@@ -79,6 +71,27 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	}
 	plan.response.Trust = i.r.trustStatus(c.Ledger())
 	return plan.response, nil
+}
+
+// addEviction adds as much of an eviction to a draft as the feature level allows.
+func (r *Renewer) addEviction(ctx context.Context, d *trustDraft, e *pb.Eviction) error {
+	c := *r.cluster.Load()
+	if hasLevel(c, ledger.HostKeyLevel) {
+		d.change.Eviction, d.change.Generation.Evicted = e, e.GetAliases()
+		return nil
+	}
+	if storesOrigins(c) {
+		d.change.Eviction = &pb.Eviction{Host: e.GetHost(), Keep: e.GetKeep(), Others: e.GetOthers()}
+	}
+	// The change erases the member's host key. A second call recognizes its earlier IDs by these revocations.
+	for _, a := range e.GetAliases() {
+		if m, _ := d.view.Certified(a.GetMember()); len(m.GetSerial()) > 0 && m.GetId() != e.GetHost().GetMember() {
+			if err := r.proposeRevoke(ctx, c, revocationOf(&pb.Issued{Serial: m.GetSerial(), NotAfter: m.GetNotAfter()})); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // checkUncertified decides on the eviction of a member that never started in this cluster. After a
@@ -113,7 +126,7 @@ func recordedHost(view *ledger.View, id uint64) (name string, recorded bool) {
 	return name, recorded
 }
 
-// revokeExposed revokes the certificates of an evicted host one by one. From ledger.OriginLevel on,
+// revokeExposed revokes the certificates of an evicted host one by one. From ledger.HostKeyLevel on,
 // the eviction itself has done that. It repeats until no renewal was committed in between.
 func (r *Renewer) revokeExposed(ctx context.Context, c TrustCluster, e *pb.Eviction) error {
 	for again := true; again; {
@@ -128,18 +141,6 @@ func (r *Renewer) revokeExposed(ctx context.Context, c TrustCluster, e *pb.Evict
 				return err
 			}
 			again = true
-		}
-	}
-	return nil
-}
-
-// ownHostKey returns an error if another member has the same host key: with that key, the thief could
-// open the new keys too.
-func (r *Renewer) ownHostKey(d *trustDraft, m *pb.CertifiedMember) error {
-	for _, other := range d.view.Members() {
-		if other.GetId() != m.GetId() && other.GetHostKey() == m.GetHostKey() && m.GetHostKey() != "" && !other.GetEvicted() && r.o.Known(other.GetId()) {
-			return fmt.Errorf("%w: member %x has the same host key, and so is on the same host: remove it first (conclave member remove), or if it is elsewhere, have it start with a --host-key-file of its own",
-				certificate.ErrRequest, other.GetId())
 		}
 	}
 	return nil

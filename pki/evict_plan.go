@@ -20,7 +20,10 @@ type evictionPlan struct {
 // planEviction returns the consequences of a request. It returns an error if the request keeps a
 // certificate that cannot be kept, or is confirmed and would lock its caller out unasked.
 func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictionPlan, error) {
-	e, resp := &pb.Eviction{Host: r.hostOf(req.GetMember())}, new(pb.EvictResponse)
+	e, resp := &pb.Eviction{Host: r.hostOf(req.GetMember()), Aliases: r.aliases(view, req.GetMember()), Unidentified: r.unidentified(view)}, new(pb.EvictResponse)
+	if err := r.checkAliases(view, req.GetMember(), e.GetAliases()); err != nil {
+		return evictionPlan{}, err
+	}
 	if e.GetHost().GetName() == "" {
 		e.Host.Name = ledger.HostName(req.GetName())
 	}

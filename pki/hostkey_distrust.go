@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	pb "github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
@@ -81,6 +82,24 @@ func (r *Renewer) checkStolenCAs(ring *keyring) error {
 		return wording.Refuse(ErrStolenCAs, "an evicted host may have these CAs or this cluster secret: %s records an eviction in their trust domain, but not the affected keys; %s (no --keep-cas)", host.Path(), adviceNewSecret)
 	}
 	return nil
+}
+
+// checkHostKey returns an error that wraps ErrStolenCAs if the host key of this member was evicted.
+func (r *Renewer) checkHostKey(t *pb.Trust) error {
+	remedy := ""
+	for _, h := range evictedHosts(t) {
+		if h.GetKey() == r.recipient() && h.GetMember() == r.o.Member {
+			remedy = "delete that file and the data directory, and add it as a new member"
+			break
+		} else if h.GetKey() == r.recipient() {
+			remedy = "delete that file and start the member again, which creates a new key"
+		}
+	}
+	if remedy == "" {
+		return nil
+	}
+	return wording.Refuse(ErrStolenCAs, "--host-key-file %s is the key of an evicted host, which the cluster never accepts again. "+
+		"Reinstall this host if it may still be compromised; otherwise %s", r.o.HostKeyFile, remedy)
 }
 
 // checkSecret checks the secret of a member that has no CAs yet. Such a member may create them,

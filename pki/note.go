@@ -112,7 +112,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 		return nil
 	}
 	paths = paths[:min(len(paths), maxNotes)]
-	list, err := r.readNotes(paths)
+	list, err := r.readNotes(paths, r.ownHost(c))
 	if err == nil && storesOrigins(c) {
 		err = r.proposeRecords(ctx, c, list)
 	} else if err == nil {
@@ -133,7 +133,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 }
 
 // readNotes returns the records of notes, with their origins.
-func (r *Renewer) readNotes(paths []string) (list []*pb.Issued, err error) {
+func (r *Renewer) readNotes(paths []string, host *pb.Host) (list []*pb.Issued, err error) {
 	for _, path := range paths {
 		b, err := durable.ReadChecked(path)
 		if errors.Is(err, fs.ErrNotExist) { // two may do this at once
@@ -148,7 +148,7 @@ func (r *Renewer) readNotes(paths []string) (list []*pb.Issued, err error) {
 			continue
 		}
 		_, known, _ := strings.Cut(filepath.Base(path), ".") // earlier versions wrote none
-		i.Origin = &pb.Origin{Host: r.hostOf(r.o.Member), Offline: true, KnownGeneration: parseGenerationNumber(known)}
+		i.Origin = &pb.Origin{Host: host, Offline: true, KnownGeneration: parseGenerationNumber(known)}
 		list = append(list, i)
 	}
 	return list, nil

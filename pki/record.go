@@ -49,11 +49,23 @@ func (r *Renewer) hostOf(id uint64) *pb.Host {
 	return host
 }
 
+// ownHost returns this member's host, as the origin of a certificate.
+func (r *Renewer) ownHost(c Cluster) *pb.Host {
+	host := r.hostOf(r.o.Member)
+	if hasLevel(c, ledger.HostKeyLevel) {
+		host.Key = r.recipient()
+	}
+	return host
+}
+
 // signed is record for a certificate that this member signed for a caller.
 func (r *Renewer) signed(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
 	i := record(c, cert, p, generation, truncateName(by.Name))
 	if storesOrigins(c) {
-		i.Origin = c.Ledger().OriginOf(i, r.hostOf(r.o.Member), by.Serial)
+		i.Origin = c.Ledger().OriginOf(i, r.ownHost(c), by.Serial)
+		if first := i.GetOrigin().GetFirst(); first != nil && !hasLevel(c, ledger.HostKeyLevel) { // a restore lowers the level
+			i.Origin.First = &pb.Host{Member: first.GetMember(), Name: first.GetName()}
+		}
 	}
 	return i
 }

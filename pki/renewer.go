@@ -19,7 +19,7 @@ import (
 )
 
 // ErrStolenCAs ends Renewer.Run. It means that a backup brought back CAs from before an eviction,
-// whose keys the evicted host has.
+// whose keys the evicted host has, or that this member has the host key of an evicted host.
 var ErrStolenCAs = errors.New("the CAs predate an eviction")
 
 // RenewerOptions configure a Renewer.
@@ -173,7 +173,7 @@ func (r *Renewer) resume(m *pb.Mirror) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkStolenCAs(ring); err != nil {
+	if err := cmp.Or(r.checkHostKey(ring.trust), r.checkStolenCAs(ring)); err != nil {
 		return err
 	}
 	r.rememberDistrust(ring, ring)

@@ -96,6 +96,11 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 		return formPoll, r.form(ctx, c)
 	}
 	r.ensureHostKey(c)
+	if m, _ := view.Certified(r.o.Member); !m.GetEvicted() { // an evicted member exits when it learns of its removal
+		if err := r.checkHostKey(trust); err != nil {
+			return 0, err
+		}
+	}
 	if err := r.adopt(trust); err != nil {
 		return 0, err
 	}

@@ -87,6 +87,9 @@ func (i *Issuer) SetRecoveryKey(ctx context.Context, req *pb.SetRecoveryKeyReque
 		return nil, fmt.Errorf("%w: %q is no public key (age1...)", certificate.ErrRequest, req.GetRecipient())
 	}
 	c, err := i.change(ctx, func(d *trustDraft) error {
+		if d.view.KeyEvicted(req.GetRecipient()) {
+			return fmt.Errorf("%w: %s is the key of an evicted host: generate another with conclave recovery-key new", certificate.ErrRequest, req.GetRecipient())
+		}
 		d.openers = slices.DeleteFunc(i.r.openers(d.trust, d.keys, d.view), func(o *pb.Opener) bool { return o.GetRecovery() != 0 })
 		if req.GetRecipient() != "" {
 			d.openers = append(d.openers, &pb.Opener{Recipient: req.GetRecipient(), Recovery: i.r.o.Now().Unix()})

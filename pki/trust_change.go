@@ -48,7 +48,7 @@ func (r *Renewer) maintainVault(ctx context.Context, c TrustCluster, view *ledge
 func (r *Renewer) openers(t *pb.Trust, keys *pb.VaultKeys, view *ledger.View) []*pb.Opener {
 	var list []*pb.Opener
 	for _, m := range view.Members() {
-		if m.GetHostKey() != "" && r.o.Known(m.GetId()) {
+		if m.GetHostKey() != "" && r.o.Known(m.GetId()) && !view.KeyEvicted(m.GetHostKey()) {
 			list = append(list, &pb.Opener{Recipient: m.GetHostKey(), Member: m.GetId()})
 		}
 	}

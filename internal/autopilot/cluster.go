@@ -77,6 +77,9 @@ type Host struct {
 	ID uint64
 	// Refused is a member ID that the cluster does not let this host use, or 0.
 	Refused uint64
+	// Valid reports whether the cluster still accepts the credentials of its request; nil means that it
+	// does. It must not block.
+	Valid func() bool
 	// Replaces is the member that has one of its peer URLs, or 0.
 	Replaces uint64
 	// Removed: a member with one of its peer URLs was removed.

@@ -708,7 +708,11 @@ type Eviction struct {
 	Keep [][]byte `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
 	// The other members, if the evicted one never started in this cluster. Its earlier names and IDs
 	// are then uncertain, so every host that is not among these counts as its host.
-	Others        []*Host `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
+	Others []*Host `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
+	// From feature level 7 on: the host's key, once with each member ID that it is known to have had.
+	Aliases []*Host `protobuf:"bytes,4,rep,name=aliases,proto3" json:"aliases,omitempty"`
+	// From feature level 7 on: former members whose host key is not known. Any of them may have been this host.
+	Unidentified  []*Host `protobuf:"bytes,5,rep,name=unidentified,proto3" json:"unidentified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,12 +768,28 @@ func (x *Eviction) GetOthers() []*Host {
 	return nil
 }
 
+func (x *Eviction) GetAliases() []*Host {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
+func (x *Eviction) GetUnidentified() []*Host {
+	if x != nil {
+		return x.Unidentified
+	}
+	return nil
+}
+
 // Host is the member on whose host a certificate was issued. A restore, a recovery or a
 // readmission can change the ID of a member, and usually keeps its name.
 type Host struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Member        uint64                 `protobuf:"varint,1,opt,name=member,proto3" json:"member,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member uint64                 `protobuf:"varint,1,opt,name=member,proto3" json:"member,omitempty"`
+	Name   string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// From feature level 7 on: the public host key, age1...
+	Key           string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -814,6 +834,13 @@ func (x *Host) GetMember() uint64 {
 func (x *Host) GetName() string {
 	if x != nil {
 		return x.Name
+	}
+	return ""
+}
+
+func (x *Host) GetKey() string {
+	if x != nil {
+		return x.Key
 	}
 	return ""
 }
@@ -1359,8 +1386,11 @@ type Generation struct {
 	// The CAs above the client CA, the root last. Clients trust the root, and members the
 	// client CA alone.
 	ClientCaIssuers [][]byte `protobuf:"bytes,12,rep,name=client_ca_issuers,json=clientCaIssuers,proto3" json:"client_ca_issuers,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// From feature level 7 on: Eviction.aliases of the eviction that created these CAs. The record is
+	// here because a restore keeps the generations, and drops the members.
+	Evicted       []*Host `protobuf:"bytes,13,rep,name=evicted,proto3" json:"evicted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Generation) Reset() {
@@ -1473,6 +1503,13 @@ func (x *Generation) GetDistrusted() int64 {
 func (x *Generation) GetClientCaIssuers() [][]byte {
 	if x != nil {
 		return x.ClientCaIssuers
+	}
+	return nil
+}
+
+func (x *Generation) GetEvicted() []*Host {
+	if x != nil {
+		return x.Evicted
 	}
 	return nil
 }
@@ -4580,14 +4617,17 @@ const file_pki_proto_rawDesc = "" +
 	"\bdistrust\x18\x05 \x01(\bR\bdistrust\x12\x14\n" +
 	"\x05evict\x18\x06 \x01(\x04R\x05evict\x12\"\n" +
 	"\rpeer_ca_cross\x18\a \x01(\fR\vpeerCaCross\x125\n" +
-	"\beviction\x18\b \x01(\v2\x19.conclave.pki.v1.EvictionR\beviction\"x\n" +
+	"\beviction\x18\b \x01(\v2\x19.conclave.pki.v1.EvictionR\beviction\"\xe4\x01\n" +
 	"\bEviction\x12)\n" +
 	"\x04host\x18\x01 \x01(\v2\x15.conclave.pki.v1.HostR\x04host\x12\x12\n" +
 	"\x04keep\x18\x02 \x03(\fR\x04keep\x12-\n" +
-	"\x06others\x18\x03 \x03(\v2\x15.conclave.pki.v1.HostR\x06others\"2\n" +
+	"\x06others\x18\x03 \x03(\v2\x15.conclave.pki.v1.HostR\x06others\x12/\n" +
+	"\aaliases\x18\x04 \x03(\v2\x15.conclave.pki.v1.HostR\aaliases\x129\n" +
+	"\funidentified\x18\x05 \x03(\v2\x15.conclave.pki.v1.HostR\funidentified\"D\n" +
 	"\x04Host\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xd9\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"\xd9\x01\n" +
 	"\x06Origin\x12)\n" +
 	"\x04host\x18\x01 \x01(\v2\x15.conclave.pki.v1.HostR\x04host\x12\x18\n" +
 	"\aoffline\x18\x02 \x01(\bR\aoffline\x12)\n" +
@@ -4621,7 +4661,7 @@ const file_pki_proto_rawDesc = "" +
 	"client_key\x18\x03 \x01(\fR\tclientKey\"1\n" +
 	"\tAdmission\x12\x0e\n" +
 	"\x02ca\x18\x01 \x01(\fR\x02ca\x12\x14\n" +
-	"\x05since\x18\x02 \x01(\x03R\x05since\"\xa1\x03\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\"\xd2\x03\n" +
 	"\n" +
 	"Generation\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12!\n" +
@@ -4638,7 +4678,8 @@ const file_pki_proto_rawDesc = "" +
 	"\n" +
 	"distrusted\x18\v \x01(\x03R\n" +
 	"distrusted\x12*\n" +
-	"\x11client_ca_issuers\x18\f \x03(\fR\x0fclientCaIssuers\"\xab\x01\n" +
+	"\x11client_ca_issuers\x18\f \x03(\fR\x0fclientCaIssuers\x12/\n" +
+	"\aevicted\x18\r \x03(\v2\x15.conclave.pki.v1.HostR\aevicted\"\xab\x01\n" +
 	"\x0fCertifiedMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1e\n" +
 	"\n" +
@@ -4993,74 +5034,77 @@ var file_pki_proto_depIdxs = []int32{
 	9,  // 17: conclave.pki.v1.ChangeTrust.eviction:type_name -> conclave.pki.v1.Eviction
 	10, // 18: conclave.pki.v1.Eviction.host:type_name -> conclave.pki.v1.Host
 	10, // 19: conclave.pki.v1.Eviction.others:type_name -> conclave.pki.v1.Host
-	10, // 20: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
-	10, // 21: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
-	24, // 22: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
-	13, // 23: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
-	15, // 24: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
-	17, // 25: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
-	11, // 26: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
-	19, // 27: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
-	14, // 28: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
-	18, // 29: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
-	19, // 30: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
-	25, // 31: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
-	33, // 32: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 33: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 34: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	10, // 35: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
-	24, // 36: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	24, // 37: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
-	24, // 38: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	28, // 39: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
-	25, // 40: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
-	44, // 41: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
-	45, // 42: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
-	48, // 43: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
-	51, // 44: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
-	52, // 45: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
-	54, // 46: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
-	50, // 47: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	33, // 48: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 49: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 50: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
-	50, // 51: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	33, // 52: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
-	27, // 53: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
-	29, // 54: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
-	31, // 55: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
-	34, // 56: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
-	36, // 57: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
-	38, // 58: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
-	40, // 59: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
-	46, // 60: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
-	49, // 61: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
-	53, // 62: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
-	55, // 63: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
-	57, // 64: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
-	59, // 65: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
-	60, // 66: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
-	61, // 67: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
-	28, // 68: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
-	30, // 69: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
-	32, // 70: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
-	35, // 71: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
-	37, // 72: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
-	39, // 73: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
-	41, // 74: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
-	47, // 75: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
-	50, // 76: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
-	50, // 77: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
-	56, // 78: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
-	58, // 79: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
-	50, // 80: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
-	50, // 81: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
-	62, // 82: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
-	68, // [68:83] is the sub-list for method output_type
-	53, // [53:68] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	10, // 20: conclave.pki.v1.Eviction.aliases:type_name -> conclave.pki.v1.Host
+	10, // 21: conclave.pki.v1.Eviction.unidentified:type_name -> conclave.pki.v1.Host
+	10, // 22: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
+	10, // 23: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
+	24, // 24: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
+	13, // 25: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
+	15, // 26: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
+	17, // 27: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
+	10, // 28: conclave.pki.v1.Generation.evicted:type_name -> conclave.pki.v1.Host
+	11, // 29: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
+	19, // 30: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
+	14, // 31: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
+	18, // 32: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
+	19, // 33: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
+	25, // 34: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
+	33, // 35: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 36: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 37: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	10, // 38: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
+	24, // 39: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	24, // 40: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
+	24, // 41: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	28, // 42: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
+	25, // 43: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
+	44, // 44: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
+	45, // 45: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
+	48, // 46: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
+	51, // 47: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
+	52, // 48: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
+	54, // 49: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
+	50, // 50: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	33, // 51: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 52: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
+	33, // 53: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
+	50, // 54: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	33, // 55: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
+	27, // 56: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
+	29, // 57: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
+	31, // 58: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
+	34, // 59: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
+	36, // 60: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
+	38, // 61: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
+	40, // 62: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
+	46, // 63: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
+	49, // 64: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
+	53, // 65: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
+	55, // 66: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
+	57, // 67: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
+	59, // 68: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
+	60, // 69: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
+	61, // 70: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
+	28, // 71: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
+	30, // 72: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
+	32, // 73: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
+	35, // 74: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
+	37, // 75: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
+	39, // 76: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
+	41, // 77: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
+	47, // 78: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
+	50, // 79: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
+	50, // 80: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
+	56, // 81: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
+	58, // 82: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
+	50, // 83: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
+	50, // 84: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
+	62, // 85: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
+	71, // [71:86] is the sub-list for method output_type
+	56, // [56:71] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_pki_proto_init() }

@@ -123,6 +123,9 @@ func (r *Reconciler) act(ctx context.Context, index uint64, a *autopilot.Action)
 	m, c := r.m, raftstore.Change{ID: a.Member.ID}
 	switch a.Kind {
 	case autopilot.Add:
+		if !isValid(a.Host) { // observing the cluster takes time
+			return errors.New("its credentials are no longer valid")
+		}
 		a.Member.ID = cmp.Or(a.Host.ID, m.newID(a.Host.PeerURLs))
 		c = raftstore.Change{Op: raftstore.OpAddLearner, ID: a.Member.ID, PeerURLs: a.Host.PeerURLs}
 	case autopilot.Promote:

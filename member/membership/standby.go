@@ -62,7 +62,7 @@ func (m *Manager) standbys(now time.Time) (hosts []autopilot.Host) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, req := range r.hosts {
-		h, obsolete := req.Host, now.Sub(req.at) > requestLifetime || members.Removed(req.ID)
+		h, obsolete := req.Host, now.Sub(req.at) > requestLifetime || members.Removed(req.ID) || !isValid(req.Host)
 		if h.Replaces = m.memberAt(members, h.PeerURLs).ID; h.Replaces != 0 {
 			obsolete = obsolete || h.Replaces != req.Replaces || m.Connected(h.Replaces)
 		}
@@ -76,6 +76,8 @@ func (m *Manager) standbys(now time.Time) (hosts []autopilot.Host) {
 	slices.SortFunc(hosts, func(a, b autopilot.Host) int { return autopilot.CompareNames(a.Name, b.Name) })
 	return hosts
 }
+
+func isValid(h autopilot.Host) bool { return h.Valid == nil || h.Valid() }
 
 // overlap reports whether two lists have a URL in common, in any spelling.
 func (m *Manager) overlap(a, b []string) bool {

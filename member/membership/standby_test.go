@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -71,6 +72,25 @@ func TestStandbys_requestOutlastsTheReplacedMember(t *testing.T) {
 	h.configure("VV")
 	if got := m.standbys(time.Time{}); len(got) != 1 || got[0].Replaces != 0 || !got[0].Removed {
 		t.Errorf("the standbys are %+v", got)
+	}
+}
+
+func TestStandbys_credentialsNoLongerValid(t *testing.T) {
+	m, _ := withAutopilot(t, "VV")
+	host, valid := hostAt(3), true
+	host.Valid = func() bool { return valid }
+	m.Request(host)
+	got := m.standbys(time.Time{})
+	if len(got) != 1 {
+		t.Fatalf("the standbys are %+v", got)
+	}
+	valid = false
+	if got := m.standbys(time.Time{}); len(got) > 0 {
+		t.Errorf("the standbys are %+v", got)
+	}
+	err := m.NewReconciler().act(t.Context(), 1, &autopilot.Action{Kind: autopilot.Add, Host: got[0]})
+	if err == nil || !strings.Contains(err.Error(), "no longer valid") {
+		t.Errorf("adding the host: %v", err)
 	}
 }
 

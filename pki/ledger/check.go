@@ -100,6 +100,9 @@ func checkIssued(list []*pb.Issued, generations int) error {
 		if o := i.GetOrigin(); len(o.GetParent()) > maxSerial || len(o.GetHost().GetName()) > maxName || len(o.GetFirst().GetName()) > maxName {
 			return reject("the origin of a certificate has a serial number or a member name that is too long")
 		}
+		if o := i.GetOrigin(); len(o.GetHost().GetKey()) > maxName || len(o.GetFirst().GetKey()) > maxName {
+			return reject("the origin of a certificate has a host key that is too long")
+		}
 		switch i.GetProfile() {
 		case "peer", "server", "client":
 		default:

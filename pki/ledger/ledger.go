@@ -25,6 +25,10 @@ type Ledger struct {
 // starts a new revocation generation at every revocation or deletion of a user.
 const OriginLevel = 5
 
+// HostKeyLevel is the feature level from which origins and evictions name host keys, and an evicted
+// key is rejected.
+const HostKeyLevel = 7
+
 // SetLevel sets the cluster's feature level for the commands that follow. Below OriginLevel they have
 // exactly the effect that they have on members of earlier versions.
 func (l *Ledger) SetLevel(level uint32) { l.level = level }
@@ -120,6 +124,9 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 	}
 	if cur.members[c.GetMember().GetId()].GetEvicted() {
 		return false, reject("member %x was thrown out", c.GetMember().GetId())
+	}
+	if l.level >= HostKeyLevel && cur.KeyEvicted(c.GetMember().GetHostKey()) {
+		return false, reject("member %x has the host key of an evicted host", c.GetMember().GetId())
 	}
 	changed := false
 	if m := c.GetMember(); !proto.Equal(cur.members[m.GetId()], m) {

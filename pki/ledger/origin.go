@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/conclave-kv/conclave/internal/conclavepb"
 )
 
@@ -70,8 +72,8 @@ type Exposure int
 const (
 	// NotExposed: the eviction does not revoke it.
 	NotExposed Exposure = iota
-	// HostUnknown: it, or a certificate that it descends from, was issued offline, and an earlier
-	// version did not record on which host.
+	// HostUnknown: it, or a certificate that it descends from, was issued on a host that an earlier
+	// version did not record, or not by its host key.
 	HostUnknown
 	// FromHost: it was issued on the host, or descends from a certificate that was, or from one
 	// that no member reported.
@@ -81,7 +83,7 @@ const (
 // Exposed returns the certificates of the inventory that an eviction revokes, by serial number. A
 // certificate descends from the one with which it was requested.
 func (v *View) Exposed(e *pb.Eviction) map[string]Exposure {
-	t := tracer{view: v, host: e.GetHost(), others: e.GetOthers(), found: map[string]Exposure{}, users: map[string]Exposure{}}
+	t := tracer{view: v, eviction: e, found: map[string]Exposure{}, users: map[string]Exposure{}}
 	for _, serial := range e.GetKeep() {
 		t.found[string(serial)] = NotExposed
 	}
@@ -102,11 +104,10 @@ func (v *View) Exposed(e *pb.Eviction) map[string]Exposure {
 // A tracer follows certificates back to where they came from. A parent is in the inventory before its
 // children or has no parent itself, so the result does not depend on the order of the calls.
 type tracer struct {
-	view   *View
-	host   *pb.Host
-	others []*pb.Host          // see Eviction.Others
-	found  map[string]Exposure // by serial number
-	users  map[string]Exposure // the strongest among each user's offline certificates
+	view     *View
+	eviction *pb.Eviction
+	found    map[string]Exposure // by serial number
+	users    map[string]Exposure // the strongest among each user's offline certificates
 }
 
 func (t *tracer) exposure(i *pb.Issued) Exposure {
@@ -116,6 +117,9 @@ func (t *tracer) exposure(i *pb.Issued) Exposure {
 	}
 	t.found[serial] = NotExposed // ends the recursion even if the records form a cycle
 	t.found[serial] = t.trace(i)
+	if host, _ := HostOf(i); t.isUnidentified(host) || t.isUnidentified(&pb.Host{Member: i.GetMember()}) {
+		t.found[serial] = max(t.found[serial], HostUnknown)
+	}
 	return t.found[serial]
 }
 
@@ -124,7 +128,7 @@ func (t *tracer) trace(i *pb.Issued) Exposure {
 	origin := i.GetOrigin()
 	parent := t.view.Record(origin.GetParent())
 	switch {
-	case i.GetMember() == t.host.GetMember():
+	case i.GetMember() == t.eviction.GetHost().GetMember(), t.isAlias(&pb.Host{Member: i.GetMember()}):
 		return FromHost
 	case i.GetMember() != 0 && !offline: // another member's own, which it replaces when it has the new CAs
 		return NotExposed
@@ -140,7 +144,7 @@ func (t *tracer) trace(i *pb.Issued) Exposure {
 		return t.exposure(parent)
 	case origin.GetUntraced(), t.isHost(origin.GetFirst()):
 		return FromHost
-	case origin.GetFirst() != nil && origin.GetFirst().GetMember() == 0:
+	case origin.GetFirst() != nil && origin.GetFirst().GetMember() == 0, t.isUnidentified(origin.GetFirst()):
 		return HostUnknown
 	}
 	return NotExposed
@@ -150,6 +154,18 @@ func (t *tracer) isHost(h *pb.Host) bool {
 	same := func(o *pb.Host) bool {
 		return h.GetMember() == o.GetMember() || h.GetName() != "" && h.GetName() == o.GetName()
 	}
-	unaccounted := len(t.others) > 0 && h.GetMember() != 0 && !slices.ContainsFunc(t.others, same)
-	return h != nil && same(t.host) || unaccounted
+	others := t.eviction.GetOthers()
+	unaccounted := len(others) > 0 && h.GetMember() != 0 && !slices.ContainsFunc(others, same)
+	return h != nil && same(t.eviction.GetHost()) || unaccounted || t.isAlias(h)
+}
+
+// isAlias compares host keys, or member IDs if the key of h was not recorded.
+func (t *tracer) isAlias(h *pb.Host) bool {
+	return slices.ContainsFunc(t.eviction.GetAliases(), func(a *pb.Host) bool {
+		return h.GetKey() == a.GetKey() || h.GetKey() == "" && h.GetMember() == a.GetMember()
+	})
+}
+
+func (t *tracer) isUnidentified(h *pb.Host) bool {
+	return slices.ContainsFunc(t.eviction.GetUnidentified(), func(u *pb.Host) bool { return proto.Equal(h, u) })
 }

@@ -103,6 +103,15 @@ func (v *View) UsableToken(u *pb.JoinTokenUse, now int64) (*pb.JoinToken, error)
 	return t, nil
 }
 
+// HasUsableToken reports whether the holder of a join token could become this member at the time now,
+// in seconds since 1970.
+func (v *View) HasUsableToken(member uint64, now int64) bool {
+	return member != 0 && slices.ContainsFunc(v.Tokens(), func(t *pb.JoinToken) bool {
+		_, err := v.UsableToken(&pb.JoinTokenUse{Id: t.GetId(), Key: t.GetUsedBy()}, now)
+		return t.GetMember() == member && err == nil
+	})
+}
+
 func (l *Ledger) joinToken(c *pb.JoinTokenCommand, now int64) (bool, error) {
 	if now <= 0 {
 		return false, reject("join token without a time")

@@ -160,3 +160,22 @@ func TestToken_malformed(t *testing.T) {
 	f.refused(ErrRejected)(UseToken(&pb.JoinTokenUse{Key: []byte("short")}, 1000))
 	f.refused(ErrRejected)(CreateToken(tokenFor("alice", 1), 0))
 }
+
+func TestToken_usableForAMember(t *testing.T) {
+	f := open(t)
+	f.apply(Create(generation(1, "x")))
+	token := tokenFor("", 1)
+	token.Member, token.Name, token.PeerUrls = 4, "m4", []string{"https://m4:2380"}
+	f.apply(CreateToken(token, 1000))
+	f.apply(CreateToken(tokenFor("alice", 2), 1000))
+	if v := f.commit(); !v.HasUsableToken(4, 1100) || v.HasUsableToken(4, 2800) || v.HasUsableToken(5, 1100) || v.HasUsableToken(0, 1100) {
+		t.Error("the token must be usable for its member only, until it expires")
+	}
+	f.apply(RevokeToken(token.GetId(), 1100))
+	if f.commit().HasUsableToken(4, 1100) {
+		t.Error("a revoked token is usable")
+	}
+	if v := (*View)(nil); v.HasUsableToken(4, 1100) || v.KeyEvicted("age1") {
+		t.Error("a nil view has records")
+	}
+}

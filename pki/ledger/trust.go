@@ -29,6 +29,13 @@ func (v *View) Trust() *pb.Trust {
 	return v.trust
 }
 
+// KeyEvicted reports whether a public host key belongs to a host that was evicted at HostKeyLevel or later.
+func (v *View) KeyEvicted(recipient string) bool {
+	return recipient != "" && slices.ContainsFunc(v.Trust().GetGenerations(), func(g *pb.Generation) bool {
+		return slices.ContainsFunc(g.GetEvicted(), func(h *pb.Host) bool { return h.GetKey() == recipient })
+	})
+}
+
 // changeTrust makes all changes of the command, or none.
 func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	have := l.current().trust
@@ -61,10 +68,12 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 		m = &pb.CertifiedMember{Id: c.GetEvict()}
 	}
 	if m != nil {
-		m = proto.CloneOf(m)
-		m.Evicted, m.HostKey = true, ""
-		l.ownMembers()[m.GetId()] = m
-		l.changes.members[m.GetId()] = m
+		l.markEvicted(m)
+	}
+	for _, m := range d.Members() { // earlier IDs, and any that the host got since the eviction was planned
+		if l.level >= HostKeyLevel && d.KeyEvicted(m.GetHostKey()) {
+			l.markEvicted(m)
+		}
 	}
 	if e := c.GetEviction(); e != nil {
 		for serial := range l.current().Exposed(e) {
@@ -72,6 +81,13 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+func (l *Ledger) markEvicted(m *pb.CertifiedMember) {
+	m = proto.CloneOf(m)
+	m.Evicted, m.HostKey = true, ""
+	l.ownMembers()[m.GetId()] = m
+	l.changes.members[m.GetId()] = m
 }
 
 // aged returns a generation as it is after the change. From the first change on, its keys are in

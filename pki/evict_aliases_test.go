@@ -1,0 +1,262 @@
+package pki
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
+	"github.com/conclave-kv/conclave/pki/pkitest"
+	"github.com/conclave-kv/conclave/pki/vault"
+)
+
+func newWorldAt(t *testing.T, level uint32) *world {
+	w := newWorld(t)
+	w.log.level = level
+	return w
+}
+
+// rejoin removes a host's member, and returns the options of a new one with the same host key.
+func (w *world) rejoin(host *Renewer, id uint64) RenewerOptions {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.members, host.o.Member)
+	w.members[id] = true
+	o := w.options(id, filepath.Join(w.t.TempDir(), "d"))
+	o.HostKeyFile = host.o.HostKeyFile
+	return o
+}
+
+func evict(t *testing.T, by *Renewer, req *pb.EvictRequest) *pb.EvictResponse {
+	t.Helper()
+	req.Confirmed = true
+	resp, err := by.Issuer().Evict(t.Context(), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp
+}
+
+func TestEvict_earlierIDsOfTheHost(t *testing.T) {
+	for level := uint32(4); level <= ledger.HostKeyLevel; level++ {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			w := newWorldAt(t, level)
+			m := w.hosts(3)
+			safe, stolen, own := issueOffline(t, m[1], "admin", 0), issueOffline(t, m[2], "app", 0), issueOffline(t, m[2], "root", 0)
+			w.settle(m...)
+			renewed := requestWith(t, m[0], stolen, "app")
+			w.join(w.run(w.rejoin(m[2], 4)))
+			w.mu.Lock()
+			delete(w.members, 2) // a removed member with another key is not an alias
+			w.mu.Unlock()
+
+			_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3})
+			pkitest.WantError(t, err, certificate.ErrRequest, "run conclave member evict 4")
+			// The command keeps its own certificate at first, and revokes it in a second request.
+			wantSerials(t, "revoked", evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, Keep: []string{serialOf(own)}}).GetRevoked(), stolen, renewed)
+			wantStanding(t, m[0], ledger.Revoked, "of the earlier ID", stolen, renewed, m[2].ring.Load().peer.leaf(), m[2].ring.Load().server.leaf())
+			wantStanding(t, m[0], ledger.Valid, "kept", own)
+			evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, RevokeOwn: true})
+			wantStanding(t, m[0], ledger.Revoked, "no longer kept", own)
+			wantStanding(t, m[0], ledger.Valid, "of another host", safe)
+
+			if got := w.log.view.KeyEvicted(m[2].recipient()); got != (level == ledger.HostKeyLevel) {
+				t.Errorf("the key is recorded as evicted: %v", got)
+			}
+		})
+	}
+}
+
+func TestEvict_interruptedBelowTheLevel(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel-1)
+	m := w.hosts(3)
+	stolen := issueOffline(t, m[2], "root", 0)
+	w.settle(m...)
+	w.join(w.run(w.rejoin(m[2], 4)))
+	hook := &proposalHook{seat: w.seat(1), before: func() {
+		if len(w.log.view.Generations()) > 1 {
+			w.log.fail(context.DeadlineExceeded)
+		}
+	}}
+	var c TrustCluster = hook
+	m[0].cluster.Store(&c)
+	_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 4, Confirmed: true})
+	pkitest.WantError(t, err, context.DeadlineExceeded, "run the command again")
+	hook.before = nil
+	w.log.fail(nil)
+	evict(t, m[0], &pb.EvictRequest{Member: 4})
+	wantStanding(t, m[0], ledger.Revoked, "of the earlier ID", stolen)
+}
+
+// A restore changes the IDs and drops the members' host keys from the ledger.
+func TestEvict_identityBeforeARestore(t *testing.T) {
+	for _, level := range []uint32{ledger.HostKeyLevel - 1, ledger.HostKeyLevel} {
+		t.Run(fmt.Sprint("backup at level ", level), func(t *testing.T) {
+			w := newWorldAt(t, level)
+			hosts := w.hosts(3)
+			own, other, first := issueOffline(t, hosts[0], "root", 0), issueOffline(t, hosts[0], "admin", 0), issueOffline(t, hosts[2], "app", 0)
+			w.settle(hosts...)
+			stolen := []*x509.Certificate{first, requestWith(t, hosts[2], own, "bob"), requestWith(t, hosts[0], first, "app")}
+			m := w.restoreOn(hosts...)
+			w.log.level = ledger.HostKeyLevel
+			w.join(m[0])
+			w.join(m[1])
+			w.join(m[2])
+			w.settle(m...)
+			evict(t, m[0], &pb.EvictRequest{Member: 13, Caller: own.Raw})
+			wantStanding(t, m[0], ledger.Revoked, "of the evicted host", stolen...)
+			wantStanding(t, m[0], ledger.Valid, "the caller's", own)
+			want := ledger.Valid
+			if level < ledger.HostKeyLevel {
+				want = ledger.Revoked // nothing says that it is not from the evicted host
+			}
+			wantStanding(t, m[0], want, "of another host", other)
+		})
+	}
+}
+
+func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel-1)
+	hosts := w.hosts(2)
+	cert := issueOffline(t, hosts[1], "app", 0)
+	w.settle(hosts...)
+	m := w.restoreOn(hosts...)
+	w.log.level = ledger.HostKeyLevel
+	w.join(m[0])
+	w.join(m[1])
+	for range 3 { // until the first one has left the inventory
+		w.clock.advance(60 * 24 * time.Hour)
+		w.settle(m...)
+		cert = requestWith(t, m[0], cert, "app")
+	}
+	evict(t, m[0], &pb.EvictRequest{Member: 12})
+	wantStanding(t, m[0], ledger.Revoked, "renewed", cert)
+}
+
+func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel)
+	hosts := w.hosts(3)
+	issueOffline(t, hosts[1], "app", 0)
+	issueOffline(t, hosts[2], "app", 0)
+	w.settle(hosts...)
+	m := w.restoreOn(hosts[:2]...)
+	w.log.level = ledger.HostKeyLevel
+	w.join(m[0])
+	w.join(m[1])
+	w.settle(m...)
+	_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 2})
+	pkitest.WantError(t, err, certificate.ErrRequest, "is now member c")
+	if evict(t, m[0], &pb.EvictRequest{Member: 3}); !w.log.view.KeyEvicted(hosts[2].recipient()) {
+		t.Error("the key is not recorded")
+	}
+}
+
+func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel)
+	hosts := w.hosts(3)
+	key := hosts[2].recipient()
+	evict(t, hosts[0], &pb.EvictRequest{Member: 3})
+	secret, err := hosts[0].Issuer().RotateSecret(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.settle(hosts[:2]...)
+	_, err = hosts[0].Issuer().SetRecoveryKey(t.Context(), &pb.SetRecoveryKeyRequest{Recipient: key})
+	pkitest.WantError(t, err, certificate.ErrRequest, "evicted host")
+
+	m := w.restoreOn(hosts[:2]...)
+	w.join(m[0])
+	o := w.rejoin(hosts[2], 4)
+	if o.Secret, err = vault.ParseSecret(secret.GetSecret()); err != nil {
+		t.Fatal(err)
+	}
+	r := w.run(o)
+	_, err = r.maintainOnce(t.Context(), w.seat(4), w.log.view)
+	pkitest.WantError(t, err, ErrStolenCAs, o.HostKeyFile, "delete that file and start")
+	if err := Seed(o.DataDir, 4, w.log.view); err != nil {
+		t.Fatal(err)
+	}
+	_, err = NewRenewer(o)
+	pkitest.WantError(t, err, ErrStolenCAs, "delete that file and start")
+
+	// A member that has not applied the eviction yet proposes its key.
+	certify := func(id uint64) error {
+		cmd, err := ledger.Certify(&pb.CertifiedMember{Id: id, Generation: 2, Serial: []byte{1}, NotAfter: 1, HostKey: key}, nil, w.clock.now().Unix())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return w.seat(id).Propose(t.Context(), cmd)
+	}
+	if err := certify(4); err != nil { // as on members of earlier versions
+		t.Errorf("below the level: %v", err)
+	}
+	w.settle(m[0])
+	w.wantOpens("below the level", hosts, true, true, false)
+	w.log.level = ledger.HostKeyLevel
+	pkitest.WantError(t, certify(5), ledger.ErrRejected, "evicted host")
+
+	if err := os.Remove(o.HostKeyFile); err != nil {
+		t.Fatal(err)
+	}
+	w.join(w.run(o))
+}
+
+// The host joins again after the eviction was planned, and before it is committed.
+func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel)
+	m := w.hosts(3)
+	again := w.run(w.rejoin(m[2], 4))
+	var c TrustCluster = &proposalHook{seat: w.seat(1), before: func() { w.join(again) }}
+	m[0].cluster.Store(&c)
+	evict(t, m[0], &pb.EvictRequest{Member: 3})
+	wantStanding(t, m[0], ledger.Revoked, "of the new member", again.ring.Load().peer.leaf())
+}
+
+// Members of earlier versions stop at an entry with a field that they do not know.
+func TestEvict_noHostKeysInEntriesBelowTheLevel(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel)
+	m := w.hosts(3)
+	keyed := issueOffline(t, m[1], "root", 0)
+	w.settle(m...)
+	w.log.level = ledger.HostKeyLevel - 1 // as after a restore
+	hook := &proposalHook{seat: w.seat(1)}
+	var c TrustCluster = hook
+	m[0].cluster.Store(&c)
+	renewed := w.log.view.Record(requestWith(t, m[0], keyed, "root").SerialNumber.Bytes()).GetOrigin()
+	if renewed.GetHost().GetKey() != "" || renewed.GetFirst().GetKey() != "" || renewed.GetFirst().GetMember() != 2 {
+		t.Errorf("origin %v", renewed)
+	}
+	evict(t, m[0], &pb.EvictRequest{Member: 3})
+	if i := slices.IndexFunc(hook.changes, func(c *pb.ChangeTrust) bool { return c.GetEviction() != nil }); i < 0 {
+		t.Error("no eviction was proposed")
+	} else if c := hook.changes[i]; len(c.GetEviction().GetAliases())+len(c.GetGeneration().GetEvicted()) > 0 {
+		t.Errorf("proposed %v", c.GetEviction())
+	}
+}
+
+// proposalHook records the changes of trust that a member proposes, and calls before ahead of each.
+type proposalHook struct {
+	seat
+	before  func()
+	changes []*pb.ChangeTrust
+}
+
+func (h *proposalHook) ProposeTrust(ctx context.Context, cmd []byte) error {
+	var c pb.LedgerCommand
+	if err := proto.Unmarshal(cmd, &c); err != nil {
+		return err
+	}
+	if h.changes = append(h.changes, c.GetChangeTrust()); h.before != nil {
+		h.before()
+	}
+	return h.seat.ProposeTrust(ctx, cmd)
+}
