@@ -29,9 +29,16 @@ func staticOf(t *testing.T, world bootstraptest.World) bootstrap.Source {
 	}
 	peers, err := bootstrap.ParseInitialCluster(strings.Join(items, ","))
 	if err != nil {
-		t.Fatal(err)
+		return rejected{err}
 	}
 	return &bootstrap.Static{Peers: peers, Hosts: hostsOf(world.Hosts)}
+}
+
+// rejected is a list that does not parse.
+type rejected struct{ err error }
+
+func (r rejected) Lookup(context.Context, bootstrap.Self) (bootstrap.Answer, error) {
+	return bootstrap.Answer{}, r.err
 }
 
 func TestStatic_conformance(t *testing.T) {
@@ -92,18 +99,5 @@ func TestStatic_compare(t *testing.T) {
 				t.Errorf("error %v, want %s", err, tt.want)
 			}
 		})
-	}
-}
-
-// A name that does not resolve yet is waited for, not refused.
-func TestStatic_unresolvedHostIsPassing(t *testing.T) {
-	peers, err := bootstrap.ParseInitialCluster("m=http://late.example.com:2380")
-	if err != nil {
-		t.Fatal(err)
-	}
-	src := &bootstrap.Static{Peers: peers, Hosts: hostsOf(nil)}
-	_, err = src.Lookup(t.Context(), bootstrap.Self{Name: "m", PeerURLs: []string{"http://192.0.2.1:2380"}})
-	if err == nil || errors.Is(err, bootstrap.ErrRefused) || !strings.Contains(err.Error(), "late.example.com") {
-		t.Errorf("error %v", err)
 	}
 }

@@ -39,6 +39,7 @@ func RunFormingAddresses(t *testing.T, open Opener) {
 }
 
 func runForming(t *testing.T, open Opener, world func(n int) World) {
+	t.Run("listedTwice", func(t *testing.T) { listedTwice(t, open, world(2)) })
 	for seed := range uint64(Rounds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

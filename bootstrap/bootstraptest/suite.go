@@ -22,25 +22,30 @@ type World struct {
 	Peers []bootstrap.Peer
 	// Hosts resolves the names among the peers' hosts.
 	Hosts map[string]netip.Addr
+	// IPv6 has the second address of dual-stack hosts, and Local the addresses of the host that
+	// asks. Only RunOwnHost sets them.
+	IPv6  map[string]netip.Addr
+	Local []netip.Addr
 }
 
 // Maker makes a source with the data of the world. Each case calls it again; it cleans up
-// through t.
+// through t. If it rejects the data, the source's Lookup must return that error.
 type Maker func(t *testing.T, world World) bootstrap.Source
 
 // token is the cluster token of all cases.
 const token = "conformance"
 
 // Run runs the suite.
-func Run(t *testing.T, make Maker) { run(t, make, three) }
+func Run(t *testing.T, make Maker) { run(t, make, func(w World) World { return w }) }
 
 // RunAddresses runs the suite for a source that can list neither names nor ports, such as A and AAAA
 // records. The URL of each peer has its address, and port 2380.
 func RunAddresses(t *testing.T, make Maker) {
-	run(t, make, func() World { return three().byAddress() })
+	run(t, make, World.byAddress)
 }
 
-func run(t *testing.T, make Maker, world func() World) {
+func run(t *testing.T, make Maker, listed func(World) World) {
+	world := func() World { return listed(three()) }
 	t.Run("samePlanForAll", func(t *testing.T) { samePlanForAll(t, make, world()) })
 	t.Run("orderDoesNotCount", func(t *testing.T) { orderDoesNotCount(t, make, world()) })
 	t.Run("singleMember", func(t *testing.T) { singleMember(t, make, world()) })
@@ -49,6 +54,11 @@ func run(t *testing.T, make Maker, world func() World) {
 	t.Run("selfMissing", func(t *testing.T) { selfMissing(t, make, world()) })
 	t.Run("portDiffers", func(t *testing.T) { portDiffers(t, make, world()) })
 	t.Run("schemeDiffers", func(t *testing.T) { schemeDiffers(t, make, world()) })
+	t.Run("ownSpelling", func(t *testing.T) { ownSpelling(t, make, world()) })
+	t.Run("unlistedURL", func(t *testing.T) { unlistedURL(t, make, world()) })
+	t.Run("ownNameUnresolved", func(t *testing.T) { ownNameUnresolved(t, make, world()) })
+	t.Run("emptyList", func(t *testing.T) { emptyList(t, make, world()) })
+	t.Run("peerLimit", func(t *testing.T) { peerLimit(t, make, listed(worldOf(bootstrap.MaxPeers+1))) })
 	t.Run("contextEnds", func(t *testing.T) { contextEnds(t, make, world()) })
 }
 

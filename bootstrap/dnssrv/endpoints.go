@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 )
 
@@ -60,7 +61,9 @@ func endpoints(ctx context.Context, r *Resolver, domain, service, scheme string)
 		if err != nil || record.Port == 0 {
 			continue // "." says that the service is not offered here (RFC 2782)
 		}
-		urls = append(urls, scheme+"://"+net.JoinHostPort(host, strconv.Itoa(int(record.Port))))
+		if u := scheme + "://" + net.JoinHostPort(host, strconv.Itoa(int(record.Port))); !slices.Contains(urls, u) {
+			urls = append(urls, u)
+		}
 	}
 	if len(urls) == 0 {
 		return nil, &LookupError{Name: serviceName(service, domain), Reason: "no record has a host and a port", Err: ErrNotFound}

@@ -55,6 +55,11 @@ func (r *Resolver) LookupSRV(ctx context.Context, service, domain string) ([]SRV
 // hosts file, the loopback addresses for localhost, and DNS. It uses the search list of
 // resolv.conf where libc would. Errors unwrap to ErrNotFound or ErrUnavailable.
 func (r *Resolver) LookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
+	return r.lookupHost(ctx, host, false)
+}
+
+// lookupHost is LookupHost. See policy.strict.
+func (r *Resolver) lookupHost(ctx context.Context, host string, strict bool) ([]netip.Addr, error) {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr.Unmap()}, nil
 	}
@@ -68,26 +73,34 @@ func (r *Resolver) LookupHost(ctx context.Context, host string) ([]netip.Addr, e
 	if name := bare(host); name == "localhost" || strings.HasSuffix(name, ".localhost") { // RFC 6761
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
 	}
-	return r.lookupDNS(ctx, host)
+	return r.lookupDNS(ctx, host, strict)
 }
 
 // lookupDNS resolves a host by DNS alone, trying the search list's names in
 // libc's order.
-func (r *Resolver) lookupDNS(ctx context.Context, host string) ([]netip.Addr, error) {
+func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]netip.Addr, error) {
 	p, err := r.policy(ctx)
 	if err != nil {
 		return nil, err
 	}
+	p.strict = strict
 	var worst error
+	failed := false
 	for _, name := range p.names(host) {
+		given := name == dns.Fqdn(host)
+		if strict && failed && !given {
+			continue
+		}
 		addrs, err := p.addresses(ctx, name)
 		if err == nil {
 			return addrs, nil
 		}
+		// Many private resolvers fail when asked for a top-level domain.
+		failed = failed || undecided(err) && (!given || strings.Contains(host, "."))
 		// One server failure leaves open whether the name exists; without
 		// one, the name as it was given tells most.
 		if worst == nil || !errors.Is(worst, ErrUnavailable) &&
-			(errors.Is(err, ErrUnavailable) || name == dns.Fqdn(host)) {
+			(errors.Is(err, ErrUnavailable) || given) {
 			worst = err
 		}
 		if ctx.Err() != nil {
@@ -112,35 +125,39 @@ func (p policy) names(host string) []string {
 }
 
 // addresses asks for A and AAAA at once. If one query fails or is slow, the
-// addresses from the other one still count.
+// addresses from the other one still count, except as policy.strict says.
 func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
 		records []dns.RR
 		err     error
+		needed  bool
 	}
 	results := make(chan result, 2)
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		go func() {
 			records, err := p.records(ctx, name, qtype)
-			if err == nil {
+			if err == nil && (!p.strict || qtype == dns.TypeA) {
 				time.AfterFunc(addrGrace, cancel) // harmless once the lookup is over
 			}
-			results <- result{records, err}
+			results <- result{records, err, p.strict && qtype == dns.TypeA}
 		}()
 	}
 	var found []netip.Addr
-	var failed error
+	var failed, incomplete error
 	for range 2 {
 		res := <-results
+		if res.needed && undecided(res.err) {
+			incomplete = res.err
+		}
 		found = append(found, addrsOf(res.records)...)
 		if res.err != nil && (failed == nil || errors.Is(res.err, ErrUnavailable)) {
 			failed = res.err
 		}
 	}
-	if len(found) == 0 {
-		return nil, failed
+	if len(found) == 0 || incomplete != nil {
+		return nil, cmp.Or(incomplete, failed)
 	}
 	return inOrder(found), nil
 }

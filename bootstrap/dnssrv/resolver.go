@@ -89,6 +89,10 @@ type policy struct {
 	timeout  time.Duration // for one server's answer
 	attempts int           // rounds over all servers
 	conf     *resolvConf
+	// strict is for discovery, where a failure must not change the answer. It ends the search list,
+	// as in Resolver.search. AAAA records do not replace A records that are unknown, because a
+	// member would take its IPv6 address permanently.
+	strict bool
 }
 
 func (r *Resolver) policy(ctx context.Context) (policy, error) {

@@ -75,3 +75,47 @@ func TestSearch_srvRecords(t *testing.T) {
 		t.Errorf("a member with TLS finds plaintext records: %v", err)
 	}
 }
+
+// A failed query does not change which hosts a name lists.
+func TestLookupPublished_failureIsNotAbsence(t *testing.T) {
+	t.Parallel()
+	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+		switch q := query.Question[0]; {
+		case q.Name == "kv.", strings.HasSuffix(q.Name, ".down."), q.Name == "no-a.test." && q.Qtype == dns.TypeA,
+			q.Name == "no-aaaa.test." && q.Qtype == dns.TypeAAAA:
+			says(t, dns.RcodeServerFailure)(w, query)
+		case strings.HasSuffix(q.Name, ".refused."):
+			says(t, dns.RcodeRefused)(w, query)
+		default:
+			says(t, dns.RcodeSuccess, q.Name+" 5 IN A 192.0.2.1", q.Name+" 5 IN AAAA 2001:db8::1")(w, query)
+		}
+	})
+	for _, c := range []struct {
+		search, name string
+		want         int
+	}{
+		{"down test", "kv", 0},
+		{"refused test", "kv", 2},
+		{"test\noptions ndots:0", "kv", 2},
+		{"down\noptions ndots:5", "kv.test", 2},
+		{"test", "no-a.test.", 0},
+		{"test", "no-aaaa.test.", 1},
+	} {
+		r := configured(t, "", "search "+c.search+"\n", server.addr)
+		if got, err := r.LookupPublished(t.Context(), c.name); len(got) != c.want || errors.Is(err, ErrUnavailable) != (c.want == 0) {
+			t.Errorf("%s in %s: got %v, %v", c.name, c.search, got, err)
+		}
+		if _, err := r.LookupHost(t.Context(), c.name); err != nil {
+			t.Errorf("%s in %s cannot be dialed: %v", c.name, c.search, err)
+		}
+	}
+}
+
+func TestClientEndpoints_listedTwice(t *testing.T) {
+	t.Parallel()
+	server := misbehave(t, says(t, dns.RcodeSuccess,
+		"_etcd-client._tcp.example.com. 5 IN SRV 0 0 2379 a.example.com.", "_etcd-client._tcp.example.com. 5 IN SRV 1 0 2379 A.example.com."))
+	if found, err := ClientEndpoints(t.Context(), asking(t, server.addr), "example.com", ""); err != nil || len(found.Plain) != 1 {
+		t.Errorf("got %+v, %v", found, err)
+	}
+}

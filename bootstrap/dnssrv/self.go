@@ -145,9 +145,10 @@ func (s *Source) localAddrs() ([]netip.Addr, error) {
 
 // LookupPublished returns the addresses by which others know a host. Many systems list their
 // own name in the hosts file with a loopback address (Debian: 127.0.1.1). In that case it uses
-// the answer of DNS.
+// the answer of DNS. Unlike LookupHost, it does not continue with other search domains, or with only
+// the AAAA records, after a timeout or SERVFAIL.
 func (r *Resolver) LookupPublished(ctx context.Context, host string) ([]netip.Addr, error) {
-	addrs, err := r.LookupHost(ctx, host)
+	addrs, err := r.lookupHost(ctx, host, true)
 	if err != nil || host == "localhost" || !allLoopback(addrs) {
 		return addrs, err
 	}
@@ -155,7 +156,7 @@ func (r *Resolver) LookupPublished(ctx context.Context, host string) ([]netip.Ad
 	if err != nil || len(hosts[bare(host)]) == 0 {
 		return addrs, nil // a literal, or DNS's own answer
 	}
-	if published, err := r.lookupDNS(ctx, host); err == nil {
+	if published, err := r.lookupDNS(ctx, host, true); err == nil {
 		return published, nil
 	}
 	return addrs, nil

@@ -32,6 +32,9 @@ func recordsOf(t *testing.T, world bootstraptest.World) (records []Record) {
 			t.Fatal(err)
 		}
 		records = append(records, Record{Host: u.Hostname(), Addr: world.Hosts[u.Hostname()], Service: plainService, Port: uint16(port)})
+		if addr, ok := world.IPv6[u.Hostname()]; ok {
+			records = append(records, Record{Host: u.Hostname(), Addr: addr})
+		}
 	}
 	return records
 }
@@ -39,6 +42,16 @@ func recordsOf(t *testing.T, world bootstraptest.World) (records []Record) {
 func TestSource_conformance(t *testing.T) {
 	bootstraptest.Run(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
 		return &Source{Resolver: asking(t, serve(t, recordsOf(t, world)...).Addr()), Domain: "example.com"}
+	})
+}
+
+func TestSource_ownHost(t *testing.T) {
+	bootstraptest.RunOwnHost(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
+		var local []string
+		for _, addr := range world.Local {
+			local = append(local, addr.String())
+		}
+		return &Source{Resolver: asking(t, serve(t, recordsOf(t, world)...).Addr()), Domain: "example.com", Interfaces: hostWith(local...)}
 	})
 }
 
@@ -352,19 +365,6 @@ func TestSource_unusableRecords(t *testing.T) {
 	}
 }
 
-func TestSource_tooManyRecords(t *testing.T) {
-	t.Parallel()
-	var records []Record
-	for i := range bootstrap.MaxPeers + 1 {
-		records = append(records, member(fmt.Sprintf("m%d", i), "192.0.2.1", 2380))
-	}
-	_, err := find(t, &Source{Secure: true}, bootstrap.Self{}, records...)
-	if !errors.Is(err, bootstrap.ErrRefused) {
-		t.Errorf("not refused: %v", err)
-	}
-	contains(t, err, "_etcd-server-ssl._tcp.example.com has 65 records; the maximum is 64")
-}
-
 // Loopback identifies nobody by itself, but is fine where the URL is stated.
 func TestSource_loopback(t *testing.T) {
 	t.Parallel()
@@ -450,13 +450,6 @@ func TestSource_letterCase(t *testing.T) {
 	if plans[0] != plans[1] || plans[1] != plans[2] {
 		t.Errorf("plans differ: %v", plans)
 	}
-}
-
-func TestSource_urlWithoutRecord(t *testing.T) {
-	t.Parallel()
-	stated := bootstrap.Self{PeerURLs: []string{"https://infra1.example.com:2380", "https://infra1.example.com:7001"}}
-	_, err := find(t, &Source{Secure: true}, stated, threeMembers()...)
-	contains(t, err, "--initial-advertise-peer-urls has https://infra1.example.com:7001, which no record of _etcd-server-ssl._tcp.example.com lists")
 }
 
 func TestSource_schemeMismatch(t *testing.T) {

@@ -26,6 +26,9 @@ func recordsOf(world bootstraptest.World) (records []dnssrv.Record) {
 		host := p.Name + ".example.com"
 		addr := world.Hosts[host]
 		records = append(records, dnssrv.Record{Host: host, Addr: addr}, dnssrv.Record{Host: sharedName, Addr: addr})
+		if addr, ok := world.IPv6[host]; ok {
+			records = append(records, dnssrv.Record{Host: host, Addr: addr}, dnssrv.Record{Host: sharedName, Addr: addr})
+		}
 	}
 	return records
 }
@@ -110,10 +113,30 @@ func printing(t *testing.T, world bootstraptest.World) bootstrap.Source {
 		line += " '" + u.Host + "'"
 	}
 	_, hosts := serve(t, world)
-	return sourceOf(Command(line), hosts)
+	source := sourceOf(Command(line), hosts)
+	source.Local = func() []netip.Addr { return world.Local }
+	return source
 }
 
 func TestCommand_conformance(t *testing.T) { bootstraptest.Run(t, printing) }
+
+func TestCommand_forming(t *testing.T) {
+	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
+		source := printing(t, world)
+		return bootstraptest.Place{Source: func(*testing.T) bootstrap.Source { return source }}
+	})
+}
+
+func TestCommand_ownHost(t *testing.T) { bootstraptest.RunOwnHost(t, printing) }
+
+func TestDNS_ownHost(t *testing.T) {
+	bootstraptest.RunOwnHost(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
+		_, hosts := serve(t, world)
+		source := sourceOf(DNS(hosts, sharedName), hosts)
+		source.Local = func() []netip.Addr { return world.Local }
+		return source
+	})
+}
 
 func TestSource_findsItself(t *testing.T) {
 	for _, tt := range []struct{ list, local, want string }{

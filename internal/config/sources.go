@@ -2,8 +2,10 @@ package config
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -119,7 +121,15 @@ func staticSource(c Config, r *dnssrv.Resolver, joining bool) (bootstrap.Source,
 	if err != nil {
 		return nil, err
 	}
-	return &bootstrap.Static{Peers: peers, Hosts: r.LookupHost}, nil
+	// A host's own name may have a loopback address in the hosts file, and another one in DNS.
+	return &bootstrap.Static{Peers: peers, Hosts: func(ctx context.Context, host string) ([]netip.Addr, error) {
+		addrs, err := r.LookupHost(ctx, host)
+		if err == nil && addrs[0].IsLoopback() {
+			published, _ := r.LookupPublished(ctx, host)
+			addrs = append(addrs, published...)
+		}
+		return addrs, err
+	}}, nil
 }
 
 // urlPeers is the source for --discovery: members register at a discovery service.
