@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"time"
 	"unicode"
+
+	"github.com/conclave-kv/conclave/internal/textfile"
 )
 
 const (
@@ -16,7 +18,7 @@ const (
 	maxErrorText = 300
 )
 
-// Command lists the words that a shell command prints. Spaces, commas and lines separate them.
+// Command lists the words that a shell command prints.
 // Errors do not contain the command, which may have credentials.
 func Command(line string) List {
 	return func(ctx context.Context) ([]string, error) {
@@ -37,8 +39,19 @@ func Command(line string) List {
 		case stdout.truncated:
 			return nil, fmt.Errorf("the command printed more than %d KiB", maxOutput>>10)
 		}
-		return strings.FieldsFunc(string(stdout.data), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }), nil
+		return words(stdout.data), nil
 	}
+}
+
+// words splits a text file without its comments. Quotes separate words too, so that a JSON array
+// becomes its elements and brackets.
+func words(output []byte) (list []string) {
+	for line := range strings.Lines(textfile.Plain(textfile.Text(output))) {
+		list = append(list, strings.FieldsFunc(textfile.WithoutComment(line), func(r rune) bool {
+			return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r)
+		})...)
+	}
+	return list
 }
 
 // prefix keeps the beginning of what is written to it.

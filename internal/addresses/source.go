@@ -17,7 +17,7 @@ import (
 // PeerPort is the port of an address that has none.
 const PeerPort = "2380"
 
-// A List returns hosts, each with an optional port.
+// A List returns hosts, each with an optional scheme and port.
 type List func(context.Context) ([]string, error)
 
 // Source is a bootstrap.Source in which each address is a peer.
@@ -62,8 +62,12 @@ func Split(address string) (host, port string) {
 	return strings.Trim(address, "[]"), ""
 }
 
-// validHost matches host names and IP addresses. URLs also allow quotes, which a command may print.
+// validHost matches host names and IP addresses. URLs allow more characters.
 var validHost = regexp.MustCompile(`^[a-z0-9._:-]+$`)
+
+// noHost matches the punctuation of JSON and YAML lists, and what the AWS CLI, jq and kubectl print
+// for an instance without an address.
+var noHost = regexp.MustCompile(`^(?i)[][]*(-*|(none|null|<none>)(:\d+)?)[][]*$`)
 
 // entry is one listed address.
 type entry struct{ host, port, url string }
@@ -101,7 +105,16 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 		return nil, err
 	}
 	var entries []entry
-	for i, item := range list {
+	for _, item := range list {
+		if scheme, rest, isURL := strings.Cut(item, "://"); isURL && rest != "" {
+			if !strings.EqualFold(scheme, s.Scheme) {
+				return nil, fmt.Errorf("item %d is a URL with another scheme than %s://, which the peers use; list only the host and port", len(entries)+1, s.Scheme)
+			}
+			item = strings.TrimSuffix(rest, "/")
+		}
+		if noHost.MatchString(item) {
+			continue
+		}
 		host, port := Split(item)
 		e := entry{host: strings.ToLower(strings.TrimSuffix(host, ".")), port: cmp.Or(port, PeerPort)}
 		if addr, err := netip.ParseAddr(host); err == nil {
@@ -110,7 +123,7 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 		urls, err := bootstrap.ParseURLs("", []string{s.Scheme + "://" + net.JoinHostPort(e.host, e.port)})
 		if err != nil || !validHost.MatchString(e.host) || bootstrap.CheckName(e.name()) != nil {
 			// The text is not quoted, because a command that fails may print anything.
-			return nil, fmt.Errorf("item %d is not a host with an optional port, such as 10.0.0.1 or 10.0.0.1:2380", i+1)
+			return nil, fmt.Errorf("item %d is not a host with an optional port, such as 10.0.0.1 or 10.0.0.1:2380", len(entries)+1)
 		}
 		e.url = urls[0]
 		entries = append(entries, e)
