@@ -62,7 +62,7 @@ func (d *Daemon) useBuiltInCA() error {
 	if d.host.Config.DNSDomain != "" {
 		serverHosts = append(append(serverHosts, d.host.Config.DNSDomain), d.dnsHosts()...)
 	}
-	serverHosts = append(serverHosts, d.host.Config.ServerCertHosts...)
+	serverHosts = append(serverHosts, config.ExtraServerHosts(d.host.Config, serverHosts)...)
 	o.PeerHosts = append(certificate.HostsOf(d.host.ID.PeerURLs...), d.dnsHosts()...)
 	o.ServerHosts, o.Lifetime = serverHosts, d.host.Config.CertificateLifetime
 	o.Known, o.Members = d.knownMember, d.clusterMembers

@@ -5,5 +5,5 @@
 // Such a list does not say how many hosts there will be, and may change between two lookups. Package
 // formation decides which of the hosts found a cluster.
 //
-// Goroutines: none. Watcher.Run works in its caller's.
+// Goroutines: WithoutUnreachableFamily waits for those that it starts. Watcher.Run works in its caller's.
 package addresses

@@ -85,7 +85,7 @@ func (s *Session) findAddresses(ctx context.Context, resolver *dnssrv.Resolver) 
 	if s.hasCertificates() || !s.TLS.InsecureTransport || s.TLS.InsecureSkipVerify || !s.CLI.Bool("insecure-discovery") {
 		scheme = "https://"
 	}
-	for _, address := range list {
+	for _, address := range addresses.WithoutUnreachableFamily(ctx, list) {
 		s.Endpoints = append(s.Endpoints, scheme+address)
 	}
 	s.Dialer = resolver.DialContext
