@@ -1,0 +1,36 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"strings"
+)
+
+// commandHost is a Host that can examine --discovery-exec.
+type commandHost interface {
+	// InheritedVariables names the variables for S3 backups that the command inherits. If there are
+	// any, it runs the command, and returns an error unless that lists hosts.
+	InheritedVariables(context.Context) ([]string, error)
+}
+
+// discoveryCommand finds a cloud CLI that uses the identity or the endpoint of the backups. They may
+// be shared on purpose, so a command that works only gets a note.
+func discoveryCommand(ctx context.Context, h Host) (f Finding) {
+	host, ok := h.(commandHost)
+	if !ok {
+		return Finding{Skipped: "this host does not report its discovery command"}
+	}
+	names, err := host.InheritedVariables(ctx)
+	advice := `the command inherits the AWS variables for backups; if it calls AWS with another identity, start it with "unset ` + strings.Join(names, " ") + `;"`
+	switch {
+	case len(names) == 0:
+		f.Note = "no command inherits AWS variables for backups"
+	case errors.Is(err, context.DeadlineExceeded):
+		f.Unknown = err.Error() + "; " + advice
+	case err != nil:
+		f.add("%v; %s", err, advice)
+	default:
+		f.Note = advice
+	}
+	return f
+}
