@@ -16,17 +16,17 @@ import (
 )
 
 // orderCertificate starts to order the certificate of the client port, if that is configured.
-func (d *Daemon) orderCertificate() error {
-	a := d.host.Config.ClientTLS.ACME
+func (sec *security) orderCertificate() error {
+	a := sec.host.Config.ClientTLS.ACME
 	if a.Directory == "" {
 		return nil
 	}
 	o := acme.Options{
 		Directory: a.Directory, CAFile: a.CAFile, Email: a.Email, EABFile: a.EABFile, Challenge: a.Challenge, Listen: config.ChallengeAddr(a),
-		Dir: filepath.Join(d.host.Dir.Path, "acme"), Now: d.host.Now, Log: d.log,
+		Dir: filepath.Join(sec.host.Dir.Path, "acme"), Now: sec.host.Now, Log: sec.log,
 	}
 	if len(a.Hosts) == 0 {
-		a.Hosts = certificate.HostsOf(d.host.ID.ClientURLs...)
+		a.Hosts = certificate.HostsOf(sec.host.ID.ClientURLs...)
 	}
 	for _, h := range a.Hosts { // remove duplicates, as in certificates
 		if h = strings.ToLower(strings.TrimSuffix(h, ".")); !slices.Contains(o.Hosts, h) {
@@ -36,17 +36,17 @@ func (d *Daemon) orderCertificate() error {
 	if len(o.Hosts) == 0 {
 		return errors.New("--acme-directory: no host name for the certificate; set --acme-hosts, or use a host name in --advertise-client-urls")
 	}
-	if err := tryListen(d.ctx, o.Listen); err != nil && a.Listen != "" {
+	if err := tryListen(sec.ctx, o.Listen); err != nil && a.Listen != "" {
 		return fmt.Errorf("--listen-acme %s: %w; specify an address and port that this process can listen on", a.Listen, err)
 	} else if err != nil { // an ACME server that has authorized the names in advance needs no port
-		d.log.Warn().Err(err).Msg("cannot listen for ACME challenges, so orders and renewals that need one will fail; set --listen-acme")
+		sec.log.Warn().Err(err).Msg("cannot listen for ACME challenges, so orders and renewals that need one will fail; set --listen-acme")
 	}
 	cert, err := acme.New(o)
 	if err != nil {
 		return err
 	}
-	d.host.ACME = cert
-	d.work.Go(func() { cert.Run(d.ctx) })
+	sec.host.ACME = cert
+	sec.work.Go(func() { cert.Run(sec.ctx) })
 	return nil
 }
 

@@ -18,25 +18,25 @@ import (
 )
 
 // watchDiscovery starts the lookups of a member that keeps using discovery after its first start.
-func (d *Daemon) watchDiscovery(context.Context) (err error) {
-	if !config.UsesConsent(d.host.Config) {
+func (a *attempt) watchDiscovery(context.Context) (err error) {
+	if !config.UsesConsent(a.host.Config) {
 		return nil
 	}
-	id := d.host.ID
-	if d.discovered, err = d.host.Watcher(bootstrap.Self{Name: id.Name, ClientURLs: id.ClientURLs, PeerURLs: id.PeerURLs}); err != nil {
+	id := a.host.ID
+	if a.discovered, err = a.host.Watcher(bootstrap.Self{Name: id.Name, ClientURLs: id.ClientURLs, PeerURLs: id.PeerURLs}); err != nil {
 		return err
 	}
-	d.work.Go(func() { d.discovered.Run(d.ctx) })
+	a.work.Go(func() { a.discovered.Run(a.ctx) })
 	return nil
 }
 
 // autopilotOptions is nil without --autopilot.
-func (d *Daemon) autopilotOptions() *autopilot.Options {
-	if !d.host.Config.Autopilot {
+func (a *attempt) autopilotOptions() *autopilot.Options {
+	if !a.host.Config.Autopilot {
 		return nil
 	}
-	return &autopilot.Options{Seed: int(d.host.Config.ClusterSize), Discover: func() ([]string, error) {
-		urls, err := d.discovered.URLs()
+	return &autopilot.Options{Seed: int(a.host.Config.ClusterSize), Discover: func() ([]string, error) {
+		urls, err := a.discovered.URLs()
 		if errors.Is(err, addresses.ErrNoAnswer) {
 			err = autopilot.ErrLooking
 		}
@@ -45,37 +45,37 @@ func (d *Daemon) autopilotOptions() *autopilot.Options {
 }
 
 // recordActions returns the function that counts and audits automatic changes.
-func (d *Daemon) recordActions() func(autopilot.Action) {
+func (a *attempt) recordActions() func(autopilot.Action) {
 	actions := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "conclave_autopilot_actions_total", Help: "Number of automatic membership changes and leadership transfers that this member has made as the leader.",
 	}, []string{"action"})
 	for _, kind := range []autopilot.Kind{autopilot.Add, autopilot.Promote, autopilot.Remove, autopilot.Transfer} {
 		actions.WithLabelValues(string(kind))
 	}
-	d.registry.MustRegister(actions, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	a.registry.MustRegister(actions, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "conclave_autopilot_target_size", Help: "Number of voters that autopilot keeps, or 0 if none is set.",
-	}, func() float64 { return float64(d.table.Load().View().Members.Size()) }))
-	return func(a autopilot.Action) {
-		actions.WithLabelValues(string(a.Kind)).Inc()
-		if !d.audit.Records(audit.Denied) { // at every level but none
+	}, func() float64 { return float64(a.table.Load().View().Members.Size()) }))
+	return func(action autopilot.Action) {
+		actions.WithLabelValues(string(action.Kind)).Inc()
+		if !a.audit.Records(audit.Denied) { // at every level but none
 			return
 		}
-		d.audit.Add(&audit.Record{
+		a.audit.Add(&audit.Record{
 			Time: time.Now(), Proof: audit.NoProof, Method: "/conclave.Member/Autopilot", Decision: audit.Allowed, Code: "OK",
 			Target: audit.Target{Facts: []audit.Fact{
-				{Name: "action", Value: string(a.Kind)}, {Name: "id", Value: hex(a.Member.ID)}, {Name: "name", Value: a.Name()}, {Name: "reason", Value: a.Reason},
+				{Name: "action", Value: string(action.Kind)}, {Name: "id", Value: hex(action.Member.ID)}, {Name: "name", Value: action.Name()}, {Name: "reason", Value: action.Reason},
 			}},
 		})
 	}
 }
 
 // whyStandby tells a host that asks to join why it has to wait. Only the leader knows that.
-func (d *Daemon) whyStandby(m *member.Member, name string) string {
+func (a *attempt) whyStandby(m *member.Member, name string) string {
 	switch report := m.AutopilotReport(); {
-	case m.Leader() != d.host.ID.MemberID:
+	case m.Leader() != a.host.ID.MemberID:
 		return ""
 	case report == nil:
-		return "the leader, " + d.host.ID.Name + ", runs without --autopilot"
+		return "the leader, " + a.host.ID.Name + ", runs without --autopilot"
 	case strings.HasPrefix(report.GetWaiting(), name+" "):
 		return "this host is a standby: " + report.GetWaiting()
 	}
@@ -92,13 +92,14 @@ func reserveMemberID(peerURLs []string) (urls []string, id uint64, err error) {
 
 // requestJoin passes the holder of a valid join token to autopilot. It returns why the holder has to
 // wait, or "" if autopilot will never add it.
-func (d *Daemon) requestJoin(id uint64, name string, peerURLs []string) string {
-	m := d.running.Load()
+func (a *attempt) requestJoin(id uint64, name string, peerURLs []string) string {
+	m := a.running.Load()
 	if m == nil || m.View().Members.Removed(id) {
 		return ""
 	}
-	m.RequestJoin(autopilot.Host{ID: id, Name: name, PeerURLs: peerURLs})
-	if why := d.whyStandby(m, name); why != "" {
+	valid := func() bool { return m.View().Ledger.HasUsableToken(id, a.host.Now().Unix()) }
+	m.RequestJoin(autopilot.Host{ID: id, Name: name, PeerURLs: peerURLs, Valid: valid})
+	if why := a.whyStandby(m, name); why != "" {
 		return why
 	}
 	return "waiting for the leader to add this host"

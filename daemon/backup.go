@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/shipper"
 	"github.com/conclave-kv/conclave/internal/wait"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -25,26 +27,33 @@ import (
 // backupQueryTimeout bounds how long the other members may take to report their newest backup.
 const backupQueryTimeout = 5 * time.Second
 
+// backups has this member's scheduled and continuous backups.
+type backups struct {
+	*attempt
+	shipper    atomic.Pointer[shipper.Shipper]                               // nil without --backup-continuous
+	takeBackup func(context.Context) (*conclavepb.TakeBackupResponse, error) // nil without --backup-to
+}
+
 // startBackups makes this member take backups once it serves clients, if --backup-to is set.
-func (d *Daemon) startBackups(context.Context) error {
-	if d.host.Config.BackupTo == "" {
+func (b *backups) startBackups(context.Context) error {
+	if b.host.Config.BackupTo == "" {
 		return nil
 	}
-	o, err := config.BackupOptions(d.host.Config)
+	o, err := config.BackupOptions(b.host.Config)
 	if err != nil {
 		return err
 	}
-	if o.Dir, err = filepath.Abs(d.host.Dir.BackupPath()); err != nil { // the log names the files there
+	if o.Dir, err = filepath.Abs(b.host.Dir.BackupPath()); err != nil { // the log names the files there
 		return err
 	}
-	o.Cluster, o.ID, o.Now, o.Log = d.host.ID.ClusterID, d.host.ID.MemberID, d.host.Now, d.log
-	o.Incarnation = func() string { return d.member.View().Incarnation }
-	keeper, err := d.newKeeper(o)
+	o.Cluster, o.ID, o.Now, o.Log = b.host.ID.ClusterID, b.host.ID.MemberID, b.host.Now, b.log
+	o.Incarnation = func() string { return b.member.View().Incarnation }
+	keeper, err := b.newKeeper(o)
 	if err != nil {
 		return err
 	}
 	if !o.Own {
-		d.mesh.Handle(kindBackup, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
+		b.mesh.Handle(kindBackup, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 			g, err := decodeBackup(payload)
 			if err != nil {
 				return nil, err
@@ -52,39 +61,39 @@ func (d *Daemon) startBackups(context.Context) error {
 			return proto.Marshal(encodeBackup(keeper.Heard(g)))
 		})
 	}
-	d.member.ReportBackups(func() *conclavepb.BackupReport {
+	b.member.ReportBackups(func() *conclavepb.BackupReport {
 		r := backupReport(keeper.Stats(), o)
-		r.Continuous = d.continuousReport()
+		r.Continuous = b.continuousReport()
 		return r
 	})
-	d.registerBackups(keeper, o.Every)
-	d.serveTake(keeper, o.Own)
-	ctx, cancel := context.WithCancel(d.ctx)
-	d.runBackups(ctx, cancel, "backups", keeper.Run)
+	b.registerBackups(keeper, o.Every)
+	b.serveTake(keeper, o.Own)
+	ctx, cancel := context.WithCancel(b.ctx)
+	b.runBackups(ctx, cancel, "backups", keeper.Run)
 	return nil
 }
 
 // runBackups calls run once this member serves clients, and cancel when it shuts down.
-func (d *Daemon) runBackups(ctx context.Context, cancel func(), what string, run func(context.Context)) {
+func (b *backups) runBackups(ctx context.Context, cancel func(), what string, run func(context.Context)) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		select {
-		case <-d.ready:
-			d.awaitIncarnation(ctx)
+		case <-b.ready:
+			b.awaitIncarnation(ctx)
 			run(ctx)
 		case <-ctx.Done():
 		}
 	}()
-	d.onCloseIndependent(what, func() { cancel(); <-ended })
+	b.onCloseIndependent(what, func() { cancel(); <-ended })
 }
 
 // checkBackups refuses to start with a destination that can never work.
-func (d *Daemon) checkBackups(ctx context.Context) error {
-	if d.host.Config.BackupTo == "" {
+func (b *backups) checkBackups(ctx context.Context) error {
+	if b.host.Config.BackupTo == "" {
 		return nil
 	}
-	o, err := config.BackupOptions(d.host.Config)
+	o, err := config.BackupOptions(b.host.Config)
 	if err != nil {
 		return err
 	}
@@ -99,13 +108,13 @@ const incarnationTimeout = 5 * time.Second
 
 // awaitIncarnation gives a new cluster the time to commit its incarnation ID, which it does as soon
 // as all founding members have started. Without it the backup is taken anyway.
-func (d *Daemon) awaitIncarnation(ctx context.Context) {
-	if d.member.View().Level > fsm.FirstLevel && (d.ranBefore || d.host.ID.Joining) {
+func (b *backups) awaitIncarnation(ctx context.Context) {
+	if b.member.View().Level > fsm.FirstLevel && (b.ranBefore || b.host.ID.Joining) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, incarnationTimeout)
 	defer cancel()
-	for d.member.View().Incarnation == "" {
+	for b.member.View().Incarnation == "" {
 		if !wait.For(ctx, 10*time.Millisecond) {
 			return
 		}
@@ -113,27 +122,27 @@ func (d *Daemon) awaitIncarnation(ctx context.Context) {
 }
 
 // backupSource gives package backup access to this member.
-type backupSource struct{ d *Daemon }
+type backupSource struct{ *attempt }
 
 func (s backupSource) Leads() (bool, <-chan struct{}) {
-	changed := s.d.member.LeaderChanged()
-	return s.d.member.Leader() == s.d.host.ID.MemberID, changed
+	changed := s.member.LeaderChanged()
+	return s.member.Leader() == s.host.ID.MemberID, changed
 }
 
 func (s backupSource) Save(ctx context.Context, path string) (int64, error) {
-	found, err := s.d.member.SaveSnapshot(ctx, path)
+	found, err := s.member.SaveSnapshot(ctx, path)
 	return found.StoreRevision, err
 }
 
 func (s backupSource) Try(ctx context.Context, path, dir string) error {
-	err := s.d.member.TrySnapshot(ctx, path, dir)
+	err := s.member.TrySnapshot(ctx, path, dir)
 	if errors.Is(err, member.ErrSnapshotDiffers) {
 		return fmt.Errorf("%w: %w", backup.ErrDiffers, err)
 	}
 	return err
 }
 
-func (s backupSource) Stored(g backup.Good) { s.d.member.BackedUp(g.At) }
+func (s backupSource) Stored(g backup.Good) { s.member.BackedUp(g.At) }
 
 // Tell asks all members at once. A member that does not respond counts as knowing no backup.
 // Older versions do not know the request.
@@ -159,12 +168,12 @@ func (s backupSource) askAll(ctx context.Context, kind mesh.Kind, payload []byte
 	ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
-	for _, m := range s.d.member.View().Members.All() {
-		if m.ID == s.d.host.ID.MemberID {
+	for _, m := range s.member.View().Members.All() {
+		if m.ID == s.host.ID.MemberID {
 			continue
 		}
 		asked.Go(func() {
-			if answer, err := s.d.mesh.Call(ctx, m.ID, kind, payload); err == nil {
+			if answer, err := s.mesh.Call(ctx, m.ID, kind, payload); err == nil {
 				use(answer)
 			}
 		})
@@ -206,7 +215,7 @@ func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
 	return r
 }
 
-func (d *Daemon) registerBackups(k *backup.Keeper, every time.Duration) {
+func (b *backups) registerBackups(k *backup.Keeper, every time.Duration) {
 	gauge := func(name, help string, of func(backup.Stats) float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return of(k.Stats()) })
 	}
@@ -216,7 +225,7 @@ func (d *Daemon) registerBackups(k *backup.Keeper, every time.Duration) {
 		}
 		return float64(time.Now().Add(-time.Since(at)).UnixMilli()) / 1000 // the clock may have been set since
 	}
-	d.registry.MustRegister(
+	b.registry.MustRegister(
 		gauge("conclave_backup_interval_seconds", "Configured interval between backups (--backup-every).", func(backup.Stats) float64 { return every.Seconds() }),
 		gauge("conclave_backup_last_success_timestamp_seconds", "Unix time of the newest successful backup known to this member, or 0 if there is none.", func(s backup.Stats) float64 { return stamp(s.Last.At) }),
 		gauge("conclave_backup_last_size_bytes", "Size of the newest successful backup.", func(s backup.Stats) float64 { return float64(s.Last.Size) }),

@@ -23,9 +23,9 @@ import (
 const segmentLevel = 6
 
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.
-func (d *Daemon) newKeeper(o backup.Options) (*backup.Keeper, error) {
-	source := backupSource{d}
-	if o.Member = source; !d.host.Config.BackupContinuous {
+func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
+	source := backupSource{b.attempt}
+	if o.Member = source; !b.host.Config.BackupContinuous {
 		return backup.New(o), nil
 	}
 	store, err := segment.StoreOf(o.Store)
@@ -34,14 +34,14 @@ func (d *Daemon) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	}
 	log := &segmentSource{backupSource: source}
 	s := shipper.New(shipper.Options{
-		Store: store, Member: log, Own: o.Own, MaxLoss: config.BackupMaxLoss(d.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
+		Store: store, Member: log, Own: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
 		TrialSpan: min(o.Every/6, 10*time.Minute),
-		Dir:       filepath.Join(filepath.Dir(o.Dir), "segments"), Cluster: o.Cluster, ID: o.ID, Log: d.log,
+		Dir:       filepath.Join(filepath.Dir(o.Dir), "segments"), Cluster: o.Cluster, ID: o.ID, Log: b.log,
 	})
 	o.Member = continuedSource{source, s}
 	log.keeper = backup.New(o)
 	if !o.Own {
-		d.mesh.Handle(kindSegments, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
+		b.mesh.Handle(kindSegments, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 			var p shipper.Progress
 			if _, err := binary.Decode(payload, binary.BigEndian, &p); err != nil {
 				return nil, err
@@ -49,19 +49,19 @@ func (d *Daemon) newKeeper(o backup.Options) (*backup.Keeper, error) {
 			return binary.Append(nil, binary.BigEndian, s.Heard(p))
 		})
 	}
-	d.shipper.Store(s)
-	d.registerShipper(s)
+	b.shipper.Store(s)
+	b.registerShipper(s)
 	// It runs until the client port is closed, so that its last segment has all changes.
-	ctx, cancel := context.WithCancel(context.WithoutCancel(d.ctx))
-	d.runBackups(ctx, cancel, "continuous backup", s.Run)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(b.ctx))
+	b.runBackups(ctx, cancel, "continuous backup", s.Run)
 	return log.keeper, nil
 }
 
 // retainForBackup is raftstore.Config.Retain.
-func (d *Daemon) retainForBackup() uint64 {
-	if s := d.shipper.Load(); s != nil {
+func (b *backups) retainForBackup() uint64 {
+	if s := b.shipper.Load(); s != nil {
 		return s.Retain()
-	} else if d.host.Config.BackupContinuous {
+	} else if b.host.Config.BackupContinuous {
 		return 1
 	}
 	return 0
@@ -92,7 +92,7 @@ type segmentSource struct {
 }
 
 func (s *segmentSource) Applied() (at segment.Position, incarnation string) {
-	view := s.d.member.View()
+	view := s.member.View()
 	if view.Level >= segmentLevel {
 		incarnation = view.Incarnation
 	}
@@ -100,13 +100,13 @@ func (s *segmentSource) Applied() (at segment.Position, incarnation string) {
 }
 
 func (s *segmentSource) Sync(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.d.host.Config.RequestTimeout())
+	ctx, cancel := context.WithTimeout(ctx, s.host.Config.RequestTimeout())
 	defer cancel()
-	return s.d.node.ReadIndex(ctx)
+	return s.node.ReadIndex(ctx)
 }
 
 func (s *segmentSource) Entry(index uint64) (segment.Entry, error) {
-	e, ok, err := s.d.node.AppliedEntry(index)
+	e, ok, err := s.node.AppliedEntry(index)
 	if !ok && err == nil {
 		err = shipper.ErrTruncated
 	}
@@ -118,7 +118,7 @@ func (*segmentSource) Quiet(e segment.Entry) bool { return e.Type != 0 || fsm.Qu
 func (s *segmentSource) Base() uint64 { return s.keeper.Stats().Last.Name.Index }
 
 func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Reader, segments segment.Run) error {
-	want, err := s.d.machine.HashKVThrottled(segments.End().Revision, wait.HalfSpeed(ctx)) // first, because a compaction may come
+	want, err := s.machine.HashKVThrottled(segments.End().Revision, wait.HalfSpeed(ctx)) // first, because a compaction may come
 	if err != nil {
 		return err
 	}
@@ -143,27 +143,27 @@ func (s *segmentSource) Exchange(ctx context.Context, own shipper.Progress) (all
 }
 
 // continuousReport returns nil without --backup-continuous.
-func (d *Daemon) continuousReport() *conclavepb.ContinuousReport {
-	shipping := d.shipper.Load()
+func (b *backups) continuousReport() *conclavepb.ContinuousReport {
+	shipping := b.shipper.Load()
 	if shipping == nil {
 		return nil
 	}
 	s := shipping.Stats()
 	return &conclavepb.ContinuousReport{
-		MaxLossSeconds: config.BackupMaxLoss(d.host.Config).Seconds(), Shipping: s.Shipping, LagSeconds: s.Lag.Seconds(),
+		MaxLossSeconds: config.BackupMaxLoss(b.host.Config).Seconds(), Shipping: s.Shipping, LagSeconds: s.Lag.Seconds(),
 		Revision: s.Revision, Failure: s.Failure, UpkeepFailure: s.Upkeep, Damage: s.Damage,
 	}
 }
 
-func (d *Daemon) registerShipper(s *shipper.Shipper) {
+func (b *backups) registerShipper(s *shipper.Shipper) {
 	counter := func(name, help string, of func(shipper.Stats) uint64) prometheus.Collector {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(of(s.Stats())) })
 	}
-	d.registry.MustRegister(
+	b.registry.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "conclave_backup_lag_seconds", Help: "Age of the oldest change that continuous backup cannot restore yet. It is 0 on members that do not ship changes."},
 			func() float64 { return s.Stats().Lag.Seconds() }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "conclave_backup_max_loss_seconds", Help: "Configured limit of the lag of continuous backup (--backup-max-loss)."},
-			config.BackupMaxLoss(d.host.Config).Seconds),
+			config.BackupMaxLoss(b.host.Config).Seconds),
 		counter("conclave_backup_segments_total", "Number of segments that this member has shipped.", func(s shipper.Stats) uint64 { return s.Segments }),
 		counter("conclave_backup_segment_failures_total", "Number of failed attempts to ship a segment, and of damaged segments found.", func(s shipper.Stats) uint64 { return s.Failures }),
 		counter("conclave_backup_gaps_total", "Number of gaps in continuous backup that this member found. Each triggers a snapshot.", func(s shipper.Stats) uint64 { return s.Gaps }),

@@ -18,37 +18,37 @@ import (
 const takeTimeout = 12 * time.Hour
 
 // serveTake lets clients request a backup. If the members share a store, the leader takes it.
-func (d *Daemon) serveTake(keeper *backup.Keeper, own bool) {
+func (b *backups) serveTake(keeper *backup.Keeper, own bool) {
 	here := func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(d.ctx, cancel)()
+		defer context.AfterFunc(b.ctx, cancel)()
 		g, err := keeper.Take(ctx)
-		if err != nil && d.ctx.Err() != nil {
+		if err != nil && b.ctx.Err() != nil {
 			return nil, member.ErrStopped
 		} else if err != nil {
 			return nil, fmt.Errorf("backup failed: %w", err)
 		}
 		return &conclavepb.TakeBackupResponse{Name: g.Name.String(), Revision: g.Name.Revision, Bytes: g.Size}, nil
 	}
-	d.mesh.Handle(kindTakeBackup, func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
+	b.mesh.Handle(kindTakeBackup, func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
 		r, err := here(ctx)
 		if err != nil {
 			return nil, err
 		}
 		return proto.Marshal(r)
 	})
-	d.takeBackup = func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
+	b.takeBackup = func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
 		ctx, cancel := context.WithTimeout(ctx, takeTimeout)
 		defer cancel()
-		leader := d.member.Leader()
+		leader := b.member.Leader()
 		switch {
-		case own || leader == d.host.ID.MemberID:
+		case own || leader == b.host.ID.MemberID:
 			return here(ctx)
 		case leader == 0:
 			return nil, member.ErrNoLeader
 		}
-		answer, err := d.mesh.Call(ctx, leader, kindTakeBackup, nil)
+		answer, err := b.mesh.Call(ctx, leader, kindTakeBackup, nil)
 		if failed, ok := errors.AsType[*mesh.CallError](err); ok && failed.Code == mesh.CodeNoHandler {
 			return nil, errors.New("the leader has no --backup-to, or runs a version that cannot take a backup on request")
 		} else if err != nil {

@@ -2,7 +2,10 @@ package daemon
 
 import (
 	"errors"
+	"sync/atomic"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 // stopTimeout bounds the stop of a process that has failed: it may wait for the very thing that
@@ -16,7 +19,7 @@ var errStartHung = errors.New("startup did not respond to cancellation and was a
 // requests may take RequestTimeout to end.
 func stepTimeout(c Config) time.Duration { return 2*stopTimeout + c.RequestTimeout() }
 
-// closeStep is one thing to close when Run returns.
+// closeStep is one thing to close when an attempt ends.
 type closeStep struct {
 	what string
 	run  func()
@@ -24,51 +27,60 @@ type closeStep struct {
 	independent bool
 }
 
-// onClose adds a step for the end of Run. Steps run in reverse order.
-func (d *Daemon) onClose(what string, f func()) {
-	d.closeSteps = append(d.closeSteps, closeStep{what: what, run: f})
+// A closer closes what an attempt has opened.
+type closer struct {
+	closeSteps []closeStep
+	// stepTimeout is computed once, because it is needed while a step may be changing the configuration.
+	stepTimeout time.Duration
+	stopping    atomic.Bool // the shutdown has begun
+	abandoned   atomic.Bool // a step of the start or of the shutdown hangs, and still runs
+}
+
+// onClose adds a step for the end of the attempt. Steps run in reverse order.
+func (c *closer) onClose(what string, f func()) {
+	c.closeSteps = append(c.closeSteps, closeStep{what: what, run: f})
 }
 
 // onCloseIndependent is onClose for the parts that serve clients. If they hang, the member must still
 // transfer its leadership.
-func (d *Daemon) onCloseIndependent(what string, f func()) {
-	d.closeSteps = append(d.closeSteps, closeStep{what: what, run: f, independent: true})
+func (c *closer) onCloseIndependent(what string, f func()) {
+	c.closeSteps = append(c.closeSteps, closeStep{what: what, run: f, independent: true})
 }
 
-// closeWithin closes everything: step by step after a request to stop and before another start, and
+// shutDown closes everything: step by step after a request to stop and before another attempt, and
 // within stopTimeout after a failure. If a step hangs, the process exits anyway. A member survives that
 // like a crash.
-func (d *Daemon) closeWithin(failure error) {
-	d.stopping.Store(true)
-	if d.startHung {
-		d.log.Warn().Err(errStartHung).Msg("exiting without a graceful shutdown")
+func (a *attempt) shutDown(failure error, startHung, again bool) {
+	a.stopping.Store(true)
+	if startHung {
+		a.log.Warn().Err(errStartHung).Msg("exiting without a graceful shutdown")
 		return
 	}
-	if d.needsRepair(failure) && d.running.Load() != nil {
-		d.onClose("member", func() { d.haltMember(failure) })
+	if a.repairer.needsRepair(failure) && a.running.Load() != nil {
+		a.onClose("member", func() { a.repairer.haltMember(failure) })
 	}
-	if failure == nil || d.restartsAfter(failure) {
-		d.close(d.stepTimeout)
+	if failure == nil || again {
+		a.close(a.stepTimeout, a.log)
 		return
 	}
-	if !within(stopTimeout, func() { d.close(stopTimeout) }) {
-		d.log.Warn().Err(failure).Msg("graceful shutdown did not complete")
+	if !within(stopTimeout, func() { a.close(stopTimeout, a.log) }) {
+		a.log.Warn().Err(failure).Msg("graceful shutdown did not complete")
 	}
 }
 
-func (d *Daemon) close(timeout time.Duration) {
-	for i := len(d.closeSteps) - 1; i >= 0; i-- {
-		step := d.closeSteps[i]
+func (c *closer) close(timeout time.Duration, log zerolog.Logger) {
+	for i := len(c.closeSteps) - 1; i >= 0; i-- {
+		step := c.closeSteps[i]
 		if within(timeout, step.run) {
 			continue
 		}
-		d.abandoned.Store(true)
-		d.log.Warn().Str("step", step.what).Dur("waited", timeout).Msg("shutdown step timed out; exiting without waiting for it")
+		c.abandoned.Store(true)
+		log.Warn().Str("step", step.what).Dur("waited", timeout).Msg("shutdown step timed out; exiting without waiting for it")
 		if !step.independent {
 			return
 		}
 	}
-	d.log.Info().Msg("stopped")
+	log.Info().Msg("stopped")
 }
 
 // within runs f, and reports whether it returned in time. If not, f continues in its goroutine.
@@ -87,10 +99,10 @@ func within(timeout time.Duration, f func()) bool {
 }
 
 // closing returns a function that calls f and logs its error.
-func (d *Daemon) closing(what string, f func() error) func() {
+func (a *attempt) closing(what string, f func() error) func() {
 	return func() {
 		if err := f(); err != nil {
-			d.log.Warn().Err(err).Msg("failed to close " + what)
+			a.log.Warn().Err(err).Msg("failed to close " + what)
 		}
 	}
 }

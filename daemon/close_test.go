@@ -5,11 +5,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
 )
 
 // A step that hangs does not hold up the process. Steps that do not need it still run, and the
 // rest ends with the process.
-func TestDaemon_closeHangs(t *testing.T) {
+func TestCloser_stepHangs(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		hang string
@@ -33,7 +35,7 @@ func TestDaemon_closeHangs(t *testing.T) {
 						ended <- name
 					}
 				}
-				d := &Daemon{}
+				d := &closer{}
 				d.onClose(step("state"))
 				d.onClose(step("log"))
 				d.onCloseIndependent(step("clients"))
@@ -41,7 +43,7 @@ func TestDaemon_closeHangs(t *testing.T) {
 				if c.hang != "" {
 					timeout = time.Second
 				}
-				d.close(timeout)
+				d.close(timeout, zerolog.Nop())
 				close(ended)
 				var got []string
 				for name := range ended {

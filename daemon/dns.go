@@ -24,52 +24,52 @@ const (
 )
 
 // dnsHosts returns the names in the cluster's zone that may lead to this member.
-func (d *Daemon) dnsHosts() []string {
-	if d.host.Config.DNSDomain == "" {
+func (a *attempt) dnsHosts() []string {
+	if a.host.Config.DNSDomain == "" {
 		return nil
 	}
-	return dnssrv.HostNames(d.host.Config.DNSDomain, dnssrv.Member{ID: d.host.ID.MemberID, Name: d.host.ID.Name})
+	return dnssrv.HostNames(a.host.Config.DNSDomain, dnssrv.Member{ID: a.host.ID.MemberID, Name: a.host.ID.Name})
 }
 
 // bindDNS opens the DNS port. Until the members are known, every query fails, so that the
 // client asks another server or tries again.
-func (d *Daemon) bindDNS() error {
-	if d.host.Config.ListenDNS == "" {
+func (a *attempt) bindDNS() error {
+	if a.host.Config.ListenDNS == "" {
 		return nil
 	}
-	server, err := dnssrv.NewServer(d.host.Config.DNSDomain, []dnssrv.Record{{Host: d.host.Config.DNSDomain, Unknown: true}}, d.log)
+	server, err := dnssrv.NewServer(a.host.Config.DNSDomain, []dnssrv.Record{{Host: a.host.Config.DNSDomain, Unknown: true}}, a.log)
 	if err != nil {
 		return fmt.Errorf("--dns-domain: %w", err)
 	}
-	if err := server.Listen(d.host.Config.ListenDNS); err != nil {
+	if err := server.Listen(a.host.Config.ListenDNS); err != nil {
 		return err
 	}
-	d.dns = server
-	d.onClose("DNS port", d.closing("DNS port", server.Close))
-	d.log.Info().Str("address", server.Addr()).Str("domain", d.host.Config.DNSDomain).Msg("serving DNS")
+	a.dns = server
+	a.onClose("DNS port", a.closing("DNS port", server.Close))
+	a.log.Info().Str("address", server.Addr()).Str("domain", a.host.Config.DNSDomain).Msg("serving DNS")
 	return nil
 }
 
 // maintainZone updates the DNS server when members change, or become reachable or unreachable.
-func (d *Daemon) maintainZone() {
-	if d.dns == nil {
+func (a *attempt) maintainZone() {
+	if a.dns == nil {
 		return
 	}
-	z := memberZone{Daemon: d, last: make(map[string][]netip.Addr)}
+	z := memberZone{attempt: a, last: make(map[string][]netip.Addr)}
 	z.resolveMembers()
 	again := time.Tick(resolveInterval)
-	ready := d.ready
+	ready := a.ready
 	var published []dnssrv.Record
 	for warned := ""; ; {
-		changed, leader, links := d.member.Changed(), d.member.LeaderChanged(), d.mesh.Changed()
+		changed, leader, links := a.member.Changed(), a.member.LeaderChanged(), a.mesh.Changed()
 		records, missing := z.records()
 		if missing != "" && missing != warned {
-			d.log.Warn().Str("reason", missing).Msg("DNS zone has no peer records")
+			a.log.Warn().Str("reason", missing).Msg("DNS zone has no peer records")
 		}
 		warned = missing
 		if !slices.Equal(records, published) {
-			if err := d.dns.SetRecords(records); err != nil {
-				d.log.Warn().Err(err).Msg("failed to update DNS records; keeping the previous ones")
+			if err := a.dns.SetRecords(records); err != nil {
+				a.log.Warn().Err(err).Msg("failed to update DNS records; keeping the previous ones")
 			}
 			published = records
 		}
@@ -80,17 +80,17 @@ func (d *Daemon) maintainZone() {
 		case <-again:
 		case <-ready:
 			ready = nil
-		case <-d.ctx.Done():
+		case <-a.ctx.Done():
 			return
 		}
-		if !wait.For(d.ctx, zoneDebounce) {
+		if !wait.For(a.ctx, zoneDebounce) {
 			return
 		}
 	}
 }
 
 type memberZone struct {
-	*Daemon
+	*attempt
 	links []mesh.PeerStatus
 	until time.Time               // end of this round of lookups
 	last  map[string][]netip.Addr // last known addresses of the names in the zone

@@ -32,15 +32,15 @@ func (i issuer) Evict(ctx context.Context, r *conclavepb.EvictRequest) (*conclav
 
 // hostName returns the name of a current or removed member, its ID if no name is known, and "" for
 // any other ID. An eviction uses it to find what the host issued under an earlier member ID.
-func (d *Daemon) hostName(id uint64) string {
-	members := d.member.View().Members
+func (sec *security) hostName(id uint64) string {
+	members := sec.member.View().Members
 	current, listed := members.Get(id)
 	if !listed && !members.Removed(id) {
 		return ""
 	}
 	hex := fmt.Sprintf("%x", id)
 	var initial string
-	for _, m := range d.host.ID.Members {
+	for _, m := range sec.host.ID.Members {
 		if m.ID == id && m.Name != hex {
 			initial = m.Name
 		}
@@ -67,20 +67,20 @@ func checkNotRejoined(members *fsm.Members, id uint64) error {
 // checkEviction refuses an eviction that would leave the cluster without a quorum. An eviction
 // disconnects the member while it is still a voter, so the other voters must be a majority alone.
 // If they are exactly half, the member can be removed first, so only the confirmed request fails.
-func (d *Daemon) checkEviction(r *conclavepb.EvictRequest) error {
-	view := d.member.View()
+func (sec *security) checkEviction(r *conclavepb.EvictRequest) error {
+	view := sec.member.View()
 	votes := func(m fsm.Member) bool { return !m.Learner && !m.Pending }
 	target, listed := view.Members.Get(r.GetMember())
 	certified, _ := view.Ledger.Certified(r.GetMember())
-	if d.host.Config.Autopilot && !certified.GetEvicted() {
+	if sec.host.Config.Autopilot && !certified.GetEvicted() {
 		if err := checkNotRejoined(view.Members, r.GetMember()); err != nil {
 			return err
 		}
 	}
-	if !listed || !votes(target) || certified.GetEvicted() || target.ID == d.host.ID.MemberID {
+	if !listed || !votes(target) || certified.GetEvicted() || target.ID == sec.host.ID.MemberID {
 		return nil
 	}
-	peers := d.mesh.Peers()
+	peers := sec.mesh.Peers()
 	voters, remaining := 0, 0
 	var down []string
 	for _, m := range view.Members.All() {
@@ -91,10 +91,10 @@ func (d *Daemon) checkEviction(r *conclavepb.EvictRequest) error {
 		connected := slices.ContainsFunc(peers, func(p mesh.PeerStatus) bool { return p.ID == m.ID && (p.Inbound || p.Outbound) })
 		switch {
 		case m.ID == target.ID:
-		case m.ID == d.host.ID.MemberID || connected:
+		case m.ID == sec.host.ID.MemberID || connected:
 			remaining++
 		default:
-			down = append(down, d.memberLabel(m.ID))
+			down = append(down, sec.memberLabel(m.ID))
 		}
 	}
 	switch {

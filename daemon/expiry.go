@@ -19,13 +19,13 @@ const (
 
 // watchExpiry logs this member's certificates and CAs that have a third of their life or less
 // left, until the daemon ends. So an operator has time to act.
-func (d *Daemon) watchExpiry() {
-	used, ok := d.security.settings.(interface{ InUse() []*x509.Certificate })
+func (sec *security) watchExpiry() {
+	used, ok := sec.settings.(interface{ InUse() []*x509.Certificate })
 	if !ok {
 		return
 	}
-	now := d.host.Now
-	d.work.Go(func() {
+	now := sec.host.Now
+	sec.work.Go(func() {
 		logged := make(map[string]time.Time) // by serial number
 		ticker := time.Tick(expiryCheckInterval)
 		for {
@@ -36,11 +36,11 @@ func (d *Daemon) watchExpiry() {
 					continue
 				}
 				logged[serial] = now()
-				d.log.Warn().Str("cn", cert.Subject.CommonName).Str("serial", serial).Bool("ca", cert.IsCA).Time("not-after", cert.NotAfter).
+				sec.log.Warn().Str("cn", cert.Subject.CommonName).Str("serial", serial).Bool("ca", cert.IsCA).Time("not-after", cert.NotAfter).
 					Msg("a certificate used by this member expires soon and has not been renewed")
 			}
 			select {
-			case <-d.ctx.Done():
+			case <-sec.ctx.Done():
 				return
 			case <-ticker:
 			}
@@ -50,7 +50,7 @@ func (d *Daemon) watchExpiry() {
 
 // expiryCollector is a metric with the expiry of this member's certificates, for alerts about
 // certificates that nobody renews.
-type expiryCollector struct{ d *Daemon }
+type expiryCollector struct{ *security }
 
 var certificateExpiryDesc = prometheus.NewDesc("conclave_certificate_expiration_timestamp_seconds",
 	"Unix time at which this member's certificate on the peer or client port expires.", []string{"port"}, nil)
@@ -64,7 +64,7 @@ func (c expiryCollector) Describe(out chan<- *prometheus.Desc) {
 }
 
 func (c expiryCollector) Collect(out chan<- prometheus.Metric) {
-	settings, ok := c.d.security.settings.(interface {
+	settings, ok := c.settings.(interface {
 		Expiry() (peer, server time.Time)
 		CAExpiry() (peer, client time.Time)
 	})

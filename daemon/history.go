@@ -13,29 +13,29 @@ import (
 )
 
 // sampleLoad reads the counters that the history is made of.
-func (d *Daemon) sampleLoad() (s history.Sample) {
-	reads, took := d.server.Reads()
+func (rep *reporter) sampleLoad() (s history.Sample) {
+	reads, took := rep.server.Reads()
 	s.Reads = history.Requests{Count: float64(reads), Seconds: took.Seconds()}
-	writes, took := d.server.Writes()
+	writes, took := rep.server.Writes()
 	s.Writes = history.Requests{Count: float64(writes), Seconds: took.Seconds()}
-	if status, err := d.member.Status(d.ctx); err == nil {
+	if status, err := rep.member.Status(rep.ctx); err == nil {
 		s.Size, s.InUse = status.GetDbSize(), status.GetDbSizeInUse()
 	}
 	return s
 }
 
 // clusterHistory merges the histories of the members that respond.
-func (d *Daemon) clusterHistory(ctx context.Context) *conclavepb.History {
-	entries := d.running.Load().View().Members.All()
-	steps := queryMembers(ctx, d, entries, d.history.Steps, fetchHistory)
+func (rep *reporter) clusterHistory(ctx context.Context) *conclavepb.History {
+	entries := rep.running.Load().View().Members.All()
+	steps := queryMembers(ctx, rep, entries, rep.history.Steps, fetchHistory)
 	return history.Merge(time.Now(), slices.Concat(steps...))
 }
 
 // fetchHistory returns a member's history, nil if it does not respond or runs an older version.
-func fetchHistory(ctx context.Context, client *http.Client, urls []string) []history.Step {
+func fetchHistory(ctx context.Context, client *host.Client, urls []string) []history.Step {
 	for _, u := range urls {
 		var steps []history.Step
-		reply, err := host.Get(ctx, client, u, host.HistoryPath)
+		reply, err := client.Get(ctx, u, host.HistoryPath)
 		if err == nil && reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &steps) == nil {
 			return steps
 		}

@@ -43,8 +43,8 @@ func (r *newerPeers) add(id uint64, b datadir.InitialState) (first bool) {
 
 // awaitMatchingPeers returns once no running initial member has another state than this one. If one has
 // a newer state, yieldToNewerPeer ends this start first.
-func (d *Daemon) awaitMatchingPeers(ctx context.Context) error {
-	if d.host.ID.Joining || d.host.ID.Started {
+func (g *gate) awaitMatchingPeers(ctx context.Context) error {
+	if g.host.ID.Joining || g.host.ID.Started {
 		return nil
 	}
 	refuses := func(p mesh.PeerStatus) bool {
@@ -52,17 +52,17 @@ func (d *Daemon) awaitMatchingPeers(ctx context.Context) error {
 	}
 	report := time.Tick(peerWaitLogInterval)
 	for {
-		changed := d.mesh.Changed()
-		peers := d.mesh.Peers()
+		changed := g.mesh.Changed()
+		peers := g.mesh.Peers()
 		i := slices.IndexFunc(peers, refuses)
-		if !d.newerPeers.found() && i < 0 {
+		if !g.newerPeers.found() && i < 0 {
 			return nil
 		}
 		select {
 		case <-changed:
 		case <-report:
 			if i >= 0 {
-				d.log.Info().Str("peer", d.memberLabel(peers[i].ID)).AnErr("refusal", peers[i].LastError).Msg("waiting for an initial member that does not accept this member yet")
+				g.log.Info().Str("peer", g.memberLabel(peers[i].ID)).AnErr("refusal", peers[i].LastError).Msg("waiting for an initial member that does not accept this member yet")
 			}
 		case <-ctx.Done():
 			return ctx.Err()
@@ -85,54 +85,47 @@ func (r stateConflict) Is(target error) bool { return target == mesh.ErrNotMembe
 
 // compareEtcdStates refuses an initial member that started with another state than this one, if either state
 // was etcd's. The member with the older state stops and says what to do; the newest one waits.
-func (d *Daemon) compareEtcdStates(h mesh.Hello) error {
-	ours, theirs := datadir.InitialStateOf(d.host.ID.Instance), datadir.InitialStateOf(h.Instance)
+func (g *gate) compareEtcdStates(h mesh.Hello) error {
+	ours, theirs := datadir.InitialStateOf(g.host.ID.Instance), datadir.InitialStateOf(h.Instance)
 	order := ours.Compare(theirs)
-	text := fmt.Sprintf("%s started with %s, and %s with %s", d.memberLabel(h.From), theirs, d.memberLabel(d.host.ID.MemberID), ours)
+	text := fmt.Sprintf("%s started with %s, and %s with %s", g.memberLabel(h.From), theirs, g.memberLabel(g.host.ID.MemberID), ours)
 	const withEmptyDir = "with a new, empty --data-dir and --initial-cluster-state existing"
-	switch formed := d.table.Load() != nil; {
+	switch formed := g.table.Load() != nil; {
 	case formed && order >= 0:
-		return fmt.Errorf("%s, like its cluster: start %s %s", text, d.memberLabel(h.From), withEmptyDir)
+		return fmt.Errorf("%s, like its cluster: start %s %s", text, g.memberLabel(h.From), withEmptyDir)
 	case formed:
-		return fmt.Errorf("%s, like its cluster, which is older: to continue with the newer state, stop that cluster and start its members %s while %s is running", text, withEmptyDir, d.memberLabel(h.From))
+		return fmt.Errorf("%s, like its cluster, which is older: to continue with the newer state, stop that cluster and start its members %s while %s is running", text, withEmptyDir, g.memberLabel(h.From))
 	case order == 0:
 		return fmt.Errorf("%s, and neither is newer: choose one, and start the other members %s while it is running", text, withEmptyDir)
-	case order < 0 && d.newerPeers.add(h.From, theirs):
-		d.work.Go(d.yieldToNewerPeer)
+	case order < 0 && g.newerPeers.add(h.From, theirs):
+		g.work.Go(g.yieldToNewerPeer)
 	}
 	return stateConflict{text}
 }
 
 // yieldToNewerPeer ends the start of a member whose state is not the newest.
-func (d *Daemon) yieldToNewerPeer() {
-	if !wait.For(d.ctx, newerPeerGrace) {
+func (g *gate) yieldToNewerPeer() {
+	if !wait.For(g.ctx, newerPeerGrace) {
 		return
 	}
-	if d.table.Load() != nil {
+	if g.table.Load() != nil {
 		return // the cluster has formed already
 	}
-	d.newerPeers.mu.Lock()
-	defer d.newerPeers.mu.Unlock()
+	g.newerPeers.mu.Lock()
+	defer g.newerPeers.mu.Unlock()
 	empty := "a new, empty --data-dir"
-	if d.host.Fresh {
+	if g.host.Fresh {
 		empty = "this --data-dir"
 	}
-	d.fail(fmt.Errorf("--data-dir %q: %w: member %s is the newest, with %s, and this member, %s, has %s; "+
+	g.fail(fmt.Errorf("--data-dir %q: %w: member %s is the newest, with %s, and this member, %s, has %s; "+
 		"start this member with %s and --initial-cluster-state existing while the newest is running, so that it replicates the data from there",
-		d.host.Dir.Path, errOlderState, d.memberLabel(d.newerPeers.newest), d.newerPeers.state, d.memberLabel(d.host.ID.MemberID), datadir.InitialStateOf(d.host.ID.Instance), empty))
+		g.host.Dir.Path, errOlderState, g.memberLabel(g.newerPeers.newest), g.newerPeers.state, g.memberLabel(g.host.ID.MemberID), datadir.InitialStateOf(g.host.ID.Instance), empty))
 }
 
 // discardIfOlder removes the files of a first start that yields to a newer state. Its error
 // tells the operator to start again with the same directory.
-func (d *Daemon) discardIfOlder(ctx context.Context) {
-	if d.host.Fresh && errors.Is(context.Cause(ctx), errOlderState) {
-		d.host.Dir.Discard()
+func (g *gate) discardIfOlder(ctx context.Context) {
+	if g.host.Fresh && errors.Is(context.Cause(ctx), errOlderState) {
+		g.host.Dir.Discard()
 	}
-}
-
-func (d *Daemon) memberLabel(id uint64) string {
-	if name := d.nameOf(id); name != "" {
-		return fmt.Sprintf("%s (%s)", name, hex(id))
-	}
-	return hex(id)
 }

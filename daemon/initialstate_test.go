@@ -33,7 +33,7 @@ func TestDaemon_givesWayWithAnEmptyDirectory(t *testing.T) {
 			}
 			ctx, cancel := context.WithCancelCause(t.Context())
 			cancel(c.cause)
-			d := &Daemon{host: &host.Host{Dir: dir, Fresh: c.fresh}}
+			d := &gate{attempt: &attempt{host: &host.Host{Dir: dir, Fresh: c.fresh}}}
 			d.discardIfOlder(ctx)
 			if _, found, err := dir.Load(); found == c.gone || err != nil {
 				t.Errorf("there is an identity: %t, %v", found, err)

@@ -1,10 +1,11 @@
 package daemon
 
 import (
+	"errors"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/wait"
 )
 
@@ -13,30 +14,36 @@ import (
 const removalGrace = time.Second
 
 // watchRemoval waits until Raft finds that this member was removed.
-func (d *Daemon) watchRemoval() {
+func (w *watcher) watchRemoval() {
 	select {
-	case <-d.node.Gone():
-	case <-d.ctx.Done():
+	case <-w.node.Gone():
+	case <-w.ctx.Done():
 		return
 	}
-	d.leave()
+	w.leave()
 }
 
 // leave ends the start of a removed member, and records the removal in the data directory. If the member
 // rejoined with its old ID, all others would refuse it.
-func (d *Daemon) leave() {
-	d.leaving.Do(func() {
-		if !d.rejoinsAutomatically() {
-			d.log.Warn().Err(host.ErrRemoved).Msg("server error")
-			d.log.Warn().Str("data-dir", d.host.Dir.Path).Msg("the data-dir used by this member must be removed.")
+func (w *watcher) leave() {
+	w.leaving.Do(func() {
+		if !w.host.Evidence().Settings.Rejoins {
+			w.log.Warn().Str("error", start.RemovedText).Msg("server error")
+			w.log.Warn().Str("data-dir", w.host.Dir.Path).Msg("the data-dir used by this member must be removed.")
 		}
-		if d.host.Recorded().Started { // otherwise the directory may not be this member's yet
-			if err := d.host.Record(func(id *datadir.Identity) { id.Removed = time.Now().UTC().Format(time.RFC3339) }); err != nil {
-				d.log.Warn().Err(err).Msg("failed to record the removal in the data directory; the next start will query the peers again")
+		if w.host.Recorded().Started { // otherwise the directory may not be this member's yet
+			if err := w.host.Record(func(id *datadir.Identity) { id.Removed = time.Now().UTC().Format(time.RFC3339) }); err != nil {
+				w.log.Warn().Err(err).Msg("failed to record the removal in the data directory; the next start will query the peers again")
 			}
 		}
-		if wait.For(d.ctx, removalGrace) {
-			d.fail(d.host.RemovedError(d.host.ID))
+		if wait.For(w.ctx, removalGrace) {
+			w.fail(start.RemovedMember(w.host.Evidence()))
 		}
 	})
+}
+
+// isRemoval reports whether err says that the cluster has removed this member.
+func isRemoval(err error) bool {
+	p, ok := errors.AsType[start.Problem](err)
+	return ok && p.Cause == start.WasRemoved
 }

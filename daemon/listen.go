@@ -13,49 +13,49 @@ import (
 
 // bind opens all ports before anything is written. So if a port is in use, the start ends
 // without a trace.
-func (d *Daemon) bind(ctx context.Context) (err error) {
-	if d.peers, err = d.listenForPeers(ctx, d.host.Config.ListenPeerURLs); err != nil {
+func (a *attempt) bind(ctx context.Context) (err error) {
+	if a.peers, err = a.listenForPeers(ctx, a.host.Config.ListenPeerURLs); err != nil {
 		return err
 	}
 	clients, err := api.Listen(api.ListenConfig{
-		ClientURLs:  d.host.Config.ListenClientURLs,
-		HTTPURLs:    d.host.Config.ListenClientHTTPURLs,
-		MetricsURLs: d.host.Config.ListenMetricsURLs,
+		ClientURLs:  a.host.Config.ListenClientURLs,
+		HTTPURLs:    a.host.Config.ListenClientHTTPURLs,
+		MetricsURLs: a.host.Config.ListenMetricsURLs,
 
-		DiscoveryURLs: d.host.Config.ListenDiscoveryURLs,
-		ConsoleURLs:   d.host.Config.ListenConsoleURLs,
-		Listen:        d.listener(ctx),
+		DiscoveryURLs: a.host.Config.ListenDiscoveryURLs,
+		ConsoleURLs:   a.host.Config.ListenConsoleURLs,
+		Listen:        a.listener(ctx),
 	})
 	if err != nil {
 		return err
 	}
-	d.clients = clients
-	d.onClose("client port", func() {
-		if d.server == nil {
+	a.clients = clients
+	a.onClose("client port", func() {
+		if a.server == nil {
 			_ = clients.Close()
 		}
 	})
-	return d.bindDNS()
+	return a.bindDNS()
 }
 
 // listener returns the function that opens a port, unless that was bound in advance.
-func (d *Daemon) listener(ctx context.Context) func(network, addr string) (net.Listener, error) {
+func (a *attempt) listener(ctx context.Context) func(network, addr string) (net.Listener, error) {
 	return func(network, addr string) (net.Listener, error) {
-		if ln := d.ports.Listener(addr); ln != nil && network == "tcp" {
+		if ln := a.process.ports.Listener(addr); ln != nil && network == "tcp" {
 			return ln, nil
 		}
-		return config.ListenConfig(d.host.Config).Listen(ctx, network, addr)
+		return config.ListenConfig(a.host.Config).Listen(ctx, network, addr)
 	}
 }
 
 // listenForPeers opens the peer port.
-func (d *Daemon) listenForPeers(ctx context.Context, urls URLs) (all []net.Listener, _ error) {
+func (a *attempt) listenForPeers(ctx context.Context, urls URLs) (all []net.Listener, _ error) {
 	for _, u := range urls {
 		network, addr := "tcp", u.Host
 		if config.IsSocket(u) {
 			network, addr = "unix", config.SocketPath(u)
 		}
-		ln, err := api.Bind(d.listener(ctx), network, addr)
+		ln, err := api.Bind(a.listener(ctx), network, addr)
 		switch {
 		case config.IsSocket(u) && err != nil:
 			return nil, fmt.Errorf("--listen-peer-urls %s: cannot create the socket file %q: %w; use a path that this user can write to and that no other process uses", u.String(), addr, config.SocketCause(err))
@@ -69,25 +69,10 @@ func (d *Daemon) listenForPeers(ctx context.Context, urls URLs) (all []net.Liste
 			return nil, fmt.Errorf("--listen-peer-urls %s: %w", u.String(), err)
 		}
 		if addr, ok := ln.Addr().(*net.TCPAddr); ok && u.Scheme == "http" && !addr.IP.IsLoopback() {
-			d.log.Warn().Stringer("address", addr).Msg("serving peer traffic insecurely; anyone who can reach this port can impersonate a member")
+			a.log.Warn().Stringer("address", addr).Msg("serving peer traffic insecurely; anyone who can reach this port can impersonate a member")
 		}
 		all = append(all, ln)
-		d.onClose("peer port", func() { _ = ln.Close() }) // its server has closed it already, if it has started
+		a.onClose("peer port", func() { _ = ln.Close() }) // its server has closed it already, if it has started
 	}
 	return all, nil
-}
-
-// UsePorts gives the member the sockets of Config.BindPorts. Call it before Run, which closes them.
-func (d *Daemon) UsePorts(p *Ports) { d.ports = p }
-
-// assignPorts binds the URLs with port 0, before anything depends on the URLs.
-func (d *Daemon) assignPorts(ctx context.Context) error {
-	if d.ports == nil {
-		given, ports, err := d.host.Given.BindPorts(ctx)
-		if err != nil {
-			return err
-		}
-		d.ports, d.host.Given, d.host.Config = ports, given, given.WithDefaults()
-	}
-	return nil
 }

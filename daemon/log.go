@@ -2,58 +2,62 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/raftstore"
 )
 
-// MemberName returns the name of a member of this cluster, or "" if it is not known. It never
-// blocks, and is safe for concurrent use at any time.
-func (d *Daemon) MemberName(id uint64) string {
-	d = d.current()
-	if m := d.table.Load(); m != nil {
-		if e, ok := m.View().Members.Get(id); ok && e.Name != "" {
-			return e.Name
-		}
-	}
-	if initial := d.initial.Load(); initial != nil {
-		return initial.InitialName(id)
-	}
-	return ""
-}
-
 // introduce makes the initial members known to MemberName, and logs this member's URLs unless its
 // flags have already specified them.
-func (d *Daemon) introduce(context.Context) error {
-	id := d.host.ID
-	d.initial.Store(&datadir.Identity{Members: slices.Clone(id.Members)})
-	if given := d.host.Given; len(given.AdvertiseClientURLs) == 0 || len(given.AdvertisePeerURLs) == 0 {
-		d.log.Info().Strs("client-urls", id.ClientURLs).Strs("peer-urls", id.PeerURLs).Msg("advertising URLs")
+func (a *attempt) introduce(context.Context) error {
+	id := a.host.ID
+	a.process.initial.Store(&datadir.Identity{Members: slices.Clone(id.Members)})
+	if given := a.host.Given; len(given.AdvertiseClientURLs) == 0 || len(given.AdvertisePeerURLs) == 0 {
+		a.log.Info().Strs("client-urls", id.ClientURLs).Strs("peer-urls", id.PeerURLs).Msg("advertising URLs")
 	}
 	return nil
 }
 
 // logLeaders logs each change of the leader.
-func (d *Daemon) logLeaders() {
+func (a *attempt) logLeaders() {
 	var last raftstore.Leadership
 	for {
-		now, changed := d.node.Leadership()
+		now, changed := a.node.Leadership()
 		switch {
 		case now.Leader != 0 && now != last:
 			msg := "following a new leader"
-			if now.Leader == d.host.ID.MemberID {
+			if now.Leader == a.host.ID.MemberID {
 				msg = "this member became the leader"
 			}
-			d.log.Info().Str("leader", hex(now.Leader)).Uint64("term", now.Term).Msg(msg)
+			a.log.Info().Str("leader", hex(now.Leader)).Uint64("term", now.Term).Msg(msg)
 		case now.Leader == 0 && last.Leader != 0:
-			d.log.Info().Str("previous-leader", hex(last.Leader)).Uint64("term", now.Term).Msg("no leader; writes wait for an election")
+			a.log.Info().Str("previous-leader", hex(last.Leader)).Uint64("term", now.Term).Msg("no leader; writes wait for an election")
 		}
 		last = now
 		select {
 		case <-changed:
-		case <-d.ctx.Done():
+		case <-a.ctx.Done():
 			return
 		}
 	}
+}
+
+// nameOf returns the name that a member has published. Before this member's state is open, it
+// returns the name under which the other was first known.
+func (a *attempt) nameOf(id uint64) string {
+	if m := a.table.Load(); m != nil {
+		if e, ok := m.View().Members.Get(id); ok && e.Name != "" {
+			return e.Name
+		}
+	}
+	return a.host.ID.InitialName(id)
+}
+
+func (a *attempt) memberLabel(id uint64) string {
+	if name := a.nameOf(id); name != "" {
+		return fmt.Sprintf("%s (%s)", name, hex(id))
+	}
+	return hex(id)
 }

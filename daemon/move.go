@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/wait"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -17,69 +19,79 @@ import (
 // moveRetryInterval is the delay before a failed change of this member's own peer URLs is tried again.
 const moveRetryInterval = time.Second
 
+// A mover publishes this member's changed peer URLs, and knows further URLs of the other members.
+type mover struct {
+	*attempt
+	// givenPeers are the URLs in --initial-cluster at a restart, by name.
+	givenPeers map[string][]string
+	// rediscovered has the URLs at which the watcher has found members.
+	rediscovered atomic.Pointer[map[uint64]string]
+	plainPeers   atomic.Bool // see mayDialPlain
+}
+
 // announceMove publishes the peer URLs with which this member was restarted, if
 // they differ from those at its last start. It tries until the change is committed. If somebody
 // changed the URLs by hand since (member update), that change stays until the flag changes.
-func (d *Daemon) announceMove() {
-	before := d.host.Recorded().PeerURLs
-	if slices.Equal(d.host.ID.PeerURLs, before) {
+func (mv *mover) announceMove() {
+	before := mv.host.Recorded().PeerURLs
+	if slices.Equal(mv.host.ID.PeerURLs, before) {
 		return
 	}
-	d.log.Info().Strs("from", before).Strs("to", d.host.ID.PeerURLs).
+	mv.log.Info().Strs("from", before).Strs("to", mv.host.ID.PeerURLs).
 		Msg("this member's peer URLs have changed; updating the cluster membership")
 	for {
-		err := d.commitMove()
+		err := mv.commitMove()
 		switch {
 		case err == nil:
-			d.log.Info().Strs("peer-urls", d.host.ID.PeerURLs).Msg("updated this member's peer URLs in the cluster")
+			mv.log.Info().Strs("peer-urls", mv.host.ID.PeerURLs).Msg("updated this member's peer URLs in the cluster")
 			return
-		case d.ctx.Err() != nil:
+		case mv.ctx.Err() != nil:
 			return
-		case errors.Is(err, member.ErrPeerURLExists) && d.readdressed:
-			if err = d.relocate([]string{d.vacatedURL()}); err == nil && wait.For(d.ctx, moveRetryInterval) {
+		case errors.Is(err, member.ErrPeerURLExists) && mv.host.FoundByAddress():
+			if err = mv.relocate([]string{mv.vacatedURL()}); err == nil && wait.For(mv.ctx, moveRetryInterval) {
 				continue
 			}
 		case errors.Is(err, member.ErrPeerURLExists):
-			d.fail(fmt.Errorf("--initial-advertise-peer-urls %s: another member of the cluster already uses one of these URLs (see conclave member list); specify this member's own URLs", strings.Join(d.host.ID.PeerURLs, ",")))
+			mv.fail(fmt.Errorf("--initial-advertise-peer-urls %s: another member of the cluster already uses one of these URLs (see conclave member list); specify this member's own URLs", strings.Join(mv.host.ID.PeerURLs, ",")))
 			return
 		}
-		d.log.Warn().Err(err).Msg("failed to update this member's peer URLs; retrying")
-		if !wait.For(d.ctx, moveRetryInterval) {
+		mv.log.Warn().Err(err).Msg("failed to update this member's peer URLs; retrying")
+		if !wait.For(mv.ctx, moveRetryInterval) {
 			return
 		}
 	}
 }
 
 // relocate changes this member's peer URLs in the cluster, unless it has them already.
-func (d *Daemon) relocate(urls []string) error {
-	if self, ok := d.member.View().Members.Get(d.host.ID.MemberID); ok && slices.Equal(self.PeerURLs, urls) {
+func (mv *mover) relocate(urls []string) error {
+	if self, ok := mv.member.View().Members.Get(mv.host.ID.MemberID); ok && slices.Equal(self.PeerURLs, urls) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(d.ctx, d.host.Config.RequestTimeout())
+	ctx, cancel := context.WithTimeout(mv.ctx, mv.host.Config.RequestTimeout())
 	defer cancel()
-	return d.member.Relocate(ctx, urls)
+	return mv.member.Relocate(ctx, urls)
 }
 
-func (d *Daemon) commitMove() error {
-	if err := d.relocate(d.host.ID.PeerURLs); err != nil {
+func (mv *mover) commitMove() error {
+	if err := mv.relocate(mv.host.ID.PeerURLs); err != nil {
 		return err
 	}
-	return d.host.Record(func(id *datadir.Identity) {
-		id.PeerURLs, id.LeavesPlaintext = d.host.ID.PeerURLs, d.host.ID.LeavesPlaintext
-		if d.readdressed {
-			id.Name = d.host.ID.Name
+	return mv.host.Record(func(id *datadir.Identity) {
+		id.PeerURLs, id.LeavesPlaintext = mv.host.ID.PeerURLs, mv.host.ID.LeavesPlaintext
+		if mv.host.FoundByAddress() {
+			id.Name = mv.host.ID.Name
 		}
 	})
 }
 
 // moreAddresses adds the URL at which discovery has found a member, and those that --initial-cluster
 // gives for its name at a restart. So members find each other even if all their hosts have moved.
-func (d *Daemon) moreAddresses(id uint64, urls []string) []string {
-	out := d.withTLS(urls)
-	if found := d.rediscovered.Load(); found != nil && (*found)[id] != "" && !slices.Contains(out, (*found)[id]) {
+func (mv *mover) moreAddresses(id uint64, urls []string) []string {
+	out := mv.withTLS(urls)
+	if found := mv.rediscovered.Load(); found != nil && (*found)[id] != "" && !slices.Contains(out, (*found)[id]) {
 		out = slices.Insert(out, 0, (*found)[id])
 	}
-	for _, u := range d.givenPeers[d.nameOf(id)] {
+	for _, u := range mv.givenPeers[mv.nameOf(id)] {
 		if !slices.Contains(out, u) {
 			out = append(out, u)
 		}
@@ -87,32 +99,40 @@ func (d *Daemon) moreAddresses(id uint64, urls []string) []string {
 	return out
 }
 
-// nameOf returns the name that a member has published. Before this member's state is open, it
-// returns the name under which the other was first known.
-func (d *Daemon) nameOf(id uint64) string {
-	if m := d.table.Load(); m != nil {
-		if e, ok := m.View().Members.Get(id); ok && e.Name != "" {
-			return e.Name
-		}
-	}
-	return d.host.ID.InitialName(id)
-}
-
 // readGivenPeers stores the addresses in --initial-cluster by member name. At a restart they
 // are only additional, so an invalid list is ignored.
-func (d *Daemon) readGivenPeers() {
-	if d.host.Given.InitialCluster == "" {
+func (mv *mover) readGivenPeers() {
+	if mv.host.Given.InitialCluster == "" {
 		return
 	}
-	peers, err := bootstrap.ParseRunningCluster(d.host.Given.InitialCluster)
+	peers, err := bootstrap.ParseRunningCluster(mv.host.Given.InitialCluster)
 	if err != nil {
-		d.log.Warn().Err(err).Msg("ignoring invalid --initial-cluster")
+		mv.log.Warn().Err(err).Msg("ignoring invalid --initial-cluster")
 		return
 	}
-	d.givenPeers = make(map[string][]string)
+	mv.givenPeers = make(map[string][]string)
 	for _, p := range peers {
 		if p.Name != "" {
-			d.givenPeers[p.Name] = p.PeerURLs
+			mv.givenPeers[p.Name] = p.PeerURLs
 		}
+	}
+}
+
+// vacatedURL is the peer URL of a member whose new address still belongs to another member. It frees
+// the old one, which that member may be waiting for.
+func (mv *mover) vacatedURL() string {
+	scheme, _, _ := strings.Cut(mv.host.ID.PeerURLs[0], ":")
+	return scheme + "://" + hex(mv.host.ID.MemberID) + ".invalid:2380"
+}
+
+// redial makes the mesh dial members at the URLs at which they have answered.
+func (mv *mover) redial(peers []start.Peer) {
+	found := map[uint64]string{}
+	for _, p := range peers {
+		found[p.Member] = p.URL
+	}
+	if len(found) > 0 && mv.discovered != nil {
+		mv.rediscovered.Store(&found)
+		mv.mesh.Redial()
 	}
 }

@@ -5,11 +5,8 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -45,14 +42,14 @@ func reuse[T any](query func(context.Context) *T) func(context.Context) *T {
 
 // queryMembers returns a result for each entry: that of own for this member, and that of fetch
 // for the others, which it calls concurrently with their peer URLs.
-func queryMembers[T any](ctx context.Context, d *Daemon, entries []fsm.Member, own func() T, fetch func(context.Context, *http.Client, []string) T) []T {
+func queryMembers[T any](ctx context.Context, rep *reporter, entries []fsm.Member, own func() T, fetch func(context.Context, *host.Client, []string) T) []T {
 	results := make([]T, len(entries))
-	client := d.host.HTTPClient(d.overviewTLS())
-	defer client.CloseIdleConnections()
+	client := rep.host.ClientWith(rep.overviewTLS())
+	defer client.Close()
 	slots := make(chan struct{}, host.MaxParallelRequests)
 	var wait sync.WaitGroup
 	for i, e := range entries {
-		if e.ID == d.host.ID.MemberID {
+		if e.ID == rep.host.ID.MemberID {
 			results[i] = own()
 			continue
 		}
@@ -69,11 +66,11 @@ func queryMembers[T any](ctx context.Context, d *Daemon, entries []fsm.Member, o
 }
 
 // overview returns the state of all members.
-func (d *Daemon) overview(ctx context.Context) *conclavepb.OverviewResponse {
-	m := d.running.Load()
+func (rep *reporter) overview(ctx context.Context) *conclavepb.OverviewResponse {
+	m := rep.running.Load()
 	entries := m.View().Members.All()
-	reports := queryMembers(ctx, d, entries, func() doctor.Member { return d.report(m) }, fetchReport)
-	resp := &conclavepb.OverviewResponse{MemberId: hex(d.host.ID.MemberID), ClusterName: clusterName(d.host.Config)}
+	reports := queryMembers(ctx, rep, entries, func() doctor.Member { return rep.report(m) }, fetchReport)
+	resp := &conclavepb.OverviewResponse{MemberId: hex(rep.host.ID.MemberID), ClusterName: clusterName(rep.host.Config)}
 	for i, e := range entries {
 		reports[i].At = cmp.Or(e.Name, hex(e.ID))
 		resp.Members = append(resp.Members, &conclavepb.OverviewMember{
@@ -99,67 +96,61 @@ func clusterName(c Config) string {
 }
 
 // overviewTLS returns the TLS settings for other members' peer ports, nil for plaintext.
-func (d *Daemon) overviewTLS() *tls.Config {
-	if client := d.security.peerClient(); client != nil {
+func (rep *reporter) overviewTLS() *tls.Config {
+	if client := rep.security.peerClient(); client != nil {
 		return client(0)
 	}
 	return nil
 }
 
 // fetchReport returns a member's report from the first of its URLs that responds.
-func fetchReport(ctx context.Context, client *http.Client, urls []string) doctor.Member {
+func fetchReport(ctx context.Context, client *host.Client, urls []string) doctor.Member {
 	failure := "it has no peer URL"
 	for _, u := range urls {
-		reply, err := host.Get(ctx, client, u, host.ReportPath)
-		var report doctor.Member
+		report, err := client.Report(ctx, u)
 		switch {
-		case err != nil && ctx.Err() != nil:
-			return doctor.Member{Err: fmt.Sprintf("no response within %s", host.ReportTimeout)}
-		case err != nil:
-			failure = config.SocketCause(err).Error()
-		case reply.Code != http.StatusOK:
-			failure = strings.TrimSpace(string(reply.Body[:min(len(reply.Body), host.MaxErrorBytes)]))
-		case json.Unmarshal(reply.Body, &report) != nil || report.Raft == nil:
-			failure = "its response is not a status report"
-		default:
+		case err == nil:
 			return report
+		case ctx.Err() != nil:
+			return doctor.Member{Err: fmt.Sprintf("no response within %s", host.ReportTimeout)}
 		}
+		failure = err.Error()
 	}
 	return doctor.Member{Err: failure}
 }
 
 // memberStats returns this member's report about itself, without its view of the raft cluster.
-func (d *Daemon) memberStats(m *member.Member) *conclavepb.MemberFigures {
+func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 	f := &conclavepb.MemberFigures{Version: version.Conclave}
-	if s, err := m.Status(d.ctx); err == nil {
+	if s, err := m.Status(rep.ctx); err == nil {
 		f.Revision, f.Size, f.InUse, f.Quota = s.GetHeader().GetRevision(), s.GetDbSize(), s.GetDbSizeInUse(), s.GetDbSizeQuota()
 	}
-	if used, ok := d.security.settings.(interface{ InUse() []*x509.Certificate }); ok {
+	if used, ok := rep.security.settings.(interface{ InUse() []*x509.Certificate }); ok {
 		for _, cert := range used.InUse() {
 			if end := cert.NotAfter.Unix(); !cert.IsCA && (f.CertificateEnds == 0 || end < f.CertificateEnds) {
 				f.CertificateEnds = end
 			}
 		}
 	}
-	if d.isReady() { // only then the server exists
-		count, took := d.server.Writes()
+	if rep.isReady() { // only then the server exists
+		count, took := rep.server.Writes()
 		f.Writes, f.WriteSeconds = count, took.Seconds()
 	}
-	if len(d.host.Config.ListenConsoleURLs) > 0 {
-		f.ConsoleUrls = slices.Clone(config.AdvertiseURLs(d.host.Config.ListenConsoleURLs, config.LocalNetwork()).Strings())
+	if len(rep.host.Config.ListenConsoleURLs) > 0 {
+		f.ConsoleUrls = slices.Clone(config.AdvertiseURLs(rep.host.Config.ListenConsoleURLs, config.LocalNetwork()).Strings())
 	}
 	return f
 }
 
 // report returns a member's report about itself. It needs neither a quorum nor the disk.
-func (d *Daemon) report(m *member.Member) doctor.Member {
+func (rep *reporter) report(m *member.Member) doctor.Member {
 	r, view := m.RaftReport(), m.View()
-	if r.Ready = d.isReady(); r.Ready {
-		d.server.ReportFollowing(r)
+	if r.Ready = rep.isReady(); r.Ready {
+		rep.server.ReportFollowing(r)
 	}
 	levels := &conclavepb.UpgradeStatusResponse{Level: view.Level, Capable: view.Members.Capable()}
 	for _, e := range view.Members.All() {
 		levels.Members = append(levels.Members, &conclavepb.MemberLevel{Id: e.ID, Name: e.Name, Level: e.Level})
 	}
-	return doctor.Member{Raft: r, Levels: levels, Figures: d.memberStats(m)}
+	return doctor.Member{Raft: r, Levels: levels, Figures: rep.memberStats(m)}
 }

@@ -6,9 +6,13 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/history"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/version"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -17,19 +21,26 @@ import (
 // openPaths are those that a host needs to join.
 var openPaths = []string{"/members", host.RestorePath, host.StatusPath}
 
+// A reporter answers questions about this member on the peer port, and asks the other members.
+type reporter struct {
+	*attempt
+	consent formation.Status // this member's part in founding the cluster
+	history history.Recorder
+}
+
 // peerHTTP answers HTTP on the peer port, as etcd's peers do: with the version and the list of
 // members. The port's TLS rules have checked the connection, with one exception: a host that is
 // not in the member table may use the openPaths, unless its certificate was revoked.
-func (d *Daemon) peerHTTP(w http.ResponseWriter, r *http.Request) {
-	if refusal := d.security.refusal(); r.TLS != nil && refusal != nil {
+func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
+	if refusal := rep.security.refusal(); r.TLS != nil && refusal != nil {
 		if err := refusal(*r.TLS); err != nil && (!slices.Contains(openPaths, r.URL.Path) || errors.Is(err, certificate.ErrRevoked)) {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
 	}
-	w.Header().Set(host.ClusterIDHeader, hex(d.host.ID.ClusterID))
-	w.Header().Set(host.InstanceHeader, d.host.ID.Instance)
-	if incarnation := d.incarnation(); incarnation != "" {
+	w.Header().Set(host.ClusterIDHeader, hex(rep.host.ID.ClusterID))
+	w.Header().Set(host.InstanceHeader, rep.host.ID.Instance)
+	if incarnation := rep.incarnation(); incarnation != "" {
 		w.Header().Set(host.IncarnationHeader, incarnation)
 	}
 	var answer any
@@ -42,31 +53,31 @@ func (d *Daemon) peerHTTP(w http.ResponseWriter, r *http.Request) {
 			Conclave string `json:"conclave"`
 		}{version.EtcdServer, version.Cluster, version.Storage, version.Conclave}
 	case "/members":
-		list := d.listMembers()
+		list := rep.listMembers()
 		if list == nil {
-			if d.ranBefore {
+			if rep.ranBefore {
 				w.Header().Set(host.RetryHeader, "1")
 			}
-			http.Error(w, d.startingMessage(), http.StatusServiceUnavailable)
+			http.Error(w, rep.startingMessage(), http.StatusServiceUnavailable)
 			return
 		}
 		answer = list
 	case host.ReportPath:
-		m := d.running.Load()
+		m := rep.running.Load()
 		if m == nil {
-			http.Error(w, cmp.Or(d.repairMessage(), "this member is starting"), http.StatusServiceUnavailable)
+			http.Error(w, cmp.Or(rep.repairer.repairMessage(), "this member is starting"), http.StatusServiceUnavailable)
 			return
 		}
-		answer = d.report(m)
+		answer = rep.report(m)
 	case host.StatusPath:
-		d.answerCandidate(w, r)
+		rep.answerHost(w, r)
 		return
 	case host.RestorePath:
-		answer = d.restoreStatus()
+		answer = rep.restorer.restoreStatus()
 	case host.HistoryPath:
-		answer = d.history.Steps()
+		answer = rep.history.Steps()
 	case host.MetricsPath:
-		promhttp.HandlerFor(d.registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)
+		promhttp.HandlerFor(rep.registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 		return
 	default:
 		http.NotFound(w, r)
@@ -83,8 +94,8 @@ func (d *Daemon) peerHTTP(w http.ResponseWriter, r *http.Request) {
 
 // startingMessage tells a host that wants to join why this member cannot list the members yet. It also
 // says what to do if there is no cluster to join.
-func (d *Daemon) startingMessage() string {
-	if d.host.Fresh && d.host.Config.InitialClusterState != ClusterStateExisting && d.table.Load() == nil {
+func (rep *reporter) startingMessage() string {
+	if rep.host.Fresh && rep.host.Config.InitialClusterState != ClusterStateExisting && rep.table.Load() == nil {
 		return "this member is waiting for the other initial members of a new cluster; only if there never was a cluster, start all of them with --initial-cluster-state " + ClusterStateNew
 	}
 	return "this member is starting"
@@ -93,22 +104,35 @@ func (d *Daemon) startingMessage() string {
 // listMembers returns the members that this one knows, nil if it does not know them yet. While
 // it waits with a state that others lack, it lists a name only for itself, as if the others had
 // just been added: they may then join without a state.
-func (d *Daemon) listMembers() (list []host.ListedMember) {
-	if m := d.running.Load(); m != nil {
+func (rep *reporter) listMembers() (list []host.ListedMember) {
+	if m := rep.running.Load(); m != nil {
 		for _, e := range m.View().Members.All() {
 			list = append(list, host.ListedMember{ID: e.ID, PeerURLs: e.PeerURLs, IsLearner: e.Learner, Name: e.Name, ClientURLs: e.ClientURLs})
 		}
 		return list
 	}
-	if !d.founding.Load() {
+	if !rep.gate.founding.Load() {
 		return nil
 	}
-	for _, m := range d.host.ID.Members {
-		e := host.ListedMember{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: slices.Contains(d.host.ID.Learners, m.ID)}
-		if m.ID == d.host.ID.MemberID {
-			e.Name = d.host.ID.Name
+	for _, m := range rep.host.ID.Members {
+		e := host.ListedMember{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: slices.Contains(rep.host.ID.Learners, m.ID)}
+		if m.ID == rep.host.ID.MemberID {
+			e.Name = rep.host.ID.Name
 		}
 		list = append(list, e)
 	}
 	return list
+}
+
+// successorHeader names the clusters that this one was recovered from. Refusals have it too: a former
+// member must learn that it has to exit even if it was evicted, or its CA was retired.
+func successorHeader(id datadir.Identity) http.Header {
+	if id.Recovered == nil || len(id.Recovered.Clusters) == 0 {
+		return nil
+	}
+	var ids []string
+	for _, c := range id.Recovered.Clusters {
+		ids = append(ids, hex(c))
+	}
+	return http.Header{host.RecoveredFromHeader: {strings.Join(ids, ",")}, host.RecoveredAtHeader: {id.Recovered.At}}
 }

@@ -29,8 +29,8 @@ func TestRun_portZero(t *testing.T) {
 		case err := <-exited:
 			t.Fatal(err)
 		}
-		got := slices.Concat(d.host.ID.PeerURLs, d.host.ID.ClientURLs)
-		if want := []string{"http://" + d.peers[0].Addr().String(), d.clients.ClientURLs()[0].String()}; !slices.Equal(got, want) {
+		got := slices.Concat(d.served().host.ID.PeerURLs, d.served().host.ID.ClientURLs)
+		if want := []string{"http://" + d.served().peers[0].Addr().String(), d.served().clients.ClientURLs()[0].String()}; !slices.Equal(got, want) {
 			t.Errorf("advertises %q, listens on %q", got, want)
 		}
 		cancel()

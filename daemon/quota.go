@@ -10,18 +10,18 @@ import (
 
 // checkQuota logs a warning if the disk cannot hold a state as large as the quota. used is the
 // current database size in bytes.
-func (d *Daemon) checkQuota(used int64) {
-	path := d.host.Dir.StatePath()
+func (a *attempt) checkQuota(used int64) {
+	path := a.host.Dir.StatePath()
 	info, err := os.Stat(path)
 	if err != nil {
 		return
 	}
-	free, err := durable.Free(d.host.Dir.Path)
+	free, err := durable.Free(a.host.Dir.Path)
 	if err != nil {
 		return
 	}
-	if advice := quotaAdvice(d.host.Config.QuotaBackendBytes, used, doctor.LargestState(info.Size(), free)); advice != "" {
-		d.log.Warn().Int64("free-bytes", free).Int64("used-bytes", used).Msgf("--data-dir %q: %s", d.host.Dir.Path, advice)
+	if advice := quotaAdvice(a.host.Config.QuotaBackendBytes, used, doctor.LargestState(info.Size(), free)); advice != "" {
+		a.log.Warn().Int64("free-bytes", free).Int64("used-bytes", used).Msgf("--data-dir %q: %s", a.host.Dir.Path, advice)
 	}
 }
 

@@ -8,18 +8,35 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/rebuild"
+	"github.com/conclave-kv/conclave/internal/repairlog"
+	"github.com/conclave-kv/conclave/internal/salvage"
 	"github.com/conclave-kv/conclave/internal/term"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// errRepaired ends a start whose repair stage has succeeded.
-var errRepaired = errors.New("the damaged data was repaired")
+// A repairer finds out that the member's files are damaged, and runs the repair stage in the next attempt.
+type repairer struct {
+	*attempt
+	remains *salvage.Reader // reads what is intact in the state file, without opening it
+	note    rebuild.Note
+	// unseen is an index from which on this member had never applied an entry when this attempt began; 0: unknown.
+	unseen uint64
+	// opening is set once errors come from the files of a member that has started; see needsRepair.
+	opening atomic.Bool
+	stage   atomic.Pointer[rebuild.Stage]
+
+	repairsOnce sync.Once
+	repairLog   *repairlog.History // use repairs
+}
 
 // damage is what a start that found damaged data passes on to the repair stage.
 type damage struct {
@@ -30,43 +47,50 @@ type damage struct {
 
 // needsRepair reports whether err is damage in the files of a member that has run before. An error of
 // the repair stage itself is final.
-func (d *Daemon) needsRepair(err error) bool {
-	return d.opening.Load() && (rebuild.StateDamaged(err) || rebuild.LogDamaged(err)) && !errors.Is(err, raftstore.ErrDiverged)
+func (rp *repairer) needsRepair(err error) bool {
+	return rp.opening.Load() && (rebuild.StateDamaged(err) || rebuild.LogDamaged(err)) && !errors.Is(err, raftstore.ErrDiverged)
 }
 
-func (d *Daemon) describeDamage(cause error) *damage {
-	found := &damage{cause: cause}
-	if d.machine != nil {
-		found.members = d.machine.View().Members
+// handOver returns what the next attempt must know. found is nil unless cause needs a repair.
+func (rp *repairer) handOver(cause error) (found *damage, unseen uint64) {
+	if unseen = rp.unseen; unseen != 0 && rp.machine != nil {
+		unseen = max(unseen, rp.machine.Applied()+1)
 	}
-	if d.machine != nil && !errors.Is(cause, raftstore.ErrLogAheadOfState) {
-		found.membership.Index, found.membership.Conf = d.machine.Synced().Membership()
+	if !rp.needsRepair(cause) {
+		return nil, unseen
 	}
-	return found
+	found = &damage{cause: cause}
+	if rp.machine != nil {
+		found.members = rp.machine.View().Members
+	}
+	if rp.machine != nil && !errors.Is(cause, raftstore.ErrLogAheadOfState) {
+		found.membership.Index, found.membership.Conf = rp.machine.Synced().Membership()
+	}
+	return found, unseen
 }
 
 // rememberForRepair keeps in the identity what the repair stage must know even without a state file.
-func (d *Daemon) rememberForRepair(view *fsm.View) {
-	recorded, corrupt := d.host.Recorded(), d.member.Damaged()
+func (rp *repairer) rememberForRepair(view *fsm.View) {
+	recorded, corrupt := rp.host.Recorded(), rp.member.Damaged()
 	former := slices.Clone(recorded.FormerMembers) // a state that is rebuilt from the log may know fewer
 	former = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(former, maps.Keys(view.Members.Formers())))))
 	if len(former) == len(recorded.FormerMembers) && corrupt == recorded.Corrupt {
 		return
 	}
-	if err := d.host.Record(func(id *datadir.Identity) { id.FormerMembers, id.Corrupt = former, corrupt }); err != nil {
-		d.log.Warn().Err(err).Msg("cannot record the removed members and the alarm in the data directory; retrying")
+	if err := rp.host.Record(func(id *datadir.Identity) { id.FormerMembers, id.Corrupt = former, corrupt }); err != nil {
+		rp.log.Warn().Err(err).Msg("cannot record the removed members and the alarm in the data directory; retrying")
 	}
 }
 
 // formerMembers returns which members the repair stage must refuse because they were removed, according
 // to the identity or the damaged state. Outside that stage it knows none.
-func (d *Daemon) formerMembers() (removed func(id uint64) bool) {
-	if d.damage == nil {
+func (rp *repairer) formerMembers() (removed func(id uint64) bool) {
+	if rp.from.damage == nil {
 		return func(uint64) bool { return false }
 	}
-	recorded, members := d.host.Recorded().FormerMembers, d.damage.members
+	recorded, members := rp.host.Recorded().FormerMembers, rp.from.damage.members
 	if members == nil {
-		if file, err := fsm.Inspect(d.host.Dir.StatePath()); err == nil {
+		if file, err := fsm.Inspect(rp.host.Dir.StatePath()); err == nil {
 			members = file.Members
 		}
 	}
@@ -75,22 +99,22 @@ func (d *Daemon) formerMembers() (removed func(id uint64) bool) {
 
 // checkState returns an error if the member is still halted at an entry, or if the state file is missing
 // and the log alone cannot rebuild it.
-func (d *Daemon) checkState() (err error) {
-	if !d.ranBefore {
+func (rp *repairer) checkState() (err error) {
+	if !rp.ranBefore {
 		return nil
 	}
-	if d.note, err = rebuild.ReadNote(d.host.Dir.StatePath()); err != nil {
+	if rp.note, err = rebuild.ReadNote(rp.host.Dir.StatePath()); err != nil {
 		return err
 	}
-	if unseen, err := d.note.Pending(); err != nil {
-		d.unseen = unseen
+	if unseen, err := rp.note.Pending(); err != nil {
+		rp.unseen = unseen
 		return err
 	}
-	missing := d.host.Dir.CheckState()
+	missing := rp.host.Dir.CheckState()
 	if missing == nil {
 		return nil
 	}
-	log, err := raftstore.Extent(d.host.Dir.WAL, d.host.Dir.StatePath())
+	log, err := raftstore.Extent(rp.host.Dir.WAL, rp.host.Dir.StatePath())
 	if err != nil || log.After == 0 && log.Last > 0 {
 		return nil //nolint:nilerr // opening the log reports it
 	}
@@ -98,83 +122,83 @@ func (d *Daemon) checkState() (err error) {
 }
 
 // assistRepairs makes the running member respond to members in the repair stage.
-func (d *Daemon) assistRepairs() {
-	d.remains.Serve(d.mesh)
-	if d.unseen == 0 { // an earlier process may have applied any entry that is in the log
-		d.unseen = d.node.LastIndex() + 1
+func (rp *repairer) assistRepairs() {
+	rp.remains.Serve(rp.mesh)
+	if rp.unseen == 0 { // an earlier process may have applied any entry that is in the log
+		rp.unseen = rp.node.LastIndex() + 1
 	}
-	rebuild.Assist(d.mesh, rebuild.Running{Self: d.host.ID.MemberID, Node: d.node, Machine: d.machine, Note: d.note, Unseen: d.unseen})
+	rebuild.Assist(rp.mesh, rebuild.Running{Self: rp.host.ID.MemberID, Node: rp.node, Machine: rp.machine, Note: rp.note, Unseen: rp.unseen})
 }
 
 // haltMember stops the member before the client port, whose requests would wait for entries that are
 // never applied. They get an unknown outcome. A leader transfers its leadership first.
-func (d *Daemon) haltMember(cause error) {
+func (rp *repairer) haltMember(cause error) {
 	if rebuild.StateDamaged(cause) {
-		d.machine.Halt(cause)
+		rp.machine.Halt(cause)
 	}
-	d.log.Warn().Err(cause).Msg("stopping this member for a repair")
-	_ = d.node.Close() // the step that closes it again logs the error
-	d.member.Stop()
+	rp.log.Warn().Err(cause).Msg("stopping this member for a repair")
+	_ = rp.node.Close() // the step that closes it again logs the error
+	rp.member.Stop()
 }
 
-// repair is the repair stage. It does nothing unless the previous start found damage. It ends this start:
-// with errRepaired, or with the reason why the member cannot continue.
-func (d *Daemon) repair(ctx context.Context) error {
-	if d.damage == nil {
+// repair is the repair stage. It does nothing unless the previous start found damage. It ends this attempt:
+// with errAgain, or with the reason why the member cannot continue.
+func (rp *repairer) repair(ctx context.Context) error {
+	if rp.step.Action != start.Repair {
 		return nil
 	}
-	stage := rebuild.New(d.stageOptions())
-	d.stage.Store(stage)
-	d.remains.Serve(d.mesh)
-	o := api.Options{Listeners: d.clients, Registry: d.registry, Log: d.log}
-	if s := d.security.settings; s != nil {
+	stage := rebuild.New(rp.stageOptions())
+	rp.stage.Store(stage)
+	rp.remains.Serve(rp.mesh)
+	o := api.Options{Listeners: rp.clients, Registry: rp.registry, Log: rp.log}
+	if s := rp.security.settings; s != nil {
 		o.TLS, o.Revoked = s.ClientServer(), s.ClientRevoked
 	}
-	d.work.Go(func() {
-		if err := api.ServeRepairing(d.ctx, o, d.repairMessage); err != nil {
-			d.fail(err)
+	rp.work.Go(func() {
+		if err := api.ServeRepairing(rp.ctx, o, rp.repairMessage); err != nil {
+			rp.fail(err)
 		}
 	})
 	if err := stage.Run(ctx); err != nil {
 		return err
 	}
-	return errRepaired
+	return fmt.Errorf("the damaged data was repaired; %w", errAgain)
 }
 
 // repairMessage says what the repair stage is doing. It returns "" outside that stage.
-func (d *Daemon) repairMessage() string {
-	if stage := d.stage.Load(); stage != nil {
+func (rp *repairer) repairMessage() string {
+	if stage := rp.stage.Load(); stage != nil {
 		return "this member is repairing damaged data: " + stage.Progress()
 	}
 	return ""
 }
 
-func (d *Daemon) stageOptions() rebuild.Options {
+func (rp *repairer) stageOptions() rebuild.Options {
 	return rebuild.Options{
-		Cause: d.damage.cause, WAL: d.host.Dir.WAL, State: d.host.Dir.StatePath(), Quota: config.StateFileBound(d.host.Config),
-		Self: d.host.ID.MemberID, Incarnation: d.host.ID.Incarnation, Diverged: d.host.ID.Diverged,
-		Mesh: d.mesh, History: d.repairs(), Remains: d.remains.Value, Salvage: d.salvage, Logger: d.log,
-		Initial: rebuild.Membership{Conf: d.host.ID.Configuration()}, Last: d.damage.membership, Unseen: d.unseen,
-		Restore: d.restoreAdvice(), Checksums: d.checksumLevel(), Corrupt: d.corrupt(),
+		Cause: rp.from.damage.cause, WAL: rp.host.Dir.WAL, State: rp.host.Dir.StatePath(), Quota: config.StateFileBound(rp.host.Config),
+		Self: rp.host.ID.MemberID, Incarnation: rp.host.ID.Incarnation, Diverged: rp.host.ID.Diverged,
+		Mesh: rp.mesh, History: rp.repairs(), Remains: rp.remains.Value, Salvage: rp.salvage, Logger: rp.log,
+		Initial: rebuild.Membership{Conf: rp.host.ID.Configuration()}, Last: rp.from.damage.membership, Unseen: rp.unseen,
+		Restore: rp.restoreAdvice(), Checksums: rp.checksumLevel(), Corrupt: rp.corrupt(),
 	}
 }
 
 // restoreAdvice says how to make a new single-member cluster from this member's state file, at the same
 // address and with the same CAs.
-func (d *Daemon) restoreAdvice() string {
+func (rp *repairer) restoreAdvice() string {
 	beside := func(dir string) string { return term.ShellQuote(absolute(dir) + ".restored") }
-	id := d.host.ID
-	dirs := "--data-dir " + beside(d.host.Dir.Path)
-	if d.host.Config.WalDir != "" {
-		dirs += " --wal-dir " + beside(d.host.Config.WalDir)
+	id := rp.host.ID
+	dirs := "--data-dir " + beside(rp.host.Dir.Path)
+	if rp.host.Config.WalDir != "" {
+		dirs += " --wal-dir " + beside(rp.host.Config.WalDir)
 	}
 	cas, revocations := "", ""
-	if d.security.renewer != nil {
+	if rp.security.renewer != nil {
 		cas, revocations = " --keep-cas", ", so repeat any recent revocation of a certificate"
 	}
 	return fmt.Sprintf(`run "conclave snapshot restore %s --skip-hash-check%s --name %s --initial-cluster %s --initial-advertise-peer-urls %s %s", `+
 		"and start this member with %[6]s and its other flags unchanged; the last writes, which only the log had, are lost%s",
-		term.ShellQuote(absolute(d.host.Dir.StatePath())), cas, term.ShellQuote(id.Name),
+		term.ShellQuote(absolute(rp.host.Dir.StatePath())), cas, term.ShellQuote(id.Name),
 		term.ShellQuote(id.Name+"="+strings.Join(id.PeerURLs, ","+id.Name+"=")), term.ShellQuote(strings.Join(id.PeerURLs, ",")), dirs, revocations)
 }
 
@@ -185,3 +209,6 @@ func absolute(path string) string {
 	}
 	return filepath.Clean(path)
 }
+
+// checksumLevel reports whether this member has ever been at fsm.ChecksumLevel. It needs no state file.
+func (rp *repairer) checksumLevel() bool { return rp.host.Recorded().Format >= datadir.ChecksumFormat }

@@ -75,7 +75,7 @@ func describe(t *testing.T) map[string]string {
 		t.Fatal("the member does not serve")
 	}
 	descs := make(chan *prometheus.Desc)
-	go func() { d.registry.Describe(descs); close(descs) }()
+	go func() { d.served().registry.Describe(descs); close(descs) }()
 	help := map[string]string{}
 	for desc := range descs {
 		found := described.FindStringSubmatch(desc.String())

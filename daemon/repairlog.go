@@ -8,27 +8,35 @@ import (
 
 // repairs returns the history of repairs, and opens it on first use. The data directory must be
 // locked by then.
-func (d *Daemon) repairs() *repairlog.History {
-	d.repairsOnce.Do(func() {
-		c := &d.host.Config
-		d.repairLog = repairlog.Open(repairlog.Options{
-			Path: datadir.At(c.DataDir, "").RepairsPath(), Disabled: !c.AutoRepair, Log: d.log, Registry: d.registry,
-			Earlier: d.life.repairs.Load(),
+func (rp *repairer) repairs() *repairlog.History {
+	rp.repairsOnce.Do(func() {
+		c := &rp.host.Config
+		rp.repairLog = repairlog.Open(repairlog.Options{
+			Path: datadir.At(c.DataDir, "").RepairsPath(), Disabled: !c.AutoRepair, Log: rp.log, Registry: rp.registry,
+			Earlier: rp.process.repairs.Load(),
 		})
-		d.life.repairs.Store(d.repairLog)
+		rp.process.repairs.Store(rp.repairLog)
 	})
-	return d.repairLog
+	return rp.repairLog
 }
 
 // auditRepair records a repair at every audit level but none.
-func (d *Daemon) auditRepair(r repairlog.Repair) {
-	if !d.audit.Records(audit.Denied) {
+func (rp *repairer) auditRepair(r repairlog.Repair) {
+	if !rp.audit.Records(audit.Denied) {
 		return
 	}
-	d.audit.Add(&audit.Record{
+	rp.audit.Add(&audit.Record{
 		Time: r.Time, Proof: audit.NoProof, Method: "/conclave.Member/Repair", Decision: audit.Allowed, Code: "OK",
 		Target: audit.Target{Facts: []audit.Fact{
 			{Name: "repaired", Value: string(r.Kind)}, {Name: "damage", Value: r.Damage}, {Name: "source", Value: r.Source}, {Name: "count", Value: r.Count},
 		}},
+	})
+}
+
+// repairFiles verifies and repairs the small files of the data directory. It runs at startup and in
+// each scrub.
+func (rp *repairer) repairFiles() error {
+	return rp.host.Dir.RepairFiles(func() error { return rp.repairs().Allow() }, func(path string) {
+		rp.repairs().Record(repairlog.Repair{Kind: repairlog.File, Damage: "checksum mismatch in " + path, Source: "its second copy"})
 	})
 }

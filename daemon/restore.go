@@ -9,11 +9,14 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/join"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/internal/wait"
 )
@@ -27,19 +30,10 @@ const (
 	failureNotice = 30 * time.Second
 )
 
-// errRestored ends a start that has restored the data directory. The next one uses it.
-var errRestored = errors.New("the data directory was restored")
-
-// restores reports whether this start is that of an empty host with --restore-from. Such a start
-// never founds a cluster. It restores or joins, and then the daemon starts again.
-func (d *Daemon) restores() bool {
-	return d.host.Config.RestoreFrom != "" && d.host.Fresh && !d.host.ID.Joining
-}
-
 // restoreStatus returns this host's answer to the others. The ID is complete before the peer port is served.
-func (d *Daemon) restoreStatus() restore.Status {
-	id := d.host.Recorded()
-	switch own := d.restoring.Load(); {
+func (r *restorer) restoreStatus() restore.Status {
+	id := r.host.Recorded()
+	switch own := r.restoring.Load(); {
 	case own != nil:
 		return *own
 	case id.Started:
@@ -52,63 +46,55 @@ func (d *Daemon) restoreStatus() restore.Status {
 	return restore.Status{Phase: restore.Other, Reason: "it is starting, and does not restore with --restore-from"}
 }
 
-// restorer carries out the decisions of restore.Decide.
+// A restorer carries out the decisions of restore.Decide, for an empty host with --restore-from.
 type restorer struct {
-	*Daemon
-	self    restore.Status
-	request restore.Request
-	invalid error // why the request cannot be made; it only matters if the hosts are to restore
-	plan    restore.Plan
-	built   datadir.Restored
+	*attempt
+	// restoring is self, as the other hosts get it; nil unless this attempt restores.
+	restoring atomic.Pointer[restore.Status]
+	self      restore.Status
+	request   restore.Request
+	invalid   error // why the request cannot be made; it only matters if the hosts are to restore
+	plan      restore.Plan
+	built     datadir.Restored
 	// failedAt is when the phase became Failed.
 	failedAt time.Time
 }
 
-// restoreOrJoin is the step of a start with --restore-from.
-func (d *Daemon) restoreOrJoin(ctx context.Context) (err error) {
-	if !d.restores() {
-		return d.skipRestore()
+// restoreBackup does nothing unless the decision was to restore. Then it ends the attempt.
+func (r *restorer) restoreBackup(ctx context.Context) (err error) {
+	if r.step.Action != start.Restore {
+		return nil
 	}
-	client, err := d.joinClient(d.host.ID.Plan())
+	plan := r.host.ID.Plan()
+	plan.Self = ^plan.Self // members would refuse the ID that this host had before it lost its data
+	client, err := r.host.Client(plan)
 	if err != nil {
 		return err
 	}
-	defer client.CloseIdleConnections()
+	defer client.Close()
 	defer func() {
-		if failed := d.host.Dir.AbortStaged(); failed != nil {
+		if failed := r.host.Dir.AbortStaged(); failed != nil {
 			err = errors.Join(err, failed)
 		}
 	}()
-	r := &restorer{Daemon: d, self: *d.restoring.Load()}
-	if r.request, r.invalid = restoreRequest(d.host); !r.request.Time.IsZero() {
+	r.self = *r.restoring.Load()
+	if r.request, r.invalid = restoreRequest(r.host); !r.request.Time.IsZero() {
 		r.self.Time = r.request.Time.Unix()
 	}
 	for logged := ""; ; {
-		d.restoring.Store(new(r.self))
-		next := restore.Decide(r.self, d.askHosts(ctx, client), d.host.Config.RestoreIncarnation != "")
+		r.restoring.Store(new(r.self))
+		next := restore.Decide(r.self, r.askHosts(ctx, client), r.host.Config.RestoreIncarnation != "")
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if d.status.setMissing(next.Reason); next.Reason != logged && next.Action == restore.Wait && r.self.Phase != restore.Failed {
+		if r.status.setMissing(next.Reason); next.Reason != logged && next.Action == restore.Wait && r.self.Phase != restore.Failed {
 			logged = next.Reason
-			d.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
+			r.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
 		}
 		if err := r.act(ctx, next); err != nil {
 			return err
 		}
 	}
-}
-
-// skipRestore says why --restore-from has no effect. It refuses to continue founding an empty cluster.
-func (d *Daemon) skipRestore() error {
-	switch h := d.host; {
-	case h.Config.RestoreFrom == "", h.ID.Joining, h.Restored():
-	case !h.ID.Started && h.Dir.CheckState() != nil:
-		return fmt.Errorf("--data-dir %q was initialized for a new, empty cluster: move it aside to restore, or start without --restore-from", h.Dir.Path)
-	default:
-		d.log.Info().Str("data-dir", h.Dir.Path).Msg("ignoring --restore-from: the data directory already has a member")
-	}
-	return nil
 }
 
 // act takes one step. It returns an error to end the start.
@@ -121,11 +107,7 @@ func (r *restorer) act(ctx context.Context, next restore.Decision) (err error) {
 		wait.For(ctx, restorePoll)
 	case restore.Join:
 		r.log.Warn().Str("reason", next.Reason).Msg("not restoring; joining the existing cluster instead")
-		joined, witnesses, err := r.join(ctx, r.host.ID.Plan())
-		if err != nil {
-			return fmt.Errorf("--restore-from does not apply, because %s (to replace that cluster, first stop all its members and move their data directories aside): %w", next.Reason, err)
-		}
-		return &expected{joined, witnesses}
+		return fmt.Errorf("--restore-from does not apply, because %s: %w", next.Reason, join.ErrClusterExists)
 	case restore.Fail:
 		return fmt.Errorf("--restore-from: %s", next.Reason)
 	case restore.Retime:
@@ -136,9 +118,10 @@ func (r *restorer) act(ctx context.Context, next restore.Decision) (err error) {
 	case restore.Build:
 		err = r.build(ctx)
 	case restore.Commit:
-		if err = r.checkFormer(ctx); err == nil {
-			return cmp.Or(r.host.Dir.CommitStaged(), errRestored)
+		if err := r.candidate.Confirm(ctx); err != nil {
+			return err
 		}
+		return cmp.Or(r.host.Dir.CommitStaged(), fmt.Errorf("the data directory was restored; %w", errAgain))
 	}
 	if err != nil {
 		r.failedAt, r.self.Phase, r.self.Reason = time.Now(), restore.Failed, err.Error()
@@ -164,9 +147,6 @@ func (r *restorer) list(ctx context.Context) error {
 }
 
 func (r *restorer) build(ctx context.Context) (err error) {
-	if err := r.checkFormer(ctx); err != nil {
-		return err
-	}
 	r.log.Info().Str("backup", r.self.Offer.Text).Msg("the hosts are empty and agree on a backup; restoring it")
 	r.status.setMissing("this host is downloading and replaying the backup")
 	id := r.host.ID
@@ -186,20 +166,11 @@ func (r *restorer) build(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkFormer returns an error if this host's former cluster still runs on hosts that are not planned.
-func (r *restorer) checkFormer(ctx context.Context) error {
-	former, err := r.host.FormerMembership()
-	if err != nil {
-		return err
-	}
-	return r.checkFormerPeers(ctx, former)
-}
-
 // askHosts returns the status of all other planned hosts.
-func (d *Daemon) askHosts(ctx context.Context, client *http.Client) []restore.Status {
+func (r *restorer) askHosts(ctx context.Context, client *host.Client) []restore.Status {
 	var others []bootstrap.Member
-	for _, m := range d.host.ID.Members {
-		if m.ID != d.host.ID.MemberID {
+	for _, m := range r.host.ID.Members {
+		if m.ID != r.host.ID.MemberID {
 			others = append(others, m)
 		}
 	}
@@ -208,7 +179,7 @@ func (d *Daemon) askHosts(ctx context.Context, client *http.Client) []restore.St
 	for i, m := range others {
 		asked.Go(func() {
 			for _, u := range m.PeerURLs {
-				if all[i] = d.askHost(ctx, client, u); all[i].Phase != restore.Absent {
+				if all[i] = r.askHost(ctx, client, u); all[i].Phase != restore.Absent {
 					break
 				}
 			}
@@ -219,15 +190,15 @@ func (d *Daemon) askHosts(ctx context.Context, client *http.Client) []restore.St
 	return all
 }
 
-func (d *Daemon) askHost(ctx context.Context, client *http.Client, url string) (s restore.Status) {
+func (r *restorer) askHost(ctx context.Context, client *host.Client, url string) (s restore.Status) {
 	ask, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
-	reply, err := host.Get(ask, client, url, host.RestorePath)
+	reply, err := client.Get(ask, url, host.RestorePath)
 	switch {
 	case err != nil:
 		probe, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 		defer cancel()
-		if failed := d.host.Probe(probe, url); failed != nil {
+		if failed := r.host.Probe(probe, url); failed != nil {
 			return restore.Status{Phase: restore.Absent, Reason: failed.Error()}
 		}
 		return restore.Status{Phase: restore.Other, Reason: "it accepts connections, but the request failed: " + err.Error()}

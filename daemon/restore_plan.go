@@ -21,11 +21,11 @@ import (
 )
 
 // restoreSettings describes the settings that all hosts of a restore must share.
-func (d *Daemon) restoreSettings() string {
-	c := d.host.Config
-	text := fmt.Sprintf("cluster ID %x, --restore-incarnation %q, --restore-cas %q and --restore-to %q", d.host.ID.ClusterID, c.RestoreIncarnation, c.RestoreCAs, c.RestoreTo)
+func (r *restorer) restoreSettings() string {
+	c := r.host.Config
+	text := fmt.Sprintf("cluster ID %x, --restore-incarnation %q, --restore-cas %q and --restore-to %q", r.host.ID.ClusterID, c.RestoreIncarnation, c.RestoreCAs, c.RestoreTo)
 	if _, err := time.Parse(time.RFC3339, c.RestoreTo); err != nil && c.RestoreTo != "" && !strings.HasSuffix(c.RestoreTo, "ago") {
-		text += " in time zone " + d.host.Now().Format("-07:00")
+		text += " in time zone " + r.host.Now().Format("-07:00")
 	}
 	return text
 }
@@ -105,39 +105,39 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 
 // checkRestorePeer refuses sessions while this host is empty, and members of the cluster that this
 // one was restored from. Those may have the same IDs, and a longer log.
-func (d *Daemon) checkRestorePeer(h mesh.Hello) error {
-	if d.restoring.Load() != nil {
+func (r *restorer) checkRestorePeer(h mesh.Hello) error {
+	if r.restoring.Load() != nil {
 		return stateConflict{"this host is still restoring a backup"}
 	}
-	if from := d.host.ID.Restore; from != nil && h.Incarnation == from.Record.Predecessor {
-		return fmt.Errorf("member %s belongs to incarnation %s, which this cluster was restored from; stop it, move its data directory aside, and start it again", d.memberLabel(h.From), h.Incarnation)
+	if from := r.host.ID.Restore; from != nil && h.Incarnation == from.Record.Predecessor {
+		return fmt.Errorf("member %s belongs to incarnation %s, which this cluster was restored from; stop it, move its data directory aside, and start it again", r.memberLabel(h.From), h.Incarnation)
 	}
 	return nil
 }
 
 // restoredByAll reports whether --restore-from has restored this member on the condition that all hosts take part.
-func (d *Daemon) restoredByAll() bool {
-	return d.host.ID.Restore.ByAgreement() && d.host.Config.RestoreIncarnation == ""
+func (r *restorer) restoredByAll() bool {
+	return r.host.ID.Restore.ByAgreement() && r.host.Config.RestoreIncarnation == ""
 }
 
 // recordRestore stores the record of a restore at --backup-to before this member first votes. The source
 // is never written, because it may belong to a running cluster of which this is a copy. If not all hosts
 // took part, only the record keeps the others from restoring again, so the first start waits for it.
 // Later starts store it again if it is missing.
-func (d *Daemon) recordRestore(ctx context.Context) error {
-	from := d.host.ID.Restore
+func (r *restorer) recordRestore(ctx context.Context) error {
+	from := r.host.ID.Restore
 	if from == nil {
 		return nil
 	}
-	store, err := config.BackupObjects(d.host.Config)
+	store, err := config.BackupObjects(r.host.Config)
 	if err != nil {
 		return err
 	}
-	first := !d.host.ID.Started
-	majority := first && from.ByAgreement() && !d.restoredByAll()
+	first := !r.host.ID.Started
+	majority := first && from.ByAgreement() && !r.restoredByAll()
 	if store == nil {
-		if c := d.host.Config; c.RestoreTo != "" || c.RestoreIncarnation != "" {
-			d.log.Warn().Msg("remove --restore-to and --restore-incarnation now: without a directory or bucket as --backup-to, nothing keeps them from applying to the next restore")
+		if c := r.host.Config; c.RestoreTo != "" || c.RestoreIncarnation != "" {
+			r.log.Warn().Msg("remove --restore-to and --restore-incarnation now: without a directory or bucket as --backup-to, nothing keeps them from applying to the next restore")
 		}
 		return nil
 	}
@@ -147,7 +147,7 @@ func (d *Daemon) recordRestore(ctx context.Context) error {
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
-			d.log.Warn().Err(err).Msg("cannot record the restore in the backup store; retrying")
+			r.log.Warn().Err(err).Msg("cannot record the restore in the backup store; retrying")
 			if !wait.For(ctx, retry.Next()) {
 				return ctx.Err()
 			}
@@ -159,7 +159,7 @@ func (d *Daemon) recordRestore(ctx context.Context) error {
 	brief, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
 	if !first || from.Record.Put(brief, store) != nil {
-		d.work.Go(func() { _ = put(d.ctx) }) // it fails only when the member stops
+		r.work.Go(func() { _ = put(r.ctx) }) // it fails only when the member stops
 	}
 	return nil
 }

@@ -13,35 +13,35 @@ import (
 
 // openRemains prepares to read the intact parts of this member's files. Peers get them once this member
 // runs or is in the repair stage. Before that, the mesh does not know which members were removed.
-func (d *Daemon) openRemains() {
-	d.remains = salvage.NewReader(d.host.Dir.StatePath(), d.asidePath())
-	d.remains.Withhold = d.corrupt
-	d.onClose("salvage", d.remains.Close)
+func (rp *repairer) openRemains() {
+	rp.remains = salvage.NewReader(rp.host.Dir.StatePath(), rp.asidePath())
+	rp.remains.Withhold = rp.corrupt
+	rp.onClose("salvage", rp.remains.Close)
 }
 
 // corrupt reports whether this member has the CORRUPT alarm, or had it when it last ran.
-func (d *Daemon) corrupt() bool {
-	if m := d.running.Load(); m != nil {
+func (rp *repairer) corrupt() bool {
+	if m := rp.running.Load(); m != nil {
 		return m.Damaged()
 	}
-	return d.host.Recorded().Corrupt
+	return rp.host.Recorded().Corrupt
 }
 
 // remainsOf returns a verified copy of the record with an ID from any page of this member's files. It returns
 // nil if there is none, or if this member may have given up the value.
-func (d *Daemon) remainsOf(ctx context.Context, id []byte) []byte {
-	if note, err := rebuild.ReadNote(d.host.Dir.StatePath()); err != nil || note.GaveUp(id, 0) {
+func (rp *repairer) remainsOf(ctx context.Context, id []byte) []byte {
+	if note, err := rebuild.ReadNote(rp.host.Dir.StatePath()); err != nil || note.GaveUp(id, 0) {
 		return nil
 	}
-	return d.remains.Value(ctx, int64(binary.BigEndian.Uint64(id)), binary.BigEndian.Uint32(id[13:]))
+	return rp.remains.Value(ctx, int64(binary.BigEndian.Uint64(id)), binary.BigEndian.Uint32(id[13:]))
 }
 
 // asidePath returns where the repair stage keeps the newest damaged state file.
-func (d *Daemon) asidePath() string { return d.host.Dir.StatePath() + ".damaged" }
+func (rp *repairer) asidePath() string { return rp.host.Dir.StatePath() + ".damaged" }
 
 // salvage is rebuild.Options.Salvage.
-func (d *Daemon) salvage(ctx context.Context, s *rebuild.Stage, out string) error {
-	o := salvage.Options{State: s.State, Aside: d.asidePath(), Out: out, MinIndex: s.Needs(), GaveUp: s.GaveUp, Mesh: s.Mesh}
+func (rp *repairer) salvage(ctx context.Context, s *rebuild.Stage, out string) error {
+	o := salvage.Options{State: s.State, Aside: rp.asidePath(), Out: out, MinIndex: s.Needs(), GaveUp: s.GaveUp, Mesh: s.Mesh}
 	if found, ok := errors.AsType[*kv.Damage](s.Cause); ok && found.Kind != kv.DamagedFile {
 		o.Needed = found.ID // with a placeholder the member would halt again
 	}

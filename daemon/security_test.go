@@ -28,7 +28,8 @@ func TestKnownMember_whileJoining(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	mesh := raftstore.NewMesh(mesh.Config{Self: 4, Log: zerolog.Nop(), Registry: reg})
 	defer mesh.Close()
-	d := &Daemon{ready: make(chan struct{}), host: &host.Host{ID: datadir.Identity{Members: []bootstrap.Member{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}}}}
+	d := &attempt{ready: make(chan struct{}), host: &host.Host{ID: datadir.Identity{Members: []bootstrap.Member{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}}}}
+	d.security, d.repairer = &security{attempt: d}, &repairer{attempt: d}
 	d.running.Store(member.New(member.Config{ID: 4, Log: zerolog.Nop(), Registry: reg}, mesh, machine))
 	table := func(index uint64, ids ...uint64) {
 		conf := &conclavepb.Configuration{}
@@ -45,7 +46,7 @@ func TestKnownMember_whileJoining(t *testing.T) {
 			for _, w := range want {
 				known = known || w == id
 			}
-			if d.knownMember(id) != known {
+			if d.security.knownMember(id) != known {
 				t.Errorf("%s: member %d is known: %v", when, id, !known)
 			}
 		}

@@ -12,16 +12,16 @@ import (
 
 // serveStandbyProbes answers on the plaintext metrics URLs of a removed member that waits to rejoin,
 // until stop is called. A supervisor that has seen /livez succeed would otherwise kill the process.
-func (d *Daemon) serveStandbyProbes(ctx context.Context) (stop func()) {
+func (a *attempt) serveStandbyProbes(ctx context.Context) (stop func()) {
 	server := &http.Server{Handler: http.HandlerFunc(answerStandbyProbe), ReadTimeout: host.RequestTimeout, WriteTimeout: host.RequestTimeout}
 	var serving sync.WaitGroup
-	for _, u := range d.host.Config.ListenMetricsURLs {
+	for _, u := range a.host.Config.ListenMetricsURLs {
 		if u.Scheme != "http" {
 			continue
 		}
-		ln, err := d.listener(ctx)("tcp", u.Host)
+		ln, err := a.listener(ctx)("tcp", u.Host)
 		if err != nil {
-			d.log.Warn().Err(err).Msg("cannot serve /livez while this host waits to rejoin")
+			a.log.Warn().Err(err).Msg("cannot serve /livez while this host waits to rejoin")
 			continue
 		}
 		serving.Go(func() { _ = server.Serve(ln) }) // it closes ln, and returns after Close

@@ -12,11 +12,12 @@ import (
 )
 
 // A removed member that waits to rejoin is alive, but not ready.
-func TestRunCandidate_probes(t *testing.T) {
+func TestDecide_standbyProbes(t *testing.T) {
 	cfg := NewConfig()
 	cfg.DataDir = t.TempDir() + "/m"
 	cfg.ListenPeerURLs, cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0"), MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
+	cfg.DiscoveryExec, cfg.ClusterSize, cfg.InitialClusterState = "true", 3, ClusterStateAuto
 	d, err := New(cfg, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
@@ -27,22 +28,21 @@ func TestRunCandidate_probes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.ports.Close()
-	d.host.Config.ListenMetricsURLs = d.host.Config.ListenClientURLs // a port that is already bound
-	if err := d.host.Lock(); err != nil {
+	a := d.current.Load()
+	a.host.SetIdentity(datadir.Identity{MemberID: 1, Started: true, Removed: "yesterday"})
+	a.host.Config.ListenMetricsURLs = a.host.Config.ListenClientURLs // a port that is already bound
+	if err := a.host.Lock(); err != nil {
 		t.Fatal(err)
 	}
-	defer d.host.Dir.Close()
+	defer a.host.Dir.Close()
 	exited := make(chan error, 1)
-	go func() {
-		_, err := d.runCandidate(ctx, datadir.Identity{MemberID: 1})
-		exited <- err
-	}()
+	go func() { exited <- a.decide(ctx) }()
 	defer func() {
 		cancel()
 		t.Log(<-exited)
 	}()
 	for path, want := range map[string]int{"/livez": http.StatusOK, "/readyz": http.StatusServiceUnavailable} {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.host.Config.ListenMetricsURLs[0].String()+path, nil)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, a.host.Config.ListenMetricsURLs[0].String()+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/conclave-kv/conclave/api"
@@ -17,10 +15,10 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/rebuild"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/member"
-	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -39,243 +37,169 @@ const (
 	kindTakeBackup mesh.Kind = 61
 )
 
-func (d *Daemon) startMesh(context.Context) error {
+func (a *attempt) startMesh(context.Context) error {
 	claims := raftstore.NewClaims()
-	if !d.host.Fresh {
+	if !a.host.Fresh {
 		var err error
-		if claims, err = raftstore.LoadClaims(d.host.Dir.ClaimsPath()); err != nil {
-			return fmt.Errorf("--data-dir %q: %w", d.host.Dir.Path, err)
+		if claims, err = raftstore.LoadClaims(a.host.Dir.ClaimsPath()); err != nil {
+			return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 		}
 	}
-	d.claims, d.ranBefore = claims, d.host.ID.Started
-	d.loadConsent()
-	if d.restores() {
-		d.restoring.Store(&restore.Status{Phase: restore.Empty, Settings: d.restoreSettings()})
+	a.gate.claims, a.ranBefore = claims, a.host.ID.Started
+	a.reporter.loadConsent()
+	restores := a.step.Action == start.Restore
+	if restores {
+		a.restorer.restoring.Store(&restore.Status{Phase: restore.Empty, Settings: a.restorer.restoreSettings()})
 	}
 	o := mesh.Config{
-		Self:            d.host.ID.MemberID,
-		ClusterID:       d.host.ID.ClusterID,
-		Instance:        d.host.ID.Instance,
-		Incarnation:     d.incarnation,
-		Plan:            d.host.ID.PlanText(),
-		ServerTLS:       d.peerServer(),
-		ClientTLS:       d.security.peerClient(),
-		Refusal:         d.security.refusal(),
-		Admit:           d.authorizePeer,
-		Addresses:       d.moreAddresses,
-		Plaintext:       d.mayDialPlain,
-		Dial:            d.host.Dialer(),
-		HTTP:            http.HandlerFunc(d.peerHTTP),
-		HTTPHeader:      successorHeader(d.host.ID),
-		Guests:          d.guests(),
-		ElectionTimeout: d.host.Config.ElectionTimeout,
-		Log:             d.log,
-		Registry:        d.registry,
+		Self:            a.host.ID.MemberID,
+		ClusterID:       a.host.ID.ClusterID,
+		Instance:        a.host.ID.Instance,
+		Starts:          a.host.ID.Starts,
+		Incarnation:     a.incarnation,
+		Plan:            a.host.ID.PlanText(),
+		ServerTLS:       a.security.peerPortTLS(),
+		ClientTLS:       a.security.peerClient(),
+		Refusal:         a.security.refusal(),
+		Admit:           a.gate.authorizePeer,
+		Rejected:        a.gate.rejectCopy,
+		Copy:            a.gate.sawCopy,
+		Addresses:       a.mover.moreAddresses,
+		Plaintext:       a.mover.mayDialPlain,
+		Dial:            a.host.Dialer(),
+		HTTP:            http.HandlerFunc(a.reporter.peerHTTP),
+		HTTPHeader:      successorHeader(a.host.ID),
+		Guests:          a.security.guests(),
+		ElectionTimeout: a.host.Config.ElectionTimeout,
+		Log:             a.log,
+		Registry:        a.registry,
 	}
-	if s := d.security.settings; s != nil {
+	if s := a.security.settings; s != nil {
 		o.Revoked = s.PeerRevoked
 	}
-	if r := d.security.renewer; r != nil {
+	if r := a.security.renewer; r != nil {
 		o.PeerID, o.Renew = r.PeerID, r.Refused
 	}
-	d.mesh = raftstore.NewMesh(o)
-	d.onClose("peer connections", d.mesh.Close)
-	d.answerJoins()
-	rebuild.Announce(d.mesh)
-	d.openRemains()
-	removed := d.formerMembers()
-	d.mesh.KnowRemoved(removed)
-	for _, ln := range d.peers {
-		d.mesh.Serve(ln)
+	a.mesh = raftstore.NewMesh(o)
+	a.onClose("peer connections", a.mesh.Close)
+	a.security.answerJoins()
+	rebuild.Announce(a.mesh)
+	a.repairer.openRemains()
+	removed := a.repairer.formerMembers()
+	a.mesh.KnowRemoved(removed)
+	for _, ln := range a.peers {
+		a.mesh.Serve(ln)
 	}
 	peers := make(map[uint64][]string)
-	for _, m := range d.host.ID.Members {
-		if m.ID != d.host.ID.MemberID && !removed(m.ID) && !d.restores() {
+	for _, m := range a.host.ID.Members {
+		if m.ID != a.host.ID.MemberID && !removed(m.ID) && !restores {
 			peers[m.ID] = m.PeerURLs
 		}
 	}
-	d.mesh.SetPeers(peers)
-	d.work.Go(d.watchSuccessor)
-	if d.discovered != nil {
-		d.work.Go(d.rediscover)
+	a.mesh.SetPeers(peers)
+	if !restores {
+		a.work.Go(a.watcher.watch)
 	}
-	d.work.Go(func() {
-		select {
-		case err := <-d.mesh.Duplicate():
-			d.fail(fmt.Errorf("--data-dir %q: %w", d.host.Dir.Path, err))
-		case <-d.ctx.Done():
-		}
-	})
 	return nil
 }
 
-// peerServer returns the TLS settings of the peer port. The port uses TLS if any of its URLs
-// requires it. As in etcd, certificates are ignored for plain URLs, with a warning.
-func (d *Daemon) peerServer() func() *tls.Config {
-	if _, ok := config.FirstSecure(d.host.Config.ListenPeerURLs); !ok {
-		return nil
-	}
-	return d.security.peerServer()
-}
-
-// agreeFirstStart waits until a majority of the planned members has the same plan. It writes
-// nothing to the disk before that.
-func (d *Daemon) agreeFirstStart(ctx context.Context) error {
-	defer d.discardIfOlder(ctx)
-	if err := d.checkFirstLogin(); err != nil {
-		return err
-	}
-	former, err := d.host.FormerMembership()
-	if err != nil {
-		return err
-	}
-	agreement := raftstore.FirstStart{
-		Mesh:     d.mesh,
-		Claims:   d.claims,
-		Self:     d.host.ID.MemberID,
-		Instance: d.host.ID.Instance,
-		Joining:  d.host.ID.Joining,
-		All:      former != nil || d.restoredByAll() || d.host.Fresh && !d.host.ID.Joining && d.host.Config.InitialClusterState == ClusterStateAuto && !d.consent.Consented,
-		Prepare: func() error {
-			if err := errors.Join(d.awaitMatchingPeers(ctx), d.checkNoSuccessor(), d.checkFormerPeers(ctx, former)); err != nil {
-				return err
-			}
-			return d.host.Dir.Save(d.host.ID)
-		},
-		Undo:       func() { d.host.Dir.Discard() },
-		ClaimsPath: d.host.Dir.ClaimsPath(),
-		Hopeless: func(err error) bool {
-			return errors.Is(err, certificate.ErrForeign) || errors.Is(err, certificate.ErrOtherMember)
-		},
-		Waiting: d.status.setMissing,
-		Log:     d.log,
-	}
-	all := agreement
-	for _, m := range d.host.ID.Members {
-		all.Members = append(all.Members, m.ID)
-	}
-	agreement.Members = slices.DeleteFunc(slices.Clone(all.Members), func(id uint64) bool {
-		return id != d.host.ID.MemberID && slices.Contains(d.host.ID.Learners, id)
-	})
-	if slices.Contains(d.host.ID.Learners, d.host.ID.MemberID) { // the others can start without this member
-		agreement.Joining = true
-	}
-	if d.host.ID.Joining {
-		agreement.Members = append(slices.Clone(d.witnesses), d.host.ID.MemberID)
-	}
-	err = d.host.Dir.CheckState()
-	if d.host.ID.Started && err != nil && !d.host.Dir.HasLog() { // if the log exists, the state is rebuilt from it
-		return fmt.Errorf("--data-dir %q has lost the database of member %s (%s): %w; restore the directory, or run \"conclave member readmit %[2]s\" on the cluster and start this host with an empty data directory and the flags that the command prints", d.host.Dir.Path, d.host.ID.Name, hex(d.host.ID.MemberID), err)
-	}
-	d.founding.Store(d.host.Restored() && !d.host.ID.Joining)
-	defer d.founding.Store(false)
-	if d.host.ID.Started || !d.host.Fresh && err == nil && !d.host.Restored() { // a restored state exists before any agreement
-		d.claims.Serve(d.mesh)
-	} else if err := agreement.Agree(ctx); err != nil {
-		return fmt.Errorf("start of member %s (%s): %w", d.host.ID.Name, hex(d.host.ID.MemberID), d.explainRefusal(err))
-	}
-	d.work.Go(func() { all.TellAll(d.ctx) })
-	return d.awaitMatchingPeers(ctx)
-}
-
-// checksumLevel reports whether this member has ever been at fsm.ChecksumLevel. It needs no state file.
-func (d *Daemon) checksumLevel() bool { return d.host.Recorded().Format >= datadir.ChecksumFormat }
-
 // openMachine opens the state file.
-func (d *Daemon) openMachine() (*fsm.Machine, error) {
-	if err := raftstore.Recover(d.host.Dir.WAL, d.host.Dir.StatePath(), d.log); err != nil {
+func (a *attempt) openMachine() (*fsm.Machine, error) {
+	if err := raftstore.Recover(a.host.Dir.WAL, a.host.Dir.StatePath(), a.log); err != nil {
 		return nil, err
 	}
-	if err := d.checkState(); err != nil {
+	if err := a.repairer.checkState(); err != nil {
 		return nil, err
 	}
 	return fsm.Open(fsm.Options{
-		Path: d.host.Dir.StatePath(), Quota: config.StateFileBound(d.host.Config),
-		PruneStep: member.PruneStep(d.host.Config.CompactionBatchLimit), PruneApart: true,
-		Checksums:       d.checksumLevel(),
-		HashCompactions: true, CompressValues: d.host.Config.CompressValues, Halted: d.fail, Losses: d.note.Losses, Log: d.log,
+		Path: a.host.Dir.StatePath(), Quota: config.StateFileBound(a.host.Config),
+		PruneStep: member.PruneStep(a.host.Config.CompactionBatchLimit), PruneApart: true,
+		Checksums:       a.repairer.checksumLevel(),
+		HashCompactions: true, CompressValues: a.host.Config.CompressValues, Halted: a.fail, Losses: a.repairer.note.Losses, Log: a.log,
 	})
 }
 
 // openState opens the state file and the log, and starts the member.
-func (d *Daemon) openState(context.Context) error {
-	d.opening.Store(d.ranBefore)
-	machine, err := d.openMachine()
+func (a *attempt) openState(context.Context) error {
+	a.repairer.opening.Store(a.ranBefore)
+	machine, err := a.openMachine()
 	if err != nil {
-		return fmt.Errorf("--data-dir %q: %w", d.host.Dir.Path, err)
+		return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 	}
-	if err := d.resolveFirstState(machine.View().ClusterVersion != "" || d.host.ID.Incarnation != "" && d.ranBefore); err != nil {
+	if err := a.resolveFirstState(machine.View().ClusterVersion != "" || a.host.ID.Incarnation != "" && a.ranBefore); err != nil {
 		return errors.Join(err, machine.Close())
 	}
-	d.machine = machine
-	d.checkQuota(machine.Used())
-	d.table.Store(machine)
-	if !d.host.ID.Started || len(d.host.Recorded().ClientURLs) == 0 { // from here on the member may vote
-		// Only the record changes: other goroutines already read d.host.ID.
-		if err := d.host.Record(func(id *datadir.Identity) { id.Started, id.ClientURLs = true, d.host.ID.ClientURLs }); err != nil {
+	a.machine = machine
+	a.checkQuota(machine.Used())
+	a.table.Store(machine)
+	if !a.host.ID.Started || len(a.host.Recorded().ClientURLs) == 0 { // from here on the member may vote
+		// Only the record changes: other goroutines already read a.host.ID.
+		if err := a.host.Record(func(id *datadir.Identity) { id.Started, id.ClientURLs = true, a.host.ID.ClientURLs }); err != nil {
 			return errors.Join(err, machine.Close())
 		}
 	}
-	d.opening.Store(true)
-	d.onClose("state file", d.closing("state file", machine.Close))
-	d.mesh.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })
-	d.member = member.New(d.memberConfig(), d.mesh, machine)
-	d.node, err = raftstore.Open(raftstore.Config{
-		Dir:                    d.host.Dir.WAL,
-		State:                  d.host.Dir.StatePath(),
-		SnapshotCount:          d.host.Config.SnapshotCount,
-		SnapshotCatchUpEntries: d.host.Config.SnapshotCatchUpEntries,
-		Retain:                 d.retainForBackup,
-		CommitAwaited:          d.member.AwaitsCommits,
-		Self:                   d.host.ID.MemberID,
-		Mesh:                   d.mesh,
+	a.repairer.opening.Store(true)
+	a.onClose("state file", a.closing("state file", machine.Close))
+	a.mesh.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })
+	a.member = member.New(a.memberConfig(), a.mesh, machine)
+	a.node, err = raftstore.Open(raftstore.Config{
+		Dir:                    a.host.Dir.WAL,
+		State:                  a.host.Dir.StatePath(),
+		SnapshotCount:          a.host.Config.SnapshotCount,
+		SnapshotCatchUpEntries: a.host.Config.SnapshotCatchUpEntries,
+		Retain:                 a.backups.retainForBackup,
+		CommitAwaited:          a.member.AwaitsCommits,
+		Self:                   a.host.ID.MemberID,
+		Mesh:                   a.mesh,
 		Machine:                machine,
-		Bootstrap:              d.host.ID.Configuration(),
-		Join:                   d.host.ID.Joining,
-		OpenTerm:               func(term uint64) []byte { return member.OpenTerm(d.host.ID.MemberID, term) },
-		ElectionTimeout:        d.host.Config.ElectionTimeout,
-		RequestTimeout:         d.host.Config.RequestTimeout(),
-		PreVote:                d.host.Config.PreVote,
-		Zone:                   d.host.Config.Zone,
-		LeaderPriority:         d.host.Config.LeaderPriority,
+		Bootstrap:              a.host.ID.Configuration(),
+		Join:                   a.host.ID.Joining,
+		OpenTerm:               func(term uint64) []byte { return member.OpenTerm(a.host.ID.MemberID, term) },
+		ElectionTimeout:        a.host.Config.ElectionTimeout,
+		RequestTimeout:         a.host.Config.RequestTimeout(),
+		PreVote:                a.host.Config.PreVote,
+		Zone:                   a.host.Config.Zone,
+		LeaderPriority:         a.host.Config.LeaderPriority,
 		Applied:                func(took time.Duration) { machine.Stats().Took(took.Seconds()) },
-		SlowApply:              cmp.Or(d.host.Config.WarnApply, 1),
-		Fatal:                  d.fail,
-		Log:                    d.log,
-		Registry:               d.registry,
+		SlowApply:              cmp.Or(a.host.Config.WarnApply, 1),
+		Fatal:                  a.fail,
+		Log:                    a.log,
+		Registry:               a.registry,
 	})
 	if err != nil {
-		return fmt.Errorf("--data-dir %q: %w", d.host.Dir.Path, err)
+		return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 	}
-	d.onClose("member", d.member.Stop)
-	d.onClose("raft", d.closing("raft", d.node.Close))
-	d.member.Start(d.node)
-	d.running.Store(d.member)
-	d.assistRepairs()
-	d.work.Go(d.logLeaders)
-	d.work.Go(d.watchRemoval)
-	d.work.Go(d.rememberCluster)
-	d.work.Go(d.maintainZone)
-	d.work.Go(func() {
-		d.announceMove()
-		d.finishTLSMigration()
+	a.onClose("member", a.member.Stop)
+	a.onClose("raft", a.closing("raft", a.node.Close))
+	a.member.Start(a.node)
+	a.running.Store(a.member)
+	a.repairer.assistRepairs()
+	a.work.Go(a.logLeaders)
+	a.work.Go(a.watcher.watchRemoval)
+	a.work.Go(a.rememberCluster)
+	a.work.Go(a.maintainZone)
+	a.work.Go(func() {
+		a.mover.announceMove()
+		a.mover.finishTLSMigration()
 	})
-	d.claims.KnowStarted(func(id uint64) bool {
-		m, ok := d.member.View().Members.Get(id)
+	a.gate.claims.KnowStarted(func(id uint64) bool {
+		m, ok := a.member.View().Members.Get(id)
 		return ok && m.Name != ""
 	})
 	return nil
 }
 
-func (d *Daemon) memberConfig() member.Config {
-	c := &d.host.Config
-	keep, _ := config.Compaction(d.host.Config) // Validate has checked both
-	jwt, _ := config.JWT(d.host.Config)
+func (a *attempt) memberConfig() member.Config {
+	c := &a.host.Config
+	keep, _ := config.Compaction(a.host.Config) // Validate has checked both
+	jwt, _ := config.JWT(a.host.Config)
 	return member.Config{
-		ID:              d.host.ID.MemberID,
-		ClusterID:       d.host.ID.ClusterID,
-		Name:            d.host.ID.Name,
-		ClientURLs:      d.host.ID.ClientURLs,
+		ID:              a.host.ID.MemberID,
+		ClusterID:       a.host.ID.ClusterID,
+		Name:            a.host.ID.Name,
+		Starts:          a.host.ID.Starts,
+		Conflicts:       a.watcher.conflicts,
+		ClientURLs:      a.host.ID.ClientURLs,
 		RequestTimeout:  c.RequestTimeout(),
 		MaxRequestBytes: int(c.MaxRequestBytes),
 		Quota:           c.QuotaBackendBytes,
@@ -292,42 +216,42 @@ func (d *Daemon) memberConfig() member.Config {
 		CompactHashCheckTime: c.CompactHashCheckTime,
 		CorruptCheckTime:     c.CorruptCheckTime,
 
-		Repairs:       d.repairs(),
+		Repairs:       a.repairer.repairs(),
 		ScrubInterval: c.ScrubInterval,
-		ScrubFiles:    d.repairFiles,
-		Remains:       d.remainsOf,
+		ScrubFiles:    a.repairer.repairFiles,
+		Remains:       a.repairer.remainsOf,
 
 		BackgroundDefrag: c.BackgroundDefrag,
 		DefragAtStart:    int64(c.DefragAtStart) << 20,
 
 		ElectionTimeout:  c.ElectionTimeout,
 		ReplaceDeadAfter: c.ReplaceDeadAfter,
-		Autopilot:        d.autopilotOptions(),
-		Acted:            d.recordActions(),
-		Ready:            d.ready,
+		Autopilot:        a.autopilotOptions(),
+		Acted:            a.recordActions(),
+		Ready:            a.ready,
 
-		Passwords: d.passwords(),
+		Passwords: a.passwords(),
 		JWT:       jwt,
 		TokenTTL:  time.Duration(c.AuthTokenTTL) * time.Second,
 
 		MinPassword: int(c.AuthMinPasswordLength),
-		Caller:      api.Caller(d.certificateUser()),
+		Caller:      api.Caller(a.security.certificateUser()),
 
-		First:      d.first.want,
-		Founding:   !d.ranBefore && !d.host.ID.Joining,
+		First:      a.first.want,
+		Founding:   !a.ranBefore && !a.host.ID.Joining,
 		FirstBatch: firstBatch(),
-		Fatal:      d.fail,
-		Log:        d.log,
-		Registry:   d.registry,
+		Fatal:      a.fail,
+		Log:        a.log,
+		Registry:   a.registry,
 	}
 }
 
 // passwords returns the hashing of passwords with BcryptCost. If that is invalid, it logs that
 // and uses the default cost, as etcd does.
-func (d *Daemon) passwords() *token.Passwords {
-	cost := int(d.host.Config.BcryptCost)
+func (a *attempt) passwords() *token.Passwords {
+	cost := int(a.host.Config.BcryptCost)
 	if cost < token.MinCost || cost > token.MaxCost {
-		d.log.Warn().Int("given", cost).Int("used", token.DefaultCost).Msgf("--bcrypt-cost must be between %d and %d; using the default", token.MinCost, token.MaxCost)
+		a.log.Warn().Int("given", cost).Int("used", token.DefaultCost).Msgf("--bcrypt-cost must be between %d and %d; using the default", token.MinCost, token.MaxCost)
 		cost = token.DefaultCost
 	}
 	return token.NewPasswords(cost)

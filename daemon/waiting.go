@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,6 +33,7 @@ type startStatus struct {
 	missing     string
 	open        bool // the wait may last indefinitely, as for a standby, so it is not diagnosed
 	since       time.Time
+	publish     func([]byte)  // nil: nobody is told
 	stepChanged chan struct{} // closed when the next step begins
 }
 
@@ -48,13 +50,33 @@ func (w *startStatus) setWaiting(what string) {
 	w.what, w.missing, w.since = what, "", time.Now()
 	close(w.stepChanged)
 	w.stepChanged = make(chan struct{})
+	w.publishLocked()
+}
+
+// publishTo sets the function that tells conclave status what the start waits for. nil withdraws that.
+func (w *startStatus) publishTo(publish func([]byte)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.publish != nil {
+		w.publish(nil)
+	}
+	w.publish = publish
+}
+
+func (w *startStatus) publishLocked() {
+	if w.publish != nil {
+		w.publish([]byte(strings.TrimSuffix("waiting for "+w.what+": "+w.missing, ": ")))
+	}
 }
 
 // setMissing sets what exactly is missing, in words for the operator.
 func (w *startStatus) setMissing(missing string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.missing = missing
+	if w.missing != missing {
+		w.missing = missing
+		w.publishLocked()
+	}
 }
 
 func (w *startStatus) setOpenEnded(open bool) {
@@ -110,13 +132,13 @@ func (w *startStatus) logOnce(log zerolog.Logger) {
 }
 
 // runDoctor lets the doctor check this host while a start waits, and logs each problem once.
-func (d *Daemon) runDoctor(ctx context.Context, logged map[string]bool) {
-	e := Examine(ctx, d.host.Given, false)
+func (a *attempt) runDoctor(ctx context.Context, logged map[string]bool) {
+	e := Examine(ctx, a.host.Given, false)
 	for _, r := range doctor.Run(ctx, doctor.Start, doctor.Patient{Host: e, Members: e.Members}) {
 		for _, problem := range r.Problems {
-			if !logged[problem] && ctx.Err() == nil && !d.isReady() {
+			if !logged[problem] && ctx.Err() == nil && !a.isReady() {
 				logged[problem] = true
-				d.log.Warn().Str("check", r.Check).Msg(problem)
+				a.log.Warn().Str("check", r.Check).Msg(problem)
 			}
 		}
 	}

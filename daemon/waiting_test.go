@@ -98,7 +98,8 @@ func TestConsult_startThatWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.status.first, d.status.max = 10*time.Millisecond, 20*time.Millisecond
+	status := d.current.Load().status
+	status.first, status.max = 10*time.Millisecond, 20*time.Millisecond
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- d.Run(ctx) }()

@@ -98,6 +98,7 @@ func All() []Check {
 		{Name: "discovery-exec", Group: Lists, Readers: Command, Host: discoveryCommand, Here: true},
 		{Name: "data-directory", Group: Lists, Readers: Command, Host: directory, Here: true},
 		{Name: "membership", Group: Lists, Readers: Command, Host: withAnswers(membership), Here: true},
+		{Name: "conflicts", Group: Lists, Readers: Command, Members: conflicts},
 		{Name: "member-names", Group: Lists, Readers: Command | Start | Debug, Members: names},
 		{Name: "host-names", Group: Reachability, Readers: Command | Start, Host: withPeers(hostNames)},
 		{Name: "ports", Group: Reachability, Readers: Command, Host: withAnswers(ports), Here: true},

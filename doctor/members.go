@@ -97,6 +97,18 @@ func names(all []Member) (f Finding) {
 	return f
 }
 
+// conflicts lists what the members have found in discovery, such as another cluster, and members that run twice.
+func conflicts(all []Member) (f Finding) {
+	for _, r := range reportsOf(all) {
+		for _, c := range r.GetConflicts() {
+			if text := printable(c.GetMessage()); !slices.Contains(f.Problems, text) {
+				f.add("%s", text)
+			}
+		}
+	}
+	return f
+}
+
 // links finds members that reach each other in one direction only, or not at all.
 func links(all []Member) (f Finding) {
 	byID := map[string]Member{}
@@ -202,7 +214,7 @@ func levels(all []Member) Finding {
 		if len(silent) == 0 {
 			f.Note = fmt.Sprintf("feature level %d; not all members have started yet", best.GetLevel())
 			if best.GetLevel() == 1 { // not a failure: this may be the host that is about to start
-				f.Note += ", so the built-in CA cannot revoke or rotate"
+				f.Note += ", so " + cannotRevoke
 			}
 			return f
 		}
@@ -212,6 +224,9 @@ func levels(all []Member) Finding {
 	}
 	return f
 }
+
+// cannotRevoke describes a new or restored cluster that is still at the first feature level.
+const cannotRevoke = "the built-in CA cannot revoke or rotate until you start or remove each founding member that has never started"
 
 // levelsError returns why the feature level could not be read from members that have one.
 func levelsError(all []Member) string {

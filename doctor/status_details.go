@@ -136,11 +136,14 @@ func (s *summary) following() {
 	}
 }
 
-// upgrade adds an unfinished upgrade. The cluster stays healthy, so that a rolling upgrade can wait
+// upgrade adds an unfinished upgrade or founding. The cluster stays healthy, so that a rolling upgrade can wait
 // for that after each member.
 func (s *summary) upgrade() {
 	for _, problem := range s.problems("feature-level") {
 		s.detail("Upgrade", Warning, problem)
+	}
+	if slices.ContainsFunc(s.Overview.GetFindings(), func(f *conclavepb.OverviewFinding) bool { return strings.HasSuffix(f.GetNote(), cannotRevoke) }) {
+		s.detail("Revocation", Warning, cannotRevoke)
 	}
 }
 

@@ -8,10 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/auth/wanted"
@@ -38,6 +37,8 @@ type Config struct {
 	// Name and ClientURLs are published to the cluster at each start.
 	Name       string
 	ClientURLs []string
+	// Conflicts returns RaftReport.Conflicts. It may be nil.
+	Conflicts func() []*conclavepb.Conflict
 	// Starts is mesh.Config.Starts.
 	Starts string
 	// RequestTimeout bounds how long a request may wait for its outcome.

@@ -34,6 +34,9 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 			r.Cas.EvictedGeneration = g.GetNumber()
 		}
 	}
+	if m.cfg.Conflicts != nil {
+		r.Conflicts = m.cfg.Conflicts()
+	}
 	if backups := m.backups.Load(); backups != nil {
 		r.Backup = (*backups)()
 	}

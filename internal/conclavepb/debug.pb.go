@@ -118,7 +118,9 @@ type RaftReport struct {
 	Zone           string `protobuf:"bytes,100,opt,name=zone,proto3" json:"zone,omitempty"`
 	LeaderPriority int64  `protobuf:"varint,101,opt,name=leader_priority,json=leaderPriority,proto3" json:"leader_priority,omitempty"`
 	// Absent without --autopilot.
-	Autopilot     *AutopilotReport `protobuf:"bytes,102,opt,name=autopilot,proto3" json:"autopilot,omitempty"`
+	Autopilot *AutopilotReport `protobuf:"bytes,102,opt,name=autopilot,proto3" json:"autopilot,omitempty"`
+	// Versions up to 0.3.0 leave it out.
+	Conflicts     []*Conflict `protobuf:"bytes,103,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -398,6 +400,69 @@ func (x *RaftReport) GetAutopilot() *AutopilotReport {
 	return nil
 }
 
+func (x *RaftReport) GetConflicts() []*Conflict {
+	if x != nil {
+		return x.Conflicts
+	}
+	return nil
+}
+
+// Conflict is a fault in the choice of hosts, such as another cluster in discovery, beside which a member
+// keeps running.
+type Conflict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its kind, such as other-cluster, unlisted-voter, superseded or copy.
+	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The reason and the remedy.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Conflict) Reset() {
+	*x = Conflict{}
+	mi := &file_debug_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Conflict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Conflict) ProtoMessage() {}
+
+func (x *Conflict) ProtoReflect() protoreflect.Message {
+	mi := &file_debug_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
+func (*Conflict) Descriptor() ([]byte, []int) {
+	return file_debug_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Conflict) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Conflict) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 // AutopilotReport describes a member's autopilot. Only the leader's acts.
 type AutopilotReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -418,7 +483,7 @@ type AutopilotReport struct {
 
 func (x *AutopilotReport) Reset() {
 	*x = AutopilotReport{}
-	mi := &file_debug_proto_msgTypes[2]
+	mi := &file_debug_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -430,7 +495,7 @@ func (x *AutopilotReport) String() string {
 func (*AutopilotReport) ProtoMessage() {}
 
 func (x *AutopilotReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[2]
+	mi := &file_debug_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -443,7 +508,7 @@ func (x *AutopilotReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutopilotReport.ProtoReflect.Descriptor instead.
 func (*AutopilotReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{2}
+	return file_debug_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AutopilotReport) GetSize() uint32 {
@@ -525,7 +590,7 @@ type IntegrityReport struct {
 
 func (x *IntegrityReport) Reset() {
 	*x = IntegrityReport{}
-	mi := &file_debug_proto_msgTypes[3]
+	mi := &file_debug_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +602,7 @@ func (x *IntegrityReport) String() string {
 func (*IntegrityReport) ProtoMessage() {}
 
 func (x *IntegrityReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[3]
+	mi := &file_debug_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +615,7 @@ func (x *IntegrityReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntegrityReport.ProtoReflect.Descriptor instead.
 func (*IntegrityReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{3}
+	return file_debug_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *IntegrityReport) GetChecksums() bool {
@@ -662,7 +727,7 @@ type CAReport struct {
 
 func (x *CAReport) Reset() {
 	*x = CAReport{}
-	mi := &file_debug_proto_msgTypes[4]
+	mi := &file_debug_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +739,7 @@ func (x *CAReport) String() string {
 func (*CAReport) ProtoMessage() {}
 
 func (x *CAReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[4]
+	mi := &file_debug_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +752,7 @@ func (x *CAReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAReport.ProtoReflect.Descriptor instead.
 func (*CAReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{4}
+	return file_debug_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CAReport) GetEvictedGeneration() uint64 {
@@ -709,7 +774,7 @@ type RaftMemory struct {
 
 func (x *RaftMemory) Reset() {
 	*x = RaftMemory{}
-	mi := &file_debug_proto_msgTypes[5]
+	mi := &file_debug_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +786,7 @@ func (x *RaftMemory) String() string {
 func (*RaftMemory) ProtoMessage() {}
 
 func (x *RaftMemory) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[5]
+	mi := &file_debug_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +799,7 @@ func (x *RaftMemory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMemory.ProtoReflect.Descriptor instead.
 func (*RaftMemory) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{5}
+	return file_debug_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RaftMemory) GetKeys() int64 {
@@ -784,7 +849,7 @@ type BackupReport struct {
 
 func (x *BackupReport) Reset() {
 	*x = BackupReport{}
-	mi := &file_debug_proto_msgTypes[6]
+	mi := &file_debug_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -796,7 +861,7 @@ func (x *BackupReport) String() string {
 func (*BackupReport) ProtoMessage() {}
 
 func (x *BackupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[6]
+	mi := &file_debug_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -809,7 +874,7 @@ func (x *BackupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReport.ProtoReflect.Descriptor instead.
 func (*BackupReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{6}
+	return file_debug_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BackupReport) GetEverySeconds() float64 {
@@ -911,7 +976,7 @@ type ContinuousReport struct {
 
 func (x *ContinuousReport) Reset() {
 	*x = ContinuousReport{}
-	mi := &file_debug_proto_msgTypes[7]
+	mi := &file_debug_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +988,7 @@ func (x *ContinuousReport) String() string {
 func (*ContinuousReport) ProtoMessage() {}
 
 func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[7]
+	mi := &file_debug_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1001,7 @@ func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContinuousReport.ProtoReflect.Descriptor instead.
 func (*ContinuousReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{7}
+	return file_debug_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ContinuousReport) GetMaxLossSeconds() float64 {
@@ -1006,7 +1071,7 @@ type RaftLog struct {
 
 func (x *RaftLog) Reset() {
 	*x = RaftLog{}
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1083,7 @@ func (x *RaftLog) String() string {
 func (*RaftLog) ProtoMessage() {}
 
 func (x *RaftLog) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1096,7 @@ func (x *RaftLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftLog.ProtoReflect.Descriptor instead.
 func (*RaftLog) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{8}
+	return file_debug_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RaftLog) GetFirstIndex() uint64 {
@@ -1093,7 +1158,7 @@ type RaftMembership struct {
 
 func (x *RaftMembership) Reset() {
 	*x = RaftMembership{}
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1170,7 @@ func (x *RaftMembership) String() string {
 func (*RaftMembership) ProtoMessage() {}
 
 func (x *RaftMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1183,7 @@ func (x *RaftMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMembership.ProtoReflect.Descriptor instead.
 func (*RaftMembership) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{9}
+	return file_debug_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RaftMembership) GetIndex() uint64 {
@@ -1148,7 +1213,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1225,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1238,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{10}
+	return file_debug_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RaftServer) GetId() string {
@@ -1224,7 +1289,7 @@ type RaftPeer struct {
 
 func (x *RaftPeer) Reset() {
 	*x = RaftPeer{}
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1301,7 @@ func (x *RaftPeer) String() string {
 func (*RaftPeer) ProtoMessage() {}
 
 func (x *RaftPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1314,7 @@ func (x *RaftPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeer.ProtoReflect.Descriptor instead.
 func (*RaftPeer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{11}
+	return file_debug_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RaftPeer) GetId() string {
@@ -1318,7 +1383,7 @@ type WatchesReportRequest struct {
 
 func (x *WatchesReportRequest) Reset() {
 	*x = WatchesReportRequest{}
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1395,7 @@ func (x *WatchesReportRequest) String() string {
 func (*WatchesReportRequest) ProtoMessage() {}
 
 func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1408,7 @@ func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReportRequest.ProtoReflect.Descriptor instead.
 func (*WatchesReportRequest) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{12}
+	return file_debug_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WatchesReportRequest) GetAll() bool {
@@ -1369,7 +1434,7 @@ type WatchesReport struct {
 
 func (x *WatchesReport) Reset() {
 	*x = WatchesReport{}
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1446,7 @@ func (x *WatchesReport) String() string {
 func (*WatchesReport) ProtoMessage() {}
 
 func (x *WatchesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1459,7 @@ func (x *WatchesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReport.ProtoReflect.Descriptor instead.
 func (*WatchesReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{13}
+	return file_debug_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchesReport) GetMemberId() string {
@@ -1458,7 +1523,7 @@ type WatchReport struct {
 
 func (x *WatchReport) Reset() {
 	*x = WatchReport{}
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1535,7 @@ func (x *WatchReport) String() string {
 func (*WatchReport) ProtoMessage() {}
 
 func (x *WatchReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1548,7 @@ func (x *WatchReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReport.ProtoReflect.Descriptor instead.
 func (*WatchReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{14}
+	return file_debug_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchReport) GetId() string {
@@ -1578,7 +1643,7 @@ type RaftInstall struct {
 
 func (x *RaftInstall) Reset() {
 	*x = RaftInstall{}
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1655,7 @@ func (x *RaftInstall) String() string {
 func (*RaftInstall) ProtoMessage() {}
 
 func (x *RaftInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1668,7 @@ func (x *RaftInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstall.ProtoReflect.Descriptor instead.
 func (*RaftInstall) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{15}
+	return file_debug_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RaftInstall) GetReceivingFrom() string {
@@ -1656,7 +1721,7 @@ type RaftDisk struct {
 
 func (x *RaftDisk) Reset() {
 	*x = RaftDisk{}
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1733,7 @@ func (x *RaftDisk) String() string {
 func (*RaftDisk) ProtoMessage() {}
 
 func (x *RaftDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1746,7 @@ func (x *RaftDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftDisk.ProtoReflect.Descriptor instead.
 func (*RaftDisk) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{16}
+	return file_debug_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RaftDisk) GetSyncP50Seconds() float64 {
@@ -1717,8 +1782,7 @@ var File_debug_proto protoreflect.FileDescriptor
 const file_debug_proto_rawDesc = "" +
 	"\n" +
 	"\vdebug.proto\x12\x11conclave.debug.v1\x1a\x1cgoogle/api/annotations.proto\"\x13\n" +
-	"\x11RaftReportRequest\"\xda\n" +
-	"\n" +
+	"\x11RaftReportRequest\"\x95\v\n" +
 	"\n" +
 	"RaftReport\x12\x1d\n" +
 	"\n" +
@@ -1763,7 +1827,11 @@ const file_debug_proto_rawDesc = "" +
 	"\tintegrity\x18Z \x01(\v2\".conclave.debug.v1.IntegrityReportR\tintegrity\x12\x12\n" +
 	"\x04zone\x18d \x01(\tR\x04zone\x12'\n" +
 	"\x0fleader_priority\x18e \x01(\x03R\x0eleaderPriority\x12@\n" +
-	"\tautopilot\x18f \x01(\v2\".conclave.debug.v1.AutopilotReportR\tautopilot\"\xc9\x01\n" +
+	"\tautopilot\x18f \x01(\v2\".conclave.debug.v1.AutopilotReportR\tautopilot\x129\n" +
+	"\tconflicts\x18g \x03(\v2\x1b.conclave.debug.v1.ConflictR\tconflicts\":\n" +
+	"\bConflict\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xc9\x01\n" +
 	"\x0fAutopilotReport\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\tR\awaiting\x12\x1f\n" +
@@ -1905,50 +1973,52 @@ func file_debug_proto_rawDescGZIP() []byte {
 	return file_debug_proto_rawDescData
 }
 
-var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_debug_proto_goTypes = []any{
 	(*RaftReportRequest)(nil),    // 0: conclave.debug.v1.RaftReportRequest
 	(*RaftReport)(nil),           // 1: conclave.debug.v1.RaftReport
-	(*AutopilotReport)(nil),      // 2: conclave.debug.v1.AutopilotReport
-	(*IntegrityReport)(nil),      // 3: conclave.debug.v1.IntegrityReport
-	(*CAReport)(nil),             // 4: conclave.debug.v1.CAReport
-	(*RaftMemory)(nil),           // 5: conclave.debug.v1.RaftMemory
-	(*BackupReport)(nil),         // 6: conclave.debug.v1.BackupReport
-	(*ContinuousReport)(nil),     // 7: conclave.debug.v1.ContinuousReport
-	(*RaftLog)(nil),              // 8: conclave.debug.v1.RaftLog
-	(*RaftMembership)(nil),       // 9: conclave.debug.v1.RaftMembership
-	(*RaftServer)(nil),           // 10: conclave.debug.v1.RaftServer
-	(*RaftPeer)(nil),             // 11: conclave.debug.v1.RaftPeer
-	(*WatchesReportRequest)(nil), // 12: conclave.debug.v1.WatchesReportRequest
-	(*WatchesReport)(nil),        // 13: conclave.debug.v1.WatchesReport
-	(*WatchReport)(nil),          // 14: conclave.debug.v1.WatchReport
-	(*RaftInstall)(nil),          // 15: conclave.debug.v1.RaftInstall
-	(*RaftDisk)(nil),             // 16: conclave.debug.v1.RaftDisk
+	(*Conflict)(nil),             // 2: conclave.debug.v1.Conflict
+	(*AutopilotReport)(nil),      // 3: conclave.debug.v1.AutopilotReport
+	(*IntegrityReport)(nil),      // 4: conclave.debug.v1.IntegrityReport
+	(*CAReport)(nil),             // 5: conclave.debug.v1.CAReport
+	(*RaftMemory)(nil),           // 6: conclave.debug.v1.RaftMemory
+	(*BackupReport)(nil),         // 7: conclave.debug.v1.BackupReport
+	(*ContinuousReport)(nil),     // 8: conclave.debug.v1.ContinuousReport
+	(*RaftLog)(nil),              // 9: conclave.debug.v1.RaftLog
+	(*RaftMembership)(nil),       // 10: conclave.debug.v1.RaftMembership
+	(*RaftServer)(nil),           // 11: conclave.debug.v1.RaftServer
+	(*RaftPeer)(nil),             // 12: conclave.debug.v1.RaftPeer
+	(*WatchesReportRequest)(nil), // 13: conclave.debug.v1.WatchesReportRequest
+	(*WatchesReport)(nil),        // 14: conclave.debug.v1.WatchesReport
+	(*WatchReport)(nil),          // 15: conclave.debug.v1.WatchReport
+	(*RaftInstall)(nil),          // 16: conclave.debug.v1.RaftInstall
+	(*RaftDisk)(nil),             // 17: conclave.debug.v1.RaftDisk
 }
 var file_debug_proto_depIdxs = []int32{
-	8,  // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
-	9,  // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
-	9,  // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
-	11, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
-	15, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
-	16, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
-	6,  // 6: conclave.debug.v1.RaftReport.backup:type_name -> conclave.debug.v1.BackupReport
-	5,  // 7: conclave.debug.v1.RaftReport.memory:type_name -> conclave.debug.v1.RaftMemory
-	4,  // 8: conclave.debug.v1.RaftReport.cas:type_name -> conclave.debug.v1.CAReport
-	3,  // 9: conclave.debug.v1.RaftReport.integrity:type_name -> conclave.debug.v1.IntegrityReport
-	2,  // 10: conclave.debug.v1.RaftReport.autopilot:type_name -> conclave.debug.v1.AutopilotReport
-	7,  // 11: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
-	10, // 12: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
-	14, // 13: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
-	0,  // 14: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
-	12, // 15: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
-	1,  // 16: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
-	13, // 17: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
-	16, // [16:18] is the sub-list for method output_type
-	14, // [14:16] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	9,  // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
+	10, // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
+	10, // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
+	12, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
+	16, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
+	17, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
+	7,  // 6: conclave.debug.v1.RaftReport.backup:type_name -> conclave.debug.v1.BackupReport
+	6,  // 7: conclave.debug.v1.RaftReport.memory:type_name -> conclave.debug.v1.RaftMemory
+	5,  // 8: conclave.debug.v1.RaftReport.cas:type_name -> conclave.debug.v1.CAReport
+	4,  // 9: conclave.debug.v1.RaftReport.integrity:type_name -> conclave.debug.v1.IntegrityReport
+	3,  // 10: conclave.debug.v1.RaftReport.autopilot:type_name -> conclave.debug.v1.AutopilotReport
+	2,  // 11: conclave.debug.v1.RaftReport.conflicts:type_name -> conclave.debug.v1.Conflict
+	8,  // 12: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
+	11, // 13: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
+	15, // 14: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
+	0,  // 15: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
+	13, // 16: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
+	1,  // 17: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
+	14, // 18: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
+	17, // [17:19] is the sub-list for method output_type
+	15, // [15:17] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_debug_proto_init() }
@@ -1956,14 +2026,14 @@ func file_debug_proto_init() {
 	if File_debug_proto != nil {
 		return
 	}
-	file_debug_proto_msgTypes[3].OneofWrappers = []any{}
+	file_debug_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debug_proto_rawDesc), len(file_debug_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -225,3 +225,9 @@ func exists(path string) bool {
 }
 
 func hex(id uint64) string { return strconv.FormatUint(id, 16) }
+
+// Publish tells commands on this host what the process that has locked the directory is waiting for.
+func (d *Dir) Publish(note []byte) { d.lock.SetNote(note) }
+
+// Published returns what the process that uses the directory at path has published, or nil.
+func Published(path string) []byte { return durable.LockNote(path) }

@@ -2,9 +2,13 @@ package datadir
 
 import (
 	"slices"
+	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/copies"
+	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
 // Format is the version of the data directory's layout.
@@ -32,6 +36,16 @@ type Identity struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// Predecessor is the incarnation ID of the snapshot that the member was restored from, if it had one.
 	Predecessor string `json:"predecessor,omitempty"`
+	// Ancestors are the incarnations that its cluster replaces, as far as they are known.
+	Ancestors []string `json:"ancestors,omitempty"`
+	// Starts has the IDs of the latest processes in this directory, and Copies the cluster's rejections
+	// for a start at which the state is not open yet. See package copies.
+	Starts string             `json:"starts,omitempty"`
+	Copies []copies.Rejection `json:"copies,omitempty"`
+	// QuorumAt is a time at which the cluster had a quorum, although a peer claimed to succeed it.
+	QuorumAt time.Time `json:"quorum_at,omitzero"`
+	// Discovery is how the member last found its peers.
+	Discovery config.Discovery `json:"discovery,omitzero"`
 	// Learners are those of Members that have no vote, and may never have started. Only a
 	// cluster that was taken over from an etcd begins with some.
 	Learners []uint64 `json:"first_learners,omitempty"`
@@ -70,6 +84,15 @@ type Succession struct {
 	At       string   `json:"at"`
 	// Kept is the directory, within the data directory, with everything from before.
 	Kept string `json:"kept"`
+}
+
+// Cluster identifies the member's cluster.
+func (id Identity) Cluster() start.Cluster {
+	c := start.Cluster{ClusterID: id.ClusterID, Incarnation: id.Incarnation, Ancestors: id.Ancestors}
+	if id.Predecessor != "" && !slices.Contains(c.Ancestors, id.Predecessor) {
+		c.Ancestors = append(slices.Clone(c.Ancestors), id.Predecessor)
+	}
+	return c
 }
 
 // PlanText returns the plan as shown to a member of another cluster.

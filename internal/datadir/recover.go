@@ -65,6 +65,7 @@ func (d *Dir) Successor(id Identity, forced bool) Identity {
 	next := Identity{
 		Format: max(Format, id.Format), Instance: NewInstance(), Name: id.Name, Token: "recovered-" + NewInstance(),
 		PeerURLs: id.PeerURLs, ClientURLs: id.ClientURLs, Started: true, Forced: id.Forced,
+		Ancestors: id.Cluster().Lineage(), Discovery: id.Discovery,
 		Recovered: &Succession{Member: id.MemberID, At: now, Kept: d.unusedKeptName(id.ClusterID)},
 	}
 	if id.Recovered != nil {

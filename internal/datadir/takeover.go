@@ -17,16 +17,26 @@ import (
 // etcdSuffix is appended to the member directory and to --wal-dir of etcd that was taken over.
 const etcdSuffix = ".etcd"
 
+func (d *Dir) takeOverSwap() swap {
+	return swap{dir: d, stage: restoreDir, member: restoreDir, walSuffix: ".restore", oldMember: d.in() + etcdSuffix, oldWAL: d.walFlag + etcdSuffix}
+}
+
+// NeedsTakeOver reports whether TakeOver has anything to do.
+func (d *Dir) NeedsTakeOver() bool {
+	s := d.takeOverSwap()
+	return s.committed() && exists(s.oldMember) || !exists(d.identityPath()) && d.HoldsEtcd()
+}
+
 // TakeOver converts the directory of a stopped etcd, or one that `etcdutl snapshot restore` has
 // created, and keeps etcd's files. It does nothing to other directories. After a crash, the next
 // call starts over or finishes the swap.
 func (d *Dir) TakeOver(token string, log zerolog.Logger) error {
-	s := swap{dir: d, stage: restoreDir, member: restoreDir, walSuffix: ".restore", oldMember: d.in() + etcdSuffix, oldWAL: d.walFlag + etcdSuffix}
-	if s.committed() && exists(s.oldMember) { // without etcd's files, it is an interrupted restore
-		return s.finish()
-	}
-	if exists(d.identityPath()) || !d.HoldsEtcd() {
+	if !d.NeedsTakeOver() {
 		return nil
+	}
+	s := d.takeOverSwap()
+	if s.committed() {
+		return s.finish()
 	}
 	if err := d.undoTakeOver(s); err != nil {
 		return err

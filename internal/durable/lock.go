@@ -84,9 +84,37 @@ func named(f *os.File, path string) bool {
 // holder reads the process id in a lock file, as a suffix for an error.
 func holder(f *os.File) string {
 	b, err := io.ReadAll(io.LimitReader(f, 32))
-	pid := strings.TrimSpace(string(b))
+	pid, _, _ := strings.Cut(string(b), "\n")
 	if err != nil || pid == "" {
 		return ""
 	}
 	return " (process " + pid + ")"
+}
+
+// pidWidth is the length of the first line of a lock file that has a note. Earlier versions read that
+// much as the process ID.
+const pidWidth = 32
+
+// SetNote replaces the text that LockNote returns. It is not durable, and errors are ignored.
+func (l *DirLock) SetNote(note []byte) {
+	if l == nil || l.f == nil {
+		return
+	}
+	text := fmt.Appendf(nil, "%-*s%s", pidWidth, fmt.Sprintln(os.Getpid()), note)
+	_, _ = l.f.WriteAt(text, 0)
+	_ = l.f.Truncate(int64(len(text)))
+}
+
+// LockNote returns the note of the process that holds the lock of a directory, or nil.
+func LockNote(dir string) []byte {
+	f, err := os.Open(filepath.Join(dir, lockName))
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, 64<<10))
+	if err != nil || len(text) <= pidWidth || !errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+		return nil
+	}
+	return text[pidWidth:]
 }

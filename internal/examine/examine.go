@@ -22,6 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/pki"
 )
 
@@ -31,6 +32,7 @@ const lookupTimeout = 1500 * time.Millisecond
 // Examination checks this host as a start with the same configuration would. It changes
 // nothing: it takes no lock and no port, writes no file and registers nowhere.
 type Examination struct {
+	cfg  config.Config
 	host *host.Host // nil if the settings are invalid
 	err  error      // what is wrong with the settings
 
@@ -38,8 +40,11 @@ type Examination struct {
 	remote bool
 
 	peers  func() (doctor.Peers, error)
+	listed func() start.Discovery
 	survey func() survey
-	ctx    context.Context
+	// removed is the identity in the data directory, if its member was removed. peers sets it.
+	removed datadir.Identity
+	ctx     context.Context
 }
 
 var _ doctor.Host = (*Examination)(nil)
@@ -51,8 +56,10 @@ func Examine(ctx context.Context, cfg config.Config, remote bool) *Examination {
 	if remote && config.PeerSourceOf(cfg).ListsAddresses { // only a founder needs --cluster-size
 		cfg.InitialClusterState = config.ClusterStateExisting
 	}
+	e.cfg = cfg
 	e.host, e.err = host.New(cfg, zerolog.Nop())
 	e.peers = sync.OnceValues(e.findPeers)
+	e.listed = sync.OnceValue(e.lookUpListed)
 	e.survey = sync.OnceValue(e.surveyPeers)
 	return e
 }
@@ -91,6 +98,7 @@ func (e *Examination) findPeers() (doctor.Peers, error) {
 	id, found, err := h.Dir.Load()
 	if found && id.Removed == "" { // Directory reports a removal, and err
 		h.SetIdentity(id)
+		h.Fresh = false
 		if e.dynamicPort() { // the last start has recorded the port that it got
 			h.Given.AdvertisePeerURLs = nil
 		}
@@ -102,13 +110,13 @@ func (e *Examination) findPeers() (doctor.Peers, error) {
 		}
 		return doctor.Peers{Plan: plan, Formed: id.Started}, err
 	}
-	h.Fresh = true
+	e.removed = id
 	known, lookupErr := e.lookUp()
 	if err != nil || lookupErr != nil {
 		return known, lookupErr
 	}
-	former, err := h.FormerMembership()
-	known.Emptied, known.Joins = former != nil, h.Config.InitialClusterState == config.ClusterStateExisting
+	former, err := h.Membership(known.Name)
+	known.Emptied, known.Joins = former != nil && h.Config.InitialClusterState != config.ClusterStateExisting, h.Config.InitialClusterState == config.ClusterStateExisting
 	if err == nil && e.isCandidate() {
 		known.Joins = known.Joins || id.Removed != ""
 		return e.asCandidate(known)
@@ -157,14 +165,13 @@ func (e *Examination) lookUp() (doctor.Peers, error) {
 	ctx, cancel := context.WithCancel(e.ctx)
 	defer cancel()
 	missing := ""
-	options := h.ResolveOptions(joining, func(text string) { missing = text; cancel() })
-	options.Timeout = e.lookupTimeout()
+	options := bootstrap.Options{Token: h.Config.InitialClusterToken, Timeout: e.lookupTimeout(), Joining: joining, Waiting: func(text string) { missing = text; cancel() }}
 	once := &recordingSource{Source: source}
 	self := h.Self()
 	plan, err := bootstrap.Resolve(ctx, once, self, options)
 	switch {
 	case err == nil:
-		return doctor.Peers{Plan: plan}, h.Identify(plan, joining, "")
+		return doctor.Peers{Plan: plan}, h.Identify(plan, joining, "", nil)
 	case registers && once.err == nil:
 		return e.registered(once.answer, self, missing), nil
 	case errors.Is(err, bootstrap.ErrRefused):
@@ -205,7 +212,6 @@ func (e *Examination) registered(a bootstrap.Answer, self bootstrap.Self, missin
 // remotePeers returns the members that a source names to a host that is not a member.
 func (e *Examination) remotePeers() (doctor.Peers, error) {
 	h := e.host
-	h.Fresh = true
 	self := bootstrap.Self{Name: "doctor", PeerURLs: []string{config.DefaultScheme(h.Config.PeerTLS, h.Config.ClusterSecretFile) + "://localhost:2380"}}
 	var answer bootstrap.Answer
 	if h.Config.InitialCluster != "" {
@@ -257,21 +263,22 @@ func (e *Examination) Directory(context.Context) error {
 	if err := datadir.CheckOwners(h.Dir.Path, h.Dir.WAL, os.Geteuid()); err != nil {
 		return err
 	}
-	id, found, err := h.Dir.Load()
-	switch {
-	case err != nil && h.Dir.HoldsEtcd():
-		return nil // a start takes it over
-	case err != nil || !found:
+	stored, err := host.New(e.cfg, zerolog.Nop()) // other checks change h
+	if err == nil && !stored.Dir.NeedsTakeOver() {
+		err = stored.Load()
+	}
+	if err != nil {
 		return err
-	case id.Removed != "" && e.rejoins():
+	}
+	id := stored.ID
+	switch step := start.Local(stored.Evidence()); {
+	case step.Action == start.Refuse:
+		return step.Problem
+	case stored.Fresh || id.Removed != "":
 		return nil
-	case id.Removed != "":
-		return h.RemovedError(id)
 	case id.Diverged:
 		return fmt.Errorf("--data-dir %q: the log of member %s has diverged from the cluster's, so it cannot start. Keep the directory: it may hold the only copy of acknowledged writes. "+
 			"For the next steps, run \"conclave debug raft --data-dir %[1]s\"", h.Dir.Path, id.Name)
-	case id.Started && h.Dir.CheckState() != nil && !h.Dir.HasLog():
-		return fmt.Errorf("--data-dir %q has neither the database nor the log of member %s: check that its volume is mounted; if the files are lost, see docs/recovery.md", h.Dir.Path, id.Name)
 	}
 	return e.checkOwnDirectory(id)
 }

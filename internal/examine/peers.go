@@ -43,7 +43,7 @@ func (e *Examination) surveyPeers() survey {
 	if err != nil {
 		return survey{err: err}
 	}
-	defer probe.client.CloseIdleConnections()
+	defer probe.client.Close()
 	foreign := ""
 	var given sync.WaitGroup
 	if !e.host.Fresh {
@@ -108,7 +108,7 @@ func hasURL(m bootstrap.Member, peerURL string) bool {
 // peerProbe asks peers.
 type peerProbe struct {
 	host     *host.Host
-	client   *http.Client
+	client   *host.Client
 	settings pki.Settings // nil: plaintext, or self-signed certificates
 	own      []string
 }
@@ -116,7 +116,7 @@ type peerProbe struct {
 func (e *Examination) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 	a := &peerProbe{host: e.host, own: plan.PeerURLs}
 	if config.SelfSigned(e.host.Config.PeerTLS) && e.host.Config.ClusterSecretFile == "" {
-		a.client = e.host.HTTPClient(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // as such members do
+		a.client = e.host.ClientWith(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // as such members do
 		return a, nil
 	}
 	if e.isCandidate() { // as it does: peers would refuse the ID of a member that had this address
@@ -126,14 +126,7 @@ func (e *Examination) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 	if err != nil {
 		return nil, err
 	}
-	var tlsConfig *tls.Config
-	if settings != nil {
-		a.settings, tlsConfig = settings, settings.PeerClient(0)
-		if config.UsesConsent(e.host.Config) {
-			tlsConfig = host.AcceptCandidates(tlsConfig)
-		}
-	}
-	a.client = e.host.HTTPClient(tlsConfig)
+	a.settings, a.client = settings, e.host.ClientWith(host.AskTLS(settings))
 	return a, nil
 }
 
@@ -170,7 +163,7 @@ func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.
 	ctx, cancel := context.WithTimeout(parent, host.ReportTimeout)
 	defer cancel()
 	begun := time.Now()
-	reply, err := host.Get(ctx, a.client, to.URL, "/members")
+	reply, err := a.client.Get(ctx, to.URL, "/members")
 	if err != nil {
 		a.classifyError(parent, to, err)
 		return nil
@@ -208,7 +201,7 @@ func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.
 // older versions do not know the path.
 func (a *peerProbe) fetchReport(ctx context.Context, to *doctor.Answer) {
 	report := &doctor.Member{At: to.URL}
-	switch reply, err := host.Get(ctx, a.client, to.URL, host.ReportPath); {
+	switch reply, err := a.client.Get(ctx, to.URL, host.ReportPath); {
 	case err != nil:
 		to.NoReport = config.SocketCause(err).Error()
 	case reply.Code == http.StatusNotFound:
@@ -264,9 +257,9 @@ func (a *peerProbe) usesOtherScheme(ctx context.Context, peerURL string) bool {
 	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout/3)
 	defer cancel()
 	if rest, secure := strings.CutPrefix(peerURL, "https://"); secure {
-		client := a.host.HTTPClient(nil)
-		defer client.CloseIdleConnections()
-		reply, err := host.Get(ctx, client, "http://"+rest, "/members")
+		client := a.host.ClientWith(nil)
+		defer client.Close()
+		reply, err := client.Get(ctx, "http://"+rest, "/members")
 		return err == nil && reply.Code != http.StatusBadRequest // as a TLS server responds to plaintext
 	}
 	rest, ok := strings.CutPrefix(peerURL, "http://")
@@ -314,44 +307,10 @@ func (e *Examination) Metrics(ctx context.Context, peerURL string) []byte {
 	if err != nil {
 		return nil
 	}
-	defer probe.client.CloseIdleConnections()
-	reply, err := host.Get(ctx, probe.client, peerURL, host.MetricsPath)
+	defer probe.client.Close()
+	reply, err := probe.client.Get(ctx, peerURL, host.MetricsPath)
 	if err != nil || reply.Code != http.StatusOK {
 		return nil
 	}
 	return reply.Body
-}
-
-// Membership implements doctor.Host.
-func (e *Examination) Membership(ctx context.Context) (string, error) {
-	s := e.survey()
-	known, err := e.peers()
-	if err != nil {
-		return "", err
-	}
-	if s.foreign != "" {
-		return "", fmt.Errorf("--data-dir %q belongs to cluster %x, but %s: specify this member's own directory; if that is lost, run \"conclave member readmit NAME\", and start with an empty one and --initial-cluster-state existing", e.host.Dir.Path, known.ClusterID, s.foreign)
-	}
-	switch {
-	case s.running == nil && e.isCandidate():
-		return "", e.checkSizes(ctx, known)
-	case s.running == nil:
-		return "", nil
-	case e.host.Fresh && e.host.Config.Autopilot:
-		return fmt.Sprintf("not a member; it asks autopilot to add it to cluster %x", s.running.ClusterID), nil
-	}
-	if e.host.Fresh {
-		joined, err := e.host.Locate(ctx, known.Plan, *s.running)
-		if err != nil {
-			return "", fmt.Errorf("the cluster is running (%s responds): %w", s.at, err)
-		}
-		return fmt.Sprintf("to join cluster %x as member %x", joined.ClusterID, joined.Self), nil
-	}
-	if !slices.ContainsFunc(s.running.Members, func(m bootstrap.Member) bool { return m.ID == known.Self }) {
-		if e.rejoins() {
-			return fmt.Sprintf("removed; it asks autopilot to add it to cluster %x again", known.ClusterID), nil
-		}
-		return "", e.host.RemovedError(e.host.ID)
-	}
-	return fmt.Sprintf("member %x of cluster %x", known.Self, known.ClusterID), nil
 }

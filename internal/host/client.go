@@ -16,7 +16,10 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 const (
@@ -38,7 +41,7 @@ const (
 	ReportPath  = "/conclave/report"  // a member's report about itself
 	HistoryPath = "/conclave/history" // its load in the last minutes
 	RestorePath = "/conclave/restore" // its part in a restore with --restore-from
-	StatusPath  = "/conclave/host"    // whether a host belongs to a cluster; see package candidate
+	StatusPath  = "/conclave/host"    // whether a host belongs to a cluster: a start.Answer
 	MetricsPath = "/metrics"
 )
 
@@ -54,37 +57,60 @@ const (
 	RetryHeader = "Retry-After"
 )
 
-// ErrRestarting: a member has run before, but does not know the members yet.
-var ErrRestarting = errors.New("this member is restarting")
+// Client makes requests to the peer ports of other hosts. It needs no running member.
+type Client struct {
+	// Timeout bounds Ask.
+	Timeout time.Duration
+	http    *http.Client
+}
 
-// PeerClient returns an HTTP client for peer ports, for use before this member has
-// connections to its peers. With the cluster secret it presents an admission certificate for the
-// plan's ID.
-func (h *Host) PeerClient(plan bootstrap.Plan) (*http.Client, error) {
+// Client returns a client that presents the certificate of the plan's member. With the cluster secret
+// and an empty data directory, that is an admission certificate.
+func (h *Host) Client(plan bootstrap.Plan) (*Client, error) {
 	settings, err := h.PeerTLS(plan)
 	if err != nil {
 		return nil, err
 	}
-	var tlsConfig *tls.Config
-	if settings != nil {
-		tlsConfig = settings.PeerClient(0)
-	}
-	return h.HTTPClient(tlsConfig), nil
+	return h.ClientWith(AskTLS(settings)), nil
 }
 
-// HTTPClient returns an HTTP client for peer ports. tlsConfig is nil for plaintext.
-func (h *Host) HTTPClient(tlsConfig *tls.Config) *http.Client {
+// AskTLS returns the client settings for asking what runs at an address, or nil for plaintext. They also
+// accept the admission certificate of a host without data, which a stopped member otherwise refuses.
+func AskTLS(settings pki.Settings) *tls.Config {
+	if settings == nil {
+		return nil
+	}
+	c := settings.PeerClient(0)
+	if c == nil || c.VerifyConnection == nil {
+		return c
+	}
+	verify := c.VerifyConnection
+	c = c.Clone()
+	c.VerifyConnection = func(cs tls.ConnectionState) error {
+		if err := verify(cs); !errors.Is(err, certificate.ErrNotMember) {
+			return err
+		}
+		return nil
+	}
+	return c
+}
+
+// ClientWith returns a client with the given TLS settings, which are nil for plaintext.
+func (h *Host) ClientWith(tlsConfig *tls.Config) *Client {
 	transport := &http.Transport{DialContext: h.Dialer(), TLSHandshakeTimeout: RequestTimeout, ResponseHeaderTimeout: RequestTimeout, MaxResponseHeaderBytes: 64 << 10}
 	if tlsConfig != nil {
 		transport.TLSClientConfig = tlsConfig
 		transport.TLSClientConfig.NextProtos = []string{"http/1.1"}
 	}
 	transport.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{} // no HTTP/2
-	return &http.Client{
+	return &Client{Timeout: askTimeout, http: &http.Client{
 		Transport: transport, Timeout: RequestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
+	}}
 }
+
+// Close closes the idle connections.
+func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Probe returns nil if a peer URL accepts connections.
 func (h *Host) Probe(ctx context.Context, peerURL string) error {
@@ -112,15 +138,6 @@ type ListedMember struct {
 	ClientURLs []string `json:"clientURLs,omitempty"`
 }
 
-// GetMembers requests the member list at a peer URL.
-func GetMembers(ctx context.Context, client *http.Client, peerURL string) (bootstrap.Running, error) {
-	reply, err := Get(ctx, client, peerURL, "/members")
-	if err != nil {
-		return bootstrap.Running{}, err
-	}
-	return reply.Members()
-}
-
 // Reply is a response of a peer port.
 type Reply struct {
 	Code   int
@@ -131,13 +148,12 @@ type Reply struct {
 }
 
 // Get requests a path at a peer URL.
-func Get(ctx context.Context, client *http.Client, peerURL, path string) (Reply, error) {
-	return Send(ctx, client, http.MethodGet, peerURL, path, nil)
+func (c *Client) Get(ctx context.Context, peerURL, path string) (Reply, error) {
+	return c.send(ctx, http.MethodGet, peerURL, path, nil)
 }
 
-// Send is Get for any method.
-func Send(ctx context.Context, client *http.Client, method, peerURL, path string, content io.Reader) (Reply, error) {
-	client, peerURL = overSocket(client, peerURL)
+func (c *Client) send(ctx context.Context, method, peerURL, path string, content io.Reader) (Reply, error) {
+	client, peerURL := overSocket(c.http, peerURL)
 	req, err := http.NewRequestWithContext(ctx, method, peerURL+path, content)
 	if err != nil {
 		return Reply{}, err
@@ -151,12 +167,27 @@ func Send(ctx context.Context, client *http.Client, method, peerURL, path string
 	return Reply{Code: resp.StatusCode, Status: resp.Status, Header: resp.Header, TLS: resp.TLS, Body: body}, err
 }
 
+// Report requests a member's report about itself.
+func (c *Client) Report(ctx context.Context, peerURL string) (report doctor.Member, err error) {
+	switch reply, err := c.Get(ctx, peerURL, ReportPath); {
+	case err != nil:
+		return report, config.SocketCause(err)
+	case reply.Code != http.StatusOK:
+		return report, errors.New(cmp.Or(reply.text(), reply.Status))
+	case json.Unmarshal(reply.Body, &report) != nil || report.Raft == nil:
+		return doctor.Member{}, errors.New("its response is not a status report")
+	}
+	return report, nil
+}
+
+// text returns the beginning of the body, for an error.
+func (r Reply) text() string {
+	return strings.TrimSpace(string(r.Body[:min(len(r.Body), MaxErrorBytes)]))
+}
+
 // Members parses the response to /members.
 func (r Reply) Members() (bootstrap.Running, error) {
 	var none, running bootstrap.Running
-	if r.Code == http.StatusServiceUnavailable && r.Header.Get(RetryHeader) != "" {
-		return none, ErrRestarting
-	}
 	if r.Code != http.StatusOK {
 		return none, fmt.Errorf("%s: %s", r.Status, strings.TrimSpace(string(r.Body[:min(len(r.Body), 200)])))
 	}

@@ -1,7 +1,8 @@
 // Package host describes a member's host before, or without, a running member: its configuration,
-// data directory, identity and credentials, and an HTTP client for the peer ports of other members.
+// data directory, identity and credentials. It gathers the evidence for start.Decide, with a client for
+// the peer ports of other hosts.
 //
 // A start, a recovery and the doctor share this description, so the doctor checks what a start does.
 //
-// The package must not know the running member, and owns no goroutine.
+// The package must not know the running member. Its only goroutines are those of Survey, which waits for them.
 package host

@@ -25,7 +25,8 @@ type Host struct {
 	Resolver *dnssrv.Resolver
 	Dir      *datadir.Dir // locked after Lock
 	ID       datadir.Identity
-	Fresh    bool              // the data directory had no member
+	Fresh    bool              // Load has found no member in the data directory
+	StartID  string            // identifies this process; see package copies
 	ACME     *acme.Certificate // the certificate for clients from an ACME server, or nil
 
 	mu       sync.Mutex
@@ -41,7 +42,7 @@ func New(cfg config.Config, log zerolog.Logger) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{Config: cfg.WithDefaults(), Given: cfg, Log: log, Resolver: resolver}
+	h := &Host{Config: cfg.WithDefaults(), Given: cfg, Log: log, Resolver: resolver, Fresh: true}
 	h.Dir = datadir.At(h.Config.DataDir, cfg.WalDir)
 	return h, nil
 }
@@ -56,14 +57,24 @@ func (h *Host) Lock() error {
 	return err
 }
 
+// Load reads the identity in the data directory.
+func (h *Host) Load() error {
+	id, found, err := h.Dir.Load()
+	h.SetIdentity(id)
+	h.Fresh = !found
+	return err
+}
+
 // Self describes this host to a source of peers.
 func (h *Host) Self() bootstrap.Self {
 	return bootstrap.Self{Name: h.Config.Name, PeerURLs: h.Config.AdvertisePeerURLs.Strings(), ClientURLs: h.Config.AdvertiseClientURLs.Strings()}
 }
 
-// ResolveOptions returns the options for bootstrap.Resolve. waiting is told what is still missing.
-func (h *Host) ResolveOptions(joining bool, waiting func(string)) bootstrap.Options {
-	return bootstrap.Options{Token: h.Config.InitialClusterToken, Timeout: h.Config.DiscoveryTimeout, Joining: joining, Waiting: waiting, Log: h.Log}
+// Resolve asks a source until it lists all first members. waiting is told what is still missing.
+func (h *Host) Resolve(ctx context.Context, source bootstrap.Source, self bootstrap.Self, joining bool, waiting func(string)) (bootstrap.Plan, error) {
+	return bootstrap.Resolve(ctx, source, self, bootstrap.Options{
+		Token: h.Config.InitialClusterToken, Timeout: h.Config.DiscoveryTimeout, Joining: joining, Waiting: waiting, Log: h.Log,
+	})
 }
 
 // Now reads the clock for certificates and backups.

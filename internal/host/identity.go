@@ -3,25 +3,15 @@ package host
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/copies"
 	"github.com/conclave-kv/conclave/internal/datadir"
 )
-
-// ErrRemoved ends a member that was removed from the cluster. The text is etcd's.
-var ErrRemoved = errors.New("the member has been permanently removed from the cluster")
-
-// RemovedError returns the error for a start of a removed member.
-func (h *Host) RemovedError(id datadir.Identity) error {
-	return fmt.Errorf("--data-dir %q: %w: it was member %s (%s); to use this host again, run \"conclave member add %s --peer-urls=URL\" on the cluster and start with an empty data directory and --initial-cluster-state %s. "+
-		"If it was evicted, reinstall the host first, and add it with --join-token",
-		h.Dir.Path, ErrRemoved, id.Name, hex(id.MemberID), id.Name, config.ClusterStateExisting)
-}
 
 // SetIdentity sets the identity as it is, or will be, recorded in the data directory.
 func (h *Host) SetIdentity(id datadir.Identity) { h.ID, h.recorded = id, id }
@@ -47,6 +37,34 @@ func (h *Host) Record(change func(*datadir.Identity)) error {
 	return nil
 }
 
+// maxStarts bounds Identity.Starts.
+const maxStarts = 16
+
+// RecordStart adds this process, and its source of peers, to the identity. A full disk must not keep a
+// member from starting, so a failure is only logged.
+func (h *Host) RecordStart() {
+	if copies.Current(h.ID.Starts) == h.StartID {
+		return
+	}
+	ids := append(strings.FieldsFunc(h.ID.Starts, func(r rune) bool { return r == ',' }), h.StartID)
+	h.ID.Starts = strings.Join(ids[max(0, len(ids)-maxStarts):], ",")
+	if config.PeerSourceOf(h.Given).Flag != "" {
+		h.ID.Discovery = config.DiscoveryOf(h.Given)
+	}
+	if err := h.Record(func(id *datadir.Identity) { id.Starts, id.Discovery = h.ID.Starts, h.ID.Discovery }); err != nil {
+		h.Log.Warn().Err(err).Msg("cannot record this start in the data directory")
+	}
+}
+
+// ForgetStartsAfter keeps a rejected start in the identity, however often a supervisor restarts the copy.
+func (h *Host) ForgetStartsAfter(rejected string) error {
+	return h.Record(func(id *datadir.Identity) {
+		if before, _, found := strings.Cut(id.Starts, rejected); found {
+			id.Starts = before + rejected
+		}
+	})
+}
+
 // Restored reports whether this is the first start with a restored directory.
 func (h *Host) Restored() bool {
 	return !h.Fresh && !h.ID.Started && datadir.Origin(h.ID.Instance) != "" && datadir.FirstStateDigest(h.ID.Instance) == ""
@@ -57,8 +75,8 @@ func (h *Host) Alone() bool { return len(h.ID.Members) == 1 }
 
 // Identify makes the identity for a first start. If an earlier start to join was interrupted,
 // the directory keeps its instance ID, which other members may have recorded. firstState is
-// the digest of --first-state, or empty.
-func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string) error {
+// the digest of --first-state, or empty. ancestors are those of its cluster.
+func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, ancestors []string) error {
 	instance := datadir.NewInstance()
 	switch {
 	case joining:
@@ -88,6 +106,9 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string) er
 		Members:    plan.Members,
 		Joining:    joining,
 		Recovered:  inherited(plan.Recovered),
+		Ancestors:  ancestors,
+		Starts:     h.StartID,
+		Discovery:  config.DiscoveryOf(h.Given),
 	}
 	h.recorded = h.ID
 	return h.fillURLs()

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -20,52 +22,70 @@ import (
 // member. It has one file for each member name, because members on one host may share it.
 const membershipDir = "membership"
 
-// A Membership is a host's record of its cluster, kept outside the data directory. After the loss
-// of that directory, it keeps the host from founding a second cluster.
-type Membership struct {
-	ClusterID uint64             `json:"cluster_id"`
-	Peers     []bootstrap.Member `json:"peers"` // the other members
+// membership is the file of a start.Record. After the loss of the data directory, it keeps the host from
+// founding a second cluster, and from joining another one.
+type membership struct {
+	start.Record
+	// DataDir finds the record of a host whose default name has changed with its address.
+	DataDir string `json:"data_dir,omitempty"`
 }
 
-// MembershipPath returns the file of this host's membership, or "" for a member without the
+// MembershipPath returns the file with the record of a member name, or "" for a host without the
 // built-in CA, which has no host key.
-func (h *Host) MembershipPath() string {
+func (h *Host) MembershipPath(name string) string {
 	if own, err := h.UsesBuiltInCA(); err != nil || !own {
 		return ""
 	}
-	return filepath.Join(filepath.Dir(config.HostKeyFile(h.Config)), membershipDir, url.PathEscape(h.ID.Name)+".json")
+	return filepath.Join(filepath.Dir(config.HostKeyFile(h.Config)), membershipDir, url.PathEscape(name)+".json")
 }
 
-// FormerMembership returns the membership of a host that is about to found a cluster with an empty
-// data directory, or nil if it has never been a member.
-func (h *Host) FormerMembership() (*Membership, error) {
-	path := h.MembershipPath()
-	if !h.Fresh || h.ID.Joining || path == "" {
+// Membership returns this host's record for a member name, or else for its data directory. It returns nil
+// if the host has never been a member.
+func (h *Host) Membership(name string) (*start.Record, error) {
+	path := h.MembershipPath(name)
+	if path == "" {
 		return nil, nil
 	}
-	var former Membership
+	for _, path := range append([]string{path}, h.renamedMemberships(path)...) {
+		switch m, err := readMembership(path); {
+		case err == nil:
+			m.Path = path
+			return &m.Record, nil
+		case !errors.Is(err, fs.ErrNotExist):
+			return nil, fmt.Errorf("cannot tell whether this host has been a cluster member: read %s: %w; if its former cluster no longer exists, delete that file", path, err)
+		}
+	}
+	return nil, nil
+}
+
+// renamedMemberships returns the records of this data directory, except the one at path.
+func (h *Host) renamedMemberships(path string) (paths []string) {
+	entries, _ := os.ReadDir(filepath.Dir(path)) // it is missing before the first record
+	for _, e := range entries {
+		other := filepath.Join(filepath.Dir(path), e.Name())
+		if m, err := readMembership(other); err == nil && other != path && m.DataDir == h.absoluteDataDir() {
+			paths = append(paths, other)
+		}
+	}
+	return paths
+}
+
+func (h *Host) absoluteDataDir() string {
+	path, _ := filepath.Abs(h.Dir.Path) // it fails only without a working directory
+	return cmp.Or(path, h.Dir.Path)
+}
+
+func readMembership(path string) (m membership, err error) {
 	raw, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
 	if err == nil {
-		err = json.Unmarshal(raw, &former)
+		err = json.Unmarshal(raw, &m)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("cannot tell whether this host has been a cluster member: read %s: %w; if its former cluster no longer exists, delete that file", path, err)
-	}
-	if h.Config.RestoreFrom != "" {
-		return &former, nil
-	}
-	h.Log.Warn().Str("file", path).Str("cluster-id", hex(former.ClusterID)).Str("data-dir", h.Dir.Path).
-		Msg("this host has been a cluster member, but its data directory is empty; it founds a new, empty cluster only together with all planned members. " +
-			"To get the old data back instead, stop it and restore a backup into an empty data directory (conclave snapshot restore)")
-	return &former, nil
+	return m, err
 }
 
-// SaveMembership writes the membership record to path, if it has changed.
+// SaveMembership writes the record to path, if it has changed.
 func (h *Host) SaveMembership(path string, members *fsm.Members) error {
-	now := Membership{ClusterID: h.ID.ClusterID}
+	now := membership{Record: start.Record{Cluster: h.Recorded().Cluster()}, DataDir: h.absoluteDataDir()}
 	for _, m := range members.All() {
 		if m.ID != h.ID.MemberID {
 			now.Peers = append(now.Peers, bootstrap.Member{ID: m.ID, PeerURLs: m.PeerURLs})
@@ -81,5 +101,11 @@ func (h *Host) SaveMembership(path string, members *fsm.Members) error {
 	if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return durable.WriteFile(path, append(raw, '\n'), 0o600)
+	err = durable.WriteFile(path, append(raw, '\n'), 0o600)
+	for _, old := range h.renamedMemberships(path) {
+		if err == nil {
+			err = os.Remove(old)
+		}
+	}
+	return err
 }

@@ -38,6 +38,9 @@ func Find(dataDir string) []string {
 	return urls
 }
 
+// Waiting returns what the process that uses a data directory is waiting for, or "" if it serves or there is none.
+func Waiting(dataDir string) string { return string(datadir.Published(dataDir)) }
+
 // TLS returns the settings for connections to a member's cluster. Its cluster secret or its host key
 // must be readable.
 func TLS(member config.Config) (*tls.Config, error) {

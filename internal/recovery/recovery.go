@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/raftstore"
 )
@@ -23,6 +24,8 @@ import (
 type Options struct {
 	// Survivors are the data directories of other stopped members, for comparison.
 	Survivors []string
+	// SkipDiscovery recovers without asking the hosts that discovery lists.
+	SkipDiscovery bool
 	// Confirm is called with the planned result before anything is changed. If it returns an
 	// error, Recover stops. Nil: no confirmation.
 	Confirm  func(Result) error
@@ -83,7 +86,11 @@ func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logg
 		r.Finished = true
 		return r, nil
 	}
-	m.ID = id
+	m.SetIdentity(id)
+	m.Fresh = false
+	if err := m.UseRecordedDiscovery(); err != nil {
+		return r, err
+	}
 	return m.recover(ctx, o)
 }
 
@@ -92,9 +99,6 @@ type stoppedMember struct{ *host.Host }
 
 // recover does the work in the locked directory of the member.
 func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err error) {
-	if m.ID.Removed != "" {
-		return r, fmt.Errorf("%w (recorded at %s)", m.RemovedError(m.ID), m.ID.Removed)
-	}
 	if err := m.Dir.CheckRecoverable(); err != nil {
 		return r, err
 	}
@@ -102,13 +106,13 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	if err := raftstore.Recover(m.Dir.WAL, m.Dir.StatePath(), m.Log); err != nil {
 		return r, fmt.Errorf("--data-dir %q: %w", m.Dir.Path, err)
 	}
-	complete, err := m.checkQuorumLost(ctx, o.Survivors)
+	step, err := m.decide(ctx, o)
 	if err != nil {
 		return r, err
 	}
 	next := m.Dir.Successor(m.ID, o.forced)
 	r = resultOf(next, m.Dir.Path)
-	r.Whole, r.Diverged = complete && !m.ID.Diverged, m.ID.Diverged
+	r.Whole, r.Diverged = step.Complete && !m.ID.Diverged, m.ID.Diverged
 	err = m.Dir.Recover(next, o.Progress, func(found offline.Recovered) error {
 		r.Recovered = found
 		return m.confirmed(ctx, o, r)
@@ -125,7 +129,7 @@ func (m stoppedMember) confirmed(ctx context.Context, o Options, r Result) error
 	if err := o.Confirm(r); err != nil {
 		return err
 	}
-	_, err := m.checkQuorumLost(ctx, o.Survivors)
+	_, err := m.decide(ctx, o)
 	return err
 }
 
@@ -151,7 +155,7 @@ func Force(ctx context.Context, h *host.Host) error {
 		return nil
 	}
 	r, err := m.recover(ctx, Options{forced: true})
-	if errors.Is(err, errOnlyVoter) {
+	if isOnlyVoter(err) {
 		m.ID.Forced = time.Now().UTC().Format(time.RFC3339)
 		m.Log.Warn().Str("data-dir", m.Dir.Path).Msg("ignoring --force-new-cluster: this member is already the only voter; remove the flag")
 		return m.Record(func(id *datadir.Identity) { id.Forced = m.ID.Forced })
@@ -165,9 +169,13 @@ func Force(ctx context.Context, h *host.Host) error {
 	if r.Warning != "" {
 		m.Log.Warn().Str("values", r.Warning).Msg("the recovered database lacks some values")
 	}
-	id, _, err := m.Dir.Load()
-	m.SetIdentity(id)
-	return err
+	return m.Load()
+}
+
+// isOnlyVoter reports whether a recovery was refused because the member is the only voter.
+func isOnlyVoter(err error) bool {
+	p, ok := errors.AsType[start.Problem](err)
+	return ok && p.Cause == start.OnlyVoter
 }
 
 func hex(id uint64) string { return strconv.FormatUint(id, 16) }

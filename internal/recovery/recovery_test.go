@@ -130,7 +130,7 @@ func TestRecover_crashes(t *testing.T) {
 func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 	if again {
 		r, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop())
-		if decided && errors.Is(err, errOnlyVoter) { // it was all done
+		if decided && isOnlyVoter(err) { // it was all done
 			err = nil
 		}
 		if err != nil || !decided && r.Finished {

@@ -7,15 +7,17 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/candidate"
+	peerport "github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -37,13 +39,17 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	pem := filepath.Join(g.host("m1").Dir, "pki", "peer.pem")
 	pair, err := tls.LoadX509KeyPair(pem, pem)
 	must(t, err)
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true}}}
-	defer client.CloseIdleConnections()
-	var answer candidate.Answer
+	asker, err := peerport.New(g.host("m1").Config(), zerolog.Nop())
+	must(t, err)
+	client := asker.ClientWith(&tls.Config{Certificates: []tls.Certificate{pair}, InsecureSkipVerify: true})
+	defer client.Close()
+	var answer start.Peer
 	g.await("a response", func() error {
-		join := &candidate.Join{Name: "m3", PeerURLs: []string{g.host("m3").PeerURL}}
-		answer = candidate.AskAll(t.Context(), client, []string{g.host("m1").PeerURL}, candidate.Request{Join: join})[0]
-		return answer.Err
+		join := &peerport.Join{Name: "m3", PeerURLs: []string{g.host("m3").PeerURL}}
+		if answer = client.Ask(t.Context(), g.host("m1").PeerURL, peerport.Request{Join: join}); answer.Reach != start.Answers {
+			return errors.New(answer.Failure)
+		}
+		return nil
 	})
 	if !strings.Contains(answer.Waiting, "does not admit this host") {
 		t.Fatalf("a request with a member's certificate gets %q", answer.Waiting)

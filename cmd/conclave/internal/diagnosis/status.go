@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -9,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/term"
 	"github.com/conclave-kv/conclave/internal/wait"
 )
@@ -26,9 +29,11 @@ func statusCommand() *cli.Command {
 		Usage: "Show the health of the cluster and its members",
 		Description: "Any user may run this command. It needs one reachable member, and no quorum.\n" +
 			"The exit code is 0 if the cluster is healthy, 1 if it is degraded, 2 if writes\n" +
-			"fail, and 3 if its health is unknown.",
+			"fail, and 3 if its health is unknown. On a host that is still starting, it\n" +
+			"shows what that host is waiting for.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "watch", Usage: "refresh until interrupted; on a terminal, q quits"},
+			&cli.StringFlag{Name: "data-dir", Usage: "data directory of the member on this host (default: that of its configuration, or /var/lib/conclave)"},
 			&cli.DurationFlag{Name: "interval", Value: 2 * time.Second, Usage: "time between refreshes with --watch"},
 		},
 		Action: runStatus,
@@ -55,7 +60,7 @@ func runStatus(c *cli.Context) error {
 	if c.Bool("watch") {
 		return unknownHealth(watchStatus(c, members))
 	}
-	status, err := queryStatus(c.Context, members)
+	status, err := hostStatus(c.Context, members)
 	if err == nil {
 		err = s.Print.Report(statusReport(status, s))
 	}
@@ -64,6 +69,19 @@ func runStatus(c *cli.Context) error {
 	}
 	s.WarnExpiring(s.Endpoints)
 	return healthError(status.GetHealth())
+}
+
+// hostStatus is queryStatus, with what this host is waiting for if no leader was found.
+func hostStatus(ctx context.Context, s *connections) (*conclavepb.ClusterStatus, error) {
+	status, err := queryStatus(ctx, s)
+	if err != nil || status.GetLeaderId() != "" {
+		return status, err
+	}
+	if waiting := session.LocalWait(s.CLI); waiting != "" {
+		reason := &conclavepb.StatusReason{Code: "waiting", Health: status.GetHealth(), Message: "this host is " + waiting}
+		status.Reasons = slices.Insert(status.GetReasons(), 0, reason)
+	}
+	return status, nil
 }
 
 // watchStatus prints the status repeatedly. On a terminal, it replaces the screen and quits on q.
@@ -75,7 +93,7 @@ func watchStatus(c *cli.Context, s *connections) error {
 		defer restore()
 	}
 	for {
-		status, err := queryStatus(ctx, s)
+		status, err := hostStatus(ctx, s)
 		if err != nil || ctx.Err() != nil {
 			return err
 		}

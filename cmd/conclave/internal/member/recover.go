@@ -23,8 +23,8 @@ func recoverCommand() *cli.Command {
 		Name:  "recover",
 		Usage: "Recover from a permanent loss of quorum",
 		Description: "Creates a new single-member cluster from a surviving member, which must be stopped. The command first contacts the\n" +
-			"other members, and refuses if a majority responds or another survivor has newer data. It then reports what may be\n" +
-			"missing and asks for confirmation.\n" +
+			"other members and the hosts in discovery, and refuses if the cluster still runs or another survivor has newer data.\n" +
+			"It then reports what may be missing and asks for confirmation.\n" +
 			"The new cluster keeps the keys, leases, users, roles and CAs. Its IDs are new, and earlier revisions are compacted.\n" +
 			"The old data is kept next to the new data. Afterwards, start the member with its usual flags, and add the others with\n" +
 			"conclave member add, or let --autopilot add them.",
@@ -37,10 +37,11 @@ func recoverCommand() *cli.Command {
 			&cli.StringFlag{Name: "peer-key-file", Usage: "private key file for --peer-cert-file"},
 			&cli.StringFlag{Name: "peer-trusted-ca-file", Usage: "CA bundle for verifying peer certificates"},
 			&cli.BoolFlag{Name: "peer-auto-tls", Usage: "the members use self-signed peer certificates"},
-			&cli.StringFlag{Name: "discovery-dns", Usage: "the member's --discovery-dns, to find members that joined or moved while it was stopped"},
-			&cli.StringFlag{Name: "discovery-exec", Usage: "the member's --discovery-exec, for the same purpose"},
-			&cli.StringFlag{Name: "discovery-srv", Usage: "the member's --discovery-srv domain; use with --discovery-srv-server"},
+			&cli.StringFlag{Name: "discovery-dns", Usage: "DNS name that lists the hosts, to find members that joined or moved (default: the one that the member last used)"},
+			&cli.StringFlag{Name: "discovery-exec", Usage: "the member's --discovery-exec, for the same purpose; required if the member uses one"},
+			&cli.StringFlag{Name: "discovery-srv", Usage: "domain with the SRV records, for the same purpose (default: the one that the member last used)"},
 			&cli.StringFlag{Name: "discovery-srv-server", Usage: "DNS server (host:port) that resolves the members' names (default: the system resolver)"},
+			&cli.BoolFlag{Name: "skip-discovery", Usage: "contact only the members that the data directory knows, although the cluster may run on other hosts"},
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
 		},
 		Action: runRecover,
@@ -60,7 +61,7 @@ func runRecover(c *cli.Context) error {
 	}
 	p := term.NewProgress(c.App.ErrWriter, "copying")
 	end := sync.OnceFunc(p.Done)
-	options := daemon.RecoverOptions{Survivors: c.StringSlice("survivor"), Progress: p.Update, Confirm: func(r daemon.Recovery) error {
+	options := daemon.RecoverOptions{Survivors: c.StringSlice("survivor"), SkipDiscovery: c.Bool("skip-discovery"), Progress: p.Update, Confirm: func(r daemon.Recovery) error {
 		end()
 		printRecoveryPlan(out, r)
 		if c.Bool("yes") {

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 
@@ -36,7 +37,7 @@ func (s *Session) UseLocalMember() error {
 		given(s.CLI, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify") {
 		return nil
 	}
-	cfg, ok := localSettings()
+	cfg, ok := localSettings(s.CLI)
 	if !ok || cfg.ClientTLS.Given() {
 		return nil
 	}
@@ -52,9 +53,17 @@ func (s *Session) UseLocalMember() error {
 	return nil
 }
 
+// LocalWait returns what the conclave process on this host is waiting for, or "".
+func LocalWait(c *cli.Context) string {
+	if cfg, ok := localSettings(c); ok {
+		return localmember.Waiting(cfg.DataDir)
+	}
+	return ""
+}
+
 // localSettings returns the settings of this host's member: those in the server's variables, or else
-// in the packaged file, or else the usual ones.
-func localSettings() (cfg daemon.Config, ok bool) {
+// in the packaged file, or else the usual ones. The command's --data-dir takes precedence.
+func localSettings(c *cli.Context) (cfg daemon.Config, ok bool) {
 	server, err := settings.New(nil, os.Environ())
 	if err == nil && server.Config.DataDir == "" {
 		if _, missing := os.Stat(PackagedSettings); missing == nil {
@@ -66,6 +75,7 @@ func localSettings() (cfg daemon.Config, ok bool) {
 	if err != nil {
 		return cfg, false
 	}
+	server.Config.DataDir = cmp.Or(c.String("data-dir"), server.Config.DataDir)
 	server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
 	return server.Config, server.Config.DataDir != ""
 }

@@ -1,0 +1,98 @@
+package daemon
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/rebuild"
+	"github.com/conclave-kv/conclave/member"
+)
+
+// loadConsent reads the plan with which this member was founded. The other founders may still need
+// its consent.
+func (rep *reporter) loadConsent() {
+	id := rep.host.ID
+	rep.consent = formation.Status{Phase: formation.Member, Ticket: formation.Ticket{Name: id.Name, PeerURLs: id.PeerURLs}}
+	r, err := formation.Load(rep.host.Dir.FormationPath())
+	if err != nil {
+		rep.log.Warn().Err(err).Msg("cannot read this host's consent to found the cluster")
+	}
+	var ids []uint64
+	for _, t := range r.Consent {
+		ids = append(ids, bootstrap.MemberID(t.PeerURLs, id.Token))
+	}
+	if !id.Joining && bootstrap.ClusterID(ids) == id.ClusterID {
+		rep.consent.Ticket, rep.consent.Plan, rep.consent.Consented = r.Ticket, r.Consent, true
+	}
+}
+
+// answerHost tells another host about this member, and passes its request to join to autopilot.
+func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
+	req, ok := host.ReadRequest(w, r)
+	if !ok {
+		return
+	}
+	id := rep.host.Recorded()
+	answer := start.Answer{
+		Status: rep.consent, Cluster: id.Cluster(), Member: id.MemberID, Starts: rep.host.ID.Starts, Copies: rep.gate.rejections(),
+		HasRun: id.Started, Founding: !id.Started && !id.Joining, Serving: rep.isReady() && rep.leader() != 0, QuorumAt: rep.quorumAt(),
+		Abstains: rep.from.damage != nil && rebuild.LogDamaged(rep.from.damage.cause),
+	}
+	if answer.Incarnation = rep.incarnation(); answer.Founding && rep.candidate != nil {
+		answer.Record = rep.candidate.Record()
+	}
+	for _, e := range rep.listMembers() {
+		answer.Members = append(answer.Members, bootstrap.Member{ID: e.ID, Name: e.Name, PeerURLs: e.PeerURLs})
+	}
+	if m := rep.running.Load(); m != nil && (req.Incarnation == "" || req.Incarnation == answer.Incarnation) {
+		answer.Removed = m.View().Members.Removed(req.Member)
+		if req.Member == id.MemberID && req.Starts != "" && rep.isSelf(r) {
+			m.SawCopy(req.Member, req.Starts)
+		}
+		if req.Join != nil {
+			answer.Waiting = rep.admit(m, r, *req.Join)
+		}
+	}
+	host.WriteAnswer(w, answer)
+}
+
+// quorumAt returns the last time at which this member knows that its cluster had a quorum. A leader
+// stamps each entry before a quorum commits it.
+func (rep *reporter) quorumAt() time.Time {
+	if rep.isReady() && rep.leader() != 0 {
+		return time.Now()
+	}
+	at := rep.host.Recorded().QuorumAt
+	if m := rep.running.Load(); m != nil && m.Stuck() == 0 {
+		if e, ok, _ := rep.node.AppliedEntry(m.View().Applied); ok && e.Time.After(at) {
+			return e.Time
+		}
+	}
+	return at
+}
+
+// isSelf reports whether the sender of a request has this member's credentials, as far as the port can tell.
+func (rep *reporter) isSelf(r *http.Request) bool {
+	if r.TLS == nil || rep.security.renewer == nil {
+		return true
+	}
+	id, err := rep.security.renewer.PeerID(*r.TLS)
+	return err == nil && id == rep.host.ID.MemberID
+}
+
+// admit passes a request to join to autopilot, and returns why the host has to wait.
+func (rep *reporter) admit(m *member.Member, r *http.Request, j host.Join) (waiting string) {
+	h, err := j.Host()
+	state := r.TLS
+	if err = errors.Join(err, rep.security.checkCandidate(state, j.HostKey)); err != nil {
+		return "the cluster does not admit this host: " + err.Error()
+	}
+	h.Valid = func() bool { return rep.security.checkCandidate(state, j.HostKey) == nil }
+	m.RequestJoin(h)
+	return rep.whyStandby(m, h.Name)
+}

@@ -1,0 +1,281 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/api"
+	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/internal/addresses"
+	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/join"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/member"
+	"github.com/conclave-kv/conclave/raftstore"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+)
+
+// An attempt is one start of a member within Run: it decides what to do, opens everything, serves, and
+// closes everything. Each part has its own state, and reaches the rest through the attempt.
+type attempt struct {
+	process  *Daemon
+	from     handover
+	host     *host.Host
+	log      zerolog.Logger
+	registry *prometheus.Registry
+	status   *startStatus // what the start waits for
+
+	ctx   context.Context // canceled when the attempt ends
+	work  sync.WaitGroup
+	ready chan struct{} // closed once clients are served
+	fatal chan error    // gets the first error that ends the attempt
+	closer
+
+	// The decision, and what follows from it.
+	step      join.Outcome
+	candidate *join.Candidate // nil if the member is resumed
+	ranBefore bool            // an earlier process has run as this member
+	first     firstState
+
+	// Opened by the steps of start, in this order.
+	discovered *addresses.Watcher // nil unless config.UsesConsent
+	peers      []net.Listener
+	clients    *api.Listeners
+	dns        *dnssrv.Server // nil: DNS is not served
+	mesh       *raftstore.Mesh
+	machine    *fsm.Machine
+	table      atomic.Pointer[fsm.Machine] // machine, once it is open
+	member     *member.Member
+	node       *raftstore.Node
+	running    atomic.Pointer[member.Member] // member, once it has started
+	audit      *audit.Log                    // nil: there is none
+	server     *api.Server
+
+	security *security
+	gate     *gate
+	mover    *mover
+	watcher  *watcher
+	reporter *reporter
+	restorer *restorer
+	repairer *repairer
+	backups  *backups
+}
+
+// A handover is what an attempt passes to the next one.
+type handover struct {
+	// refusal is why the other hosts refused to found or restore the cluster of plan.
+	refusal error
+	plan    bootstrap.Plan
+	// refusedID is the ID under which the cluster refused a member that had never voted.
+	refusedID uint64
+	damage    *damage // what the next attempt must repair
+	unseen    uint64  // see repairer.unseen
+}
+
+// errAgain ends an attempt after which the evidence has changed, such as by a restore or a repair.
+var errAgain = errors.New("starting again")
+
+func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {
+	a := &attempt{
+		process: process, from: from, host: h, log: h.Log, registry: prometheus.NewRegistry(), status: newStartStatus(),
+		ready: make(chan struct{}), fatal: make(chan error, 1),
+	}
+	a.stepTimeout = stepTimeout(h.Config)
+	a.security, a.gate, a.mover, a.watcher = &security{attempt: a}, &gate{attempt: a}, &mover{attempt: a}, newWatcher(a)
+	a.reporter, a.restorer, a.backups = &reporter{attempt: a}, &restorer{attempt: a}, &backups{attempt: a}
+	a.repairer = &repairer{attempt: a, unseen: from.unseen}
+	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	a.registry.MustRegister(processMetrics(h.Config)...)
+	a.registry.MustRegister(placeholderMetrics()...)
+	return a
+}
+
+// run returns when everything is closed again. next is nil unless another attempt follows.
+func (a *attempt) run(ctx context.Context) (next *handover, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	a.ctx = ctx
+	a.onClose("background tasks", a.work.Wait)
+	a.onClose("background tasks", cancel)
+
+	if err = a.start(ctx); err == nil {
+		select {
+		case <-ctx.Done():
+			a.log.Info().Msg("stopping")
+		case err = <-a.fatal:
+		}
+	}
+	hung := a.abandoned.Load()
+	if !hung && ctx.Err() == nil {
+		next = a.next(err)
+	}
+	if errors.Is(err, raftstore.ErrDiverged) {
+		err = errors.Join(err, a.host.Record(func(id *datadir.Identity) { id.Diverged = true }))
+	}
+	if a.isReady() && isRemoval(err) && next == nil {
+		err = nil // a removed member exits gracefully
+	}
+	err = durable.Explain(ignoreInterrupt(ctx, err), a.host.Config.DataDir)
+
+	if next == nil {
+		a.process.ports.Close() // so that clients are refused at once
+	}
+	a.shutDown(err, hung, next != nil)
+	switch {
+	case next == nil:
+		return nil, err
+	case a.abandoned.Load():
+		return nil, fmt.Errorf("%w; the member did not stop in time, so start it again to continue", err)
+	}
+	next.damage, next.unseen = a.repairer.handOver(err)
+	return next, nil
+}
+
+// start returns when the member serves clients.
+func (a *attempt) start(ctx context.Context) error {
+	logged := map[string]bool{}
+	a.status.diagnose = func(ctx context.Context) { a.runDoctor(ctx, logged) }
+	a.work.Go(func() { a.status.logUntil(ctx, a.ready, a.log) })
+	for _, step := range []struct {
+		waitsFor string
+		run      func(context.Context) error
+	}{
+		{"the data directory to be opened", a.openDirectory},
+		{"the backup destination to be checked", a.backups.checkBackups},
+		{"peer discovery", a.decide},
+		{"peer discovery", a.watchDiscovery},
+		{"the ports to be opened", a.bind},
+		{"the ports to be opened", a.introduce},
+		{"the certificates to be loaded", a.security.loadCertificates},
+		{"peer connections to be set up", a.startMesh},
+		{"all hosts to restore the backup", a.restorer.restoreBackup},
+		{"the other initial members", a.gate.agreeFirstStart},
+		{"the restore to be recorded in the backup store", a.restorer.recordRestore},
+		{"damaged data to be repaired", a.repairer.repair},
+		{"the database and the log to be loaded", a.openState},
+		{"the audit log to be opened", a.openAudit},
+		{"backups to be set up", a.backups.startBackups},
+		{"the client server to start", a.serve},
+		{"a leader", a.awaitReady},
+	} {
+		a.status.setWaiting(step.waitsFor)
+		if err := a.orFatal(ctx, step.run); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// next returns what the following attempt must know about the end of this one, or nil if the process exits.
+func (a *attempt) next(err error) *handover {
+	h := a.host
+	refused := errors.Is(err, raftstore.ErrClaimed) || errors.Is(err, raftstore.ErrRemoved) || isRemoval(err)
+	switch {
+	case errors.Is(err, errAgain), a.repairer.needsRepair(err):
+		return &handover{}
+	case err == nil || a.mesh == nil:
+		return nil
+	case refused && h.Evidence().Settings.Rejoins && h.Recorded().Removed != "":
+		return &handover{}
+	case a.ranBefore || a.machine != nil || h.Restored():
+		return nil
+	case refused && h.Evidence().Settings.Rejoins && h.Dir.Discard():
+		a.log.Warn().Err(err).Msg("the cluster has refused this member before it first voted; asking to join under a new ID")
+		return &handover{refusedID: h.ID.MemberID}
+	case h.ID.Joining, errors.As(err, new(start.Problem)), a.step.Action == start.Restore && !errors.Is(err, join.ErrClusterExists):
+		return nil
+	}
+	// A cluster may run at the other founders' addresses, and expect this host under another ID.
+	return &handover{refusal: err, plan: h.ID.Plan()}
+}
+
+// markReady admits clients.
+func (a *attempt) markReady() {
+	a.status.publishTo(nil)
+	close(a.ready)
+	a.process.serving.Store(a)
+	a.process.announce.Do(func() { close(a.process.ready) })
+}
+
+func (a *attempt) isReady() bool {
+	return wait.Passed(a.ready)
+}
+
+// leader returns the ID of the leader that this member knows, 0 if none.
+func (a *attempt) leader() uint64 {
+	if m := a.running.Load(); m != nil {
+		return m.Leader()
+	}
+	return 0
+}
+
+// orFatal runs a step. It interrupts the step if another part of the process fails.
+func (a *attempt) orFatal(ctx context.Context, step func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := make(chan struct{})
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		select {
+		case err := <-a.fatal:
+			cancel(err)
+		case <-stop:
+		}
+	}()
+	err := a.interruptible(ctx, step)
+	close(stop)
+	<-done
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
+		return cause
+	}
+	return err
+}
+
+// interruptible runs a step. It abandons a step that does not return soon after ctx is done:
+// the step may read from a disk that hangs.
+func (a *attempt) interruptible(ctx context.Context, step func(context.Context) error) error {
+	result := make(chan error, 1)
+	go func() { result <- step(ctx) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(a.stepTimeout):
+		a.abandoned.Store(true)
+		return errStartHung
+	}
+}
+
+// ignoreInterrupt returns nil for an interruption, which is a graceful shutdown.
+func ignoreInterrupt(ctx context.Context, err error) error {
+	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, errStartHung)) {
+		return nil
+	}
+	return err
+}
+
+// fail ends the attempt with err. Only the first call has an effect.
+func (a *attempt) fail(err error) {
+	select {
+	case a.fatal <- err:
+	default:
+	}
+}

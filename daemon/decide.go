@@ -1,0 +1,108 @@
+package daemon
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/conclave-kv/conclave/internal/host/join"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/recovery"
+)
+
+// openDirectory locks the data directory and reads its identity.
+func (a *attempt) openDirectory(ctx context.Context) error {
+	h := a.host
+	if err := h.Lock(); err != nil {
+		return err
+	}
+	a.onClose("data directory", a.closing("data directory", h.Dir.Close))
+	a.status.publishTo(h.Dir.Publish)
+	a.onClose("data directory", func() { a.status.publishTo(nil) })
+	if _, err := h.Dir.ResumeRecovery(a.log); err != nil {
+		return err
+	}
+	if start.Local(h.Evidence()).Action == start.TakeOver {
+		if err := h.Dir.TakeOver(h.Config.InitialClusterToken, a.log); err != nil {
+			return err
+		}
+	}
+	if h.Config.RestoreFrom != "" {
+		if err := h.Dir.AbortStaged(); err != nil {
+			return err
+		}
+	}
+	if err := h.Load(); err != nil {
+		return err
+	}
+	if err := a.repairer.repairFiles(); err != nil {
+		// Readers use the intact copy, and fail themselves if there is none.
+		a.log.Warn().Err(err).Msg("cannot verify or repair a file of the data directory")
+	}
+	if h.Config.ForceNewCluster {
+		return recovery.Force(ctx, h)
+	}
+	return a.prepareFirstState()
+}
+
+// decide gathers the evidence until start.Decide says how the member starts. Then its identity is complete.
+func (a *attempt) decide(ctx context.Context) error {
+	e := a.host.Evidence()
+	if step := start.Local(e); step.Action == start.Refuse {
+		return step.Problem
+	}
+	// Check the secret first: peers may keep a host waiting that can never join them.
+	if _, err := a.host.Secret(); err != nil {
+		return err
+	}
+	if a.from.refusal == nil && !e.Blank() {
+		return a.resume(ctx)
+	}
+
+	a.status.setWaiting("a cluster to found or join")
+	a.status.setOpenEnded(e.Settings.Consent)
+	defer a.status.setOpenEnded(false)
+	if e.Dir.Content == start.Removed && e.Settings.Consent {
+		defer a.serveStandbyProbes(ctx)()
+	}
+	a.candidate = join.New(join.Options{
+		Host: a.host, Refusal: a.from.refusal, RefusedID: a.from.refusedID, Plan: a.from.plan, FirstState: a.first.digest,
+		Listen: a.listenForPeers, Missing: a.status.setMissing,
+	})
+	var err error
+	a.step, err = a.candidate.Run(ctx)
+	return err
+}
+
+// resume continues as the member in the data directory, unless the evidence is against it.
+func (a *attempt) resume(ctx context.Context) error {
+	e, err := a.host.PrepareResume(ctx, a.status.setMissing)
+	if err != nil {
+		return err
+	}
+	if a.from.damage != nil {
+		e.Dir.Content = start.Damaged
+	}
+	if step := start.Decide(e); step.Action == start.Refuse {
+		return a.refuse(step)
+	}
+	e.Peers = nil // the watcher follows up on what else they have said, such as a removal
+	a.step.Step = start.Decide(e)
+	if a.host.Config.RestoreFrom != "" && !a.host.Restored() {
+		a.log.Info().Str("data-dir", a.host.Dir.Path).Msg("ignoring --restore-from: the data directory already has a member")
+	}
+	a.mover.readGivenPeers()
+	a.mover.leavePlaintext()
+	return nil
+}
+
+// refuse returns the error with which a member exits.
+func (a *attempt) refuse(step start.Step) error {
+	if step.RejectedAs != "" {
+		if err := a.host.ForgetStartsAfter(step.RejectedAs); err != nil {
+			a.log.Warn().Err(err).Msg("cannot record the rejection in the data directory")
+		}
+	}
+	return step.Problem
+}
+
+func hex(id uint64) string { return strconv.FormatUint(id, 16) }

@@ -1,0 +1,179 @@
+package daemon
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/copies"
+	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/raftstore"
+	"github.com/conclave-kv/conclave/raftstore/mesh"
+)
+
+// A gate decides which peers may open a session, and has a majority record this member's first start.
+type gate struct {
+	*attempt
+	claims *raftstore.Claims
+	// founding is set while a member with a state waits for other initial members, which may lack
+	// that state.
+	founding   atomic.Bool
+	newerPeers newerPeers
+}
+
+// rejectCopy returns an error for a process that the cluster has rejected as a copy.
+func (g *gate) rejectCopy(h mesh.Hello) error {
+	if _, rejected := copies.Find(g.rejections(), h.From, h.Starts); rejected {
+		return fmt.Errorf("two processes run under one member id: the cluster has rejected this one as a copy of member %x", h.From)
+	}
+	return nil
+}
+
+// sawCopy is called with the second process under a member's ID.
+func (g *gate) sawCopy(h mesh.Hello) {
+	if m := g.running.Load(); m != nil {
+		m.SawCopy(h.From, h.Starts)
+	}
+}
+
+// rejections returns the copies that the cluster rejects.
+func (g *gate) rejections() []copies.Rejection {
+	if m := g.running.Load(); m != nil {
+		return m.View().Members.Copies()
+	}
+	return g.host.ID.Copies
+}
+
+// replaceAdvice returns the commands with which a running cluster replaces a member that lost its
+// data. id is 0 if the cluster does not have that member.
+func replaceAdvice(id uint64, name string, urls []string) string {
+	remove := ""
+	if id != 0 {
+		remove = fmt.Sprintf("\"conclave member remove %x\", ", id)
+	}
+	return fmt.Sprintf("%s\"conclave member add %s --peer-urls=%s\", then start it with an empty data directory and --initial-cluster-state %s",
+		remove, cmp.Or(name, "NAME"), strings.Join(urls, ","), ClusterStateExisting)
+}
+
+// authorizePeer returns an error if a peer may not open a session. Its data directory must be the
+// one that its id started with, and must have started with the same state as this one.
+func (g *gate) authorizePeer(h mesh.Hello) error {
+	if err := g.restorer.checkRestorePeer(h); err != nil {
+		return err
+	}
+	i := slices.IndexFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From })
+	us, them := datadir.InitialStateOf(g.host.ID.Instance), datadir.InitialStateOf(h.Instance)
+	ours, theirs := us.Hash, them.Hash
+	if i < 0 || g.host.ID.Joining || strings.HasSuffix(h.Instance, datadir.JoinMark) || ours == theirs {
+		if err := g.claims.Admit(h); err != nil {
+			return err
+		}
+		if ours == theirs && g.host.ID.Restore.ByAgreement() {
+			return nil // a majority of the same restore may have its incarnation ID already
+		}
+		return g.checkIncarnation(h)
+	}
+	if us.FromEtcd || them.FromEtcd {
+		return g.compareEtcdStates(h)
+	}
+	if g.firstStateDiffers(h) {
+		return g.firstStateError(h)
+	}
+	restored := theirs != ""
+	ours, theirs = cmp.Or(ours, "started empty"), cmp.Or(theirs, "started empty")
+	if g.formed() && restored && !g.isReady() { // this member may be the one that is left over
+		return fmt.Errorf("member %s was restored from a backup (%s), and this member, which has no leader, belongs to another cluster (%s); "+
+			"find out with \"conclave status\" which of them serves clients, and do not change that one; stop the members of the other, and move their data directories aside",
+			hex(h.From), theirs, ours)
+	}
+	if g.formed() {
+		return fmt.Errorf("member %s (%s) was not restored from the same snapshot as this cluster (%s), which is running and has its data; "+
+			"do not restore the cluster, but add the member to it again: %s",
+			hex(h.From), theirs, ours, replaceAdvice(h.From, g.nameOf(h.From), g.host.ID.Members[i].PeerURLs))
+	}
+	return fmt.Errorf("member %s (%s) and member %s (%s) were not restored from the same snapshot: "+
+		"if the others have already served clients, run \"conclave member remove\" and \"conclave member add\" there, and start this host with an empty data directory and --initial-cluster-state existing; "+
+		"if none has, run `conclave snapshot restore` for every initial member, with the same file and options",
+		hex(g.host.ID.MemberID), ours, hex(h.From), theirs)
+}
+
+// formed reports whether the cluster of this member has ever served.
+func (g *gate) formed() bool {
+	m := g.table.Load()
+	return m != nil && m.View().ClusterVersion != ""
+}
+
+// errClusterExists: a host was about to found a cluster, and found evidence of an existing one.
+var errClusterExists = errors.New("refusing to found a new cluster")
+
+// rejoinAdvice tells a host with an empty data directory how to get into an existing cluster.
+func (g *gate) rejoinAdvice() string {
+	return fmt.Sprintf("to join that cluster, run \"conclave member readmit %s\" there (or \"conclave member add\" if it does not list this host), "+
+		"and start this host with --initial-cluster-state %s and the --initial-cluster that the command prints. "+
+		"If that cluster has permanently lost its quorum, first run \"conclave recover\" on a member that has its data", g.host.ID.Name, ClusterStateExisting)
+}
+
+// checkIncarnation refuses a peer that has an incarnation ID while this member is still founding. A
+// cluster gets that ID only after all its members have started, so this host has lost its data.
+//
+// Later it refuses members of the cluster that this one was restored from. The mesh cannot recognize
+// them until the restored cluster has its own ID, and with their longer logs they would win elections.
+func (g *gate) checkIncarnation(h mesh.Hello) error {
+	founding := !g.host.ID.Joining && !g.ranBefore && g.table.Load() == nil
+	switch {
+	case h.Incarnation == "":
+		return nil
+	case !founding && h.Incarnation == g.host.ID.Predecessor:
+		return fmt.Errorf("member %s is left from before the restore of this cluster: stop it, move its data directory aside, and add it again once all restored members have started", g.memberLabel(h.From))
+	case !founding:
+		return nil
+	}
+	err := fmt.Errorf("%w: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", errClusterExists, g.memberLabel(h.From), h.Incarnation)
+	if !slices.ContainsFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From }) {
+		advice := g.rejoinAdvice()
+		if g.host.Restored() {
+			advice = "if you have restored all voters, that member is left from before the restore, for example a learner: " +
+				"stop it, move its data directory aside, and start this host again. If you have restored only this host, move its data directory aside; " + advice
+		}
+		g.fail(fmt.Errorf("%w; %s", err, advice)) // the first start hears only of planned members
+	}
+	return err
+}
+
+// firstStateDiffers reports whether another initial member has a different file. It only applies to
+// members that began without any other state.
+func (g *gate) firstStateDiffers(h mesh.Hello) bool {
+	fresh := func(instance string) bool {
+		return datadir.FirstStateDigest(instance) != "" || datadir.Origin(instance) == "" && !strings.HasSuffix(instance, datadir.JoinMark)
+	}
+	return !g.host.ID.Joining && fresh(g.host.ID.Instance) && fresh(h.Instance) && datadir.FirstStateDigest(g.host.ID.Instance) != datadir.FirstStateDigest(h.Instance)
+}
+
+func (g *gate) firstStateError(h mesh.Hello) error {
+	describe := func(id uint64, instance string) string {
+		if digest := datadir.FirstStateDigest(instance); digest != "" {
+			return fmt.Sprintf("%s with sha256 %s...", g.memberLabel(id), digest)
+		}
+		return g.memberLabel(id) + " without one"
+	}
+	return fmt.Errorf("initial members were started with different --first-state files: %s, %s; start all of them with the same file, or start a new member with the same setting as the running ones",
+		describe(g.host.ID.MemberID, g.host.ID.Instance), describe(h.From, h.Instance))
+}
+
+// explainRefusal explains a refusal by a peer that may not know --first-state. It also says
+// what to do if the others belong to another cluster.
+func (g *gate) explainRefusal(err error) error {
+	var refused *mesh.RefusedError
+	switch {
+	case errors.As(err, &refused) && refused.ByPeer && g.firstStateDiffers(refused.Peer):
+		return g.firstStateError(refused.Peer)
+	case errors.Is(err, raftstore.ErrNoAgreement) && !g.host.ID.Joining:
+		return fmt.Errorf("%w. If there is no cluster yet, start all founding members with the same list, token and secret. "+
+			"If that peer belongs to an existing cluster, use the current cluster secret, if there is one; %s", err, g.rejoinAdvice())
+	}
+	return err
+}

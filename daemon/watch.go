@@ -1,0 +1,262 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/addresses"
+	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/raftstore/mesh"
+)
+
+const (
+	// surveyInterval is the time between lookups in discovery while nothing is wrong and nobody asks.
+	surveyInterval = 5 * time.Minute
+	// A report renews conflicts that are older than surveyAge, and waits for that for at most surveyWait.
+	surveyAge, surveyWait = 5 * time.Second, 400 * time.Millisecond
+	// lookupPoll is the time between checks whether a lookup has finished.
+	lookupPoll = 20 * time.Millisecond
+)
+
+// A watcher keeps calling start.Decide while the member runs. It asks the other hosts when a peer
+// refuses this member, when there is no leader, and when a report is due. While a member is stopped, its
+// peers may move, autopilot may replace all of them, and its cluster may be recovered without it.
+type watcher struct {
+	*attempt
+	wanted  chan struct{} // a report needs a new round
+	verdict atomic.Pointer[verdict]
+	leaving sync.Once
+
+	// Of the goroutine of watch.
+	timer     start.Timer
+	discovery start.Discovery // the last answer
+	logged    []string
+}
+
+// A verdict is the result of one round.
+type verdict struct {
+	start.Step
+	listedAt time.Time     // when discovery last answered
+	replaced chan struct{} // closed after the next round
+}
+
+func newWatcher(a *attempt) *watcher {
+	w := &watcher{attempt: a, wanted: make(chan struct{}, 1)}
+	w.verdict.Store(&verdict{listedAt: time.Now(), replaced: make(chan struct{})})
+	return w
+}
+
+// watch runs until the attempt ends.
+func (w *watcher) watch() {
+	pause := 2 * w.host.Config.ElectionTimeout
+	ticks := time.Tick(pause)
+	var last time.Time // of the last round
+	var duplicate error
+	for leaderless, lookUp := 0, false; ; {
+		links := w.mesh.Changed()
+		var poll <-chan time.Time
+		listed := false
+		if lookUp {
+			if listed = w.lookUp(); !listed {
+				poll = time.After(lookupPoll)
+			}
+		}
+		// The state says since when the cluster has had a quorum, so a member that loads it cannot decide.
+		loading := w.ranBefore && w.running.Load() == nil && w.step.Action != start.Repair
+		v := w.verdict.Load()
+		switch {
+		case loading:
+			poll = time.After(5 * lookupPoll)
+		case listed, duplicate != nil, time.Since(last) > pause/2 && w.unsettled(v.Step):
+			w.decideAgain(duplicate, listed)
+			last, duplicate, lookUp = time.Now(), nil, lookUp && !listed
+		}
+
+		select {
+		case <-links:
+		case <-poll:
+		case duplicate = <-w.mesh.Duplicate():
+		case <-w.wanted:
+			lookUp = true
+		case <-ticks:
+			if leaderless++; w.leader() != 0 {
+				leaderless = 0
+			}
+			lookUp = w.discovered != nil && (lookUp || leaderless > 1 || time.Since(v.listedAt) > surveyInterval || w.host.LostAddress())
+		case <-w.ctx.Done():
+			return
+		}
+	}
+}
+
+// lookUp reports whether discovery has a new answer. If not, it is being asked.
+func (w *watcher) lookUp() bool {
+	answer, err := w.discovered.Latest()
+	if errors.Is(err, addresses.ErrNoAnswer) {
+		return false
+	}
+	if w.discovery = host.Listed(w.host.Config, answer, err); w.host.LostAddress() && slices.ContainsFunc(w.discovery.URLs, host.IsLocal) {
+		w.log.Warn().Strs("peer-urls", w.host.ID.PeerURLs).Msg("this host's address has changed; restarting the member at the new one")
+		w.fail(fmt.Errorf("this host no longer has the member's address; %w", errAgain))
+	}
+	return true
+}
+
+// unsettled reports whether the last decision may be out of date, whatever discovery lists: it was not
+// simply to resume, a member runs twice, or a peer accepts connections but no session.
+func (w *watcher) unsettled(last start.Step) bool {
+	m := w.running.Load()
+	if last.Action == start.Wait || len(last.Conflicts) > 0 && w.discovered == nil || m != nil && len(m.CopyConflicts()) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(w.mesh.Peers(), func(p mesh.PeerStatus) bool {
+		op, _ := errors.AsType[*net.OpError](p.LastError)
+		return !p.Inbound && !p.Outbound && p.LastError != nil && (op == nil || op.Op != "dial")
+	})
+}
+
+// decideAgain asks the other hosts, and acts. listed says that discovery has a new answer.
+func (w *watcher) decideAgain(duplicate error, listed bool) {
+	e := w.evidence()
+	if duplicate != nil {
+		e.Running.Duplicate = duplicate.Error()
+	}
+	if client, err := w.host.Client(w.host.ID.Plan()); err == nil { // otherwise the next round asks
+		w.host.Survey(w.ctx, client, &e, host.AsMember(e))
+		client.Close()
+	}
+	if w.ctx.Err() == nil {
+		w.carryOut(e, start.Decide(e), listed)
+	}
+}
+
+// evidence returns what this member knows without asking anybody.
+func (w *watcher) evidence() start.Evidence {
+	e := w.host.Evidence()
+	e.Discovery, e.Dir.Copies, e.Dir.Cluster.Incarnation = w.discovery, w.gate.rejections(), w.incarnation()
+	e.Running = &start.Running{Ready: w.isReady(), HasLeader: w.leader() != 0, QuorumAt: w.reporter.quorumAt()}
+	m := w.running.Load()
+	if m == nil {
+		return e
+	}
+	members, peers := m.View().Members, w.mesh.Peers()
+	if e.Dir.Content = start.Member; len(members.All()) > 0 {
+		e.Dir.Peers = nil
+	}
+	for _, p := range members.All() {
+		entry, self := bootstrap.Member{ID: p.ID, Name: p.Name, PeerURLs: p.PeerURLs}, p.ID == e.Dir.Member
+		if !self {
+			e.Dir.Peers = append(e.Dir.Peers, entry)
+		}
+		connected := slices.ContainsFunc(peers, func(s mesh.PeerStatus) bool { return s.ID == p.ID && (s.Inbound || s.Outbound) })
+		if !p.Learner && (self || connected) && e.Running.HasLeader && config.DiscoveryOf(w.host.Given).Flag != "" {
+			e.Running.Voters = append(e.Running.Voters, entry)
+		}
+	}
+	for _, p := range peers {
+		if errors.Is(p.LastError, mesh.ErrOtherCluster) || errors.Is(p.LastError, certificate.ErrForeign) {
+			e.Running.Foreign = append(e.Running.Foreign, strings.Join(p.URLs, ",")+": "+p.LastError.Error())
+		}
+	}
+	for _, id := range m.CopyConflicts() {
+		e.Running.Contested = append(e.Running.Contested, cmp.Or(w.nameOf(id), hex(id)))
+	}
+	return e
+}
+
+func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
+	switch {
+	case step.Action == start.Leave:
+		w.leave()
+	case step.Action == start.Refuse, w.timer.Expired(step, time.Now()):
+		w.fail(w.refuse(step))
+	}
+	if twin, ok := e.Twin(); ok {
+		w.gate.sawCopy(mesh.Hello{From: twin.Member, Starts: twin.Starts})
+	} else if !e.Running.HasLeader { // beside a copy, the members at new addresses may be copies too
+		w.mover.redial(e.Fellows())
+	}
+	if slices.ContainsFunc(step.Conflicts, func(p start.Problem) bool { return p.Cause == start.Superseded }) {
+		w.recordQuorum()
+	}
+	w.logProblems(step)
+
+	old, next := w.verdict.Load(), &verdict{Step: step, listedAt: time.Now(), replaced: make(chan struct{})}
+	if !listed {
+		next.listedAt = old.listedAt
+	}
+	w.verdict.Store(next)
+	close(old.replaced)
+}
+
+// recordQuorum remembers that the cluster has outlived a successor, because an idle one has no other proof.
+func (w *watcher) recordQuorum() {
+	now := time.Now()
+	if w.running.Load() == nil || now.Sub(w.host.Recorded().QuorumAt) < time.Minute {
+		return
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, w.host.Config.ElectionTimeout)
+	defer cancel()
+	if w.node.ReadIndex(ctx) != nil {
+		return // this member only believes in a leader
+	}
+	if err := w.host.Record(func(id *datadir.Identity) { id.QuorumAt = now }); err != nil {
+		w.log.Warn().Err(err).Msg("cannot record in the data directory that this cluster has continued; retrying")
+	}
+}
+
+// logProblems logs the problems that the last round did not have.
+func (w *watcher) logProblems(step start.Step) {
+	var texts []string
+	for _, p := range problemsOf(step) {
+		if texts = append(texts, p.Error()); !slices.Contains(w.logged, p.Error()) {
+			w.log.Warn().Str("reason", string(p.Cause)).Msg(p.Error())
+		}
+	}
+	w.logged = texts
+}
+
+func problemsOf(step start.Step) []start.Problem {
+	if step.Action == start.Wait {
+		return []start.Problem{step.Problem}
+	}
+	return step.Conflicts
+}
+
+// waitsFor returns why the member finds no leader, or "" if the watcher knows no reason.
+func (w *watcher) waitsFor() string {
+	if v := w.verdict.Load(); v.Action == start.Wait {
+		return v.Problem.Error()
+	}
+	return ""
+}
+
+// conflicts is member.Config.Conflicts.
+func (w *watcher) conflicts() (all []*conclavepb.Conflict) {
+	if v := w.verdict.Load(); w.discovered != nil && time.Since(v.listedAt) > surveyAge {
+		wait.Signal(w.wanted)
+		select {
+		case <-v.replaced:
+		case <-time.After(surveyWait):
+		}
+	}
+	for _, p := range problemsOf(w.verdict.Load().Step) {
+		all = append(all, &conclavepb.Conflict{Cause: string(p.Cause), Message: p.Error()})
+	}
+	return all
+}

@@ -1,0 +1,192 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+const (
+	// noPeerTimeout is how long a host that only joins continues while no process listens at any peer's
+	// address, unless --discovery-timeout is set. etcd stops at once.
+	noPeerTimeout = 10 * time.Second
+	// LookupTimeout bounds one lookup in discovery. Cloud CLIs take several seconds.
+	LookupTimeout = 30 * time.Second
+)
+
+// Evidence returns what the settings and the data directory say. It asks nobody.
+func (h *Host) Evidence() start.Evidence {
+	c, id, recorded := &h.Config, h.ID, h.Recorded()
+	e := start.Evidence{
+		Settings: start.Settings{
+			Name: cmp.Or(id.Name, c.Name), PeerURLs: id.PeerURLs,
+			Existing: c.InitialClusterState == config.ClusterStateExisting, Auto: c.InitialClusterState == config.ClusterStateAuto,
+			Consent: config.UsesConsent(*c), Autopilot: c.Autopilot, Rejoins: c.Autopilot && (c.ClusterSecretFile != "" || c.PeerTLS.Given()),
+			JoinToken: c.JoinTokenFile != "", Restore: c.RestoreFrom != "", RestoreIncarnation: c.RestoreIncarnation != "",
+			Timeout: c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,
+		},
+		Dir: start.Directory{
+			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(),
+			Cluster: recorded.Cluster(), Member: id.MemberID, Initial: id.PlanText(),
+			Starts: id.Starts, Copies: recorded.Copies, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
+		},
+	}
+	if c.DiscoveryTimeout == config.DefaultDiscoveryTimeout {
+		e.Settings.NoPeerTimeout = noPeerTimeout
+	}
+	if recorded.Started && !slices.Equal(recorded.PeerURLs, id.PeerURLs) {
+		e.Dir.MovedFrom = recorded.PeerURLs
+	}
+	e.Dir.Peers = slices.DeleteFunc(slices.Clone(id.Members), func(m bootstrap.Member) bool { return m.ID == id.MemberID })
+	return e
+}
+
+func (h *Host) content(id datadir.Identity) start.Content {
+	switch {
+	case h.Fresh && !id.Started && h.Dir.NeedsTakeOver():
+		return start.Etcd
+	case h.Fresh && !id.Started:
+		return start.Empty
+	case id.Removed != "":
+		return start.Removed
+	case id.Started && h.Dir.CheckState() != nil && !h.Dir.HasLog(): // the log alone can rebuild the state
+		return start.Lost
+	case id.Started:
+		return start.Member
+	case id.Joining:
+		return start.Joining
+	case h.Restored():
+		return start.Restored
+	case h.Dir.CheckState() == nil:
+		return start.Member
+	}
+	return start.Founding
+}
+
+// Listed converts the result of a lookup.
+func Listed(c config.Config, answer bootstrap.Answer, err error) start.Discovery {
+	d := start.Discovery{Flag: strings.TrimSpace("--" + config.PeerSourceOf(c).Flag + " " + config.SharedDomain(c))}
+	if err != nil {
+		d.Failure = err.Error()
+	}
+	for _, p := range answer.Peers {
+		d.URLs = append(d.URLs, p.PeerURLs...)
+	}
+	return d
+}
+
+// Planned is Listed for a fixed list of members.
+func Planned(c config.Config, plan bootstrap.Plan) start.Discovery {
+	d := Listed(c, bootstrap.Answer{}, nil)
+	for _, m := range plan.Members {
+		d.URLs = append(d.URLs, m.PeerURLs...)
+	}
+	d.Plan = plan
+	return d
+}
+
+// UseRecordedDiscovery makes a command that has no discovery flag use the member's. It never runs a
+// stored command, because the data directory has none.
+func (h *Host) UseRecordedDiscovery() (err error) {
+	h.Given = h.ID.Discovery.Apply(h.Given)
+	h.Resolver, err = dnssrv.NewResolver(dnssrv.ResolverOptions{Server: h.Given.DiscoverySRVServer})
+	return err
+}
+
+// LookUp asks a source that lists the present members once, for a host that has been one.
+func (h *Host) LookUp(ctx context.Context) start.Discovery {
+	c := h.Given
+	if config.DiscoveryOf(c).Flag == "" {
+		return start.Discovery{}
+	}
+	if c.InitialCluster != "" { // it may not list this member
+		peers, err := bootstrap.ParseRunningCluster(c.InitialCluster)
+		return Listed(c, bootstrap.Answer{Peers: peers}, err)
+	}
+	if c.ClusterSecretFile == "" && config.AllSecure(h.ID.PeerURLs) { // the source derives the scheme from the flags
+		c.PeerTLS.AutoTLS = true
+	}
+	source, err := config.PeerSourceOf(c).Open(c, h.Resolver, true)
+	if err != nil {
+		return Listed(c, bootstrap.Answer{}, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+	defer cancel()
+	answer, err := source.Lookup(ctx, bootstrap.Self{Name: h.ID.Name, PeerURLs: h.ID.PeerURLs})
+	return Listed(c, answer, err)
+}
+
+// SurveyOptions are the options of Survey. The zero value sends empty requests, and waits for all answers.
+type SurveyOptions struct {
+	// Request returns the request for a URL.
+	Request func(peerURL string) Request
+	// Enough cancels the remaining requests if it returns true for a peer.
+	Enough func(start.Peer) bool
+}
+
+// Survey asks all of e.Targets at the same time, and replaces e.Peers.
+func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o SurveyOptions) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	urls := e.Targets()
+	peers := make([]start.Peer, len(urls))
+	var asked sync.WaitGroup
+	for i, u := range urls {
+		asked.Go(func() {
+			var req Request
+			if o.Request != nil {
+				req = o.Request(u)
+			}
+			peers[i] = client.Ask(ctx, u, req)
+			if e.Blank() || e.Discovery.Differs {
+				h.findSeat(ctx, e, &peers[i])
+			}
+			if o.Enough != nil && o.Enough(peers[i]) {
+				cancel()
+			}
+		})
+	}
+	asked.Wait()
+	e.Peers = peers
+}
+
+// AsMember returns the options for a Survey by the member in the data directory.
+func AsMember(e start.Evidence) SurveyOptions {
+	req := Request{Member: e.Dir.Member, Incarnation: e.Dir.Cluster.Incarnation}
+	return SurveyOptions{Request: func(string) Request { return req }}
+}
+
+// findSeat looks for this host in the peer's list of members. A fixed list may spell it differently.
+func (h *Host) findSeat(ctx context.Context, e *start.Evidence, p *start.Peer) {
+	own := e.Settings.PeerURLs
+	if len(p.Members) == 0 || len(own) == 0 {
+		return
+	}
+	i := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return bootstrap.SpelledAlike(m.PeerURLs, own) })
+	if i < 0 && !e.Settings.Consent {
+		id, _ := RunningOf(*p).Find(ctx, h.Resolver.LookupHost, own) // a name that does not resolve matches nothing
+		i = slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return m.ID == id })
+	}
+	if i < 0 {
+		return
+	}
+	if p.Seat = p.Members[i]; p.Seat.Name == "" && !e.Settings.Consent && e.Blank() {
+		if _, err := h.Locate(ctx, e.Discovery.Plan, RunningOf(*p)); err != nil {
+			p.Mismatch = err.Error()
+		}
+	}
+}
+
+// RunningOf returns the cluster that a peer lists.
+func RunningOf(p start.Peer) bootstrap.Running {
+	return bootstrap.Running{ClusterID: p.ClusterID, Members: p.Members, Recovered: p.Recovered}
+}

@@ -1,0 +1,294 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/addresses"
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/pki"
+)
+
+const (
+	// formingPoll and joiningPoll are the pauses between two rounds of requests.
+	formingPoll = 200 * time.Millisecond
+	joiningPoll = 500 * time.Millisecond
+)
+
+// Options configure a Candidate.
+type Options struct {
+	Host *host.Host
+	// Refusal and RefusedID describe the previous attempt, as in start.Evidence. Plan is what it tried to found.
+	Refusal   error
+	RefusedID uint64
+	Plan      bootstrap.Plan
+	// FirstState is the digest of --first-state, or empty.
+	FirstState string
+	// Listen opens the peer port.
+	Listen func(context.Context, config.URLs) ([]net.Listener, error)
+	// Missing is told why the host is waiting.
+	Missing func(string)
+}
+
+// A Candidate is a host without a member.
+type Candidate struct {
+	o        Options
+	h        *host.Host
+	evidence start.Evidence
+	self     bootstrap.Self
+	watcher  *addresses.Watcher // nil with a fixed list of members
+	record   formation.Record
+	last     start.Step
+	silent   map[string]time.Time // since when each address has been silent
+	reason   string               // as last logged
+
+	answer      atomic.Pointer[start.Answer]
+	credentials atomic.Pointer[credentials]
+}
+
+// Outcome says how the host starts.
+type Outcome struct {
+	start.Step
+	// Witnesses are the members that record the start of a host that joins.
+	Witnesses []uint64
+}
+
+// New returns a Candidate for a host whose data directory is locked and loaded.
+func New(o Options) *Candidate {
+	c := &Candidate{o: o, h: o.Host, evidence: o.Host.Evidence(), self: o.Host.Self()}
+	if c.evidence.RefusedID = o.RefusedID; o.Refusal != nil {
+		c.evidence.Refusal = o.Refusal.Error()
+	}
+	return c
+}
+
+// Run returns when the host can found, restore or join a cluster. It has then set the host's identity.
+func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
+	if c.evidence.Dir.Content == start.Removed {
+		if err := c.dropCertificates(); err != nil {
+			return out, err
+		}
+	}
+	joined, err := pki.Joined(c.h.Dir.Path)
+	if err != nil {
+		return out, err
+	}
+	c.evidence.Settings.JoinToken = c.evidence.Settings.JoinToken || joined != nil
+	if c.evidence.UsesToken() {
+		return c.joinByToken(ctx, joined)
+	}
+	err = c.watching(ctx, func() error {
+		if err := c.identify(ctx); err != nil {
+			return err
+		}
+		out.Step, err = c.await(ctx, true)
+		return err
+	})
+	if err != nil {
+		return out, err
+	}
+	if out.Action == start.Join {
+		out.Witnesses, err = c.join(ctx, out.Cluster[0])
+		return out, err
+	}
+	return out, c.found(ctx, out.Step)
+}
+
+// ErrClusterExists is the error of Confirm if a cluster has appeared.
+var ErrClusterExists = errors.New("a cluster has appeared")
+
+// Confirm decides again, just before a founder first writes to its data directory. It has waited for the
+// other founders since Run, and a host with a record or with data may have appeared.
+func (c *Candidate) Confirm(ctx context.Context) error {
+	return c.watching(ctx, func() error {
+		step, err := c.await(ctx, false)
+		if err == nil && step.Action == start.Join {
+			return ErrClusterExists
+		}
+		return err
+	})
+}
+
+// watching runs f, and repeats the lookups of discovery meanwhile.
+func (c *Candidate) watching(ctx context.Context, f func() error) (err error) {
+	if c.evidence.Settings.Consent && c.watcher == nil {
+		if c.watcher, err = c.h.Watcher(c.self); err != nil {
+			return err
+		}
+	}
+	var lookups sync.WaitGroup
+	defer lookups.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if c.watcher != nil {
+		lookups.Go(func() { c.watcher.Run(ctx) })
+	}
+	defer c.closeClient()
+	return f()
+}
+
+// dropCertificates deletes those of a removed member, which all members refuse permanently.
+func (c *Candidate) dropCertificates() error {
+	c.h.Log.Info().Str("member-id", hex(c.h.ID.MemberID)).Str("removed", c.h.ID.Removed).
+		Msg("this member was removed from the cluster; waiting until the cluster adds this host again")
+	if err := os.RemoveAll(c.h.Dir.PKIPath()); err != nil {
+		return fmt.Errorf("--data-dir %q: %w", c.h.Dir.Path, err)
+	}
+	return nil
+}
+
+// await repeats rounds until the decision is not to wait. With listen, it serves the peer port meanwhile.
+func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) {
+	var timer start.Timer
+	for {
+		step, err := c.round(ctx)
+		switch {
+		case err != nil:
+			return step, err
+		case step.Action == start.Refuse && step.Problem.Cause == start.Disagreement:
+			return step, c.o.Refusal
+		case step.Action == start.Refuse:
+			return step, step.Problem
+		case timer.Expired(step, time.Now()) && step.Limit == c.h.Config.DiscoveryTimeout:
+			return step, fmt.Errorf("%w after --discovery-timeout %s: %w", bootstrap.ErrTimeout, step.Limit, step.Problem)
+		case timer.Expired(step, time.Now()):
+			return step, step.Problem
+		case step.Action != start.Wait:
+			return step, nil
+		}
+		// With a fixed list, a host that only joins must look absent, or the founders would wait for it.
+		if listen && (c.watcher != nil || step.Problem.Cause == start.SilentHosts) {
+			stop, err := c.listen(ctx)
+			if err != nil {
+				return step, err
+			}
+			defer stop()
+			listen = false
+		}
+		c.report(step.Problem)
+		if err := c.pause(ctx, step); err != nil {
+			return step, err
+		}
+	}
+}
+
+// pause waits before the next round, unless that can already ask a cluster to add this host.
+func (c *Candidate) pause(ctx context.Context, step start.Step) error {
+	pause := joiningPoll
+	switch {
+	case len(step.Cluster) > 0 && len(c.last.Cluster) == 0:
+		pause = 0
+	case step.Problem.Cause == start.Forming, step.Problem.Cause == start.SilentHosts:
+		pause = formingPoll
+	}
+	c.last = step
+	wait.For(ctx, pause)
+	return ctx.Err()
+}
+
+// round asks all hosts once, and stores and publishes the decision.
+func (c *Candidate) round(ctx context.Context) (step start.Step, err error) {
+	if err := c.loadCredentials(); err != nil {
+		if c.credentials.Load() == nil {
+			return step, err
+		}
+		return start.Step{Action: start.Wait, Problem: start.Problem{Cause: start.Forming, Reason: err.Error()}}, nil
+	}
+	e := &c.evidence
+	if e.Record, err = c.h.Membership(c.self.Name); err != nil { // an operator may delete it at any time
+		return step, err
+	}
+	size := c.lookUp()
+	c.publish(size, c.last.Formation.Plan)
+	c.h.Survey(ctx, c.credentials.Load().client, e, host.SurveyOptions{Request: c.request, Enough: c.enough})
+	if ctx.Err() != nil {
+		return step, ctx.Err()
+	}
+	c.timeSilence()
+	if step = start.Decide(*e); c.watcher == nil {
+		return step, nil
+	}
+	if next, changed := c.record.Apply(step.Formation); changed {
+		if err := next.Save(e.Dir.FormationPath); err != nil {
+			return step, err
+		}
+		c.record = next
+	}
+	c.publish(size, step.Formation.Plan)
+	return step, nil
+}
+
+// publish sets what the other hosts learn about this one.
+func (c *Candidate) publish(size int, proposal formation.Plan) {
+	r := c.record
+	r.Joining = r.Joining || c.evidence.Settings.Existing
+	c.evidence.Ticket = r.Status(size, proposal)
+	c.answer.Store(&start.Answer{Status: c.evidence.Ticket, Record: c.evidence.Record})
+}
+
+// Record returns the host's record, as the last round has found it. It is safe for concurrent use after Run.
+func (c *Candidate) Record() *start.Record {
+	if a := c.answer.Load(); a != nil {
+		return a.Record
+	}
+	return nil
+}
+
+// request asks only the cluster that the last round has chosen to add this host.
+func (c *Candidate) request(peerURL string) (r host.Request) {
+	i := slices.IndexFunc(c.last.Cluster, func(p start.Peer) bool { return p.URL == peerURL })
+	if cfg := c.h.Config; cfg.Autopilot && i >= 0 {
+		r.Incarnation = c.last.Cluster[i].Incarnation
+		r.Join = &host.Join{Name: c.self.Name, PeerURLs: c.self.PeerURLs, Zone: cfg.Zone, HostKey: c.credentials.Load().hostKey, Refused: c.o.RefusedID}
+	}
+	return r
+}
+
+// enough reports whether one answer suffices. A host that has been added does not wait for the member that it replaces.
+func (c *Candidate) enough(p start.Peer) bool {
+	e := c.evidence
+	e.Peers = []start.Peer{p}
+	chosen := c.watcher == nil || len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster)
+	return chosen && start.Decide(e).Action == start.Join
+}
+
+func (c *Candidate) timeSilence() {
+	silent := map[string]time.Time{}
+	for i, p := range c.evidence.Peers {
+		if p.Reach < start.Mute {
+			silent[p.URL] = cmp.Or(c.silent[p.URL], time.Now())
+			c.evidence.Peers[i].SilentFor = time.Since(silent[p.URL])
+		}
+	}
+	c.silent = silent
+}
+
+// report logs why the host is waiting, when that changes.
+func (c *Candidate) report(p start.Problem) {
+	if p.Error() == c.reason || p.Reason == "" {
+		return
+	}
+	c.reason = p.Error()
+	c.o.Missing(c.reason)
+	line := c.h.Log.Info()
+	if len(p.Remedies) > 0 {
+		line = c.h.Log.Warn()
+	}
+	line.Str("missing", c.reason).Msg("waiting to found or join a cluster")
+}
+
+func hex(id uint64) string { return strconv.FormatUint(id, 16) }

@@ -1,0 +1,144 @@
+package host
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+const (
+	maxRequestBytes = 16 << 10
+	// askTimeout is the default of Client.Timeout.
+	askTimeout = 2 * time.Second
+)
+
+// Request is the body of a POST to StatusPath. The response is a start.Answer.
+type Request struct {
+	// Member is the ID that the sender has, or had; 0 for a host without data. Incarnation is that of
+	// this member's cluster.
+	Member      uint64 `json:"member,omitempty"`
+	Incarnation string `json:"incarnation,omitempty"`
+	// Starts is set by a member that starts at a new address, so that its original notices a copy.
+	Starts string `json:"starts,omitempty"`
+	// Join is set if the sender asks autopilot to add it.
+	Join *Join `json:"join,omitempty"`
+}
+
+// Join describes a host that asks to be added.
+type Join struct {
+	Name     string   `json:"name"`
+	PeerURLs []string `json:"peer_urls"`
+	Zone     string   `json:"zone,omitempty"`
+	// HostKey is the public half of its host key, if it has one.
+	HostKey string `json:"host_key,omitempty"`
+	// Refused is the ID under which the cluster has refused this host's last start, or 0.
+	Refused uint64 `json:"refused,omitempty"`
+}
+
+// Host validates the request, and returns it for autopilot.
+func (j Join) Host() (autopilot.Host, error) {
+	urls, err := bootstrap.ParseURLs("peer URLs", j.PeerURLs)
+	if err == nil && (!config.AllSecure(urls) || !config.ValidZone.MatchString(j.Zone)) {
+		err = errors.New("the peer URLs must use TLS, and the zone must be valid for --zone")
+	}
+	return autopilot.Host{Name: j.Name, PeerURLs: urls, Zone: j.Zone, Refused: j.Refused}, errors.Join(err, bootstrap.CheckName(j.Name))
+}
+
+// ReadRequest parses a Request. If it returns false, it has responded with an error.
+func ReadRequest(w http.ResponseWriter, r *http.Request) (req Request, ok bool) {
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+		return req, false
+	}
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&req); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return req, false
+	}
+	return req, true
+}
+
+// WriteAnswer responds to a Request.
+func WriteAnswer(w http.ResponseWriter, a start.Answer) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(a) // the sender asks again
+}
+
+// Ask asks the host at a peer URL which cluster it belongs to.
+func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Peer {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	var connected, distrusted atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		TLSHandshakeStart: func() { connected.Store(true) },
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
+			distrusted.Store(err != nil && !errors.As(err, new(net.Error)) && !errors.Is(err, io.EOF) && !errors.As(err, new(tls.RecordHeaderError)))
+		},
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+	})
+	p := start.Peer{URL: peerURL, Reach: start.Answers}
+	reply, err := c.ask(ctx, &p, req)
+	p.Recovered, p.Directory = recoveredFrom(reply.Header), reply.Header.Get(InstanceHeader)
+	if err == nil {
+		return p
+	}
+	p.Failure = config.SocketCause(err).Error()
+	op, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case reply.Code == http.StatusForbidden, op != nil && op.Op == "remote error", distrusted.Load() && ctx.Err() == nil:
+		p.Reach = start.Rejects
+	case connected.Load():
+		p.Reach = start.Mute
+	case errors.As(err, new(*dnssrv.LookupError)):
+		p.Reach = start.Unresolved
+	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOENT): // ENOENT is for socket files
+		p.Reach = start.Closed
+	default:
+		p.Reach = start.Silent
+	}
+	return p
+}
+
+// ask fills in the peer's answer, and returns the last reply.
+func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, error) {
+	body, err := json.Marshal(req)
+	if err != nil {
+		return Reply{}, err
+	}
+	reply, err := c.send(ctx, http.MethodPost, p.URL, StatusPath, bytes.NewReader(body))
+	if err != nil || reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &p.Answer) == nil && p.Phase != "" {
+		return reply, err
+	}
+
+	// etcd, and versions before 0.3.0, only list their members.
+	p.Answer = start.Answer{}
+	if reply, err = c.Get(ctx, p.URL, "/members"); err != nil {
+		return reply, err
+	}
+	if p.ClusterID, err = strconv.ParseUint(reply.Header.Get(ClusterIDHeader), 16, 64); err != nil || reply.Code == http.StatusForbidden {
+		return reply, fmt.Errorf("%s: %.300q", reply.Status, reply.text())
+	}
+	running, _ := reply.Members() // without a list, it is still evidence of a cluster
+	p.Status = formation.Status{Phase: formation.Member, Ticket: formation.Ticket{Name: "a member", PeerURLs: []string{p.URL}}}
+	p.Incarnation, p.Members, p.HasRun = reply.Header.Get(IncarnationHeader), running.Members, reply.Header.Get(RetryHeader) != ""
+	p.Founding = !running.Served && !p.HasRun && p.Incarnation == ""
+	return reply, nil
+}

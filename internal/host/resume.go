@@ -1,0 +1,215 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/addresses"
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+// PrepareResume completes the identity of the member in the data directory, which keeps its ID, and returns
+// the evidence for its start. It asks other hosts only if the member has moved, or was restored for other
+// members than its settings list. waiting is told what discovery still lacks.
+func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.Evidence, error) {
+	var other *otherMembers
+	err := h.completeURLs(ctx, waiting)
+	if errors.As(err, &other) {
+		e := h.Evidence()
+		e.Settings.Name, e.Settings.PeerURLs = cmp.Or(h.Given.Name, h.ID.Name), other.plan.PeerURLs
+		e.Discovery, e.Dir.Peers = Planned(h.Config, other.plan), nil
+		e.Discovery.Differs = true
+		return e, h.surveyOnce(ctx, &e, SurveyOptions{})
+	}
+	if err == nil {
+		err = h.Resume()
+	}
+	if err != nil {
+		return start.Evidence{}, err
+	}
+	if err := h.inheritRecord(); err != nil {
+		return start.Evidence{}, err
+	}
+	h.RecordStart()
+	e := h.Evidence()
+	if len(e.Dir.MovedFrom) == 0 {
+		return e, nil
+	}
+	req := Request{Member: e.Dir.Member, Incarnation: e.Dir.Cluster.Incarnation, Starts: e.Dir.Starts}
+	return e, h.surveyOnce(ctx, &e, SurveyOptions{Request: func(string) Request { return req }})
+}
+
+func (h *Host) surveyOnce(ctx context.Context, e *start.Evidence, o SurveyOptions) error {
+	client, err := h.Client(h.ID.Plan())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	h.Survey(ctx, client, e, o)
+	return ctx.Err()
+}
+
+// inheritRecord makes a restored cluster the successor of the one that its host has belonged to.
+func (h *Host) inheritRecord() error {
+	if !h.Restored() || len(h.ID.Ancestors) > 0 {
+		return nil
+	}
+	record, _ := h.Membership(h.ID.Name) // the member replaces a damaged record
+	if record == nil {
+		return nil
+	}
+	h.ID.Ancestors = record.Lineage()
+	return h.Record(func(id *datadir.Identity) { id.Ancestors = h.ID.Ancestors })
+}
+
+func (h *Host) completeURLs(ctx context.Context, waiting func(string)) error {
+	source := config.PeerSourceOf(h.Config)
+	onlySourceKnows := len(h.Given.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
+	switch {
+	case h.Restored() && len(h.ID.ClientURLs) > 0: // an etcd has run here; it uses the members that it knew
+		return nil
+	case h.Restored(), h.ID.Started && len(h.ID.ClientURLs) == 0 && onlySourceKnows:
+		return h.describeRestored(ctx, waiting)
+	}
+	h.Log.Info().Str("data-dir", h.Dir.Path).Str("member-id", hex(h.ID.MemberID)).Msg("continuing from the data directory; discovery is skipped")
+	return h.followAddress(ctx, waiting)
+}
+
+// describeRestored takes from the source of peers what a restore does not know, such as the client URLs in SRV records.
+func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error {
+	chosen := config.PeerSourceOf(h.Given)
+	if !chosen.ListsMembers {
+		return h.checkRegistryUse()
+	}
+	source, err := h.Source(false)
+	if err != nil {
+		return err
+	}
+	self := bootstrap.Self{Name: cmp.Or(h.Given.Name, h.ID.Name), PeerURLs: h.Given.AdvertisePeerURLs.Strings(), ClientURLs: h.Given.AdvertiseClientURLs.Strings()}
+	byAddress := false
+	if chosen.DescribesHost && len(self.PeerURLs) == 0 {
+		// A restore without URLs only knows localhost. Then the source identifies this host by
+		// its addresses, as at any first start.
+		if byAddress = config.OnlyLocal(h.ID.PeerURLs); !byAddress {
+			self.PeerURLs = h.ID.PeerURLs
+		} else if self.Name == config.DefaultName {
+			self.Name = h.Given.Name
+		}
+	}
+	if !h.ID.Started {
+		source = restoredPeers{source, h}
+	}
+	plan, err := bootstrap.Resolve(ctx, source, self, bootstrap.Options{Token: h.ID.Token, Timeout: h.Config.DiscoveryTimeout, Waiting: waiting, Log: h.Log})
+	if err != nil {
+		return err
+	}
+	if h.ID.ClientURLs = plan.ClientURLs; byAddress {
+		h.Given.Name = plan.Name
+		h.Given.AdvertisePeerURLs, err = config.ParseURLs(strings.Join(plan.PeerURLs, ","))
+	}
+	return err
+}
+
+// checkRegistryUse refuses a directory that was restored for a single member, if the settings use
+// a registry for several members. A registry cannot list them without registering this one.
+func (h *Host) checkRegistryUse() error {
+	way := config.PeerSourceOf(h.Given)
+	if way.Flag == "" || !h.Alone() {
+		return nil
+	}
+	return bootstrap.Refusef("--data-dir %q was restored for a single-member cluster (%s), but --%s discovers several members. "+
+		"If other members still have their data, run \"conclave member readmit %s\" on the cluster, and start this host with an empty data directory and the flags that the command prints. "+
+		"If all members have lost their data, run \"conclave snapshot restore\" for each of them, with the same file and an --initial-cluster that lists them all. "+
+		"For a single-member cluster, remove --%s", h.Dir.Path, h.ID.PlanText(), way.Flag, cmp.Or(h.Given.Name, h.ID.Name), way.Flag)
+}
+
+// otherMembers ends the lookups of restoredPeers.
+type otherMembers struct{ plan bootstrap.Plan }
+
+func (o *otherMembers) Error() string { return "discovery lists " + o.plan.String() }
+func (o *otherMembers) Unwrap() error { return bootstrap.ErrRefused }
+
+// restoredPeers is a source of peers that must match those in the data directory.
+type restoredPeers struct {
+	bootstrap.Source
+	h *Host
+}
+
+// Lookup implements bootstrap.Source. If both the directory and the source have only one
+// member, its address may differ from that at the restore: no other member can be missing.
+func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
+	answer, err := s.Source.Lookup(ctx, self)
+	if err != nil || s.h.Alone() && len(answer.Peers) == 1 && answer.Self == 0 {
+		return answer, err
+	}
+	if same, err := bootstrap.SameMembers(ctx, s.h.Resolver.LookupHost, answer.Peers, s.h.ID.Members); same || err != nil {
+		return answer, err
+	}
+	other := new(otherMembers)
+	for i, p := range answer.Peers {
+		other.plan.Members = append(other.plan.Members, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
+		if i == answer.Self || answer.Self == bootstrap.Unknown && p.Name == cmp.Or(self.Name, s.h.ID.Name) {
+			other.plan.PeerURLs = p.PeerURLs
+		}
+	}
+	return answer, other
+}
+
+// FoundByAddress reports whether the member's URLs come from a list of addresses, so that they follow the host.
+func (h *Host) FoundByAddress() bool {
+	return config.PeerSourceOf(h.Config).ListsAddresses && len(h.Given.AdvertisePeerURLs) == 0 && len(h.ID.PeerURLs) == 1
+}
+
+// LostAddress reports whether the member is FoundByAddress, and this host no longer has that address.
+func (h *Host) LostAddress() bool {
+	if !h.FoundByAddress() {
+		return false
+	}
+	addr, err := netip.ParseAddr(doctor.HostOf(h.ID.PeerURLs[0])) // a name follows its host
+	return err == nil && !addr.IsLoopback() && !IsLocal(h.ID.PeerURLs[0])
+}
+
+// IsLocal reports whether a URL has an address of this host, other than loopback.
+func IsLocal(peerURL string) bool {
+	addr, err := netip.ParseAddr(doctor.HostOf(peerURL))
+	return err == nil && !addr.IsLoopback() && slices.Contains(config.LocalNetwork().Addrs, addr)
+}
+
+// followAddress finds the new address of a restarted member, if its host no longer has the old one.
+// The client URLs follow the address. So does a default name, which the next host at the old address gets.
+func (h *Host) followAddress(ctx context.Context, waiting func(string)) error {
+	if !h.FoundByAddress() {
+		return nil
+	}
+	old, err := url.Parse(h.ID.PeerURLs[0])
+	if err != nil || net.ParseIP(old.Hostname()) == nil {
+		return err
+	}
+	if h.ID.Started && h.LostAddress() {
+		h.Log.Info().Str("address", old.Hostname()).Msg("this host no longer has the member's address; looking for its new one in discovery")
+		source, err := h.Source(true)
+		if err != nil {
+			return err
+		}
+		plan, err := h.Resolve(ctx, source, bootstrap.Self{}, true, waiting)
+		if err != nil {
+			return err
+		}
+		if h.ID.Name == addresses.DefaultName(old.Hostname(), old.Port()) {
+			h.ID.Name = plan.Name
+		}
+		h.ID.PeerURLs = plan.PeerURLs
+	}
+	h.ID.ClientURLs = config.ClientURLsAt(h.Config, doctor.HostOf(h.ID.PeerURLs[0]))
+	return nil
+}

@@ -1,0 +1,313 @@
+package start
+
+import (
+	"slices"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/copies"
+	"github.com/conclave-kv/conclave/internal/formation"
+)
+
+// Evidence is everything that a host knows about its cluster at one moment.
+type Evidence struct {
+	Settings Settings
+	Dir      Directory
+	// Record is the host's record of a cluster, or nil. It outlasts the data directory.
+	Record    *Record
+	Discovery Discovery
+	// Peers has an entry for each of Targets.
+	Peers []Peer
+	// Ticket is this host's part in founding a cluster. It is only used with Settings.Consent.
+	Ticket formation.Status
+	// Refusal is why the other founders refused the previous attempt to start, or "".
+	Refusal string
+	// RefusedID is the member ID under which the cluster refused the previous attempt to join, or 0.
+	RefusedID uint64
+	// Running is set while the member runs, and Recovery during conclave recover.
+	Running  *Running
+	Recovery *Recovery
+}
+
+// Settings are the flags that matter for the decision.
+type Settings struct {
+	Name     string
+	PeerURLs []string
+	// Existing and Auto are the values of --initial-cluster-state besides "new".
+	Existing, Auto bool
+	// Consent: founding needs the consent of all founders, as with --cluster-size.
+	Consent   bool
+	Autopilot bool
+	// Rejoins: the host has credentials with which it can ask autopilot to add it again.
+	Rejoins   bool
+	JoinToken bool
+	// Restore is set by --restore-from, and RestoreIncarnation by --restore-incarnation.
+	Restore, RestoreIncarnation bool
+	// Timeout is --discovery-timeout. NoPeerTimeout bounds a join while every address refuses connections.
+	Timeout, NoPeerTimeout time.Duration
+	ElectionTimeout        time.Duration
+}
+
+// Content says what a data directory contains.
+type Content int
+
+// The contents of a data directory.
+const (
+	Empty    Content = iota
+	Etcd             // the files of an etcd
+	Founding         // a founder whose first start was interrupted
+	Joining          // an added member whose first start was interrupted
+	Restored         // a restored member that has never started
+	Member           // a member that has run
+	Lost             // a member that has run, without its database and its log
+	Damaged          // a member whose previous attempt to start found damaged data
+	Removed          // a member that its cluster has removed
+)
+
+// Directory describes the data directory.
+type Directory struct {
+	Path    string
+	Content Content
+	// FormationPath is the file that has Evidence.Ticket.
+	FormationPath string
+
+	// The remaining fields describe the member in it.
+	Cluster Cluster
+	Member  uint64
+	// Peers are the other members that it knows.
+	Peers []bootstrap.Member
+	// Initial lists the members with which it began, for messages.
+	Initial string
+	// Starts and Copies are described in package copies.
+	Starts string
+	Copies []copies.Rejection
+	// MovedFrom has the peer URLs of its last start, if they have changed since.
+	MovedFrom []string
+	// Discovery is the flag by which it last found its peers, without the dashes.
+	Discovery string
+	// RemovedAt is when it learned of its removal.
+	RemovedAt string
+}
+
+// Cluster identifies a cluster.
+type Cluster struct {
+	ClusterID uint64 `json:"cluster_id,omitempty"`
+	// Incarnation is empty until all founders have started, and below feature level 5.
+	Incarnation string `json:"incarnation,omitempty"`
+	// Ancestors are the incarnations that it replaces, by a restore or a recovery.
+	Ancestors []string `json:"ancestors,omitempty"`
+}
+
+// Is reports whether both are the same cluster. An empty cluster can reproduce a cluster ID, so that
+// only decides if an incarnation is unknown.
+func (c Cluster) Is(o Cluster) bool {
+	if c.Incarnation != "" && o.Incarnation != "" {
+		return c.Incarnation == o.Incarnation
+	}
+	return c.ClusterID == o.ClusterID && !slices.Contains(c.Ancestors, o.Incarnation) && !slices.Contains(o.Ancestors, c.Incarnation)
+}
+
+// maxAncestors bounds Cluster.Ancestors.
+const maxAncestors = 16
+
+// Lineage returns the Ancestors of a cluster that replaces this one.
+func (c Cluster) Lineage() []string {
+	all := slices.Clone(c.Ancestors)
+	if c.Incarnation != "" {
+		all = append(all, c.Incarnation)
+	}
+	return all[max(0, len(all)-maxAncestors):]
+}
+
+// Record is a host's record of the cluster that it has been a member of.
+type Record struct {
+	Cluster
+	Peers []bootstrap.Member `json:"peers"` // the other members
+	// Path is its file.
+	Path string `json:"path,omitempty"`
+}
+
+// Discovery is the answer of the discovery source.
+type Discovery struct {
+	// Flag names the source in messages. It is empty if none was asked.
+	Flag string
+	// URLs are the peer URLs that it lists, including this host's.
+	URLs []string
+	// Failure is why the answer is missing or incomplete, or "".
+	Failure string
+	// Plan is the cluster that the listed hosts would found. With Settings.Consent, it describes only this host.
+	Plan bootstrap.Plan
+	// Differs: the members in a restored directory are not those of Plan.
+	Differs bool
+}
+
+// Reach is the result of a request to a peer URL.
+type Reach int
+
+// The results. The first three are silence, which proves nothing.
+const (
+	Silent     Reach = iota // there is no route, or no response
+	Closed                  // the host refuses the connection
+	Unresolved              // the host name has no address
+	Mute                    // a process accepts the connection, but sends no answer
+	Rejects                 // one side does not accept the other's certificate
+	Answers
+)
+
+// Peer is what a host has learned about one peer URL.
+type Peer struct {
+	URL   string
+	Reach Reach
+	// Failure is why there is no Answer, and SilentFor how long the address has been silent.
+	Failure   string
+	SilentFor time.Duration
+	Answer
+	// Seat is the member that its cluster lists at this host's peer URLs. Its ID is 0 if there is none,
+	// and its name is empty if it has never started.
+	Seat bootstrap.Member
+	// Mismatch is why this host's list of members does not fit that cluster, or "".
+	Mismatch string
+}
+
+// Answer is what a host says about itself on its peer port. It is part of the protocol between hosts.
+// Versions up to 0.3.0 send only Status, the IDs, Members, Removed and Waiting.
+type Answer struct {
+	formation.Status
+	// Record is the record of a host without data.
+	Record *Record `json:"record,omitempty"`
+
+	// The remaining fields are set by members, including those that are starting.
+	Cluster
+	Member uint64 `json:"member,omitempty"`
+	// Members is empty until the member runs. Those that have never started have no name.
+	Members []bootstrap.Member `json:"members,omitempty"`
+	// HasRun: it has run as this member, now or in an earlier process. Founding: it has not, and is
+	// waiting for the other founders.
+	HasRun   bool `json:"has_run,omitempty"`
+	Founding bool `json:"founding,omitempty"`
+	// Serving: it serves clients, and has a leader.
+	Serving bool `json:"serving,omitempty"`
+	// Abstains: it cannot vote until its damaged log or vote is repaired.
+	Abstains bool `json:"abstains,omitempty"`
+	// QuorumAt is the last time at which it knows that its cluster had a quorum.
+	QuorumAt time.Time          `json:"quorum_at,omitzero"`
+	Starts   string             `json:"starts,omitempty"`
+	Copies   []copies.Rejection `json:"copies,omitempty"`
+	// Removed: the member that asks was removed from the cluster.
+	Removed bool `json:"removed,omitempty"`
+	// Waiting says why a request to join has not been granted.
+	Waiting string `json:"waiting,omitempty"`
+
+	// Recovered and Directory, the instance ID of its data directory, come from the headers. Refusals
+	// have Recovered too.
+	Recovered bootstrap.Recovered `json:"-"`
+	Directory string              `json:"-"`
+}
+
+// Running describes a member whose process runs.
+type Running struct {
+	// Ready: it has begun to serve clients. HasLeader: it knows a leader now.
+	Ready, HasLeader bool
+	// QuorumAt is as in Answer.
+	QuorumAt time.Time
+	// Voters are the voters that are running.
+	Voters []bootstrap.Member
+	// Foreign has an error for each of Directory.Peers whose address leads to another cluster.
+	Foreign []string
+	// Duplicate is set if its peers keep refusing it, because another process has its ID.
+	Duplicate string
+	// Contested are the members that run twice, although the cluster has not rejected either process.
+	Contested []string
+}
+
+// Blank reports whether the host has no member to resume, so that it must found or join a cluster.
+func (e Evidence) Blank() bool {
+	c := e.Dir.Content
+	return e.Running == nil && (c == Empty || c == Joining || c == Removed || c == Founding && e.Refusal != "")
+}
+
+// Targets returns the peer URLs that a host must ask before it decides: those that discovery lists,
+// and those that it or another host has on record. Call it with the Peers of the previous round.
+func (e Evidence) Targets() []string {
+	urls := slices.Concat(e.Discovery.URLs, e.Dir.MovedFrom, urlsOf(e.Dir.Peers))
+	if e.Blank() {
+		for _, r := range e.records() {
+			urls = append(urls, urlsOf(r.Peers)...)
+		}
+		for _, t := range e.Ticket.Plan {
+			urls = append(urls, t.PeerURLs...)
+		}
+		for _, p := range e.ownCluster() {
+			urls = append(urls, urlsOf(p.Members)...)
+		}
+	}
+	slices.Sort(urls)
+	return slices.DeleteFunc(slices.Compact(urls), e.isSelf)
+}
+
+// records returns this host's record, and those of the listed hosts.
+func (e Evidence) records() (all []*Record) {
+	if e.Record != nil {
+		all = append(all, e.Record)
+	}
+	for _, p := range e.Peers {
+		if p.Record != nil && e.listed(p) {
+			all = append(all, p.Record)
+		}
+	}
+	return all
+}
+
+func (e Evidence) isSelf(url string) bool { return hasURL(e.Settings.PeerURLs, url) }
+func (e Evidence) listed(p Peer) bool     { return hasURL(e.Discovery.URLs, p.URL) }
+
+// known reports whether the data directory has a member at the peer's address.
+func (e Evidence) known(p Peer) bool { return hasURL(urlsOf(e.Dir.Peers), p.URL) }
+
+func (p Peer) silent() bool { return p.Reach < Mute }
+
+// runs reports whether the peer lists the members of a cluster.
+func (p Peer) runs() bool { return len(p.Members) > 0 }
+
+// isMember reports whether the peer has the data of a cluster. It may still be loading it.
+func (p Peer) isMember() bool { return p.HasRun || p.Incarnation != "" || p.runs() && !p.Founding }
+
+// succeeds reports whether the peer's cluster was restored or recovered from c.
+func (p Peer) succeeds(c Cluster) bool {
+	return slices.Contains(p.Ancestors, c.Incarnation) || slices.Contains(p.Recovered.From, c.ClusterID)
+}
+
+// describe returns the URL, and why there was no answer.
+func (p Peer) describe() string {
+	if p.Failure == "" {
+		return p.URL
+	}
+	return p.URL + " (" + p.Failure + ")"
+}
+
+func hasURL(urls []string, url string) bool {
+	return slices.ContainsFunc(urls, func(u string) bool { return u == url || bootstrap.SameURL(u, url) })
+}
+
+func urlsOf(members []bootstrap.Member) (urls []string) {
+	for _, m := range members {
+		urls = append(urls, m.PeerURLs...)
+	}
+	return urls
+}
+
+func filter(peers []Peer, keep func(Peer) bool) (kept []Peer) {
+	for _, p := range peers {
+		if keep(p) {
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+func find(peers []Peer, match func(Peer) bool) (Peer, bool) {
+	if i := slices.IndexFunc(peers, match); i >= 0 {
+		return peers[i], true
+	}
+	return Peer{}, false
+}

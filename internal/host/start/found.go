@@ -1,0 +1,160 @@
+package start
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/formation"
+)
+
+// silenceGrace is how long hosts without any record wait for listed addresses that are silent.
+const silenceGrace = 10 * time.Second
+
+// respectSilence keeps hosts from replacing a cluster whose data may be on a host that does not respond.
+func respectSilence(e Evidence) Step {
+	if slices.ContainsFunc(e.Peers, func(p Peer) bool { return e.awaitedBy(p) && !p.Founding }) {
+		return Step{} // the founders have passed this rule, and the cluster exists
+	}
+	records := e.records()
+	required := slices.Clone(e.Discovery.URLs)
+	for _, r := range records {
+		required = append(required, urlsOf(r.Peers)...)
+	}
+	missing := e.unaccounted(required)
+	if unknown := filter(missing, Peer.unknown); len(records) > 0 && len(unknown) > 0 {
+		return e.orForget(mayExist(SilentHosts, unknown), records).wait(0)
+	}
+
+	if e.Settings.Restore { // the backups are evidence of a cluster, but the hosts in old records may be gone
+		missing = filter(missing, func(p Peer) bool { return e.listed(p) && p.silent() })
+		if len(missing) == 0 || e.Settings.RestoreIncarnation {
+			return Step{}
+		}
+		return problem(SilentHosts, "not restoring, because hosts that may still have newer data do not respond; missing %s", describe(missing)).at(missing...).
+			or(StartHosts, "start them").
+			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or pass --restore-incarnation with the ID that --restore-dry-run shows").wait(0)
+	}
+	if len(records) == 0 || len(missing) == 0 {
+		return Step{}
+	}
+	p := problem(SilentHosts, "not founding an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.holder(records[0]), records[0].ClusterID, describe(missing)).at(missing...).
+		or(StartHosts, "start those hosts, and list them in discovery").
+		or(RestoreBackup, "if all disks of that cluster are permanently lost, start all hosts with --restore-from")
+	return e.orForget(p, records).wait(0)
+}
+
+// unaccounted returns the peers at the URLs, unless they have said that they have no data. A member of an
+// unrelated cluster at a recorded address says nothing about the host that had the address before.
+func (e Evidence) unaccounted(urls []string) (missing []Peer) {
+	slices.Sort(urls)
+	for _, u := range slices.Compact(urls) {
+		p, asked := find(e.Peers, func(p Peer) bool { return p.URL == u })
+		switch {
+		case e.isSelf(u), p.silent() && e.otherFamily(u):
+		case !asked:
+			missing = append(missing, Peer{URL: u})
+		case p.isMember():
+			missing = append(missing, Peer{URL: u, Failure: "another cluster has this address now"})
+		case p.Reach != Answers:
+			missing = append(missing, p)
+		}
+	}
+	return missing
+}
+
+// holder names the host that has a record.
+func (e Evidence) holder(r *Record) string {
+	if p, ok := find(e.Peers, func(p Peer) bool { return p.Record == r }); ok {
+		return "the host at " + p.URL
+	}
+	return "this host"
+}
+
+func (e Evidence) orForget(p Problem, records []*Record) Problem {
+	var files []string
+	for _, r := range records {
+		files = append(files, r.Path+" on "+e.holder(r))
+	}
+	return p.or(ForgetCluster, "only if you have deleted that cluster on purpose, delete %s", strings.Join(files, ", "))
+}
+
+// otherFamily reports whether a URL has an IPv6 address while this host uses IPv4, or the reverse. A name
+// with A and AAAA records lists each host twice, and a host may only be reachable at one of its addresses.
+func (e Evidence) otherFamily(peerURL string) bool {
+	own, other := addressBits(e.Settings.PeerURLs[0]), addressBits(peerURL)
+	return own != 0 && other != 0 && own != other
+}
+
+// addressBits returns the length of the address in a URL, or 0 for a host name.
+func addressBits(peerURL string) int {
+	_, hostPort, _ := strings.Cut(peerURL, "://")
+	addr, _ := netip.ParseAddrPort(hostPort)
+	return addr.Addr().BitLen()
+}
+
+// found founds or restores a cluster: with the listed members, or with those that package formation chooses.
+func found(e Evidence) Step {
+	s := e.Settings
+	step := Step{Action: Found, All: e.Record != nil || s.Auto && !s.Consent}
+	if s.Restore {
+		step.Action = Restore
+	}
+	if e.Refusal != "" { // no rule has found a cluster that explains it
+		return problem(Disagreement, "%s", e.Refusal).refuse()
+	}
+	if !s.Consent {
+		return step
+	}
+
+	view := e.view()
+	d := formation.Decide(e.Ticket, view)
+	if e.Discovery.Failure != "" && !e.Ticket.Consented { // a cluster may be among the hosts that are missing
+		d = formation.Decision{Reason: e.Discovery.Failure}
+	}
+	if d.Action != formation.Found {
+		step = e.forming(d, view).wait(e.patience())
+	}
+	step.Formation = d
+	return step
+}
+
+// forming returns why package formation waits.
+func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
+	p := problem(Forming, "%s", d.Reason)
+	p.URLs = view.Silent
+	joining := filter(e.Peers, func(p Peer) bool { return p.Phase == formation.Joining })
+	switch {
+	case d.Action != formation.Wait, len(view.Unknown) > 0:
+	case slices.ContainsFunc(view.Hosts, func(h formation.Status) bool { return h.Phase == formation.Blank && h.Size != e.Ticket.Size }):
+		p = p.or(FixSettings, "then restart the hosts whose flags you have changed")
+	case e.Ticket.Consented:
+		p = p.or(StartHosts, "start that host").
+			or(StartOver, "if one of them is permanently lost and no cluster has ever served, stop all hosts, empty their data directories, and start them again")
+	case len(joining) > 0:
+		p = p.at(joining...).or(AllowRestore, "hosts that only join cannot found or restore a cluster: see the log at %s", describe(joining))
+	}
+	return p
+}
+
+// view sorts the peers for formation.Decide.
+func (e Evidence) view() (v formation.View) {
+	seen := map[string]bool{e.Ticket.Instance: true}
+	v.SilenceLasted = true
+	for _, p := range e.Peers {
+		planned := slices.ContainsFunc(e.Ticket.Plan, func(t formation.Ticket) bool { return hasURL(t.PeerURLs, p.URL) })
+		switch {
+		case !e.listed(p) && !planned, p.silent() && e.otherFamily(p.URL):
+		case p.Phase == formation.Joining && e.Settings.Restore: // a standby has no data, and joins afterwards
+		case p.silent():
+			v.Silent, v.SilenceLasted = append(v.Silent, p.URL), v.SilenceLasted && p.SilentFor > silenceGrace
+		case p.unknown():
+			v.Unknown = append(v.Unknown, p.describe())
+		case p.Phase == formation.Member || !seen[p.Instance]:
+			seen[p.Instance] = true
+			v.Hosts = append(v.Hosts, p.Status)
+		}
+	}
+	return v
+}

@@ -1,0 +1,277 @@
+package start
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/formation"
+)
+
+// additionGrace is how long a cluster may deny an addition, which the member that responds may not
+// have applied yet.
+const additionGrace = 3 * time.Second
+
+// UsesToken reports whether a join token chooses the cluster, so that the host need not ask discovery.
+// An operator has created the token for this host.
+func (e Evidence) UsesToken() bool { return e.Settings.JoinToken && e.Dir.Content != Removed }
+
+func useToken(e Evidence) Step {
+	if e.UsesToken() {
+		return Step{Action: Join}
+	}
+	return Step{}
+}
+
+// running returns the peers that list the members of a cluster, except a cluster that is still waiting
+// for this host as a founder.
+func (e Evidence) running() []Peer {
+	return filter(e.Peers, func(p Peer) bool { return p.runs() && !e.awaitedBy(p) })
+}
+
+// awaitedBy reports whether the peer is founding a cluster with this host, or has founded it with a
+// majority before this host started.
+func (e Evidence) awaitedBy(p Peer) bool {
+	switch plan := e.Discovery.Plan; {
+	case !p.runs() || e.onlyJoins():
+		return false
+	case e.Settings.Restore: // once it has run, this host gets the state from there
+		return p.Founding
+	case p.Seat.ID == 0 || p.Seat.Name != "":
+		return false
+	case e.Settings.Consent:
+		return p.Consented && e.Ticket.Consented && p.Plan.Equal(e.Ticket.Plan) && p.Seat.ID == plan.Self
+	default:
+		return p.ClusterID == plan.ClusterID && p.Seat.ID == plan.Self
+	}
+}
+
+// onlyJoins reports whether the host must neither found nor restore a cluster.
+func (e Evidence) onlyJoins() bool {
+	return e.Settings.Existing || e.Ticket.Phase == formation.Joining || e.RefusedID != 0 || e.Dir.Content == Joining || e.Dir.Content == Removed
+}
+
+// ownCluster returns the running peers of the cluster that this host belongs to, or of its successor.
+// A host without a record belongs to whichever cluster discovery lists.
+func (e Evidence) ownCluster() []Peer {
+	running := e.running()
+	switch {
+	case e.Dir.Content == Removed:
+		return filter(running, func(p Peer) bool { return p.Is(e.Dir.Cluster) })
+	case e.Record == nil:
+		return clustersOf(running, e.listed)
+	}
+	same := filter(running, func(p Peer) bool { return p.Is(e.Record.Cluster) })
+	successors := clustersOf(running, func(p Peer) bool {
+		// A second restore of the same backups also replaces the first.
+		sibling := slices.ContainsFunc(p.Ancestors, func(id string) bool { return slices.Contains(e.Record.Ancestors, id) })
+		return !p.Is(e.Record.Cluster) && (p.succeeds(e.Record.Cluster) || sibling)
+	})
+	if len(successors) == 0 || slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) {
+		return same
+	}
+	return successors
+}
+
+// clustersOf returns the peers that match, and the other members of their clusters.
+func clustersOf(peers []Peer, match func(Peer) bool) []Peer {
+	matching := filter(peers, match)
+	return filter(peers, func(p Peer) bool { return slices.ContainsFunc(matching, func(m Peer) bool { return m.Is(p.Cluster) }) })
+}
+
+// keepRemovedData refuses to give up the data of a removed member for another cluster. That may have been
+// restored from an older backup.
+func keepRemovedData(e Evidence) Step {
+	if e.Dir.Content != Removed || len(e.ownCluster()) > 0 {
+		return Step{}
+	}
+	p, ok := find(e.running(), func(p Peer) bool {
+		return e.added(p) || p.succeeds(e.Dir.Cluster) || p.ClusterID == e.Dir.Cluster.ClusterID
+	})
+	if !ok {
+		return Step{}
+	}
+	return problem(OtherCluster, "--data-dir %q contains a removed member of another cluster than the one at %s", e.Dir.Path, p.URL).at(p).
+		or(SetAside, "to join that cluster, move the directory aside").refuse()
+}
+
+// added reports whether the peer's cluster has a member for this host that has never started.
+func (e Evidence) added(p Peer) bool {
+	unused := p.Seat.ID != 0 && p.Seat.Name == "" && p.Seat.ID != e.RefusedID && (e.Dir.Content != Removed || p.Seat.ID != e.Dir.Member)
+	return unused && slices.ContainsFunc(p.Members, func(m bootstrap.Member) bool { return m.Name != "" })
+}
+
+// joinIfAdded joins the cluster that has added this host. A host only asks its own cluster to do that,
+// so in any other an operator has added it.
+func joinIfAdded(e Evidence) Step {
+	peers := e.ownCluster()
+	if e.Dir.Content != Removed && (!e.Settings.Autopilot || len(peers) == 0) {
+		peers = append(peers, filter(e.running(), e.listed)...)
+	}
+	if p, ok := find(peers, func(p Peer) bool { return e.added(p) && p.Mismatch == "" }); ok {
+		return Step{Action: Join, Cluster: []Peer{p}, Formation: formation.Decision{Action: formation.Join}}
+	}
+	return Step{}
+}
+
+// awaitAddition keeps a host from founding a cluster beside a running one.
+func awaitAddition(e Evidence) Step {
+	own, listed := e.ownCluster(), filter(e.running(), e.listed)
+	switch {
+	case len(own)+len(listed) == 0:
+		return Step{}
+	case !e.Settings.Consent:
+		return e.notAdded(append(listed, own...))
+	case len(own) == 0:
+		return e.foreign(listed).wait(0)
+	}
+	if other, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
+		return problem(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, other.ClusterID, other.URL).at(own...).
+			or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster").wait(0)
+	}
+
+	p := problem(NotAdded, "a cluster exists; waiting for its leader to add this host").at(own...)
+	if told, ok := find(own, func(p Peer) bool { return p.Waiting != "" }); ok {
+		p.Reason = told.Waiting
+	} else if !e.Settings.Autopilot {
+		p = problem(NotAdded, "a cluster exists, and has not added this host").at(own...).
+			or(AddHost, "run %q there, or \"conclave member readmit %s\" if it has lost its data", e.addCommand(), e.Settings.Name)
+	}
+	if p.Remedies == nil && !slices.ContainsFunc(own, func(p Peer) bool { return p.Serving || !p.HasRun }) {
+		p.Reason = "a cluster exists at " + describe(own) + ", but has no leader that could add this host"
+		p = p.or(StartHosts, "start its members that have their data").or(RecoverSurvivor, adviceRecover)
+	}
+	step := p.wait(e.patience())
+	step.Cluster, step.Formation = own, formation.Decision{Action: formation.Join}
+	return step
+}
+
+const adviceRecover = `only if the disks of a majority are permanently lost, run "conclave recover" on a member that has its data`
+
+// patience is how long a host waits for others to found a cluster, or to add it.
+func (e Evidence) patience() time.Duration {
+	if e.Settings.Autopilot {
+		return 0
+	}
+	return e.Settings.Timeout
+}
+
+// foreign returns the problem of a host whose discovery lists only members of another cluster.
+func (e Evidence) foreign(listed []Peer) Problem {
+	p := problem(OtherCluster, "%s belongs to cluster %x, which is not this host's, and no member of this host's cluster responds", listed[0].URL, listed[0].ClusterID).at(listed...).
+		or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster, and start them")
+	if e.Dir.Content == Removed {
+		return p.or(ForgetCluster, "to move this host to that cluster instead, move --data-dir %q aside", e.Dir.Path)
+	}
+	return p.or(ForgetCluster, "to move this host to that cluster instead, delete %s", e.Record.Path)
+}
+
+// notAdded returns the step of a host with a fixed list of members, at which a cluster runs.
+func (e Evidence) notAdded(running []Peer) Step {
+	s, limit := e.Settings, additionGrace
+	if s.Auto { // it may be added at any time
+		limit = s.Timeout
+	}
+	const start = "start this host with an empty data directory and the flags that the command prints (--initial-cluster-state existing)"
+	var p Problem
+	peer, mismatch := find(running, e.added)
+	taken, started := find(running, func(p Peer) bool { return p.Seat.Name != "" })
+	switch {
+	case mismatch:
+		return problem(NotAdded, "error validating peerURLs: %s", peer.Mismatch).at(peer).or(FixSettings, "then start this host again").wait(limit)
+	case started:
+		p = problem(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", taken.Seat.ID, strings.Join(taken.Seat.PeerURLs, ","), taken.Seat.Name).at(taken).
+			or(AddHost, "start it with that directory or, if it is lost, run \"conclave member readmit %s\" on the cluster, and %s", taken.Seat.Name, start)
+	case slices.ContainsFunc(running, func(p Peer) bool { return p.Seat.ID != 0 }):
+		return problem(NoMember, "no member of the cluster at %s has published its name yet", describe(running)).wait(s.Timeout)
+	default:
+		peer = running[0]
+		p = problem(NotAdded, "member %q with peer URL %s is not in the cluster yet: cluster %x is running at %s, and has %s",
+			s.Name, strings.Join(s.PeerURLs, ","), peer.ClusterID, peer.URL, strings.Join(urlsOf(peer.Members), " ")).at(running...).
+			or(AddHost, "run %q on the cluster first, and %s", e.addCommand(), start)
+	}
+	if !slices.ContainsFunc(running, func(p Peer) bool { return p.Serving }) {
+		p = p.or(RecoverSurvivor, "that needs a quorum: %s", adviceRecover)
+	}
+	switch {
+	case s.Restore:
+		p.Reason = "--restore-from does not apply, because " + running[0].URL + " is a member of an existing cluster: " + p.Reason
+		p = p.or(SetOthersAside, "to replace that cluster, first stop all its members and move their data directories aside")
+	case !started && s.Existing:
+		p.Reason = "error validating peerURLs: " + p.Reason
+	case !started && !s.Auto:
+		p.Reason = "refusing to found a new cluster: " + p.Reason
+		p = p.or(FixSettings, "if there is no cluster yet, start all founding members with the same list, token and secret")
+	}
+	if started {
+		return p.refuse()
+	}
+	return p.wait(limit)
+}
+
+// awaitMembers makes a host wait while it knows that a cluster exists, and no member lists the others.
+func awaitMembers(e Evidence) Step {
+	s := e.Settings
+	if p, ok := find(e.Peers, func(p Peer) bool { return p.isMember() && !p.runs() && e.concerns(p) }); ok {
+		return problem(NoMember, "%s is a member of a cluster, and is starting or repairing its data", p.URL).at(p).wait(e.patience())
+	}
+	if !e.onlyJoins() {
+		return Step{}
+	}
+	others := filter(e.Peers, func(p Peer) bool { return e.listed(p) || !p.silent() })
+	if len(others) == 0 && !s.Consent {
+		return problem(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).
+			or(FixSettings, "add the other members of the cluster").refuse()
+	}
+	if unknown := filter(others, Peer.unknown); len(unknown) > 0 {
+		return mayExist(NoMember, unknown).wait(e.patience())
+	}
+
+	p, limit := problem(NoMember, "no member of the existing cluster responds").at(filter(others, Peer.silent)...), e.patience()
+	if !s.Consent {
+		p.Reason = "cannot fetch cluster info from peer urls: no member is running at any peer address: " + describe(others)
+		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != Closed }) {
+			p.Cause, limit = NoPeer, s.NoPeerTimeout
+		}
+	}
+	p.Reason += suffix(e.Discovery.Failure)
+	p = p.or(StartHosts, "start that cluster's members")
+	var blockers []string
+	if s.Existing {
+		blockers = append(blockers, "start without --initial-cluster-state existing")
+	}
+	if s.Consent {
+		blockers = append(blockers, "delete "+e.Dir.FormationPath)
+	}
+	switch unblock := strings.Join(blockers, ", and "); {
+	case e.Dir.Content != Empty:
+		p = p.or(SetAside, "if all of them have lost their data, move --data-dir %q aside, and see docs/recovery.md", e.Dir.Path)
+	case s.Restore:
+		p = p.or(AllowRestore, "--restore-from has no effect on a host that only joins: if all disks are lost, stop this host, %s", unblock)
+	default:
+		p = p.or(AllowRestore, "if all disks are lost, stop this host, %s, and add --restore-from", unblock).
+			or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, do the same without --restore-from (--initial-cluster-state new)")
+	}
+	return p.wait(limit)
+}
+
+// concerns reports whether a member is at a listed address, or belongs to the recorded cluster.
+func (e Evidence) concerns(p Peer) bool {
+	return e.listed(p) || slices.ContainsFunc(e.records(), func(r *Record) bool { return p.Is(r.Cluster) || p.succeeds(r.Cluster) })
+}
+
+// unknown reports whether a process runs at the address, which may have data.
+func (p Peer) unknown() bool { return p.Reach == Mute || p.Reach == Rejects }
+
+func mayExist(cause Cause, unknown []Peer) Problem {
+	return problem(cause, "a cluster may exist at %s", describe(unknown)).at(unknown...).
+		or(FixSettings, "check that this host has its current cluster secret or a trusted certificate: a rotation or an eviction invalidates the old secret")
+}
+
+func suffix(text string) string {
+	if text == "" {
+		return ""
+	}
+	return " (" + text + ")"
+}

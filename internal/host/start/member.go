@@ -1,0 +1,226 @@
+package start
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/copies"
+)
+
+// quorumTimeouts is how many election timeouts a cluster may be without a leader, and still count as
+// one with a quorum.
+const quorumTimeouts = 10
+
+// Fellows returns the peers that are members of the same cluster as the data directory. Copies that
+// it has rejected are not among them, so nothing that they say counts.
+func (e Evidence) Fellows() []Peer {
+	same := filter(e.Peers, func(p Peer) bool { return p.isMember() && p.Is(e.Dir.Cluster) })
+	return filter(same, func(p Peer) bool {
+		_, rejected := copies.Find(e.Dir.Copies, p.Member, p.Starts)
+		return !rejected
+	})
+}
+
+// Twin returns another process that runs as the member in the data directory.
+func (e Evidence) Twin() (Peer, bool) {
+	return find(e.Fellows(), func(p Peer) bool {
+		return p.Member == e.Dir.Member && copies.Current(p.Starts) != copies.Current(e.Dir.Starts)
+	})
+}
+
+func (e Evidence) hasLeader() bool { return e.Running != nil && e.Running.HasLeader }
+
+// restoredForOthers refuses a directory that was restored for other members than discovery lists.
+// Clients would find two clusters.
+func restoredForOthers(e Evidence) Step {
+	if !e.Discovery.Differs {
+		return Step{}
+	}
+	plan := e.Discovery.Plan
+	p := problem(WrongData, "--data-dir %q was restored for a cluster of %s, but %s lists %s", e.Dir.Path, e.Dir.Initial, e.Discovery.Flag, plan)
+	peer, runs := find(e.Peers, func(p Peer) bool { return p.runs() && !p.Founding })
+	if !runs {
+		p.Reason += ". None of the other members is serving"
+		return p.or(StartHosts, "if any of them still has its data, start it first and then restart this member").
+			or(FixSettings, "if all members have lost their data, run \"conclave snapshot restore\" for each of them, with the same file and --initial-cluster %s", plan).refuse()
+	}
+	p.Reason += fmt.Sprintf(". That cluster is running (%s responds) and has its data", peer.URL)
+	command := e.addCommand()
+	if peer.Seat.ID != 0 || len(e.Settings.PeerURLs) == 0 {
+		command = "conclave member readmit " + cmp.Or(peer.Seat.Name, e.Settings.Name)
+	}
+	return p.at(peer).or(SetAside, "do not restore it, but add this member to it again: %s", e.joinAgain(command)).refuse()
+}
+
+// stopCopy stops a process whose data directory is a copy of a member that runs elsewhere. The original
+// is the process that a quorum works with, so a process with a leader stops only if its cluster has
+// recorded that, and knows the member at another address.
+func stopCopy(e Evidence) Step {
+	const twoProcesses = "--data-dir %q: two processes run under one member id"
+	for _, p := range filter(e.Fellows(), func(p Peer) bool { return e.known(p) || e.Running == nil }) {
+		r, rejected := copies.Find(p.Copies, e.Dir.Member, e.Dir.Starts)
+		i := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
+		if !rejected || i < 0 || e.hasLeader() && slices.ContainsFunc(p.Members[i].PeerURLs, e.isSelf) {
+			continue
+		}
+		step := e.isCopy(problem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(p.Members[i].PeerURLs, ",")))
+		step.RejectedAs = r.Copy
+		return step
+	}
+	if twin, ok := e.Twin(); ok && e.Running == nil && len(e.Dir.MovedFrom) > 0 {
+		return e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
+	}
+	if r := e.Running; r != nil && r.Duplicate != "" && !r.HasLeader {
+		return e.isCopy(problem(Copy, "--data-dir %q: %s", e.Dir.Path, r.Duplicate))
+	}
+	return Step{}
+}
+
+func (e Evidence) isCopy(p Problem) Step {
+	name, urls := e.Settings.Name, strings.Join(e.Settings.PeerURLs, ",")
+	return p.or(KeepStopped, "to make it a separate cluster, run \"conclave snapshot restore DATA_DIR/member/snap/db --skip-hash-check --data-dir NEW_DIR --name %s "+
+		"--initial-cluster %[1]s=%s --initial-advertise-peer-urls %[2]s\", and start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host", name, urls).
+		or(AcceptCopy, "to replace the other process with this one instead, stop that process permanently, run \"conclave member accept-copy %x\" on the cluster, and start this host again", e.Dir.Member).refuse()
+}
+
+// leaveIfRemoved learns of a removal from members at addresses that this one did not know. Autopilot may
+// have replaced all those that it does know.
+func leaveIfRemoved(e Evidence) Step {
+	if _, twin := e.Twin(); twin || e.hasLeader() {
+		return Step{}
+	}
+	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Removed }); ok {
+		return Step{Action: Leave, Problem: RemovedMember(e).at(p)}
+	}
+	return Step{}
+}
+
+// successor returns a peer whose cluster was recovered from this member's.
+func (e Evidence) successor() (Peer, bool) {
+	return find(e.Peers, func(p Peer) bool { return slices.Contains(p.Recovered.From, e.Dir.Cluster.ClusterID) })
+}
+
+// continuedSince reports whether this member's cluster has had a quorum since a successor was recovered.
+func (e Evidence) continuedSince(successor Peer) bool {
+	at, err := time.Parse(time.RFC3339, successor.Recovered.At)
+	if err != nil {
+		return false
+	}
+	return e.Running != nil && e.Running.QuorumAt.After(at) || slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.QuorumAt.After(at) })
+}
+
+// yieldToSuccessor stops a member whose cluster was recovered without it. Clients would find two clusters.
+func yieldToSuccessor(e Evidence) Step {
+	peer, ok := e.successor()
+	if !ok || e.continuedSince(peer) {
+		return Step{}
+	}
+	p := problem(Superseded, "--data-dir %q: this member's cluster was recovered without it: cluster %x lost its quorum and continues", e.Dir.Path, e.Dir.Cluster.ClusterID).at(peer)
+	const keep = "keep this directory, which may have writes that the new cluster lacks"
+	if peer.Reach == Answers {
+		p.Reason += fmt.Sprintf(" as cluster %x at %s", peer.ClusterID, peer.URL)
+		p = p.or(SetAside, "to use this host again, %s; %s", e.joinAgain(e.addCommand()), keep)
+	} else {
+		p.Reason += " at " + peer.URL + ", which no longer trusts this host's certificate"
+		p = p.or(SetAside, "%s. Unless this host was compromised, you can add it as a new member, with an empty data directory, a new host key, "+
+			"--initial-cluster-state existing, and the current cluster secret or a join token", keep)
+	}
+	if e.Running != nil && e.Running.Ready { // an election may be under way
+		return p.wait(quorumTimeouts * e.Settings.ElectionTimeout)
+	}
+	return p.refuse()
+}
+
+// misplaced stops a starting member if most of its peers belong to another cluster, and none to its own.
+func misplaced(e Evidence) Step {
+	r := e.Running
+	if r == nil || r.Ready || 2*len(r.Foreign) <= len(e.Dir.Peers) || len(e.Fellows()) > 0 {
+		return Step{}
+	}
+	if peer, ok := e.successor(); ok && e.continuedSince(peer) {
+		return Step{}
+	}
+	return problem(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.Foreign, "; ")).
+		or(FixSettings, "specify this member's own directory").
+		or(SetAside, "to move this host to their cluster, %s", e.joinAgain(e.addCommand())).refuse()
+}
+
+// rejected explains why a member finds no leader, if only hosts that it did not know respond, and reject it.
+func rejected(e Evidence) Step {
+	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
+	if e.Dir.Content != Member || e.hasLeader() || len(rejecting) == 0 || slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Member != e.Dir.Member }) {
+		return Step{}
+	}
+	return problem(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).at(rejecting...).
+		or(UnlistHosts, "if those hosts belong to another cluster, remove them from discovery, and start the members of this one").
+		or(SetAside, "if \"conclave status\" on those hosts shows this cluster (%x) with a leader, stop this host, give it the current cluster secret, %s",
+			e.Dir.Cluster.ClusterID, e.joinAgain("conclave member readmit "+e.Settings.Name)).wait(0)
+}
+
+// resume runs the member, and lists the conflicts that need an operator.
+func resume(e Evidence) Step {
+	if e.Dir.Content == Damaged {
+		return Step{Action: Repair}
+	}
+	return Step{Action: Resume, Conflicts: slices.Concat(e.otherClusters(), e.contested(), e.unlisted())}
+}
+
+// otherClusters names each other cluster that discovery lists, or that claims to succeed this one.
+func (e Evidence) otherClusters() (all []Problem) {
+	successor, claims := e.successor()
+	if claims {
+		all = append(all, problem(Superseded, "%s was recovered as a new cluster although this cluster had not lost its quorum, so clients can reach two clusters", successor.URL).at(successor).
+			or(SetOthersAside, "stop that member, move its data directory aside, and add the host to this cluster again with --initial-cluster-state existing"))
+	}
+	others := filter(e.Peers, func(p Peer) bool {
+		return e.listed(p) && p.isMember() && !p.Is(e.Dir.Cluster) && (!claims || p.ClusterID != successor.ClusterID)
+	})
+	for len(others) > 0 {
+		first := others[0].Cluster
+		same := filter(others, func(p Peer) bool { return p.Is(first) })
+		others = filter(others, func(p Peer) bool { return !p.Is(first) })
+		all = append(all, problem(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one", first.ClusterID, describe(same)).at(same...).
+			or(UnlistHosts, "remove those hosts from discovery"))
+	}
+	return all
+}
+
+// contested names the members that run twice, if the cluster cannot tell which process is the original.
+func (e Evidence) contested() (all []Problem) {
+	var names []string
+	if r := e.Running; r != nil {
+		names = slices.Clone(r.Contested)
+	}
+	if _, twin := e.Twin(); twin || e.Running != nil && e.Running.Duplicate != "" {
+		names = append(names, e.Settings.Name)
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		all = append(all, problem(Copy, "two processes run as member %s, and the cluster has not rejected either of them", name).
+			or(StopHosts, "find the host that has a copy of that member's data directory in the members' logs, and stop it"))
+	}
+	return all
+}
+
+// unlisted names the running voters that discovery omits. Autopilot would remove such a voter soon after it
+// stops, and could not add it again.
+func (e Evidence) unlisted() (all []Problem) {
+	listed := e.Discovery.URLs
+	if e.Running == nil || e.Discovery.Flag == "" {
+		return nil
+	}
+	for _, m := range e.Running.Voters {
+		// A list of addresses says nothing about a member with a host name, and the reverse.
+		sameKind := slices.ContainsFunc(listed, func(u string) bool { return (addressBits(u) == 0) == (addressBits(m.PeerURLs[0]) == 0) })
+		if sameKind && !slices.ContainsFunc(m.PeerURLs, func(u string) bool { return hasURL(listed, u) }) {
+			p := problem(Unlisted, "discovery (%s) does not list the voter %s at %s, so it could not rejoin after a failure", e.Discovery.Flag, m.Name, strings.Join(m.PeerURLs, ","))
+			p.URLs = m.PeerURLs
+			all = append(all, p.or(ListHosts, "add it to discovery"))
+		}
+	}
+	return all
+}

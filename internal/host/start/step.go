@@ -1,0 +1,168 @@
+package start
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/formation"
+)
+
+// Action is what a host does next.
+type Action int
+
+// The actions.
+const (
+	undecided Action = iota // a rule does not apply
+	Wait                    // gather the evidence again
+	Refuse                  // exit, and change nothing
+	Resume                  // run the member in the data directory
+	Found                   // found an empty cluster with the other founders
+	Restore                 // restore a backup with the other founders
+	Join                    // become the member that a running cluster has added
+	TakeOver                // convert the files of an etcd
+	Repair                  // repair the member's damaged data
+	Leave                   // stop the running member, because its cluster has removed it
+	Recover                 // make the stopped member a new cluster
+)
+
+// Cause classifies a wait, a refusal or a conflict. Reports contain the values.
+type Cause string
+
+// The causes.
+const (
+	Forming       Cause = "forming"         // the founders are not complete
+	SilentHosts   Cause = "silent-hosts"    // a host that may have the data does not respond
+	NoMember      Cause = "no-member"       // the host only joins, and no member responds
+	NoPeer        Cause = "no-peer"         // the same, and every address refuses connections
+	NotAdded      Cause = "not-added"       // a cluster runs, and has not added this host
+	OtherCluster  Cause = "other-cluster"   // another cluster is where this one should be
+	Disagreement  Cause = "disagreement"    // the other founders have refused this host
+	WrongData     Cause = "wrong-data"      // the data directory does not fit the settings
+	WasRemoved    Cause = "removed"         // the cluster has removed the member
+	Rejected      Cause = "rejected"        // the other hosts do not accept the member's certificate
+	Superseded    Cause = "superseded"      // the cluster was recovered without the member
+	Copy          Cause = "copy"            // another process runs as the same member
+	Unlisted      Cause = "unlisted-voter"  // discovery omits a voter
+	NoDiscovery   Cause = "no-discovery"    // discovery fails, or its flag is missing
+	HasQuorum     Cause = "has-quorum"      // the cluster needs no recovery
+	OnlyVoter     Cause = "only-voter"      // the same, because the member is its only voter
+	NewerSurvivor Cause = "newer-survivor"  // another member has more of the log
+	UnknownMember Cause = "unknown-members" // a member may be running
+)
+
+// Fix is something that an operator can do. Most apply only under a condition that the host cannot
+// check. The text of the Remedy states it.
+type Fix int
+
+// The fixes. "The hosts" are Step.URLs.
+const (
+	StartHosts      Fix = iota + 1 // start the hosts, if they still exist
+	StopHosts                      // stop the processes on the hosts, and try again
+	StartMember                    // start this member as it is
+	ListHosts                      // add the hosts to discovery
+	UnlistHosts                    // remove the hosts from discovery, if they are lost or belong to another cluster
+	AddHost                        // add or readmit this host, and start it with --initial-cluster-state existing
+	SetAside                       // move this data directory aside, then as AddHost
+	SetOthersAside                 // do that on the hosts
+	RecoverSurvivor                // run conclave recover on a survivor, if a majority of the disks is lost
+	RestoreBackup                  // start the hosts with --restore-from, if all disks are lost
+	AllowRestore                   // remove --initial-cluster-state existing and formation.json, if all disks are lost
+	ForgetCluster                  // delete the records, if the cluster was deleted or the host is to leave it
+	StartOver                      // empty all data directories, if no cluster has ever served
+	KeepStopped                    // leave this copy stopped, or make it a separate cluster
+	AcceptCopy                     // stop the original, and run conclave member accept-copy
+	PassDiscovery                  // repeat the command with the discovery flag, or with --skip-discovery
+	FixSettings                    // correct a flag, a file or a name in DNS
+)
+
+// Remedy is one way to end a wait, a refusal or a conflict.
+type Remedy struct {
+	Fix  Fix
+	Text string
+}
+
+// Problem is the reason for a wait or a refusal, or a conflict beside which a member keeps running.
+type Problem struct {
+	Cause  Cause
+	Reason string
+	// URLs are the peer URLs of the hosts that it concerns.
+	URLs []string
+	// Remedies are alternatives, the safest first. A wait without any ends without an operator.
+	Remedies []Remedy
+}
+
+// Error returns the reason and the remedies as one line.
+func (p Problem) Error() string {
+	parts := []string{p.Reason}
+	for _, r := range p.Remedies {
+		parts = append(parts, r.Text)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// Step is the result of Decide.
+type Step struct {
+	Action Action
+	// Problem explains Wait, Refuse and Leave.
+	Problem Problem
+	// Limit is how long a Wait may last with the same cause before it is a refusal. 0: forever.
+	Limit time.Duration
+	// Conflicts accompany Resume.
+	Conflicts []Problem
+
+	// Cluster has the members of the cluster that this host may join. With Join, the first one lists
+	// this host as added. With Wait, the host may ask them to add it.
+	Cluster []Peer
+	// Formation must be stored before the host publishes its ticket again.
+	Formation formation.Decision
+	// All: Found needs every planned member, and not only a majority.
+	All bool
+	// RejectedAs is the start as which the cluster has rejected this copy, or "".
+	RejectedAs string
+	// Complete: Recover has compared the logs of a majority, so no acknowledged write is missing.
+	Complete bool
+}
+
+func problem(cause Cause, format string, args ...any) Problem {
+	return Problem{Cause: cause, Reason: fmt.Sprintf(format, args...)}
+}
+
+// at returns the problem with the URLs of the peers.
+func (p Problem) at(peers ...Peer) Problem {
+	for _, peer := range peers {
+		p.URLs = append(p.URLs, peer.URL)
+	}
+	return p
+}
+
+// or returns the problem with one more remedy.
+func (p Problem) or(fix Fix, format string, args ...any) Problem {
+	p.Remedies = append(p.Remedies, Remedy{fix, fmt.Sprintf(format, args...)})
+	return p
+}
+
+func (p Problem) wait(limit time.Duration) Step { return Step{Action: Wait, Problem: p, Limit: limit} }
+func (p Problem) refuse() Step                  { return Step{Action: Refuse, Problem: p} }
+
+// Timer turns a wait into a refusal when it has reached its Limit. The zero value is ready.
+type Timer struct {
+	cause Cause
+	since time.Time
+}
+
+// Expired must be called with each step.
+func (t *Timer) Expired(s Step, now time.Time) bool {
+	if s.Problem.Cause != t.cause {
+		t.cause, t.since = s.Problem.Cause, now
+	}
+	return s.Action == Wait && s.Limit > 0 && now.Sub(t.since) > s.Limit
+}
+
+func describe(peers []Peer) string {
+	var texts []string
+	for _, p := range peers {
+		texts = append(texts, p.describe())
+	}
+	return strings.Join(texts, ", ")
+}
