@@ -59,6 +59,9 @@ func (a *attempt) decide(ctx context.Context) error {
 	}
 
 	a.status.setWaiting("a cluster to found or join")
+	if e.Settings.Existing || e.UsesToken() {
+		a.status.setWaiting("a member of the running cluster")
+	}
 	a.status.setOpenEnded(e.Settings.Consent)
 	defer a.status.setOpenEnded(false)
 	if e.Dir.Content == start.Removed && e.Settings.Consent {

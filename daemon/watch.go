@@ -183,8 +183,10 @@ func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 	switch {
 	case step.Action == start.Leave:
 		w.leave()
+		return
 	case step.Action == start.Refuse, w.timer.Expired(step, time.Now()):
 		w.fail(w.refuse(step))
+		return
 	}
 	if twin, ok := e.Twin(); ok {
 		w.gate.sawCopy(mesh.Hello{From: twin.Member, Starts: twin.Starts})
@@ -193,6 +195,9 @@ func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 	}
 	if slices.ContainsFunc(step.Conflicts, func(p start.Problem) bool { return p.Cause == start.Superseded }) {
 		w.recordQuorum()
+	}
+	if step.Problem.Cause == start.Superseded { // its remedy only applies once this member has stopped
+		step.Problem.Reason, step.Problem.Remedies = "a peer was recovered as a new cluster; this member stops unless a leader is elected", nil
 	}
 	w.logProblems(step)
 

@@ -50,8 +50,8 @@ func etcdMember(t *testing.T, wal string) (dir string) {
 	return dir
 }
 
-// start takes over a directory as a start does.
-func start(t *testing.T, dir, wal string, done func(string)) (Identity, error) {
+// startOn takes over a directory as a start does.
+func startOn(t *testing.T, dir, wal string, done func(string)) (Identity, error) {
 	t.Helper()
 	d, err := Open(dir, wal)
 	if err != nil {
@@ -71,7 +71,7 @@ func start(t *testing.T, dir, wal string, done func(string)) (Identity, error) {
 
 // steps returns the steps of a takeover, in order.
 func steps(t *testing.T, wal string) (all []string) {
-	if _, err := start(t, etcdMember(t, wal), wal, func(step string) { all = append(all, step) }); err != nil {
+	if _, err := startOn(t, etcdMember(t, wal), wal, func(step string) { all = append(all, step) }); err != nil {
 		t.Fatal(err)
 	}
 	return all
@@ -94,7 +94,7 @@ func TestTakeOver_crashes(t *testing.T) {
 				dir := etcdMember(t, wal)
 				func() {
 					defer func() { _ = recover() }()
-					_, err := start(t, dir, wal, func(step string) {
+					_, err := startOn(t, dir, wal, func(step string) {
 						if step == last {
 							panic("crash")
 						}
@@ -104,7 +104,7 @@ func TestTakeOver_crashes(t *testing.T) {
 				if last == "opened" { // and then in the middle of copying
 					unpack(t, "etcd.wal.gz", filepath.Join(dir, restoreDir, "snap", "db"))
 				}
-				id, err := start(t, dir, wal, func(string) {})
+				id, err := startOn(t, dir, wal, func(string) {})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -175,7 +175,7 @@ func TestTakeOver_refusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := etcdMember(t, "")
 			tt.spoil(t, dir)
-			_, err := start(t, dir, "", func(string) {})
+			_, err := startOn(t, dir, "", func(string) {})
 			if err == nil {
 				t.Fatal("taken over")
 			}

@@ -86,7 +86,7 @@ func TestAuto_otherCluster(t *testing.T) {
 	})
 	list = "x=" + other.Members[0].PeerURL + "," + gone.Name + "=" + gone.PeerURL
 	gone.Launch()
-	if err := gone.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of cluster") {
+	if err := gone.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {
 		t.Errorf("started: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(gone.Dir, "member", "snap", "db")); err != nil {

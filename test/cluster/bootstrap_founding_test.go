@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/testcluster"
 	"github.com/conclave-kv/conclave/internal/testwait"
 )
@@ -175,7 +176,7 @@ func TestFounding_formerMembersNeedAll(t *testing.T) {
 	}
 	c.Members[0].Launch()
 	c.Members[1].Launch()
-	says(t, &log, "2 of 3 members are reachable, 3 are required")
+	says(t, &log, "not founding an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
 	launchAll(c.Members[2])
 	c.Members[0].AwaitReady()
 	if incarnationOf(t, c, c.Members[0]) == old {
@@ -186,7 +187,8 @@ func TestFounding_formerMembersNeedAll(t *testing.T) {
 // The first member of a cluster that has grown loses its disk. Its flags name only itself.
 func TestFounding_formerPeerRuns(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+	var log lockedBuffer
+	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
 	founder := c.Members[0]
 	cl := through(t, c, founder)
 	later := c.Extend()
@@ -198,9 +200,17 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 	c.Members = c.Members[:1]
 	defer later.Stop()
 	founder.Launch()
-	notFounded(t, founder, "still accepts connections at "+later.PeerURL)
+	notFounded(t, founder, "conclave member readmit "+founder.Name)
+
+	// Silence changes nothing. Only the operator's deletion of the record does.
 	later.Stop()
-	launchAll(founder) // as after wiping a whole test cluster
+	founder.Launch()
+	record := filepath.Join(filepath.Dir(config.HostKeyFile(founder.Config())), "membership", founder.Name+".json")
+	says(t, &log, "whose data may be at "+later.PeerURL, "delete "+record)
+	if err := os.Remove(record); err != nil {
+		t.Fatal(err)
+	}
+	founder.AwaitReady()
 }
 
 // A member that joined later meets a new cluster with the IDs of its own.

@@ -223,11 +223,19 @@ func TestRecover_namesUnknown(t *testing.T) {
 	}
 	m := c.Members[0]
 	m.Stop()
-	for _, step := range []struct{ server, want string }{
-		{inDNS(t, nil), "cannot tell whether member"}, {server, "has not lost its quorum: including this member, 3 of 3"},
+	forgotten := m.Config() // the data directory has the domain and the server
+	forgotten.DiscoverySRV, forgotten.DiscoverySRVServer = "", ""
+	server = inDNS(t, nil)
+	for _, step := range []struct {
+		cfg  daemon.Config
+		skip bool
+		want string
+	}{
+		{m.Config(), false, "run conclave recover with --skip-discovery"},
+		{m.Config(), true, "cannot tell whether member"},
+		{forgotten, false, "has not lost its quorum: including this member, 3 of 3"},
 	} {
-		server = step.server
-		_, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{}, zerolog.Nop())
+		_, err := daemon.Recover(t.Context(), step.cfg, daemon.RecoverOptions{SkipDiscovery: step.skip}, zerolog.Nop())
 		if err == nil || !strings.Contains(err.Error(), step.want) {
 			t.Errorf("got %v, want %q", err, step.want)
 		}

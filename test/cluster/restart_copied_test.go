@@ -6,8 +6,12 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testwait"
 )
 
 // copied is another process's member: the same identity, from a copy of the data
@@ -41,7 +45,8 @@ func (m *member) copied() *member {
 
 // Two processes with one identity could vote twice. While the member runs, a
 // copy of its data directory ends its start by itself, told where the member is,
-// and the member notices nothing. Once the member is dead the copy is the member.
+// and the member notices nothing. The copy stays rejected after the member
+// is dead, until an operator accepts it.
 func TestCopied_oneOfTwoRuns(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -69,10 +74,19 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 				}
 				cancel()
 			}
-			refusal(t, p, "--data-dir", twin.data, "two processes run under one member id",
-				"connected from 127.", "answering at "+original.peerURL(), "stop one of them")
+			refusal(t, p, "--data-dir", twin.data, "two processes run under one member id", original.peerURL(), "to make it a separate cluster")
 
+			testwait.Until(t, "the rejection on all members", func() bool {
+				return !slices.ContainsFunc(g.members, func(m *member) bool { return !strings.Contains(m.proc.said(), "rejected a process") })
+			})
 			original.proc.kill()
+			for range 20 { // more than the starts that a data directory remembers
+				refusal(t, twin.launch(), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
+			}
+			testwait.NoError(t, time.Minute, "accept-copy", func() error {
+				_, err := g.members[0].ctl(conclave, "member", "accept-copy", original.name)
+				return err
+			})
 			twin.launch()
 			began := time.Now()
 			twin.serves()

@@ -174,12 +174,12 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 	}
 	alone()
 	refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
-		"conclave member remove", "conclave member add m3 --peer-urls="+lost.PeerURL)
+		"conclave member readmit m3")
 	others := c.Members[:2]
 	for _, m := range others {
 		m.Stop()
 	}
-	refusedStart(t, lost, "member remove", "None of the other members is serving", "start it first", "--initial-cluster m1=")
+	refusedStart(t, lost, "member readmit", "None of the other members is serving", "start it first", "--initial-cluster m1=")
 	for _, m := range others {
 		m.Launch()
 	}
@@ -216,7 +216,7 @@ func TestRestore_aloneByDNS(t *testing.T) {
 	for _, m := range c.Members[:2] {
 		m.AwaitReady()
 	}
-	refusedStart(t, lost, "peer-urls=http://localhost", "--discovery-srv conclave.test lists m1=", "conclave member remove", "conclave member add m3 --peer-urls="+inName(lost))
+	refusedStart(t, lost, "peer-urls=http://localhost", "--discovery-srv conclave.test lists m1=", "conclave member readmit m3")
 }
 
 // Where the usual settings name a registry the others are not known, but that there

@@ -46,7 +46,7 @@ func TestStart_saysWhatItWaitsFor(t *testing.T) {
 		c.Members[0].Joins = true
 		c.Members[0].Launch()
 		says(t, &log, "not serving yet: waiting for a member of the running cluster", c.Members[1].PeerURL,
-			"if this member was added to a cluster, start that cluster's members", "only if all members are new")
+			"start that cluster's members", "only if there never was a cluster")
 	})
 }
 
@@ -61,7 +61,7 @@ func TestStart_allJoinNobody(t *testing.T) {
 	}
 	for _, m := range c.Members {
 		err := m.AwaitEnd()
-		if err == nil || !strings.Contains(err.Error(), "cannot fetch cluster info from peer urls: ") || !strings.Contains(err.Error(), "start all of them with --initial-cluster-state new") {
+		if err == nil || !strings.Contains(err.Error(), "cannot fetch cluster info from peer urls: ") || !strings.Contains(err.Error(), "start all hosts with --initial-cluster-state new") {
 			t.Errorf("%s: %v", m.Name, err)
 		}
 	}
@@ -75,5 +75,5 @@ func TestStart_someJoinTheFirst(t *testing.T) {
 	c.Members[0].Launch()
 	c.Members[1].Joins = true
 	c.Members[1].Launch()
-	says(t, &log, "waiting for a member of the running cluster", "this member is waiting for the other initial members of a new cluster", "start all of them with --initial-cluster-state new")
+	says(t, &log, "waiting for a member of the running cluster", "it is waiting for the other initial members of a new cluster", "start all hosts with --initial-cluster-state new")
 }

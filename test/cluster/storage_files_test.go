@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -37,6 +38,10 @@ func TestDamage_smallFiles(t *testing.T) {
 			m.AwaitReady()
 			for path, want := range good {
 				got, err := os.ReadFile(path)
+				if filepath.Base(path) == "identity.json" { // each start adds its ID
+					starts := regexp.MustCompile(`"starts": ".*"`)
+					got, want = starts.ReplaceAll(got, nil), starts.ReplaceAll(want, nil)
+				}
 				if !bytes.Equal(got, want) && filepath.Base(path) != "mirror.pb" { // a running member updates that
 					t.Errorf("%s was not restored: %v", path, err)
 				}

@@ -279,10 +279,10 @@ func (p Peer) succeeds(c Cluster) bool {
 
 // describe returns the URL, and why there was no answer.
 func (p Peer) describe() string {
-	if p.Failure == "" {
-		return p.URL
+	if p.Founding {
+		return p.URL + " (it is waiting for the other initial members of a new cluster)"
 	}
-	return p.URL + " (" + p.Failure + ")"
+	return p.URL + suffix(p.Failure)
 }
 
 func hasURL(urls []string, url string) bool {

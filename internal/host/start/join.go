@@ -228,32 +228,30 @@ func awaitMembers(e Evidence) Step {
 		return mayExist(NoMember, unknown).wait(e.patience())
 	}
 
-	p, limit := problem(NoMember, "no member of the existing cluster responds").at(filter(others, Peer.silent)...), e.patience()
+	p, limit := problem(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...), e.patience()
 	if !s.Consent {
 		p.Reason = "cannot fetch cluster info from peer urls: no member is running at any peer address: " + describe(others)
 		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != Closed }) {
 			p.Cause, limit = NoPeer, s.NoPeerTimeout
 		}
 	}
-	p.Reason += suffix(e.Discovery.Failure)
-	p = p.or(StartHosts, "start that cluster's members")
-	var blockers []string
-	if s.Existing {
-		blockers = append(blockers, "start without --initial-cluster-state existing")
+	return e.orStopJoining(p.or(StartHosts, "start that cluster's members")).wait(limit)
+}
+
+// orStopJoining adds the remedies for a host that only joins, if there is no cluster any more.
+func (e Evidence) orStopJoining(p Problem) Problem {
+	if e.Dir.Content != Empty {
+		return p.or(SetAside, "if all of them have lost their data, move --data-dir %q aside, and see docs/recovery.md", e.Dir.Path)
 	}
-	if s.Consent {
-		blockers = append(blockers, "delete "+e.Dir.FormationPath)
+	restart := "start all hosts with --initial-cluster-state new"
+	if e.Settings.Consent {
+		restart = "stop this host, delete " + e.Dir.FormationPath + ", and " + restart
 	}
-	switch unblock := strings.Join(blockers, ", and "); {
-	case e.Dir.Content != Empty:
-		p = p.or(SetAside, "if all of them have lost their data, move --data-dir %q aside, and see docs/recovery.md", e.Dir.Path)
-	case s.Restore:
-		p = p.or(AllowRestore, "--restore-from has no effect on a host that only joins: if all disks are lost, stop this host, %s", unblock)
-	default:
-		p = p.or(AllowRestore, "if all disks are lost, stop this host, %s, and add --restore-from", unblock).
-			or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, do the same without --restore-from (--initial-cluster-state new)")
+	if e.Settings.Restore {
+		return p.or(AllowRestore, "--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: if all disks are lost, %s and --restore-from", restart)
 	}
-	return p.wait(limit)
+	return p.or(AllowRestore, "if all disks are lost, %s and --restore-from", restart).
+		or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, do that without --restore-from")
 }
 
 // concerns reports whether a member is at a listed address, or belongs to the recorded cluster.
