@@ -8,25 +8,27 @@
 //
 // # Files
 //
-// In the order of a start; Daemon.run in daemon.go lists its steps.
+// A Daemon is the process. It makes attempts, and attempt.start lists the steps of one. Package
+// internal/host/start decides what an attempt does.
 //
-//	daemon.go waiting.go close.go    New and Run; logging what a start waits for; shutdown
-//	peers.go join.go jointoken.go    the initial members, and joining a cluster
-//	restore.go restore_plan.go       an empty host with --restore-from
-//	restored.go initialstate.go      the first start after a restore or a takeover
-//	founding.go successor.go         guards against a second cluster with the same flags
-//	rejoin.go leave.go               a member that was removed or readmitted
-//	firststate.go                    the initial users and roles
-//	listen.go                        all ports, opened before anything is written
-//	security.go acme.go expiry.go    the certificates of both ports
-//	state.go quota.go                peer connections, state file, member and raft
-//	restart.go rebuild.go salvage.go another start within Run; the repair stage for damaged data
-//	peerhttp.go dns.go move*.go      HTTP on the peer port; DNS; changed peer URLs
-//	serve.go overview.go evict.go    the client port, the console and the certificate service
-//	audit.go backup.go metrics.go    the audit log, backups and process metrics
+//	daemon.go attempt.go close.go      New and Run; one attempt; its shutdown
+//	decide.go waiting.go               the decision; saying what a start waits for
+//	listen.go state.go serve.go        the ports; peer connections, state file, member and raft; clients
+//	firststate.go remember.go          the initial users; what the data directory and the host remember
+//	audit.go autopilot.go dns.go       the audit log, autopilot and the DNS server
+//
+// The parts of an attempt have their own state:
+//
+//	security   security.go acme.go expiry.go guests.go evict.go   certificates, join tokens and eviction
+//	gate       gate.go firststart.go initialstate.go              which peers may connect; the first start
+//	watcher    watch.go leave.go                                  decides again while the member runs
+//	mover      move.go move_tls.go                                changed peer URLs
+//	reporter   peerhttp.go answer.go overview.go history.go       HTTP on the peer port, and the console
+//	restorer   restore.go restore_plan.go                         an empty host with --restore-from
+//	repairer   rebuild.go salvage.go repairlog.go                 the repair stage for damaged data
+//	backups    backup*.go                                         scheduled and continuous backups
 //
 // # Size
 //
-// The package has more than 5,000 lines, because a host can start in many ways: it founds, joins,
-// restores, takes over or repairs. These are steps of one sequence, and share the state of a Daemon.
+// The package has more than 5,000 lines, because it wires every part of a member to the others.
 package daemon

@@ -10,6 +10,6 @@
 // them: another of the plan's tickets was used for a different plan, or was replaced for that reason.
 // A host that is silent, or has lost its disk, may have consented, so the others wait for an operator.
 //
-// [Decide] is a pure function, and [Record] is its durable state. Package candidate asks the other
-// hosts and acts. This package must not know the network, and has no goroutines.
+// [Decide] is a pure function, and [Record] is its durable state. start.Decide calls it, and package
+// join asks the other hosts and acts. This package must not know the network, and has no goroutines.
 package formation

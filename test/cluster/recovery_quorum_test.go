@@ -406,6 +406,7 @@ func TestRecover_byMistake(t *testing.T) {
 	c.Cut(1, 2)
 	select {
 	case <-waits.found:
+	case <-said.found: // an earlier election has proved that the cluster continued
 	case <-time.After(time.Minute):
 		t.Fatal("nobody waits for the end of the election")
 	}
