@@ -136,6 +136,11 @@ func (d *Dir) checkUnused() error {
 	if d.HoldsEtcd() {
 		return fmt.Errorf("--data-dir %q contains an etcd member; start conclave on it to take it over", d.Path)
 	}
+	if exists(durable.CopyPath(d.identityPath())) && d.CheckState() == nil {
+		return fmt.Errorf("--data-dir %q has lost %s, but still has the database; keep the directory. If the other members have a quorum, run \"conclave member readmit NAME\" there, "+
+			"move the directory aside, and start this host with an empty one and the flags that the command prints (--initial-cluster-state existing). "+
+			"If this was the only member, restore from the database: conclave snapshot restore %s --skip-hash-check --keep-cas --data-dir NEW, with the member's name and URLs", d.Path, d.identityPath(), d.StatePath())
+	}
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), "."+filepath.Base(d.identityPath())) {
 			return fmt.Errorf("--data-dir %q contains a member directory without a conclave identity, possibly from etcd; use another directory", d.Path)

@@ -186,6 +186,13 @@ func (e Evidence) otherClusters() (all []Problem) {
 		all = append(all, problem(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one", first.ClusterID, describe(same)).at(same...).
 			or(UnlistHosts, "remove those hosts from discovery"))
 	}
+	// Each cluster has its own CAs, even if two share a secret, so most do not answer at all.
+	strangers := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) && !e.known(p) && p.URL != successor.URL })
+	if len(strangers) > 0 {
+		all = append(all, problem(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.at(strangers...).URLs, ", ")).at(strangers...).
+			or(UnlistHosts, "remove them from discovery").
+			or(FixSettings, "if they are meant to join this cluster and have no data, give them the current secret"))
+	}
 	return all
 }
 

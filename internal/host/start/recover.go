@@ -66,7 +66,8 @@ func stillRuns(e Evidence) Step {
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.unknown() && !e.known(p) }); ok {
 		return problem(UnknownMember, "cannot tell whether the cluster is running at %s, which discovery lists", p.describe()).at(p).
 			or(SetAside, "if that host has data of this cluster, this member may have been replaced: use the hosts that are members now").
-			or(StopHosts, "otherwise stop the process there, and run this command again").refuse()
+			or(UnlistHosts, "if it belongs to another cluster, remove it from discovery").
+			or(StopHosts, "if it has no data, stop the process there, and run this command again").refuse()
 	}
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Removed }); ok {
 		return problem(WasRemoved, "--data-dir %q: the member at %s reports that this member was removed, so its data is out of date", e.Dir.Path, p.URL).at(p).
