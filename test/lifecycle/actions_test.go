@@ -3,6 +3,8 @@
 package lifecycle_test
 
 import (
+	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +18,7 @@ type action struct {
 	when    func(m *model, target string) bool
 	do      func(w *world, target string) // runs the commands and updates the model
 	mixed   bool                          // possible while members run the previous release
+	beside  bool                          // possible while discovery lists another cluster
 	repairs bool                          // helps to regain the quorum
 	enables bool                          // turns on autopilot, which only some seeds may do
 }
@@ -30,39 +33,65 @@ var actions = []action{
 		when: func(m *model, _ string) bool { return m.size() == 0 }},
 
 	// Processes and disks.
-	{name: "stop", weight: 4, mixed: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.halt(syscall.SIGTERM, h) }),
+	{name: "stop", weight: 4, beside: true, mixed: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.halt(syscall.SIGTERM, h) }),
 		when: ifHost(func(_ *model, h *host) bool { return h.started })},
-	{name: "crash", weight: 4, mixed: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.halt(syscall.SIGKILL, h) }),
+	{name: "crash", weight: 4, beside: true, mixed: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.halt(syscall.SIGKILL, h) }),
 		when: ifHost(func(_ *model, h *host) bool { return h.up() })},
-	{name: "start", weight: 12, mixed: true, repairs: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.start(h) }),
+	{name: "start", weight: 12, beside: true, mixed: true, repairs: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.start(h) }),
 		when: ifHost(func(_ *model, h *host) bool { return h.down() })},
-	{name: "start-outsider", weight: 5, targets: hostNames, do: onHost(func(w *world, h *host) { w.startOutsiders(h) }),
+	{name: "start-outsider", weight: 5, beside: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.startOutsiders(h) }),
 		when: ifHost((*model).mayStartOutsider)},
-	{name: "start-outsiders", weight: 10, do: func(w *world, _ string) { w.startOutsiders(w.all(w.mayStartOutsider)...) },
+	{name: "start-outsiders", weight: 10, beside: true, do: func(w *world, _ string) { w.startOutsiders(w.all(w.mayStartOutsider)...) },
 		when: func(m *model, _ string) bool { return m.count(m.mayStartOutsider) > 1 }},
-	{name: "wipe", weight: 3, targets: hostNames, do: onHost((*world).wipe),
-		when: ifHost(func(m *model, h *host) bool { return h.hasData() && (m.count((*host).hasData) > 1 || m.backup != nil) })},
-	{name: "wipe-all-but", weight: 2, targets: hostNames, do: onHost((*world).wipeAllBut),
+	{name: "watch-outsiders", weight: 20, beside: true, do: func(w *world, _ string) { w.watchOutsiders(longerThanSilence, w.all((*host).waiting)...) },
+		when: func(m *model, _ string) bool { return !m.quorum() && m.count((*host).waiting) > 0 }},
+	{name: "wipe", weight: 3, targets: hostNames, do: onHost((*world).wipe), when: ifHost((*model).mayWipe)},
+	{name: "wipe-host", weight: 3, targets: hostNames, do: onHost((*world).wipeHost), when: ifHost((*model).mayWipe)},
+	{name: "lose-file", weight: 12, targets: onHosts(maps.Keys(losable)), do: (*world).loseFile, when: (*model).mayLoseFile},
+	{name: "lose-record", weight: 4, targets: hostNames, do: onHost((*world).loseRecord),
+		when: ifHost(func(_ *model, h *host) bool { return h.record != nil && !h.started })},
+	{name: "wipe-all-but", weight: 2, beside: true, targets: hostNames, do: onHost((*world).wipeAllBut),
 		when: ifHost(func(m *model, h *host) bool { return h.hasData() && m.count((*host).hasData) > 1 })},
 	{name: "copy-directory", weight: 3, targets: hostNames, do: onHost(func(w *world, h *host) { w.copyDirectories(h) }),
 		when: ifHost(func(m *model, h *host) bool { return h.hasData() && !h.hasCopy && m.size() > 2 })},
 	{name: "roll-back", weight: 40, targets: hostNames, do: onHost((*world).rollBack),
-		when: ifHost(func(m *model, h *host) bool {
-			return h.hasCopy && m.count(func(o *host) bool { return o != h && o.up() }) == m.size()-1
-		})},
+		when: ifHost(func(m *model, h *host) bool { return h.hasCopy && m.othersUp(h) })},
 	{name: "roll-back-all-but-paused", weight: 2, targets: hostNames, when: ifHost(allOfThreeUp),
 		do: onHost(func(w *world, h *host) { w.rollBackAllBut(h, true) })},
 	{name: "roll-back-all-but-stopped", weight: 3, targets: hostNames, when: ifHost(allOfThreeUp),
 		do: onHost(func(w *world, h *host) { w.rollBackAllBut(h, false) })},
-	{name: "damage", weight: 10, targets: partsOnHosts(), do: (*world).damage,
+	{name: "damage", weight: 10, targets: onHosts(maps.Keys(damageable)), do: (*world).damage,
 		when: func(m *model, target string) bool {
 			_, name, _ := strings.Cut(target, "@")
 			return m.mayDamage(m.host(name))
 		}},
 
+	// Clones.
+	{name: "clone", weight: 4, beside: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.cloneHosts(h) }), when: ifHost((*model).mayClone)},
+	{name: "clone-two", weight: 4, targets: hostNames, do: onHost(func(w *world, h *host) { w.cloneHosts(h, w.via(h)) }),
+		when: ifHost(func(m *model, h *host) bool { return m.mayClone(h) && m.size() > 1 })},
+	{name: "start-clones", weight: 15, do: func(w *world, _ string) { w.startClones(w.all(w.hasClone)...) },
+		when: func(m *model, _ string) bool { return m.quorum() && m.count(m.hasClone) > 0 }},
+	{name: "accept-copy", weight: 20, targets: hostNames, do: onHost((*world).acceptCopy),
+		when: ifHost(func(m *model, h *host) bool { return m.hasClone(h) && m.size() >= 3 && m.othersUp(h) })},
+	{name: "separate-clone", weight: 8, targets: hostNames, do: onHost((*world).separateClone),
+		when: ifHost(func(m *model, h *host) bool { return m.hasClone(h) && m.quorum() })},
+
+	// Addresses and discovery.
+	{name: "renumber", weight: 3, beside: true, targets: hostNames, do: onHost(func(w *world, h *host) { w.renumber(h) }),
+		when: ifHost(func(m *model, h *host) bool { return h.up() && m.quorum() })},
+	{name: "renumber-all", weight: 2, do: func(w *world, _ string) { w.renumber(w.all((*host).up)...) },
+		when: func(m *model, _ string) bool { return m.size() > 1 && m.allUp() }},
+	{name: "omit", weight: 10, targets: hostNames, do: onHost((*world).omit),
+		when: ifHost(func(m *model, h *host) bool { return m.autopilot && h.up() && m.size() > 1 && m.allUp() })},
+	{name: "list-other-cluster", weight: 10, do: (*world).listOtherCluster,
+		when: func(m *model, _ string) bool { return m.autopilot && m.allUp() && m.secret != "" }},
+	{name: "unlist-other-cluster", weight: 15, beside: true, repairs: true, do: (*world).unlistOtherCluster,
+		when: func(m *model, _ string) bool { return m.neighbor != nil }},
+
 	// Membership.
 	{name: "add", weight: 5, targets: hostNames, do: onHost((*world).add),
-		when: ifHost(func(m *model, h *host) bool { return !h.member && m.quorum() && (!m.autopilot || m.upgraded) })},
+		when: ifHost(func(m *model, h *host) bool { return !h.member && m.quorum() })},
 	{name: "remove", weight: 2, targets: hostNames, do: onHost((*world).remove), when: ifHost((*model).quorumWithout)},
 	{name: "readmit", weight: 10, targets: hostNames, do: onHost((*world).readmit),
 		when: ifHost(func(m *model, h *host) bool { return h.member && !h.hasData() && m.quorum() })},
@@ -79,24 +108,23 @@ var actions = []action{
 		when: func(m *model, _ string) bool { return m.size() == 0 }},
 	{name: "enable-autopilot", weight: 80, enables: true, do: (*world).enableAutopilot,
 		when: func(m *model, _ string) bool { return !m.autopilot && m.allUp() }},
-	{name: "return-wiped", weight: 12, targets: hostNames, do: onHost((*world).returnWiped), when: ifHost((*model).mayReturnWiped)},
+	{name: "return-wiped", weight: 12, beside: true, targets: hostNames, do: onHost((*world).returnWiped), when: ifHost((*model).mayReturnWiped)},
 	{name: "replace-host", weight: 12, targets: hostNames, do: onHost((*world).replaceHost),
 		when: ifHost(func(m *model, h *host) bool { return m.mayLose(h) && m.size() < len(m.hosts) })},
 	{name: "grow", weight: 12, targets: hostNames, do: onHost((*world).grow),
-		when: ifHost(func(m *model, h *host) bool { return m.autopilot && m.upgraded && !h.member && m.allUp() })},
+		when: ifHost(func(m *model, h *host) bool { return m.autopilot && !h.member && m.allUp() })},
 	{name: "shrink", weight: 6, targets: hostNames, do: onHost((*world).shrink), when: ifHost((*model).mayLose)},
 
 	// Certificates and users.
 	{name: "issue", weight: 4, mixed: true, targets: users, do: (*world).issueOnline, when: ifQuorum},
-	{name: "issue-offline", weight: 6, mixed: true, targets: usersOnHosts(), do: (*world).issueOffline,
+	{name: "issue-offline", weight: 6, mixed: true, targets: onHosts(slices.Values(users)), do: (*world).issueOffline,
 		when: func(m *model, target string) bool {
 			_, name, _ := strings.Cut(target, "@")
 			return m.host(name).data != blank
 		}},
 	{name: "renew", weight: 3, mixed: true, targets: users, do: (*world).renew, when: ifValidCert},
 	{name: "revoke", weight: 4, mixed: true, targets: users[:2], do: (*world).revoke, when: ifValidCert},
-	{name: "revoke-user", weight: 4, targets: users, do: (*world).revokeUser,
-		when: func(m *model, user string) bool { return ifValidCert(m, user) && (user != "root" || m.upgraded) }},
+	{name: "revoke-user", weight: 4, targets: users, do: (*world).revokeUser, when: ifValidCert},
 	{name: "delete-user", weight: 6, targets: users[:2], do: (*world).deleteUser, when: ifValidCert},
 	{name: "enable-auth", weight: 4, mixed: true, do: func(w *world, _ string) { w.ctl("", "auth", "enable"); w.auth = true },
 		when: func(m *model, _ string) bool { return m.quorum() && !m.auth }},
@@ -124,10 +152,15 @@ var actions = []action{
 		when: func(m *model, _ string) bool { return m.mayKeepCAs() && m.backup.recoveryKey != "" }},
 	{name: "restore-with-revocations", weight: 12, do: (*world).restoreWithRevocations,
 		when: func(m *model, _ string) bool { return m.backup != nil && !m.backup.diverged && m.quorum() }},
-	{name: "restore-from", weight: 3, do: (*world).restoreFrom,
-		when: func(m *model, _ string) bool { return m.allUp() && m.upgraded && m.secret != "" }},
+	{name: "restore-from", weight: 3, do: func(w *world, _ string) { w.restoreFrom(nil) },
+		when: func(m *model, _ string) bool { return m.mayRestoreFrom() }},
+	{name: "restore-from-with-standby", weight: 10, targets: hostNames, do: onHost((*world).restoreFrom),
+		when: ifHost(func(m *model, h *host) bool { return m.autopilot && !h.member && m.mayRestoreFrom() })},
 	{name: "recover", weight: 15, repairs: true, do: (*world).recoverQuorum,
-		when: func(m *model, _ string) bool { n := m.count((*host).hasData); return n > 0 && n <= m.size()/2 }},
+		when: func(m *model, _ string) bool { return m.mayRecover() }},
+	{name: "recover-without-flag", weight: 30, repairs: true, targets: []string{"pass", "skip"}, do: (*world).recoverWithoutFlag,
+		when: func(m *model, _ string) bool { return m.autopilot && m.mayRecover() }},
+	{name: "recover-outsider", weight: 15, targets: hostNames, do: onHost((*world).recoverOutsider), when: ifHost((*model).mayRecoverOutsider)},
 
 	// Versions.
 	{name: "upgrade", weight: 40, mixed: true, targets: hostNames, do: onHost((*world).switchBinary),
@@ -142,7 +175,7 @@ var actions = []action{
 
 // possible reports whether the model allows the action now.
 func (a *action) possible(m *model, target string) bool {
-	if m.size() == 0 && !strings.HasPrefix(a.name, "form") || m.mixed() && !a.mixed {
+	if m.size() == 0 && !strings.HasPrefix(a.name, "form") || m.mixed() && !a.mixed || m.neighbor != nil && !a.beside {
 		return false
 	}
 	return (a.targets == nil || slices.Contains(a.targets, target)) && a.when(m, target)
@@ -161,10 +194,11 @@ func allOfThreeUp(m *model, h *host) bool { return h.up() && m.size() >= 3 && m.
 func ifQuorum(m *model, _ string) bool       { return m.quorum() }
 func ifValidCert(m *model, user string) bool { return m.quorum() && m.validCert(user) != nil }
 
-func usersOnHosts() (targets []string) {
-	for _, user := range users {
+// onHosts returns a target of the form "part@host" for each part and host.
+func onHosts(parts iter.Seq[string]) (targets []string) {
+	for _, part := range slices.Sorted(parts) {
 		for _, name := range hostNames {
-			targets = append(targets, user+"@"+name)
+			targets = append(targets, part+"@"+name)
 		}
 	}
 	return targets

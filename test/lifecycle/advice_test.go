@@ -54,6 +54,39 @@ func adviceIn(output string) (advice string) {
 	return advice
 }
 
+// followDirectoryAdvice does what a member prints when it exits because it cannot use its data directory.
+func (w *world) followDirectoryAdvice(h *host) {
+	out := w.output(h)
+	h.started, h.data = false, stale
+	switch advice := adviceIn(out); {
+	case advice != "":
+		w.follow(h, advice)
+	case !strings.Contains(out, "another directory") && !strings.Contains(out, "empty data directory"):
+		fail(available, "%s exits without a remedy: %s", h.name, lastLines(out, 2))
+	case w.autopilot:
+		w.returnWiped(h)
+	default:
+		w.wipe(h)
+		w.followStartAdvice(h)
+	}
+}
+
+// moveAdvice matches the remedy of a host whose record is of another cluster, with the file to delete.
+var moveAdvice = regexp.MustCompile(`to move this host to that cluster instead, delete (\S+\.json)`)
+
+// followMoveAdvice waits until h has joined a cluster that it may not recognize as a successor of
+// its own. It deletes the record only if h says so.
+func (w *world) followMoveAdvice(h *host) {
+	w.eventually(available, func() error {
+		w.checkRunning()
+		if match := moveAdvice.FindStringSubmatch(w.output(h)); match != nil {
+			w.sh("rm %s", match[1])
+			return nil
+		}
+		return w.writers.client.Load().read(h)
+	})
+}
+
 func (w *world) followRecoverAdvice(h *host) { w.follow(h, w.recoverAdvice) }
 
 // follow does what a message says, and no more: it runs the commands up to the first one that lets

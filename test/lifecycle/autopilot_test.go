@@ -3,14 +3,11 @@
 package lifecycle_test
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 )
-
-// discoverScript is the command of --discovery-exec.
-const discoverScript = "./discover"
 
 func (w *world) formWithAutopilot(string) {
 	w.autopilot, w.clusterSize, w.target = true, 3, 3
@@ -37,24 +34,11 @@ func (w *world) peerFlags(h *host) []string {
 	if !w.autopilot {
 		return h.peers
 	}
-	flags := []string{"--autopilot", "--cluster-size", strconv.Itoa(w.clusterSize), "--discovery-exec", discoverScript}
+	flags := []string{"--autopilot", "--cluster-size", strconv.Itoa(w.clusterSize), "--discovery-exec", cmp.Or(h.script, discoverScript)}
 	if slices.Contains(h.peers, "--join-token-file") {
 		flags = append(flags, h.peers...)
 	}
 	return flags
-}
-
-// listMembers makes discovery list the members, except one that is about to be removed. Autopilot
-// would add that host again.
-func (w *world) listMembers(except *host) {
-	var addresses []string
-	for _, h := range w.all(func(h *host) bool { return h.member && h != except }) {
-		addresses = append(addresses, strings.TrimPrefix(h.peerURL, "https://"))
-	}
-	if list := strings.Join(addresses, " "); w.autopilot && list != w.listed {
-		w.listed = list
-		w.sh("echo 'echo %s' >%s.new; chmod +x %[2]s.new; mv %[2]s.new %[2]s", list, discoverScript)
-	}
 }
 
 func (w *world) resize(size int) {
@@ -63,8 +47,7 @@ func (w *world) resize(size int) {
 }
 
 func (m *model) mayReturnWiped(h *host) bool {
-	paused := !m.upgraded && m.size() > m.clusterSize
-	return m.autopilot && !paused && h.member && m.count(func(o *host) bool { return o != h && o.up() }) > m.size()/2
+	return m.autopilot && h.member && m.count(func(o *host) bool { return o != h && o.up() }) > m.size()/2
 }
 
 // returnWiped starts a member's host with an empty disk, and runs no membership command.
@@ -74,9 +57,7 @@ func (w *world) returnWiped(h *host) {
 }
 
 // mayLose reports whether h is the only member that autopilot could remove, once it is stopped.
-func (m *model) mayLose(h *host) bool {
-	return m.mayReturnWiped(h) && m.upgraded && m.count(func(o *host) bool { return o != h && o.up() }) == m.size()-1
-}
+func (m *model) mayLose(h *host) bool { return m.mayReturnWiped(h) && m.othersUp(h) }
 
 // terminate kills a member's host, and takes it out of discovery.
 func (w *world) terminate(h *host) {

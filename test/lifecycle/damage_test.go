@@ -5,15 +5,14 @@ package lifecycle_test
 import (
 	"bytes"
 	"errors"
-	"maps"
+	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"syscall"
 )
 
-// mayDamage reports whether the cluster has checksums, and a majority that can repair h.
-func (m *model) mayDamage(h *host) bool { return m.upgraded && m.size() >= 3 && m.allUp() && h.up() }
+// mayDamage reports whether the cluster has a majority that can repair h.
+func (m *model) mayDamage(h *host) bool { return m.size() >= 3 && m.allUp() && h.up() }
 
 // damage kills a member, flips bits in one of its files, and starts it again. The member must repair
 // itself, so the model does not change. The part is a key of damageable.
@@ -44,13 +43,51 @@ var damageable = map[string]struct{ file, text string }{
 	"certificate": {"pki/peer.pem", "MII"},
 }
 
-func partsOnHosts() (targets []string) {
-	for _, part := range slices.Sorted(maps.Keys(damageable)) {
-		for _, name := range hostNames {
-			targets = append(targets, part+"@"+name)
+// losable has the files that loseFile deletes, relative to the host's directory.
+var losable = map[string]string{
+	"record":    "etc/membership/*.json",
+	"host-key":  "etc/host.key",
+	"formation": "data/formation.json",
+	"identity":  "data/member/identity.json",
+	"claims":    "data/member/claims.json",
+	"database":  "data/member/snap/db",
+}
+
+func (m *model) mayLoseFile(target string) bool {
+	part, name, _ := strings.Cut(target, "@")
+	return m.mayDamage(m.host(name)) && (part != "formation" || m.autopilot)
+}
+
+// loseFile kills a member, deletes one of its files, and starts it again. Without its identity it
+// may exit with a remedy. Otherwise it must serve again without an operator.
+func (w *world) loseFile(target string) {
+	part, name, _ := strings.Cut(target, "@")
+	h := w.host(name)
+	w.halt(syscall.SIGKILL, h)
+	w.sh("rm -f %s/%s %s/member/repairs.json", h.name, losable[part], h.dataDir())
+	w.start(h)
+	switch part {
+	case "host-key":
+		h.key = w.newID()
+		w.settle()
+		w.newAdmin(h) // succeeds once the new key decrypts the CA keys
+	case "identity":
+		w.eventually(available, func() error {
+			if !h.hasExited() && !ready(h, requestTimeout) {
+				return fmt.Errorf("%s neither serves nor exits", h.name)
+			}
+			return nil
+		})
+		if h.hasExited() {
+			w.followDirectoryAdvice(h)
 		}
 	}
-	return targets
+}
+
+// loseRecord deletes the record of a stopped host. If it also loses its data, it cannot know its cluster.
+func (w *world) loseRecord(h *host) {
+	w.sh("rm %s", h.recordFile())
+	h.record = nil
 }
 
 // flipEach flips a bit in every occurrence of text, in place.

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 )
 
@@ -22,7 +23,7 @@ var (
 func (w *world) backUp(string) {
 	b := &backup{cluster: w.cluster.clone(), file: fmt.Sprint("backup", w.newID(), ".db"), writes: w.writers.acknowledged(), evictions: w.evictions}
 	for _, h := range w.all((*host).isMember) {
-		b.machines = append(b.machines, h.machine)
+		b.keys = append(b.keys, h.key)
 	}
 	w.ctl("", "snapshot", "save", b.file)
 	w.backup = b
@@ -33,7 +34,7 @@ func (m *model) mayKeepCAs() bool { return m.backup != nil && m.backup.evictions
 
 // backupHosts returns the hosts whose host keys open the backup.
 func (m *model) backupHosts() []*host {
-	return m.all(func(h *host) bool { return slices.Contains(m.backup.machines, h.machine) })
+	return m.all(func(h *host) bool { return slices.Contains(m.backup.keys, h.key) })
 }
 
 // firstHosts returns the given number of hosts, and gives them the secret.
@@ -101,6 +102,7 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 	}
 	w.writers.reset(func([]write) []write { return w.backup.writes })
 	w.recoverAdvice, w.backup.diverged = "", true
+	w.restoredOn(hosts)
 	for _, h := range hosts {
 		out = w.run("", append([]string{"snapshot", "restore", w.backup.file, "--name", h.name, "--data-dir", h.dataDir(),
 			"--initial-cluster", initialCluster(hosts), "--initial-advertise-peer-urls", h.peerURL}, flags...)...)
@@ -111,14 +113,65 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 	return out
 }
 
-// recoverQuorum runs recover on the survivors in turn: it refuses on all but the newest.
+func (m *model) mayRecover() bool {
+	n := m.count((*host).hasData)
+	return n > 0 && n <= m.size()/2
+}
+
+func (w *world) recoverArgs(h *host) []string {
+	return append([]string{"recover", "--yes", "--data-dir", h.dataDir()}, w.secretFlag(h)...)
+}
+
+// discoveryFlags has the flags that recover accepts from a member with --discovery-exec.
+var discoveryFlags = map[string][]string{"pass": {"--discovery-exec", discoverScript}, "skip": {"--skip-discovery"}}
+
 func (w *world) recoverQuorum(string) {
+	if w.autopilot {
+		w.recoverWith(discoveryFlags["pass"])
+	} else {
+		w.recoverWith(nil)
+	}
+}
+
+// recoverWithoutFlag forgets the discovery flag, and then follows one of the two printed remedies.
+func (w *world) recoverWithoutFlag(remedy string) {
+	w.halt(syscall.SIGTERM, w.hosts...)
+	for _, h := range w.all((*host).hasData) {
+		if out := w.refusedRecovery(h); !strings.Contains(out, discoveryFlags[remedy][0]) {
+			fail(available, "recover does not mention %s:\n%s", discoveryFlags[remedy][0], out)
+		}
+	}
+	w.recoverWith(discoveryFlags[remedy])
+}
+
+// mayRecoverOutsider reports whether h is a stopped former member that can ask the running cluster.
+func (m *model) mayRecoverOutsider(h *host) bool {
+	return h.discovers && !h.member && h.data == stale && !h.started && h.knows.ca == m.ca && m.quorum()
+}
+
+// recoverOutsider tries to recover a former member beside the running cluster.
+func (w *world) recoverOutsider(h *host) {
+	w.refusedRecovery(h)
+	w.refusedRecovery(h, discoveryFlags["pass"]...)
+}
+
+// refusedRecovery returns the output of a recover that must fail.
+func (w *world) refusedRecovery(h *host, flags ...string) string {
+	out, err := w.try(append(w.recoverArgs(h), flags...)...)
+	if err == nil {
+		fail(oneCluster, "recover on %s does not refuse, although the cluster may run on other hosts:\n%s", h.name, out)
+	}
+	return out
+}
+
+// recoverWith runs recover on the survivors in turn: it refuses on all but the newest.
+func (w *world) recoverWith(flags []string) {
 	w.halt(syscall.SIGTERM, w.hosts...)
 	survivors := w.all((*host).hasData)
 	slices.SortStableFunc(survivors, func(a, b *host) int { return cmp.Compare(b.knows.step, a.knows.step) })
 	var refusals error
 	for _, h := range survivors {
-		args := append([]string{"recover", "--yes", "--data-dir", h.dataDir()}, w.secretFlag(h)...)
+		args := append(w.recoverArgs(h), flags...)
 		for _, other := range survivors {
 			if other != h {
 				args = append(args, "--survivor", other.dataDir())

@@ -3,6 +3,7 @@
 package lifecycle_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -10,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 )
 
 const usersFile = `version: 1
@@ -28,6 +28,9 @@ func (w *world) form(kind string) {
 	founders := w.hosts[:3]
 	if kind == "1" {
 		founders = w.hosts[:1]
+	}
+	for _, h := range w.hosts {
+		h.addresses = newAddresses()
 	}
 	w.sh("mkdir -p %s/etc", strings.Join(hostNames, "/etc "))
 	for _, h := range founders {
@@ -58,7 +61,7 @@ func (w *world) giveSecret(h *host, file string) { w.sh("cp -p %s %s", file, h.s
 func initialCluster(hosts []*host) string {
 	var list []string
 	for _, h := range hosts {
-		list = append(list, h.name+"="+h.peerURL)
+		list = append(list, cmp.Or(h.memberName, h.name)+"="+h.peerURL)
 	}
 	return strings.Join(list, ",")
 }
@@ -67,26 +70,12 @@ func (h *host) plan(members []*host, state string) {
 	h.planned, h.peers = members, []string{"--initial-cluster", initialCluster(members), "--initial-cluster-state", state}
 }
 
-// startOutsiders starts hosts that must not serve, with their usual command lines. They keep
-// running, so later steps check them again.
-func (w *world) startOutsiders(hosts ...*host) {
-	for _, h := range hosts {
-		if w.mayStart(h) {
-			w.start(h)
-		}
-	}
-	runs := func(h *host) bool { return !h.hasExited() }
-	for end := time.Now().Add(3 * time.Second); slices.ContainsFunc(hosts, runs) && time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
-		w.checkOutsiders()
-	}
-}
-
 func (w *world) wipe(h *host) {
 	w.halt(syscall.SIGKILL, h)
 	if w.exists(h.dataDir()) {
 		w.sh("rm -r %s", h.dataDir())
 	}
-	h.data, h.hasCopy = blank, false
+	h.data, h.hasCopy, h.clone = blank, false, nil
 }
 
 func (w *world) wipeAllBut(survivor *host) {
@@ -99,7 +88,18 @@ func (w *world) wipeAllBut(survivor *host) {
 func (w *world) replaceMachine(h *host) {
 	w.wipe(h)
 	w.sh("rm -r %s; mkdir -p %[1]s/etc", h.name)
-	h.machine, h.planned, h.peers = w.newID(), nil, nil
+	h.former = append(h.former, h.machine)
+	h.machine, h.key, h.record, h.planned, h.peers = w.newID(), w.newID(), nil, nil, nil
+}
+
+// wipeHost reinstalls a host with the same flags, and the current secret if there is one.
+func (w *world) wipeHost(h *host) {
+	planned, peers := h.planned, h.peers
+	w.replaceMachine(h)
+	if w.secret != "" && planned != nil {
+		w.giveSecret(h, w.secret)
+		h.planned, h.peers = planned, peers
+	}
 }
 
 // copyDirectories takes what a snapshot of the hosts' virtual machines would contain.
@@ -198,7 +198,9 @@ func (w *world) switchBinary(h *host) {
 }
 
 // memberID returns the ID of the member at the peer URL of h, in hex.
-func (w *world) memberID(h *host) (id string) {
+func (w *world) memberID(h *host) string { return w.memberIDAt(w.via(h), h) }
+
+func (w *world) memberIDAt(via, h *host) (id string) {
 	w.eventually(available, func() error {
 		var list struct {
 			Members []struct {
@@ -206,7 +208,7 @@ func (w *world) memberID(h *host) (id string) {
 				PeerURLs []string
 			}
 		}
-		err := w.writers.client.Load().call(w.via(h), "cluster/member/list", struct{}{}, &list)
+		err := w.writers.client.Load().call(via, "cluster/member/list", struct{}{}, &list)
 		for _, m := range list.Members {
 			if slices.Contains(m.PeerURLs, h.peerURL) {
 				id = strconv.FormatUint(m.ID, 16)
@@ -262,6 +264,9 @@ func (w *world) join(h *host, printedFlags bool) {
 		w.resize(w.size())
 	}
 	w.start(h)
+	if w.autopilot && h.record != nil && h.record.family != w.family {
+		w.followMoveAdvice(h)
+	}
 }
 
 func (w *world) remove(h *host) {

@@ -5,8 +5,10 @@ package lifecycle_test
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -19,6 +21,9 @@ const (
 	validWorks invariant = "a valid certificate works"
 	available  invariant = "the documented commands succeed and bring the cluster back"
 	honest     invariant = "doctor and /readyz fail while clients cannot work"
+	ownCluster invariant = "no host changes its cluster"
+	copyStops  invariant = "a copy of a member stops, and says what to do"
+	reported   invariant = "status reports what is wrong with discovery"
 	testError  invariant = "the test itself works"
 )
 
@@ -39,12 +44,13 @@ func (w *world) check() {
 		w.checkWrites()
 		w.checkCertificates()
 		for _, h := range w.all((*host).up) {
-			h.knows = w.cluster.clone()
+			h.knows, h.record = w.cluster.clone(), &record{w.family, w.all((*host).isMember)}
 		}
 	} else {
 		w.checkHealthReports()
 	}
 	w.checkOutsiders()
+	w.checkNeighbor()
 }
 
 // await waits until try succeeds for every member that is up.
@@ -81,8 +87,19 @@ func (w *world) settle() {
 	w.await(w.writers.put)
 	w.await(func(h *host) error {
 		id, err := w.allVote(c, h)
-		return errors.Join(err, w.levelRaised(c, h), hasCurrentKeys(c, h, id))
+		return errors.Join(err, w.levelRaised(c, h), hasCurrentKeys(c, h, id), w.hasRecord(h))
 	})
+}
+
+// hasRecord returns an error unless h has recorded the addresses of the other members.
+func (w *world) hasRecord(h *host) error {
+	text, err := os.ReadFile(w.path(h.recordFile()))
+	for _, o := range w.all((*host).isMember) {
+		if err == nil && o != h && !strings.Contains(string(text), o.peerURL) {
+			err = fmt.Errorf("%s lacks %s at %s: %s", h.recordFile(), o.name, o.peerURL, text)
+		}
+	}
+	return err
 }
 
 // allVote returns an error unless h knows that all members are voters. It returns the ID of h.

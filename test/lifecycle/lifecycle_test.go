@@ -40,6 +40,22 @@ var regressions = map[string]string{
 	"blankHosts":      "form 3; rotate-secret; wipe-all-but m3; start-outsiders",
 	"lateCertificate": "form 3; stop m3; issue-offline alice@m3; revoke-user alice; start m3",
 	"recoverAdvice":   "form 1; add m2; wipe m1; recover; follow-recover-advice m1",
+	"clones":          "form 3; clone-two m1; stop m1; start-clones; accept-copy m1",
+}
+
+// longRegressions run before the random sequences of a run that begins with the first seed.
+var longRegressions = map[string]string{
+	"clonesWithAutopilot":    "form-with-autopilot; clone-two m1; stop m1; start-clones; start m1; start-clones; separate-clone m1",
+	"forgottenFlag":          "form-with-autopilot; replace-host m3; replace-host m2; recover-outsider m2; wipe-all-but m1; recover-without-flag pass; grow m2",
+	"lostFiles":              "form 3; lose-file record@m1; lose-file host-key@m2; lose-file claims@m3; lose-file database@m1; lose-file identity@m2",
+	"lostFilesWithAutopilot": "form-with-autopilot; lose-file formation@m1; forget-secret; lose-file host-key@m2; lose-file identity@m3",
+	"omittedVoter":           "form-with-autopilot; omit m3",
+	"otherCluster":           "form-with-autopilot; list-other-cluster; return-wiped m1; wipe-all-but m3; stop m3; start-outsiders; watch-outsiders; unlist-other-cluster; recover-without-flag skip",
+	"renumbered":             "form 3; renumber m1; renumber-all; enable-autopilot; renumber m2; renumber-all",
+	"restoreWithStandby":     "form-with-autopilot; restore-from-with-standby m4",
+	"restoredElsewhere":      "form-with-autopilot; back-up; wipe-host m1; restore 1; grow m2",
+	"survivorReboots":        "form-with-autopilot; grow m4; stop m3; wipe m1; wipe m2; wipe-host m4; start-outsiders; watch-outsiders; start m3; recover",
+	"wipedFounder":           "form 1; add m2; stop m2; wipe m1; start-outsider m1; watch-outsiders; start m2; recover",
 }
 
 func newSetup(t *testing.T) setup {
@@ -77,6 +93,15 @@ func TestLifecycle(t *testing.T) {
 	if *sequences == 0 && !testing.Short() {
 		for name, text := range regressions {
 			running.Go(func() { t.Run(name, func(t *testing.T) { testReplay(t, s, text) }) })
+		}
+	}
+	if *sequences > 0 && *first == 1 {
+		for name, text := range longRegressions {
+			slots <- struct{}{}
+			running.Go(func() {
+				defer func() { <-slots }()
+				t.Run(name, func(t *testing.T) { testReplay(t, s, text) })
+			})
 		}
 	}
 	for i, seed := range seeds {

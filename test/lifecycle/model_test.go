@@ -16,11 +16,13 @@ type model struct {
 	recoverAdvice string  // what the last recover printed, until the next restore
 	evictions     int     // a restore does not undo these: the hosts are still stolen
 	lastID        int
+	family        int // identifies the cluster, and the successors that hosts recognize as such
 
-	// With autopilot, discovery lists the members and no other host.
+	// With autopilot, discovery lists the members, and the neighbor if there is one.
 	autopilot   bool
-	clusterSize int // --cluster-size
-	target      int // the target size, which is never below the number of members
+	neighbor    *host // the only member of another cluster with the same secret
+	clusterSize int   // --cluster-size
+	target      int   // the target size, which is never below the number of members
 }
 
 // cluster is the replicated state, apart from keys and members. A restore or a recovery replaces it
@@ -70,20 +72,31 @@ const (
 	stale            // of a removed member, of a replaced cluster, or diverged
 )
 
-// host is a machine with a fixed name and fixed addresses.
+// host is a machine with a fixed name.
 type host struct {
-	name     string
-	machine  int // changes when the machine is replaced, which loses its host key
-	member   bool
-	data     dataState
-	started  bool     // and not stopped; a host that is not a member can have exited
-	previous bool     // runs the previous release
-	planned  []*host  // its --initial-cluster
-	peers    []string // the flags by which it finds its cluster; nil if it was never configured
-	knows    cluster  // the state when it last served
-	hasCopy  bool     // of its data directory, taken since the last membership change
+	name      string
+	machine   int   // changes when the machine is replaced
+	former    []int // the machines that had this name before
+	key       int   // changes when the host key is lost, alone or with the machine
+	member    bool
+	data      dataState
+	started   bool     // and not stopped; a host that is not a member can have exited
+	previous  bool     // runs the previous release
+	planned   []*host  // its --initial-cluster
+	peers     []string // the flags by which it finds its cluster; nil if it was never configured
+	knows     cluster  // the state when it last served
+	hasCopy   bool     // of its data directory, taken since the last membership change
+	clone     *host    // a stopped copy of the whole host, rejected since the last membership change
+	record    *record  // nil if it has never served, or has lost the file
+	discovers bool     // its last start was with --discovery-exec
 
 	runtime
+}
+
+// record is what a host remembers of its cluster, outside the data directory.
+type record struct {
+	family  int
+	members []*host
 }
 
 func (h *host) up() bool       { return h.member && h.data == intact && h.started }
@@ -96,7 +109,7 @@ type backup struct {
 	cluster
 	file      string
 	writes    []write // acknowledged before it was taken
-	machines  []int   // of the members
+	keys      []int   // the members' host keys
 	evictions int
 	diverged  bool // the cluster was restored or recovered since, so it may lack what the backup has
 }
@@ -115,6 +128,16 @@ func (m *model) size() int                     { return m.count((*host).isMember
 func (m *model) quorum() bool                  { return m.count((*host).up) > m.size()/2 }
 func (m *model) allUp() bool                   { return m.count((*host).up) == m.size() }
 
+// othersUp reports whether all members except h are up.
+func (m *model) othersUp(h *host) bool {
+	return m.count(func(o *host) bool { return o != h && o.up() }) == m.size()-1
+}
+
+// mayWipe reports whether the cluster can be brought back without the data of h.
+func (m *model) mayWipe(h *host) bool {
+	return h.hasData() && (m.count((*host).hasData) > 1 || m.backup != nil)
+}
+
 // mixed reports whether a member runs the previous release.
 func (m *model) mixed() bool { return m.count(func(h *host) bool { return h.previous }) > 0 }
 
@@ -124,34 +147,12 @@ func (m *model) quorumWithout(h *host) bool {
 	return h.member && m.quorum() && others > (m.size()-1)/2
 }
 
-// mayStart reports whether the documentation promises that starting h creates no second cluster.
-func (m *model) mayStart(h *host) bool {
-	switch {
-	case h.started || h.peers == nil:
-		return false
-	case m.autopilot && h.member && !m.staysOutside():
-		return false
-	case h.data == stale: // two of these could form a quorum of their old cluster
-		return m.count(func(o *host) bool { return o.started && o.data == stale }) == 0
-	case h.data == blank: // all planned members together may found a cluster
-		return h.planned == nil || slices.ContainsFunc(h.planned, func(o *host) bool { return o != h && (!o.started || o.data != blank) })
-	}
-	return true
-}
-
-// staysOutside reports whether another member without its data can start, and neither be readmitted
-// by autopilot nor found a cluster.
-func (m *model) staysOutside() bool {
-	return m.count((*host).hasData) <= m.size()/2 && m.count(func(h *host) bool { return h.member && h.outsider() })+1 < m.clusterSize
-}
-
-func (m *model) mayStartOutsider(h *host) bool { return !h.hasData() && m.mayStart(h) }
-
 // membershipChanged forgets the copies of data directories. Members that are rolled back across a
-// membership change can form a quorum of the old configuration, which no Raft prevents.
+// membership change can form a quorum of the old configuration, which no Raft prevents. A clone
+// may no longer find a member that knows of its rejection.
 func (m *model) membershipChanged() {
 	for _, h := range m.hosts {
-		h.hasCopy = false
+		h.hasCopy, h.clone = false, nil
 	}
 }
 
@@ -182,7 +183,7 @@ func (m *model) issuedOffline(c *cert, h *host) {
 		c.ca = m.ca
 	}
 	m.certs = append(m.certs, c)
-	m.recorded[c] = serving && m.upgraded
+	m.recorded[c] = serving
 	switch {
 	case m.evicted[h.machine]:
 		m.cluster.certs[c] = revoked
@@ -200,10 +201,20 @@ func (m *model) issuedOnline(c *cert, h *host, requester *cert) {
 
 func (m *model) evict(h *host) {
 	m.mark(suspect, func(c *cert) bool { return !m.recorded[c] && m.cluster.certs[c] != orphaned })
+	m.mark(suspect, func(c *cert) bool { // an eviction also goes by name and member ID
+		return m.cluster.certs[c] != orphaned && slices.ContainsFunc(c.origins, func(o int) bool { return slices.Contains(h.former, o) })
+	})
 	m.mark(revoked, func(c *cert) bool { return m.recorded[c] && slices.Contains(c.origins, h.machine) })
 	m.evicted[h.machine], m.secret = true, ""
 	m.ca, m.oldCAs = m.newID(), true
 	m.evictions++
+}
+
+// restoredOn starts a new family, unless the records of the hosts make the restored cluster a successor.
+func (m *model) restoredOn(hosts []*host) {
+	if slices.ContainsFunc(hosts, func(h *host) bool { return h.record == nil || h.record.family != m.family }) {
+		m.family = m.newID()
+	}
 }
 
 // rewind returns to an earlier state with the same CAs. Later revocations still hold, unless the

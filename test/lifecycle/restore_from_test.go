@@ -14,9 +14,11 @@ import (
 // restorable matches the newest revision in the output of a dry run, if continuous backup has begun.
 var restorable = regexp.MustCompile(`(?s)Target: [^\n]*\(revision (\d+)\).*revision is raised`)
 
+func (m *model) mayRestoreFrom() bool { return m.allUp() && m.upgraded && m.secret != "" }
+
 // restoreFrom turns on continuous backup, destroys all disks, and restores with one command per host.
-// Certificates, revocations and users stay as they are.
-func (w *world) restoreFrom(string) {
+// Certificates, revocations and users stay as they are. The standby may be nil.
+func (w *world) restoreFrom(standby *host) {
 	hosts, dir := w.all((*host).up), fmt.Sprint("continuous", w.newID())
 	location := "file://" + w.path(dir) + "?shared=true"
 	w.sh("mkdir %s", dir)
@@ -25,6 +27,11 @@ func (w *world) restoreFrom(string) {
 		w.start(h, "--backup-to", location, "--backup-continuous", "--backup-max-loss", "1s")
 	}
 	w.awaitRestorable(dir, 1)
+	voters := len(hosts)
+	if standby != nil {
+		w.startStandby(standby)
+		hosts = append(hosts, standby)
+	}
 	w.await(w.writers.put)
 	w.ctl("", "snapshot", "take")
 	w.await(w.writers.put)
@@ -42,7 +49,8 @@ func (w *world) restoreFrom(string) {
 	if w.recoverAdvice = ""; w.backup != nil {
 		w.backup.diverged = true
 	}
-	w.clusterSize = len(hosts)
+	w.clusterSize = voters
+	w.restoredOn(hosts)
 	w.seedTarget()
 	for _, h := range hosts {
 		w.giveSecret(h, w.secret)
@@ -50,6 +58,22 @@ func (w *world) restoreFrom(string) {
 		h.plan(hosts, "new")
 		w.start(h, "--restore-from", location)
 	}
+	if standby != nil { // any of the hosts can be the standby now, and the model has only voters
+		w.await(w.writers.put)
+		w.resize(w.size())
+	}
+}
+
+// startStandby starts one host more than the target size, and waits until it serves as a learner.
+func (w *world) startStandby(h *host) {
+	w.resize(w.size())
+	w.replaceMachine(h)
+	w.giveSecret(h, w.secret)
+	h.member, h.data = true, intact
+	w.start(h)
+	w.await(w.writers.put)
+	h.record = &record{w.family, w.all((*host).isMember)}
+	w.await(w.hasRecord)
 }
 
 // awaitRestorable waits until the backups have a revision, and returns their newest.

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/conclave-kv/conclave/internal/testports"
 )
 
 type step struct {
@@ -93,21 +91,17 @@ type result struct {
 
 // play runs a sequence in a new world, and checks the invariants after every step.
 func play(s setup, next source) (r result) {
-	ports, err := testports.Find(3 * len(hostNames))
-	if err != nil {
-		return result{violation: &violation{testError, err.Error()}}
-	}
 	dir, err := os.MkdirTemp("", "lifecycle-")
 	if err != nil {
 		return result{violation: &violation{testError, err.Error()}}
 	}
-	w := newWorld(s, dir, ports)
+	w := newWorld(s, dir)
 	defer func() {
 		p := recover()
 		w.close()
 		r.transcript = w.transcript
 		if r.violation, _ = p.(*violation); r.violation != nil {
-			for _, h := range w.hosts {
+			for _, h := range slices.Concat(w.hosts, w.extras) {
 				if out := w.output(h); out != "" {
 					r.logs += fmt.Sprintf("%s:\n%s\n", h.name, lastLines(out, 4))
 				}

@@ -4,6 +4,7 @@ package lifecycle_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testports"
 )
 
 // world is one sequence's hosts and clients, with the model of them. Commands run in dir, and name
@@ -20,11 +23,13 @@ import (
 type world struct {
 	model
 	setup
-	dir        string
-	admin      *cert // the operator's certificate
-	writers    writers
-	transcript []string
-	listed     string // the answer of discovery
+	dir           string
+	admin         *cert // the operator's certificate
+	writers       writers
+	transcript    []string
+	listed        string  // the answer of discovery
+	extras        []*host // clones and neighbors
+	neighborAdmin *cert
 }
 
 // setup is what all sequences of a test share.
@@ -35,12 +40,23 @@ type setup struct {
 
 // runtime is the part of a host that is not in the model.
 type runtime struct {
-	peerURL, clientURL, metricsURL string
-	process                        *os.Process
-	exited                         chan struct{}
-	logStart                       int // where the output of the last start begins in the log
+	addresses
+	memberName string // --name, if it is not the host's name
+	script     string // --discovery-exec, if it is not the cluster's
+	process    *os.Process
+	exited     chan struct{}
+	logStart   int // where the output of the last start begins in the log
 }
 
+type addresses struct{ peerURL, clientURL, metricsURL string }
+
+func newAddresses() addresses {
+	p, err := testports.Find(3)
+	must(err)
+	return addresses{"https://127.0.0.1:" + p[0], "https://127.0.0.1:" + p[1], "http://127.0.0.1:" + p[2]}
+}
+
+func (h *host) recordFile() string { return h.name + "/etc/membership/" + h.name + ".json" }
 func (h *host) dataDir() string    { return h.name + "/data" }
 func (h *host) secretFile() string { return h.name + "/etc/cluster.secret" }
 func (h *host) hostKey() string    { return h.name + "/etc/host.key" }
@@ -54,20 +70,24 @@ func (h *host) hasExited() bool {
 	}
 }
 
-func newWorld(s setup, dir string, ports []string) *world {
+func newWorld(s setup, dir string) *world {
 	w := &world{setup: s, dir: dir}
 	w.cluster = cluster{certs: map[*cert]validity{}, recorded: map[*cert]bool{}, everRevoked: map[string]bool{}, evicted: map[int]bool{}}
-	for i, name := range hostNames {
-		p := ports[3*i:]
-		w.hosts = append(w.hosts, &host{name: name, machine: w.newID(), runtime: runtime{
-			peerURL: "https://127.0.0.1:" + p[0], clientURL: "https://127.0.0.1:" + p[1], metricsURL: "http://127.0.0.1:" + p[2],
-		}})
+	for _, name := range hostNames {
+		w.hosts = append(w.hosts, &host{name: name, machine: w.newID(), key: w.newID()})
 	}
 	return w
 }
 
+// newExtra returns a host that the cluster must never admit.
+func (w *world) newExtra(kind string) *host {
+	h := &host{name: fmt.Sprint(kind, w.newID()), runtime: runtime{addresses: newAddresses()}}
+	w.extras = append(w.extras, h)
+	return h
+}
+
 func (w *world) close() {
-	for _, h := range w.hosts {
+	for _, h := range slices.Concat(w.hosts, w.extras) {
 		if !h.hasExited() {
 			h.process.Kill()
 			<-h.exited
@@ -192,7 +212,7 @@ func (m *model) via(not *host) *host {
 
 func (w *world) serverFlags(h *host) []string {
 	flags := []string{
-		"--name", h.name, "--data-dir", h.dataDir(), "--host-key-file", h.hostKey(),
+		"--name", cmp.Or(h.memberName, h.name), "--data-dir", h.dataDir(), "--host-key-file", h.hostKey(),
 		"--listen-peer-urls", h.peerURL, "--initial-advertise-peer-urls", h.peerURL,
 		"--listen-client-urls", h.clientURL, "--advertise-client-urls", h.clientURL, "--listen-metrics-urls", h.metricsURL,
 		// The strict check would delay most membership changes by five seconds. The preconditions
@@ -224,6 +244,7 @@ func (w *world) start(h *host, extra ...string) {
 	must(cmd.Start())
 	exited := make(chan struct{})
 	h.process, h.exited, h.logStart, h.started = cmd.Process, exited, int(info.Size()), true
+	h.discovers = w.autopilot
 	go func() {
 		cmd.Wait()
 		close(exited)

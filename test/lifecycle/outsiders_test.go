@@ -1,0 +1,68 @@
+//go:build linux
+
+package lifecycle_test
+
+import (
+	"slices"
+	"time"
+)
+
+// longerThanSilence exceeds the ten seconds for which hosts without a record wait for silent ones.
+const longerThanSilence = 13 * time.Second
+
+// waiting reports whether h was started without data.
+func (h *host) waiting() bool { return h.started && h.data == blank }
+
+func (m *model) mayStartOutsider(h *host) bool { return !h.hasData() && m.mayStart(h) }
+
+// mayStart reports whether the documentation promises that starting h creates no second cluster.
+func (m *model) mayStart(h *host) bool {
+	switch {
+	case h.started || h.peers == nil, m.neighbor != nil && !h.member:
+		return false
+	case m.autopilot && h.member && m.count((*host).hasData) > m.size()/2: // autopilot would readmit it
+		return false
+	case h.data == stale: // two of these could form a quorum of their old cluster
+		return m.count(func(o *host) bool { return o.started && o.data == stale }) == 0
+	}
+	empty := m.all(func(o *host) bool { return o == h || o.waiting() })
+	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFound(o, empty) })
+}
+
+// mayFound reports whether h may found a cluster while the empty hosts run. A host with a record
+// needs all hosts that it lists or has recorded to be among them. Others only need enough of their kind.
+func (m *model) mayFound(h *host, empty []*host) bool {
+	listed, founders := h.planned, len(h.planned)/2+1
+	switch {
+	case m.autopilot && !h.member: // discovery does not list it
+		return false
+	case m.autopilot:
+		listed, founders = m.all((*host).isMember), m.clusterSize
+	case !slices.Contains(h.peers, "new"):
+		return false
+	}
+	absent := func(o *host) bool { return !slices.Contains(empty, o) }
+	if h.record != nil {
+		return !slices.ContainsFunc(slices.Concat(listed, h.record.members), absent)
+	}
+	return m.count(func(o *host) bool { return o.record == nil && !absent(o) && slices.Contains(listed, o) }) >= founders
+}
+
+// startOutsiders starts hosts that must not serve, with their usual command lines. They keep
+// running, so later steps check them again.
+func (w *world) startOutsiders(hosts ...*host) {
+	for _, h := range hosts {
+		if w.mayStart(h) {
+			w.start(h)
+		}
+	}
+	w.watchOutsiders(3*time.Second, hosts...)
+}
+
+// watchOutsiders checks that no outsider serves, for some time or until the hosts have exited.
+func (w *world) watchOutsiders(limit time.Duration, hosts ...*host) {
+	runs := func(h *host) bool { return !h.hasExited() }
+	for end := time.Now().Add(limit); slices.ContainsFunc(hosts, runs) && time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
+		w.checkOutsiders()
+	}
+}
