@@ -9,23 +9,29 @@
 //  4. If the documented prerequisites exist, the documented commands and the printed remedies
 //     succeed, and the cluster serves.
 //  5. Neither doctor nor /readyz reports success while clients cannot work.
+//  6. No host changes its cluster, and status names another cluster or a missing voter in discovery.
+//  7. A clone of a member exits with its remedies, also after it or the original restarts.
 //
 // A sequence that violates an invariant is shrunk, and printed both as steps for -replay and as
 // shell commands.
 //
-//	go test ./test/lifecycle                               a few fixed seeds
-//	make soak T=lifecycle                                  300 sequences
+//	go test ./test/lifecycle                               short regression sequences and a fixed seed
+//	make soak T=lifecycle                                  long regression sequences and 300 seeds
 //	go test ./test/lifecycle -v -sequences 1 -first 17     one seed
+//	go test ./test/lifecycle -v -sequences 1 -run /wiped   long regression sequences by name
 //	go test ./test/lifecycle -v -replay 'form 3; wipe m2; readmit m2'
 //
-// Seeds that are multiples of 3 use --autopilot, from the beginning or after an upgrade.
+// Seeds that are multiples of 3 use --autopilot, from the beginning or after an upgrade. Only they
+// have discovery, so only they omit a voter from it or list another cluster.
 //
 // A seed determines the steps, but not the timing of the processes, so a failure that depends on a
 // race can need several runs. CONCLAVE_BINARY selects the binary under test.
 //
 // To add an operator action, add an entry to the table in actions_test.go: its targets, its
 // precondition, and a function that runs the commands and updates the model. The model is in
-// model_test.go, and the invariants are in invariants_test.go.
+// model_test.go, and the invariants are in invariants_test.go. outsiders_test.go says which hosts
+// may start without their data. Choose a weight with which the action runs at least once in 15
+// sequences, because make soak requires that.
 //
 // The package has only tests, and they run only on Linux. It knows the product by its commands and
 // its HTTP API. Each sequence owns its processes, and one writing goroutine per host.

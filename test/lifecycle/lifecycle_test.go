@@ -29,7 +29,7 @@ var (
 	keep       = flag.Bool("keep", false, "keep the files of failed sequences")
 )
 
-var fixedSeeds = []uint64{1, 2}
+var fixedSeeds = []uint64{2}
 
 // regressions are sequences that once failed, or that cover a feature. Unlike seeds, they stay the same
 // when an action is added.
@@ -75,9 +75,6 @@ func TestLifecycle(t *testing.T) {
 	if *replayText != "" {
 		testReplay(t, s, *replayText)
 		return
-	}
-	if testing.Short() {
-		seeds = seeds[:1]
 	}
 	if *sequences > 0 {
 		seeds = nil

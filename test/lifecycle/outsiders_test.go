@@ -22,10 +22,11 @@ func (m *model) mayStart(h *host) bool {
 		return false
 	case m.autopilot && h.member && m.count((*host).hasData) > m.size()/2: // autopilot would readmit it
 		return false
-	case h.data == stale: // two of these could form a quorum of their old cluster
-		return m.count(func(o *host) bool { return o.started && o.data == stale }) == 0
+	case h.data == stale && m.count(func(o *host) bool { return o.started && o.data == stale }) > 0:
+		return false // two of these could form a quorum of their old cluster
 	}
-	empty := m.all(func(o *host) bool { return o == h || o.waiting() })
+	// With autopilot, a removed member responds as a host without data.
+	empty := m.all(func(o *host) bool { return (o == h || o.started) && (o.data == blank || m.autopilot && !o.member) })
 	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFound(o, empty) })
 }
 

@@ -23,13 +23,14 @@ func (w *world) restoreFrom(standby *host) {
 	location := "file://" + w.path(dir) + "?shared=true"
 	w.sh("mkdir %s", dir)
 	w.halt(syscall.SIGTERM, w.hosts...)
+	flags := []string{"--backup-to", location, "--backup-continuous", "--backup-max-loss", "1s"}
 	for _, h := range hosts {
-		w.start(h, "--backup-to", location, "--backup-continuous", "--backup-max-loss", "1s")
+		w.start(h, flags...)
 	}
 	w.awaitRestorable(dir, 1)
 	voters := len(hosts)
 	if standby != nil {
-		w.startStandby(standby)
+		w.startStandby(standby, flags)
 		hosts = append(hosts, standby)
 	}
 	w.await(w.writers.put)
@@ -65,12 +66,12 @@ func (w *world) restoreFrom(standby *host) {
 }
 
 // startStandby starts one host more than the target size, and waits until it serves as a learner.
-func (w *world) startStandby(h *host) {
+func (w *world) startStandby(h *host, flags []string) {
 	w.resize(w.size())
 	w.replaceMachine(h)
 	w.giveSecret(h, w.secret)
 	h.member, h.data = true, intact
-	w.start(h)
+	w.start(h, flags...)
 	w.await(w.writers.put)
 	h.record = &record{w.family, w.all((*host).isMember)}
 	w.await(w.hasRecord)
