@@ -46,9 +46,10 @@ var regressions = map[string]string{
 // longRegressions run before the random sequences of a run that begins with the first seed.
 var longRegressions = map[string]string{
 	"clonesWithAutopilot":    "form-with-autopilot; clone-two m1; stop m1; start-clones; start m1; start-clones; separate-clone m1",
-	"forgottenFlag":          "form-with-autopilot; replace-host m3; replace-host m2; recover-outsider m2; wipe-all-but m1; recover-without-flag pass; grow m2",
+	"forgottenFlag":          "form-with-autopilot; replace-host m3; renumber-all; recover-outsider m3; wipe-all-but m1; recover-without-flag pass; grow m2",
 	"lostFiles":              "form 3; lose-file record@m1; lose-file host-key@m2; lose-file claims@m3; lose-file database@m1; lose-file identity@m2",
 	"lostFilesWithAutopilot": "form-with-autopilot; lose-file formation@m1; forget-secret; lose-file host-key@m2; lose-file identity@m3",
+	"missedEviction":         "form-with-autopilot; grow m4; stop m3; evict m2; renumber m1; renumber m4; start m3",
 	"omittedVoter":           "form-with-autopilot; omit m3",
 	"otherCluster":           "form-with-autopilot; list-other-cluster; return-wiped m1; wipe-all-but m3; stop m3; start-outsiders; watch-outsiders; unlist-other-cluster; recover-without-flag skip",
 	"renumbered":             "form 3; renumber m1; renumber-all; enable-autopilot; renumber m2; renumber-all",
