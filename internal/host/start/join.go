@@ -192,6 +192,9 @@ func (e Evidence) notAdded(running []Peer) Step {
 			or(AddHost, "run %q on the cluster first, and %s", e.addCommand(), start)
 	}
 	if !slices.ContainsFunc(running, func(p Peer) bool { return p.Serving }) {
+		if !s.Existing { // a recovery stops the only member that this host reaches
+			p = p.or(OnlyJoin, "before you stop a member, restart all hosts without data with --initial-cluster-state existing, or they may found an empty cluster")
+		}
 		p = p.or(RecoverSurvivor, "that needs a quorum: %s", adviceRecover)
 	}
 	switch {

@@ -65,6 +65,7 @@ const (
 	AddHost                        // add or readmit this host, and start it with --initial-cluster-state existing
 	SetAside                       // move this data directory aside, then as AddHost
 	SetOthersAside                 // do that on the hosts
+	OnlyJoin                       // start the hosts without data with --initial-cluster-state existing
 	RecoverSurvivor                // run conclave recover on a survivor, if a majority of the disks is lost
 	RestoreBackup                  // start the hosts with --restore-from, if all disks are lost
 	AllowRestore                   // remove --initial-cluster-state existing and formation.json, if all disks are lost
