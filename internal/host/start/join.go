@@ -184,7 +184,12 @@ func (e Evidence) notAdded(running []Peer) Step {
 		p = problem(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", taken.Seat.ID, strings.Join(taken.Seat.PeerURLs, ","), taken.Seat.Name).at(taken).
 			or(AddHost, "start it with that directory or, if it is lost, run \"conclave member readmit %s\" on the cluster, and %s", taken.Seat.Name, start)
 	case slices.ContainsFunc(running, func(p Peer) bool { return p.Seat.ID != 0 }):
-		return problem(NoMember, "no member of the cluster at %s has published its name yet", describe(running)).wait(s.Timeout)
+		p = problem(NoMember, "no member of the cluster at %s has published its name yet", describe(running))
+		if !slices.ContainsFunc(running, Peer.isMember) { // they may be waiting for this host as a founder
+			p = p.or(StartHosts, "if those hosts have lost their data, start the members that have theirs").
+				or(AllowRestore, "if all disks are lost, start all hosts with --restore-from, and without --initial-cluster-state existing")
+		}
+		return p.wait(s.Timeout)
 	default:
 		peer = running[0]
 		p = problem(NotAdded, "member %q with peer URL %s is not in the cluster yet: cluster %x is running at %s, and has %s",
