@@ -27,6 +27,9 @@ func useToken(e Evidence) Step {
 // running returns the peers that list the members of a cluster, except a cluster that is still waiting
 // for this host as a founder.
 func (e Evidence) running() []Peer {
+	if e.Settings.Consent && e.Record == nil && slices.ContainsFunc(e.Peers, func(p Peer) bool { return p.HasRun && e.awaitedBy(p) }) {
+		return nil // by its consent, this host belongs to that cluster and to no other
+	}
 	return filter(e.Peers, func(p Peer) bool { return p.runs() && !e.awaitedBy(p) })
 }
 
