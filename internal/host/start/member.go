@@ -173,8 +173,13 @@ func resume(e Evidence) Step {
 func (e Evidence) otherClusters() (all []Problem) {
 	successor, claims := e.successor()
 	if claims {
-		all = append(all, problem(Superseded, "%s was recovered as a new cluster although this cluster had not lost its quorum, so clients can reach two clusters", successor.URL).at(successor).
-			or(SetOthersAside, "stop that member, move its data directory aside, and add the host to this cluster again with --initial-cluster-state existing"))
+		p := problem(Superseded, "%s was recovered as a new cluster although this cluster had not lost its quorum, so clients can reach two clusters", successor.URL).at(successor).
+			or(SetOthersAside, "stop that member, move its data directory aside, and add the host to this cluster again with --initial-cluster-state existing")
+		if more := filter(e.Peers, func(o Peer) bool { return o.URL != successor.URL && o.isMember() && o.Is(successor.Cluster) }); len(more) > 0 {
+			p = p.at(more...)
+			p.Remedies[0].Text += ", and do the same at " + describe(more)
+		}
+		all = append(all, p)
 	}
 	others := filter(e.Peers, func(p Peer) bool {
 		return e.listed(p) && p.isMember() && !p.Is(e.Dir.Cluster) && (!claims || p.ClusterID != successor.ClusterID)
