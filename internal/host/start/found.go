@@ -132,6 +132,9 @@ func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 	case e.Ticket.Consented:
 		p = p.or(StartHosts, "start that host").
 			or(StartOver, "if one of them is permanently lost and no cluster has ever served, stop all hosts, empty their data directories, and start them again")
+		if len(e.records()) > 0 || e.Settings.Restore { // a cluster has served
+			p = p.or(AllowRestore, "if all disks of the former cluster are lost, do the same, and add --restore-from")
+		}
 	case len(joining) > 0:
 		p = p.at(joining...).or(AllowRestore, "hosts that only join cannot found or restore a cluster: see the log at %s", describe(joining))
 	}
