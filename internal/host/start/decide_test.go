@@ -1,0 +1,268 @@
+package start_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/copies"
+	"github.com/conclave-kv/conclave/internal/formation"
+	. "github.com/conclave-kv/conclave/internal/host/start" //nolint:staticcheck,revive // the table consists of its names
+)
+
+const urlA, urlB, urlC, urlD = "https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380", "https://10.0.0.4:2380"
+
+var (
+	ours, theirs = Cluster{ClusterID: 1, Incarnation: "ours"}, Cluster{ClusterID: 2, Incarnation: "theirs"}
+	abc          = []bootstrap.Member{{ID: 1, Name: "a", PeerURLs: []string{urlA}}, {ID: 2, Name: "b", PeerURLs: []string{urlB}}, {ID: 3, Name: "c", PeerURLs: []string{urlC}}}
+	recoveredAt  = time.Unix(1000, 0)
+)
+
+// blank returns the evidence of host a with a static list and no data. b and c are silent.
+func blank() Evidence {
+	return Evidence{
+		Settings:  Settings{Name: "a", PeerURLs: []string{urlA}, Timeout: time.Minute, NoPeerTimeout: time.Second, ElectionTimeout: time.Second},
+		Discovery: Discovery{Flag: "--initial-cluster", URLs: []string{urlA, urlB, urlC}},
+		Peers:     []Peer{{URL: urlB}, {URL: urlC}},
+	}
+}
+
+func member() Evidence {
+	e := blank()
+	e.Dir = Directory{Content: Member, Cluster: ours, Member: 1, Peers: abc[1:], Starts: "s1"}
+	return e
+}
+
+func leaderless() Evidence {
+	e := member()
+	e.Running = &Running{}
+	return e
+}
+
+func recovering() Evidence {
+	e := member()
+	e.Recovery = &Recovery{Log: Position{Term: 2, Index: 10}, Voters: [][]bootstrap.Member{abc}}
+	return e
+}
+
+func serves(url string, id uint64, c Cluster) Peer {
+	return Peer{URL: url, Reach: Answers, Answer: Answer{Status: formation.Status{Phase: formation.Member}, Cluster: c, Member: id, Members: abc, HasRun: true, Serving: true}}
+}
+
+func seated(p Peer, seat bootstrap.Member) Peer {
+	p.Seat = seat
+	return p
+}
+
+func successor() Peer {
+	p := serves(urlB, 2, Cluster{ClusterID: 3, Incarnation: "next", Ancestors: []string{"ours"}})
+	p.Recovered = bootstrap.Recovered{From: []uint64{1}, At: recoveredAt.Format(time.RFC3339)}
+	return p
+}
+
+// A decision is a change to some evidence, and the step that must follow.
+type decision struct {
+	name   string
+	base   func() Evidence
+	change func(*Evidence)
+	action Action
+	cause  Cause // of the problem, or of the first conflict
+	fix    Fix   // one of its remedies, or 0
+}
+
+func (d decision) check() error {
+	e := d.base()
+	d.change(&e)
+	step := Decide(e)
+	p := step.Problem
+	if len(step.Conflicts) > 0 {
+		p = step.Conflicts[0]
+	}
+	hasFix := d.fix == 0 || slices.ContainsFunc(p.Remedies, func(r Remedy) bool { return r.Fix == d.fix })
+	if step.Action != d.action || p.Cause != d.cause || !hasFix || strings.Contains(p.Error(), "%!") {
+		return fmt.Errorf("got action %d and cause %q, want %d and %q with fix %d: %w", step.Action, p.Cause, d.action, d.cause, d.fix, p)
+	}
+	return nil
+}
+
+var decisions = slices.Concat(localDecisions, blankDecisions, memberDecisions, recoveryDecisions)
+
+var localDecisions = []decision{
+	{"files of an etcd", blank, func(e *Evidence) { e.Dir.Content = Etcd }, TakeOver, "", 0},
+	{"removed", member, func(e *Evidence) { e.Dir.Content = Removed }, Refuse, WasRemoved, SetAside},
+	{"removed, with autopilot", member, func(e *Evidence) { e.Dir.Content, e.Settings.Rejoins = Removed, true }, Wait, NoMember, StartHosts},
+	{"recovery of a removed member", recovering, func(e *Evidence) { e.Dir.Content, e.Settings.Auto = Removed, true }, Refuse, WasRemoved, SetAside},
+	{"database and log lost", member, func(e *Evidence) { e.Dir.Content = Lost }, Refuse, WrongData, SetAside},
+	{"restore into a founder's directory", member, func(e *Evidence) { e.Dir.Content, e.Settings.Restore = Founding, true }, Refuse, WrongData, FixSettings},
+}
+
+var blankDecisions = []decision{
+	{"no evidence", blank, func(*Evidence) {}, Found, "", 0},
+	{"join token", blank, func(e *Evidence) { e.Settings.JoinToken = true }, Join, "", 0},
+	{"added", blank, func(e *Evidence) { e.Peers[0] = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9}) }, Join, "", 0},
+	{"added under a refused ID", blank, func(e *Evidence) {
+		e.Peers[0], e.RefusedID = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9}), 9
+	}, Wait, NoMember, 0},
+	{"added, with another list", blank, func(e *Evidence) {
+		e.Peers[0] = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9})
+		e.Peers[0].Mismatch = "member count is unequal"
+	}, Wait, NotAdded, FixSettings},
+	{"not added", blank, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, ours) }, Wait, NotAdded, AddHost},
+	{"started before", blank, func(e *Evidence) { e.Peers[0] = seated(serves(urlB, 2, ours), abc[0]) }, Refuse, NotAdded, AddHost},
+	{"removed, and added to another cluster", member, func(e *Evidence) {
+		e.Dir.Content, e.Settings.Auto, e.Peers[0] = Removed, true, seated(serves(urlB, 2, theirs), bootstrap.Member{ID: 9})
+	}, Refuse, OtherCluster, SetAside},
+	{"a member is loading", blank, func(e *Evidence) {
+		e.Peers[0] = serves(urlB, 2, ours)
+		e.Peers[0].Members = nil
+	}, Wait, NoMember, 0},
+	{"existing, and silence", blank, func(e *Evidence) { e.Settings.Existing = true }, Wait, NoMember, AllowRestore},
+	{"existing, and all ports closed", blank, func(e *Evidence) {
+		e.Settings.Existing, e.Peers[0].Reach, e.Peers[1].Reach = true, Closed, Closed
+	}, Wait, NoPeer, StartHosts},
+	{"existing, and alone", blank, func(e *Evidence) { e.Settings.Existing, e.Peers = true, nil }, Refuse, WrongData, FixSettings},
+	{"existing, and rejected", blank, func(e *Evidence) { e.Settings.Existing, e.Peers[0].Reach = true, Rejects }, Wait, NoMember, FixSettings},
+	{"own record, and silence", blank, func(e *Evidence) { e.Record = &Record{Cluster: ours} }, Wait, SilentHosts, StartHosts},
+	{"a peer's record, and silence", blank, func(e *Evidence) {
+		e.Peers[0].Reach, e.Peers[0].Record = Answers, &Record{Cluster: ours}
+	}, Wait, SilentHosts, RestoreBackup},
+	{"record, and a mute host", blank, func(e *Evidence) { e.Record, e.Peers[0].Reach = &Record{Cluster: ours}, Mute }, Wait, SilentHosts, FixSettings},
+	{"record, and only IPv6 addresses are silent", blank, func(e *Evidence) {
+		const v6 = "https://[2001:db8::2]:2380"
+		e.Record, e.Peers[0].Reach, e.Peers[1].Reach = &Record{Cluster: ours}, Answers, Answers
+		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, v6), append(e.Peers, Peer{URL: v6})
+	}, Found, "", 0},
+	{"restore, and silence", blank, func(e *Evidence) { e.Settings.Restore = true }, Wait, SilentHosts, UnlistHosts},
+	{"restore of a named incarnation", blank, func(e *Evidence) { e.Settings.Restore, e.Settings.RestoreIncarnation = true, true }, Restore, "", 0},
+	{"refused by the founders", blank, func(e *Evidence) { e.Refusal = "the lists differ" }, Refuse, Disagreement, 0},
+	{"only another cluster responds", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Record, e.Peers[0] = true, &Record{Cluster: ours}, serves(urlB, 2, theirs)
+	}, Wait, OtherCluster, UnlistHosts},
+	{"two clusters respond", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Peers = true, []Peer{serves(urlB, 2, ours), serves(urlC, 3, theirs)}
+	}, Wait, OtherCluster, UnlistHosts},
+}
+
+var memberDecisions = []decision{
+	{"nothing against it", member, func(*Evidence) {}, Resume, "", 0},
+	{"damaged", member, func(e *Evidence) { e.Dir.Content = Damaged }, Repair, "", 0},
+	{"restored for other members", member, func(e *Evidence) { e.Dir.Content, e.Discovery.Differs = Restored, true }, Refuse, WrongData, StartHosts},
+	{"restored beside its cluster", member, func(e *Evidence) {
+		e.Dir.Content, e.Discovery.Differs, e.Peers[0] = Restored, true, serves(urlB, 2, theirs)
+	}, Refuse, WrongData, SetAside},
+	{"rejected as a copy", leaderless, func(e *Evidence) {
+		e.Peers[0] = serves(urlB, 2, ours)
+		e.Peers[0].Copies = []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
+	}, Refuse, Copy, KeepStopped},
+	{"a rejected copy calls the original a copy", leaderless, func(e *Evidence) {
+		e.Dir.Copies, e.Peers[0] = []copies.Rejection{{Member: 2, Copy: "x", Original: "y"}}, serves(urlB, 2, ours)
+		e.Peers[0].Starts, e.Peers[0].Removed, e.Peers[0].Copies = "x", true, []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
+	}, Resume, "", 0},
+	{"duplicate without a leader", leaderless, func(e *Evidence) { e.Running.Duplicate = "ID in use" }, Refuse, Copy, AcceptCopy},
+	{"duplicate with a leader", leaderless, func(e *Evidence) { e.Running.Duplicate, e.Running.HasLeader = "ID in use", true }, Resume, Copy, StopHosts},
+	{"removed meanwhile", leaderless, func(e *Evidence) {
+		e.Peers[0] = serves(urlB, 2, ours)
+		e.Peers[0].Removed = true
+	}, Leave, WasRemoved, SetAside},
+	{"superseded", leaderless, func(e *Evidence) { e.Peers[0] = successor() }, Refuse, Superseded, SetAside},
+	{"superseded while it serves", leaderless, func(e *Evidence) { e.Running.Ready, e.Peers[0] = true, successor() }, Wait, Superseded, SetAside},
+	{"continued since the recovery", leaderless, func(e *Evidence) {
+		e.Running.QuorumAt, e.Peers[0] = recoveredAt.Add(time.Second), successor()
+	}, Resume, Superseded, SetOthersAside},
+	{"all peers are foreign", leaderless, func(e *Evidence) { e.Running.Foreign = []string{"b", "c"} }, Refuse, OtherCluster, SetAside},
+	{"half of the peers are foreign", leaderless, func(e *Evidence) { e.Running.Foreign = []string{"b"} }, Resume, "", 0},
+	{"certificate rejected", leaderless, func(e *Evidence) { e.Peers[0].Reach = Rejects }, Wait, Rejected, SetAside},
+	{"discovery lists another cluster", leaderless, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, theirs) }, Resume, OtherCluster, UnlistHosts},
+	{"discovery omits a voter", leaderless, func(e *Evidence) { e.Running.Voters, e.Discovery.URLs = abc, []string{urlA, urlB} }, Resume, Unlisted, ListHosts},
+}
+
+// withSurvivors makes the cluster one of five, so that two members are no quorum.
+func withSurvivors(e *Evidence, all ...Survivor) {
+	e.Recovery.Survivors, e.Recovery.Voters[0] = all, slices.Concat(abc, []bootstrap.Member{{ID: 4}, {ID: 5}})
+}
+
+var recoveryDecisions = []decision{
+	{"majority lost", recovering, func(*Evidence) {}, Recover, "", 0},
+	{"flag forgotten", recovering, func(e *Evidence) { e.Dir.Discovery, e.Discovery = "discovery-exec", Discovery{} }, Refuse, NoDiscovery, PassDiscovery},
+	{"discovery fails", recovering, func(e *Evidence) { e.Discovery.Failure = "timeout" }, Refuse, NoDiscovery, PassDiscovery},
+	{"discovery skipped", recovering, func(e *Evidence) { e.Discovery.Failure, e.Recovery.SkipDiscovery = "timeout", true }, Recover, "", 0},
+	{"an unknown host rejects it", recovering, func(e *Evidence) { e.Peers = append(e.Peers, Peer{URL: urlD, Reach: Rejects}) }, Refuse, UnknownMember, StopHosts},
+	{"recovery of a copy", recovering, func(e *Evidence) { e.Peers[0] = serves(urlD, 1, ours) }, Refuse, Copy, KeepStopped},
+	{"already recovered", recovering, func(e *Evidence) { e.Peers[0] = successor() }, Refuse, Superseded, SetAside},
+	{"a name has no address", recovering, func(e *Evidence) { e.Peers[0].Reach = Unresolved }, Refuse, UnknownMember, FixSettings},
+	{"only voter", recovering, func(e *Evidence) { e.Recovery.Voters[0] = abc[:1] }, Refuse, OnlyVoter, StartMember},
+	{"quorum left", recovering, func(e *Evidence) { e.Recovery.Survivors = []Survivor{{Member: 2, URL: urlB, Identified: true}} }, Refuse, HasQuorum, StartMember},
+	{"quorum may be left", recovering, func(e *Evidence) { e.Recovery.Survivors = []Survivor{{Member: 2, URL: urlB}} }, Refuse, UnknownMember, StartMember},
+	{"a survivor abstains", recovering, func(e *Evidence) {
+		e.Recovery.Survivors = []Survivor{{Member: 2, URL: urlB, Identified: true, Abstains: true}}
+	}, Refuse, UnknownMember, StopHosts},
+	{"a running survivor has a higher term", recovering, func(e *Evidence) {
+		withSurvivors(e, Survivor{Member: 2, URL: urlB, Identified: true, Log: Position{Term: 3, Index: 5}})
+	}, Refuse, NewerSurvivor, RecoverSurvivor},
+	{"a directory has a longer log", recovering, func(e *Evidence) {
+		withSurvivors(e, Survivor{Member: 2, Dir: "b", Log: Position{Term: 2, Index: 11}})
+	}, Refuse, NewerSurvivor, RecoverSurvivor},
+	{"a directory has a lower term", recovering, func(e *Evidence) { withSurvivors(e, Survivor{Member: 2, Dir: "b", Log: Position{Term: 1, Index: 99}}) }, Recover, "", 0},
+	{"a survivor's log is unknown", recovering, func(e *Evidence) {
+		withSurvivors(e, Survivor{Member: 2, URL: urlB, Identified: true, Failure: "timeout"})
+	}, Refuse, UnknownMember, StopHosts},
+}
+
+func TestDecide(t *testing.T) {
+	for _, d := range decisions {
+		if err := d.check(); err != nil {
+			t.Errorf("%s: %v", d.name, err)
+		}
+	}
+}
+
+func TestDecide_recoveryIsCompleteWithAMajorityOfLogs(t *testing.T) {
+	e := recovering()
+	if Decide(e).Complete {
+		t.Error("complete with one log of three")
+	}
+	if e.Recovery.Survivors = []Survivor{{Member: 2, Dir: "b"}}; !Decide(e).Complete {
+		t.Error("incomplete with two logs of three")
+	}
+}
+
+func TestDecide_noTimeoutEndsAWaitForSilentHosts(t *testing.T) {
+	for _, change := range []func(*Evidence){
+		func(e *Evidence) { e.Record = &Record{Cluster: ours} },
+		func(e *Evidence) { e.Settings.Restore = true },
+	} {
+		e := blank()
+		e.Peers[0].SilentFor, e.Peers[1].SilentFor = 1000*time.Hour, 1000*time.Hour
+		change(&e)
+		if step := Decide(e); step.Action != Wait || step.Limit != 0 {
+			t.Errorf("got %+v", step)
+		}
+	}
+}
+
+func TestTimer(t *testing.T) {
+	wait := func(c Cause, limit time.Duration) Step {
+		return Step{Action: Wait, Problem: Problem{Cause: c}, Limit: limit}
+	}
+	var timer Timer
+	for _, tt := range []struct {
+		second int64
+		step   Step
+		want   bool
+	}{
+		{0, wait(NoMember, time.Minute), false},
+		{60, wait(NoMember, time.Minute), false},
+		{61, wait(NoMember, time.Minute), true},
+		{62, wait(NotAdded, time.Minute), false}, // another cause starts again
+		{100, Step{Action: Resume}, false},
+		{130, wait(NotAdded, time.Minute), false}, // and so does an interruption
+		{9999, wait(NotAdded, 0), false},
+	} {
+		if got := timer.Expired(tt.step, time.Unix(tt.second, 0)); got != tt.want {
+			t.Errorf("after %d s: got %t", tt.second, got)
+		}
+	}
+}

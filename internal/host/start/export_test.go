@@ -1,0 +1,37 @@
+package start
+
+import (
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var ruleLists = []*[]rule{&blankRules, &memberRules, &recoveryRules}
+
+func (r rule) name() string {
+	name := runtime.FuncForPC(reflect.ValueOf(r).Pointer()).Name()
+	return name[strings.LastIndexByte(name, '.')+1:]
+}
+
+// RuleNames returns the names of all rules.
+func RuleNames() (names []string) {
+	for _, list := range ruleLists {
+		for _, r := range *list {
+			names = append(names, r.name())
+		}
+	}
+	return names
+}
+
+// SwitchOff removes a rule until the test ends. The last rule of a list must always apply, so it is
+// replaced by one that waits. The test must not be parallel.
+func SwitchOff(t *testing.T, name string) {
+	for _, list := range ruleLists {
+		all := *list
+		t.Cleanup(func() { *list = all })
+		others := slices.DeleteFunc(slices.Clone(all), func(r rule) bool { return r.name() == name })
+		*list = append(others, func(Evidence) Step { return Step{Action: Wait} })
+	}
+}

@@ -1,0 +1,381 @@
+package start_test
+
+import (
+	"slices"
+
+	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+// This file has what the hosts of the model do without an operator. Each choice comes from start.Decide.
+// Raft, raftstore.FirstStart and autopilot are reduced to their results.
+
+// A schedule is an order in which the hosts act.
+type schedule bool
+
+const (
+	forward  schedule = false // by index; a member's watcher is faster than an election
+	backward schedule = true  // in reverse; an election is faster than the watcher
+)
+
+// maxRounds bounds settle.
+const maxRounds = 30
+
+// settle runs the hosts until nothing changes.
+func (w *world) settle(s schedule) {
+	for range maxRounds {
+		before := *w
+		if w.round(s); *w == before || w.ended() {
+			return
+		}
+	}
+	w.violate(neverSettles)
+}
+
+// round lets each host take one step.
+func (w *world) round(s schedule) {
+	for i := range w.hosts {
+		if s == backward {
+			i = maxHosts - 1 - i
+		}
+		if h := &w.hosts[i]; h.addr != 0 && !w.ended() {
+			w.step(h, s)
+		}
+	}
+	w.elect()
+}
+
+func (w *world) step(h *host, s schedule) {
+	switch h.phase {
+	case off:
+	case exited: // a supervisor restarts it all the time
+		if len(w.problems(h)) == 0 {
+			h.enter(booting)
+		}
+	case booting:
+		if w.boot(h); h.phase == running && s == forward {
+			w.watch(h)
+		}
+	case waiting, founding:
+		w.seekCluster(h)
+	case running:
+		w.watch(h)
+	}
+}
+
+// boot is the daemon's attempt.decide.
+func (w *world) boot(h *host) {
+	switch e := w.local(h); {
+	case start.Local(e).Action == start.Refuse:
+		h.enter(exited)
+	case e.Blank():
+		h.enter(waiting)
+	default:
+		step := start.Decide(w.asResuming(h))
+		if twin := w.at(h.disk.addr); twin != nil && twin != h && twin.hasLeader && twin.disk.cluster == h.disk.cluster && twin.disk.member == h.disk.member {
+			w.rejectCopy(h, twin) // the request has told the original
+		}
+		if step.Action == start.Resume {
+			h.enter(running)
+		} else {
+			w.exit(h, step.Problem)
+		}
+	}
+}
+
+// watch is one round of the daemon's watcher. A wait with a limit has lasted that long.
+func (w *world) watch(h *host) {
+	removedByPeer := w.any(func(p *host) bool {
+		return p.runs(h.disk.cluster) && h.disk.peers().has(p.addr) && p.disk.log.removed(h.disk.member)
+	})
+	switch step := start.Decide(w.asRunning(h)); {
+	case removedByPeer, step.Action == start.Leave:
+		h.disk.content = start.Removed
+		h.restart()
+	case step.Action == start.Refuse, step.Action == start.Wait && step.Limit > 0:
+		w.exit(h, step.Problem)
+	}
+}
+
+func (w *world) exit(h *host, p start.Problem) {
+	w.checkExit(h, p)
+	h.enter(exited)
+}
+
+// seekCluster is one round of a join.Candidate. For a founder, it is Confirm.
+func (w *world) seekCluster(h *host) {
+	if !w.listed.has(h.addr) {
+		h.enter(waiting) // until discovery lists it
+		return
+	}
+	if w.autopilot {
+		h.listens = true
+		w.loadTicket(h)
+	}
+	step := start.Decide(w.asCandidate(h))
+	if w.autopilot {
+		h.applyFormation(step.Formation)
+	}
+	switch step.Action {
+	case start.Found, start.Restore:
+		h.phase, h.needsAll, h.founders = founding, step.All || step.Action == start.Restore, w.listed
+		if w.autopilot {
+			h.founders = 0
+			for _, t := range h.ticket.consent {
+				h.founders |= setOf(t.addr)
+			}
+		}
+		w.firstStart(h)
+	case start.Join:
+		w.join(h, w.at(addressOf(step.Cluster[0].URL)))
+	case start.Wait:
+		h.listens = h.listens || step.Problem.Cause == start.SilentHosts
+		if h.phase == founding && step.Problem.Cause != start.SilentHosts {
+			h.phase = waiting // the first start has failed
+		}
+		if w.autopilot && len(step.Cluster) > 0 {
+			w.admit(h, w.at(addressOf(step.Cluster[0].URL)).disk.cluster)
+		}
+	default:
+		h.enter(exited)
+	}
+}
+
+// loadTicket is formation.Record.Resume.
+func (w *world) loadTicket(h *host) {
+	if t := h.ticket; t.addr != h.addr {
+		h.tickets++
+		id := ticketID{instance: uint8(h.addr)*16 + h.tickets, addr: h.addr}
+		h.ticket = ticket{ticketID: id, joining: t.joining || t.consent != plan{}}
+	}
+	if h.disk.content == start.Removed {
+		h.applyFormation(formation.Decision{Action: formation.Join})
+	}
+}
+
+func (h *host) applyFormation(d formation.Decision) {
+	t := &h.ticket
+	r, _ := formation.Record{Ticket: t.real(), Consent: t.consent.real(), Joining: t.joining}.Apply(d)
+	t.round, t.consent, t.joining, h.proposal = uint8(r.Round), planOf(r.Consent), r.Joining, planOf(d.Plan)
+}
+
+// firstLog returns the state of a new cluster. A founder's member ID follows from its address.
+func firstLog(founders set) replica {
+	log := replica{index: 1, nextID: maxAddress + 1}
+	for i, a := range founders.addresses() {
+		log.seats[i] = seat{member: uint8(a), addr: a, voter: true}
+	}
+	return log
+}
+
+// firstStart makes a founder a member, once enough of the planned hosts have the same plan.
+func (w *world) firstStart(h *host) {
+	var agreed []*host
+	var begun *host   // a founder that is a member already
+	var strangers set // the planned addresses at which another cluster objects
+	for p := range w.all() {
+		switch {
+		case p.phase == running && !p.disk.log.complete && set(w.clusters[p.disk.cluster].id) == h.founders:
+			agreed, begun = append(agreed, p), p // if it has moved, it dials this host
+		case !h.founders.has(p.addr):
+		case p.phase == founding && p.founders == h.founders && p.restore == h.restore:
+			agreed = append(agreed, p)
+		case p.phase == running:
+			strangers |= setOf(p.addr)
+		}
+	}
+	for _, p := range agreed {
+		strangers &^= setOf(p.disk.member) // that founder has moved, and has a session
+	}
+	switch {
+	case strangers != 0, len(agreed) < h.founders.size() && h.needsAll, 2*len(agreed) <= h.founders.size():
+	case begun != nil:
+		if s := begun.disk.log.seatOf(uint8(h.addr)); s != nil && !s.started {
+			w.becomeMember(h, begun.disk.cluster, s.member, begun.disk.log)
+		}
+	default:
+		w.create(h, agreed)
+	}
+}
+
+// create founds or restores a cluster. The other founders confirm their decisions first.
+func (w *world) create(h *host, agreed []*host) {
+	c, log := cluster{id: uint16(h.founders)}, firstLog(h.founders)
+	for _, p := range agreed {
+		action := start.Decide(w.asCandidate(p)).Action
+		if action != start.Found && action != start.Restore || p.needsAll && len(agreed) < h.founders.size() {
+			return
+		}
+		if r := p.record; r.cluster != 0 {
+			c.ancestors |= w.lineage(r.cluster, r.complete)
+		}
+	}
+	if h.restore {
+		c.ancestors |= setOf(w.backup)
+	}
+	w.checkCreation(agreed, h.restore)
+	ref := w.addCluster(c)
+	for _, p := range agreed {
+		w.becomeMember(p, ref, uint8(p.addr), log)
+	}
+}
+
+// lineage is start.Cluster.Lineage.
+func (w *world) lineage(c clusterRef, complete bool) set {
+	if complete {
+		return w.clusters[c].ancestors | setOf(c)
+	}
+	return w.clusters[c].ancestors
+}
+
+func (w *world) becomeMember(h *host, c clusterRef, member uint8, log replica) {
+	h.disk = disk{content: start.Member, cluster: c, member: member, addr: h.addr, log: log}
+	h.record = record{c, log.complete, h.disk.peers()}
+	h.enter(running)
+}
+
+// join needs a quorum, which records the first start.
+func (w *world) join(h, peer *host) {
+	if h.phase = waiting; peer.hasLeader {
+		s := peer.disk.log.seatAt(h.addr)
+		if !s.addedByOperator {
+			w.checkJoin(h, peer.disk.cluster)
+		}
+		w.becomeMember(h, peer.disk.cluster, s.member, peer.disk.log)
+	}
+}
+
+// admit is autopilot. It adds a host in place of a member that is down, or if the cluster is too small.
+func (w *world) admit(h *host, c clusterRef) {
+	leader := w.serving(c)
+	if leader == nil {
+		return
+	}
+	w.checkJoin(h, c)
+	log := leader.disk.log
+	s := log.seatAt(h.addr)
+	if s != nil && !s.started && !s.voter {
+		return // it has been added
+	}
+	if s == nil {
+		s = log.seatOf(0)
+	}
+	if s == nil {
+		s = log.seat(func(s seat) bool {
+			return !w.any(func(p *host) bool {
+				return p.phase != off && p.phase != exited && (p.disk.content == start.Member && p.disk.cluster == c && p.disk.member == s.member || !s.started && p.addr == s.addr && !w.isForeign(p))
+			})
+		})
+	}
+	if s != nil {
+		*s = seat{member: log.nextID, addr: h.addr}
+		log.nextID++
+		w.commit(c, log)
+	}
+}
+
+// commit replicates a change to the members that have a leader.
+func (w *world) commit(c clusterRef, log replica) {
+	log.index++
+	for h := range w.all() {
+		if h.hasLeader && h.disk.cluster == c {
+			h.disk.log = log
+			h.record = record{c, log.complete, h.disk.peers()}
+		}
+	}
+}
+
+// rejectCopy has the quorum of the original record a copy.
+func (w *world) rejectCopy(h, original *host) {
+	log := original.disk.log
+	if i := slices.Index(log.rejected[:], rejection{}); i >= 0 && !log.rejects(h.disk) {
+		log.rejected[i] = rejection{h.disk.member, h.disk.clone, original.disk.clone}
+		w.commit(h.disk.cluster, log)
+	}
+}
+
+// elect finds the members that have a leader.
+func (w *world) elect() {
+	var had [maxHosts]*host
+	for i := range w.hosts {
+		if h := &w.hosts[i]; h.hasLeader {
+			had[i], h.hasLeader = h, false
+		}
+	}
+	for _, h := range had { // a quorum that exists continues
+		if h != nil && w.serving(h.disk.cluster) == nil {
+			w.campaign(h)
+		}
+	}
+	for h := range w.all() {
+		if h.phase == running && w.serving(h.disk.cluster) == nil {
+			w.campaign(h)
+		}
+	}
+}
+
+// follower returns the process that a leader works with as a member. It prefers the one at the member's address.
+func (w *world) follower(leader *host, s seat) *host {
+	if s.member == leader.disk.member {
+		return leader
+	}
+	matches := func(p *host) bool {
+		connected := p.addr == s.addr || p.disk.peers().has(leader.addr) || w.listed.has(p.addr) || w.listed.has(leader.addr)
+		return p.runs(leader.disk.cluster) && p.disk.member == s.member && connected && !leader.disk.log.rejects(p.disk)
+	}
+	if p := w.at(s.addr); p != nil && matches(p) {
+		return p
+	}
+	return w.first(matches)
+}
+
+// campaign makes a member the leader if a majority votes for it. It then updates the members' addresses.
+func (w *world) campaign(leader *host) {
+	c, log := leader.disk.cluster, leader.disk.log
+	if log.seatOf(leader.disk.member) == nil || !log.majority(func(s seat) bool {
+		p := w.follower(leader, s)
+		return p != nil && p.disk.log.index <= log.index && !p.disk.log.rejects(leader.disk)
+	}) {
+		return
+	}
+	for i, s := range log.seats {
+		if p := w.follower(leader, s); p != nil {
+			p.hasLeader, p.ready, p.disk.addr, p.disk.quorumAt = true, true, p.addr, w.newest
+			log.seats[i] = seat{member: s.member, addr: p.addr, voter: true, started: true}
+		}
+	}
+	log.complete = log.complete || log.seat(func(s seat) bool { return s.voter && !s.started }) == nil
+	if log == leader.disk.log {
+		log.index-- // the followers only catch up
+	}
+	w.commit(c, log)
+	for p := range w.all() {
+		if p.hasLeader && p.disk.cluster == c && log.complete {
+			p.ticket = ticket{} // no founder needs its consent any more
+		}
+		if s := log.seatOf(p.disk.member); p.runs(c) && !p.hasLeader && s != nil && w.follower(leader, *s) != nil {
+			w.rejectCopy(p, w.follower(leader, *s))
+		}
+	}
+	if !w.clusters[c].foreign && log.complete {
+		w.backup = max(w.backup, c)
+	}
+}
+
+// recover runs conclave recover on a host, whose process is stopped meanwhile.
+func (w *world) recover(h *host, withFlag bool) start.Step {
+	h.enter(booting)
+	w.elect()
+	step := start.Decide(w.asRecovering(h, withFlag))
+	if step.Action != start.Recover {
+		return step
+	}
+	w.checkRecovery(h)
+	old := h.disk.cluster
+	c := w.addCluster(cluster{
+		id: 1<<(maxAddress+1) + uint16(w.newest), ancestors: w.lineage(old, h.disk.log.complete), recovered: w.clusters[old].recovered | setOf(old),
+	})
+	w.becomeMember(h, c, uint8(h.addr), firstLog(setOf(h.addr)))
+	h.enter(booting)
+	return step
+}

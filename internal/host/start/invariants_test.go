@@ -1,0 +1,192 @@
+package start_test
+
+import (
+	"slices"
+
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+// This file has the properties that the model checks. They use the true state of the world, not the Evidence.
+
+type violation uint8
+
+const (
+	foundedDespiteSilence violation = iota + 1
+	restoredDespiteSilence
+	createdBesideData
+	createdByJoiner
+	changedCluster
+	originalStopped
+	continuedStopped
+	copyRuns
+	supersededRuns
+	recoveredBesideQuorum
+	conflictUnreported
+	neverSettles
+	deadEnd
+	circularAdvice
+	dataAbandoned
+)
+
+func (v violation) String() string {
+	return [...]string{
+		0:                      "no violation",
+		foundedDespiteSilence:  "hosts with a record founded an empty cluster while a listed or recorded host was silent",
+		restoredDespiteSilence: "hosts restored a backup while a listed host was silent",
+		createdBesideData:      "hosts founded or restored a cluster beside a member that they could reach",
+		createdByJoiner:        "a host with --initial-cluster-state existing founded or restored a cluster",
+		changedCluster:         "a host joined another cluster than its own, without an operator",
+		originalStopped:        "a member that a quorum works with has exited",
+		continuedStopped:       "a recovery has stopped a member whose cluster has continued since",
+		copyRuns:               "a rejected copy keeps running",
+		supersededRuns:         "a member keeps running beside the cluster that was recovered from its own",
+		recoveredBesideQuorum:  "a member was recovered although its cluster or a successor has a quorum",
+		conflictUnreported:     "two clusters serve, and no member reports it",
+		neverSettles:           "the hosts never stop changing",
+		deadEnd:                "no remedy applies",
+		circularAdvice:         "the remedies run in a circle",
+		dataAbandoned:          "the remedies have abandoned intact data",
+	}[v]
+}
+
+// An exemption is a second cluster that no rule can prevent.
+type exemption uint8
+
+const (
+	// noEvidence: hosts without any record have founded a cluster, and reached no member of the existing one.
+	noEvidence exemption = iota + 1
+	// joinedBlindly: a host without a record has asked the only cluster that responds, which is somebody else's.
+	joinedBlindly
+	// outOfSight: the other cluster is at addresses that neither discovery, a membership nor a record has.
+	// For a restore, only discovery counts.
+	outOfSight
+	exemptions
+)
+
+func (w *world) ended() bool { return w.violation != 0 || w.exemption != 0 }
+
+func (w *world) violate(v violation) {
+	if !w.ended() {
+		w.violation = v
+	}
+}
+
+func (w *world) exempt(e exemption) {
+	if !w.ended() {
+		w.exemption = e
+	}
+}
+
+// checkCreation is called before hosts found or restore a cluster.
+func (w *world) checkCreation(founders []*host, restore bool) {
+	required, hasRecord := w.listed, false
+	for _, h := range founders {
+		if h.existing {
+			w.violate(createdByJoiner)
+		}
+		if hasRecord = hasRecord || h.record.cluster != 0; !restore {
+			required |= h.record.peers
+		}
+	}
+	for _, a := range required.addresses() {
+		switch h := w.at(a); {
+		case h != nil && h.phase == running && w.hasData(h):
+			w.violate(createdBesideData)
+		case h != nil && (h.listens || h.phase == founding || h.phase == running):
+		case restore:
+			w.violate(restoredDespiteSilence)
+		case hasRecord:
+			w.violate(foundedDespiteSilence)
+		}
+	}
+	switch {
+	case !w.any(w.hasData):
+	case hasRecord || restore:
+		w.exempt(outOfSight)
+	default:
+		w.exempt(noEvidence)
+	}
+}
+
+// checkJoin is called before a host asks a cluster to add it, and before it joins.
+func (w *world) checkJoin(h *host, c clusterRef) {
+	own := h.record.cluster
+	if h.disk.content == start.Removed {
+		own = h.disk.cluster
+	}
+	switch foreign := w.clusters[c].foreign; {
+	case own != 0 && foreign, h.disk.content == start.Removed && c != own:
+		w.violate(changedCluster)
+	case foreign && w.any(func(p *host) bool { return p.phase == running && w.hasData(p) && w.listed.has(p.addr) }):
+		w.violate(changedCluster)
+	case foreign:
+		w.exempt(joinedBlindly)
+	}
+}
+
+// checkExit is called before a member exits.
+func (w *world) checkExit(h *host, p start.Problem) {
+	switch {
+	case p.Cause == start.Superseded && h.disk.quorumAt >= w.at(addressOf(p.URLs[0])).disk.cluster:
+		w.violate(continuedStopped)
+	case h.hasLeader:
+		w.violate(originalStopped)
+	}
+}
+
+// sees reports whether a member has another host's address, from its membership or from discovery.
+func (w *world) sees(h, other *host) bool {
+	return h.disk.peers().has(other.addr) || w.autopilot && w.listed.has(other.addr)
+}
+
+// checkRecovery is called before a member is recovered.
+func (w *world) checkRecovery(h *host) {
+	c := h.disk.cluster
+	serves := func(p *host) bool { return p.hasLeader && w.descends(p.disk.cluster, c) }
+	hasQuorum := h.disk.log.majority(func(s seat) bool {
+		p := w.at(s.addr)
+		return s.member == h.disk.member || p != nil && p.runs(c) && p.disk.member == s.member
+	})
+	switch {
+	case hasQuorum, w.any(func(p *host) bool { return serves(p) && w.sees(h, p) }):
+		w.violate(recoveredBesideQuorum)
+	case w.any(serves):
+		w.exempt(outOfSight)
+	}
+}
+
+// checkSettled is called when the hosts have nothing left to do.
+func (w *world) checkSettled() {
+	split, seen := false, false
+	for h := range w.all() {
+		for p := range w.all() {
+			if h.phase == running && p.hasLeader && w.sees(h, p) {
+				w.checkPair(h, p)
+			}
+			if h.hasLeader && p.hasLeader && w.hasData(h) && w.hasData(p) && h.disk.cluster != p.disk.cluster {
+				split, seen = true, seen || w.sees(h, p)
+			}
+		}
+	}
+	if split && !seen { // after a recovery while the other members were down
+		w.exempt(outOfSight)
+	}
+}
+
+// checkPair checks a running member against a serving one whose address it has.
+func (w *world) checkPair(h, p *host) {
+	c, other := h.disk.cluster, p.disk.cluster
+	succeeded := w.clusters[other].recovered&setOf(c) != 0
+	continued := w.any(func(q *host) bool { return q.runs(c) && q.disk.quorumAt >= other })
+	reported := func() bool {
+		return slices.ContainsFunc(w.problems(h), func(p start.Problem) bool { return p.Cause == start.OtherCluster || p.Cause == start.Superseded })
+	}
+	switch {
+	case c == other && p.disk.log.rejects(h.disk) && h.disk.peers().has(p.addr):
+		w.violate(copyRuns)
+	case succeeded && !continued:
+		w.violate(supersededRuns)
+	case c != other && h.hasLeader && (succeeded || w.autopilot && w.listed.has(p.addr)) && !reported():
+		w.violate(conflictUnreported)
+	}
+}

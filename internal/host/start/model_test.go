@@ -1,0 +1,223 @@
+package start_test
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var extraEvents = flag.Int("extra-events", 0, "raise the bound of TestModel by this number of events")
+
+// A scenario is a first state, and the number of events that may follow it.
+type scenario struct {
+	name      string
+	autopilot bool
+	hosts     int
+	// formed: the hosts have founded their cluster. Otherwise events also interrupt them after each round.
+	formed bool
+	events int
+	// script, if set, is the only sequence of events.
+	script []string
+}
+
+var scenarios = []scenario{
+	{name: "autopilot", autopilot: true, hosts: 3, formed: true, events: 3},
+	{name: "autopilot with a standby", autopilot: true, hosts: 4, formed: true, events: 2},
+	{name: "autopilot at the first start", autopilot: true, hosts: 3, events: 2},
+	{name: "static list", hosts: 3, formed: true, events: 3},
+	{name: "static list at the first start", hosts: 3, events: 2},
+}
+
+// TestModel runs Decide in every state that up to five hosts reach within a number of events. Between two
+// events the hosts do nothing, or run until nothing changes, in either schedule. It checks the properties in
+// invariants_test.go, and that from each state the remedies lead to one serving cluster with the data.
+func TestModel(t *testing.T) {
+	for _, s := range scenarios {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			if s.events += *extraEvents; testing.Short() {
+				s.events--
+			}
+			x := explore(s)
+			t.Logf("%d states within %d events; remedies followed in %d; exempt: %d founded and %d joined without any evidence, %d out of sight",
+				len(x.origins), s.events, len(x.outcomes), x.exempt[noEvidence], x.exempt[joinedBlindly], x.exempt[outOfSight])
+			for _, f := range x.failures {
+				t.Errorf("%d states: %s\n%s", f.states, f.summary, f.details)
+			}
+		})
+	}
+}
+
+// An explorer searches breadth-first, so the first example of each violation is a shortest one.
+type explorer struct {
+	origins  map[world]origin
+	outcomes map[world]violation // of following the remedies from a settled state
+	exempt   [exemptions]int
+	failures map[violation]*failure
+}
+
+// An origin is the transition by which a state was first reached.
+type origin struct {
+	from *world
+	by   string
+	host address
+}
+
+func (o origin) String() string { return strings.TrimSpace(o.by + " " + o.host.name()) }
+
+type failure struct {
+	states  int
+	summary string // the violation, and the events before it
+	details string // the operator's actions, and the last state
+}
+
+func (s scenario) firstState() world {
+	w := world{autopilot: s.autopilot}
+	for range s.hosts {
+		w.listed |= setOf(w.addHost(w.unusedAddress()).addr)
+	}
+	if s.formed {
+		w.settle(forward)
+	}
+	return w
+}
+
+func explore(s scenario) *explorer {
+	x := &explorer{origins: map[world]origin{}, outcomes: map[world]violation{}, failures: map[violation]*failure{}}
+	level := x.visit(nil, s.firstState(), origin{})
+	for events := 0; ; events++ {
+		for i := 0; i < len(level); i++ { // it grows meanwhile
+			level = x.runHosts(level, level[i], !s.formed && events < s.events)
+		}
+		if events == s.events {
+			return x
+		}
+		var next []*world
+		for _, w := range level {
+			next = x.applyEvents(next, w, s.script[min(events, len(s.script)):])
+		}
+		level = next
+	}
+}
+
+// visit appends a state to the queue, if it is new and has successors.
+func (x *explorer) visit(queue []*world, w world, o origin) []*world {
+	if _, seen := x.origins[w]; seen {
+		return queue
+	}
+	x.origins[w] = o
+	switch {
+	case w.violation != 0:
+		x.fail(w.violation, w)
+	case w.exemption != 0:
+		x.exempt[w.exemption]++
+	default:
+		return append(queue, new(w))
+	}
+	return queue
+}
+
+// applyEvents visits the states after each event or, with a script, after its first one.
+func (x *explorer) applyEvents(queue []*world, from *world, script []string) []*world {
+	apply := func(e event, i int, at address) {
+		o := origin{from, e.name, at}
+		if len(script) > 0 && o.String() != script[0] {
+			return
+		}
+		w := *from
+		e.do(&w, &w.hosts[i])
+		w.elect()
+		queue = x.visit(queue, w, o)
+	}
+	for i, h := range from.hosts {
+		if h.addr != 0 && !from.isForeign(&h) {
+			for _, e := range hostEvents {
+				apply(e, i, h.addr)
+			}
+		}
+	}
+	for _, e := range worldEvents {
+		apply(e, 0, 0)
+	}
+	return queue
+}
+
+// runHosts visits the states that the hosts reach without an event. It checks a state in which they are idle.
+func (x *explorer) runHosts(queue []*world, from *world, byRounds bool) []*world {
+	for _, s := range []schedule{forward, backward} {
+		w := *from
+		if w.round(s); w == *from {
+			if v := x.outcome(w, 0); v != 0 {
+				x.fail(v, w)
+			}
+			break
+		}
+		if !byRounds && !w.ended() {
+			w.settle(s)
+		}
+		queue = x.visit(queue, w, origin{from: from, by: map[schedule]string{forward: "run forward", backward: "run backward"}[s]})
+	}
+	return queue
+}
+
+// maxRemedies bounds the operator's actions.
+const maxRemedies = 20
+
+// outcome checks a settled state, and follows the remedies from there.
+func (x *explorer) outcome(w world, remedies int) violation {
+	v, known := x.outcomes[w]
+	if known {
+		return v
+	}
+	switch next, action := w.remedy(); {
+	case next.ended() || action == "":
+		v = next.violation
+		x.exempt[next.exemption]++
+	case remedies == maxRemedies:
+		v = circularAdvice
+	default:
+		v = x.outcome(next, remedies+1)
+	}
+	x.outcomes[w] = v
+	return v
+}
+
+// remedy returns the settled state after the operator's next action. There is none in a healthy state.
+func (w *world) remedy() (next world, action string) {
+	next = *w
+	if next.checkSettled(); next.ended() || next.healthy() {
+		return next, ""
+	}
+	if action = next.intervene(); action == "" {
+		next.violate(deadEnd)
+		return next, ""
+	}
+	next.elect()
+	if next.settle(forward); w.any(w.hasData) && (next.exemption != 0 && next.exemption != joinedBlindly || !next.any(next.hasData)) {
+		next.violation = dataAbandoned
+	}
+	return next, action
+}
+
+// fail counts a violation, and describes its first example.
+func (x *explorer) fail(v violation, w world) {
+	if x.failures[v] == nil {
+		var steps []string
+		for o := x.origins[w]; o.from != nil; o = x.origins[*o.from] {
+			steps = append(steps, o.String())
+		}
+		slices.Reverse(steps)
+		f := &failure{summary: fmt.Sprintf("%s, after: %s", v, strings.Join(steps, "; "))}
+		for n := 0; !w.ended() && n < maxRemedies; n++ {
+			var action string
+			if w, action = w.remedy(); action != "" {
+				f.details += action + "\n"
+			}
+		}
+		f.details += w.String()
+		x.failures[v] = f
+	}
+	x.failures[v].states++
+}

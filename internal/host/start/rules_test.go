@@ -1,0 +1,61 @@
+package start_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+const wipeAll = "wipe the data of all hosts that are up"
+
+// witnesses has, for each rule that the model reaches, events after which that rule is necessary. The
+// other rules need what the model lacks: join tokens, snapshot restore, certificates, DNS, --survivor,
+// or more hosts and events.
+var witnesses = map[string]struct {
+	static bool
+	script []string
+	want   violation
+}{
+	"joinIfAdded":      {false, []string{"wipe the data of a"}, deadEnd},
+	"awaitAddition":    {false, []string{"wipe the data of a"}, deadEnd},
+	"awaitMembers":     {true, []string{"lose the database and the log of a", "lose the database and the log of b", "lose the database and the log of c"}, createdByJoiner},
+	"respectSilence":   {true, []string{"replace the machine of a", wipeAll}, foundedDespiteSilence},
+	"found":            {false, nil, deadEnd},
+	"stopCopy":         {false, []string{"clone a"}, copyRuns},
+	"leaveIfRemoved":   {false, []string{"clone a", "stop d", "wipe the data of a", "renumber a", "renumber b", "renumber c", "start d"}, deadEnd},
+	"yieldToSuccessor": {false, []string{"stop a", "stop b", "recover c", "start a"}, supersededRuns},
+	"resume":           {false, []string{"stop a"}, neverSettles},
+	"needDiscovery":    {false, []string{"stop a", "renumber b", "renumber c", "recover without the discovery flag a"}, recoveredBesideQuorum},
+	"stillRuns":        {false, []string{"stop a", "stop b", "recover c", "recover b"}, recoveredBesideQuorum},
+	"quorumLeft":       {false, []string{"recover a"}, recoveredBesideQuorum},
+	"recoverMember":    {false, []string{"stop a", wipeAll}, deadEnd},
+}
+
+// TestModel_withoutRule switches off each rule, and expects the model to find a violation.
+func TestModel_withoutRule(t *testing.T) {
+	for name, w := range witnesses {
+		t.Run(name, func(t *testing.T) {
+			s := scenario{autopilot: !w.static, hosts: 3, formed: true, events: len(w.script), script: w.script}
+			for _, f := range explore(s).failures {
+				t.Errorf("with the rule: %s\n%s", f.summary, f.details)
+			}
+			start.SwitchOff(t, name)
+			if found := explore(s).failures; found[w.want] == nil {
+				t.Errorf("without the rule, the model does not report %q, but %d other violations", w.want, len(found))
+			}
+		})
+	}
+}
+
+// TestDecide_withoutRule switches off each rule, and expects a case of TestDecide to fail.
+func TestDecide_withoutRule(t *testing.T) {
+	for _, name := range start.RuleNames() {
+		t.Run(name, func(t *testing.T) {
+			start.SwitchOff(t, name)
+			if !slices.ContainsFunc(decisions, func(d decision) bool { return d.check() != nil }) {
+				t.Error("all cases pass without the rule")
+			}
+		})
+	}
+}
