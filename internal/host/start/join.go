@@ -145,6 +145,10 @@ func awaitAddition(e Evidence) Step {
 		p.Reason = "a cluster exists at " + describe(own) + ", but has no leader that could add this host"
 		p = p.or(StartHosts, "start its members that have their data").or(RecoverSurvivor, adviceRecover)
 	}
+	if p.Remedies == nil && own[0].Seat.ID != 0 && !slices.ContainsFunc(own, Peer.isMember) { // this host has lost its ticket
+		p = p.or(StartOver, "if its founders keep waiting for this host and no cluster has ever served, stop all hosts, empty their data directories, and start them again").
+			or(AllowRestore, "if all disks of a former cluster are lost, do the same, and add --restore-from")
+	}
 	step := p.wait(e.patience())
 	step.Cluster, step.Formation = own, formation.Decision{Action: formation.Join}
 	return step
