@@ -118,6 +118,9 @@ func (w *world) seekCluster(h *host) {
 	}
 	switch step.Action {
 	case start.Found, start.Restore:
+		if h.existing {
+			w.violate(createdByJoiner)
+		}
 		h.phase, h.needsAll, h.founders = founding, step.All || step.Action == start.Restore, w.listed
 		if w.autopilot {
 			h.founders = 0
@@ -263,7 +266,9 @@ func (w *world) admit(h *host, c clusterRef) {
 	if s == nil {
 		s = log.seat(func(s seat) bool {
 			return !w.any(func(p *host) bool {
-				return p.phase != off && p.phase != exited && (p.disk.content == start.Member && p.disk.cluster == c && p.disk.member == s.member || !s.started && p.addr == s.addr && !w.isForeign(p))
+				holds := p.disk.content == start.Member && p.disk.cluster == c && p.disk.member == s.member && !log.rejects(p.disk)
+				expected := !s.started && p.addr == s.addr && !w.isForeign(p)
+				return p.phase != off && p.phase != exited && (holds || expected)
 			})
 		})
 	}

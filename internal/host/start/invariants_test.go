@@ -34,7 +34,7 @@ func (v violation) String() string {
 		foundedDespiteSilence:  "hosts with a record founded an empty cluster while a listed or recorded host was silent",
 		restoredDespiteSilence: "hosts restored a backup while a listed host was silent",
 		createdBesideData:      "hosts founded or restored a cluster beside a member that they could reach",
-		createdByJoiner:        "a host with --initial-cluster-state existing founded or restored a cluster",
+		createdByJoiner:        "a host with --initial-cluster-state existing began to found or restore a cluster",
 		changedCluster:         "a host joined another cluster than its own, without an operator",
 		originalStopped:        "a member that a quorum works with has exited",
 		continuedStopped:       "a recovery has stopped a member whose cluster has continued since",
@@ -81,9 +81,6 @@ func (w *world) exempt(e exemption) {
 func (w *world) checkCreation(founders []*host, restore bool) {
 	required, hasRecord := w.listed, false
 	for _, h := range founders {
-		if h.existing {
-			w.violate(createdByJoiner)
-		}
 		if hasRecord = hasRecord || h.record.cluster != 0; !restore {
 			required |= h.record.peers
 		}
