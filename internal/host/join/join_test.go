@@ -1,0 +1,130 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+// No test connects to these addresses: the host's dialer leads b's to a test server, and refuses the others.
+const urlA, urlB, urlC = "http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"
+
+// A rig has host a as a candidate with a static list, and a server that answers as b. c is down.
+type rig struct {
+	*Candidate
+	b       atomic.Pointer[start.Answer] // nil: b is down
+	port    net.Listener                 // a's peer port, if it listens
+	waiting func(reason string)
+}
+
+func newRig(t *testing.T, state string) *rig {
+	t.Helper()
+	r := &rig{waiting: func(reason string) { t.Errorf("the host waits: %s", reason) }}
+	b := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { host.WriteAnswer(w, *r.b.Load()) }))
+	t.Cleanup(b.Close)
+
+	c := config.NewConfig()
+	c.Name, c.DataDir, c.AdvertisePeerURLs = "a", filepath.Join(t.TempDir(), "data"), config.MustParseURLs(urlA)
+	c.InitialCluster, c.InitialClusterState = "a="+urlA+",b="+urlB+",c="+urlC, state
+	c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if "http://"+addr != urlB || r.b.Load() == nil {
+			return nil, syscall.ECONNREFUSED
+		}
+		return new(net.Dialer).DialContext(ctx, network, b.Listener.Addr().String())
+	}
+	h, err := host.New(c, zerolog.Nop())
+	if err == nil {
+		err = h.Lock()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = h.Dir.Close() })
+	r.Candidate = New(Options{Host: h, Missing: func(reason string) { r.waiting(reason) }, Listen: func(ctx context.Context, _ config.URLs) (_ []net.Listener, err error) {
+		r.port, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+		return []net.Listener{r.port}, err
+	}})
+	return r
+}
+
+// cluster returns the answer of a member whose cluster has member 9 at a's address. It has no name until it has started.
+func cluster(name string) *start.Answer {
+	return &start.Answer{
+		Status: formation.Status{Phase: formation.Member}, Cluster: start.Cluster{ClusterID: 31, Incarnation: "i", Ancestors: []string{"old"}}, HasRun: true, Serving: true,
+		Members: []bootstrap.Member{{ID: 9, Name: name, PeerURLs: []string{urlA}}, {ID: 2, Name: "b", PeerURLs: []string{urlB}}, {ID: 3, Name: "c", PeerURLs: []string{urlC}}},
+	}
+}
+
+func TestRun_joinsAsTheAddedMember(t *testing.T) {
+	r := newRig(t, config.ClusterStateExisting)
+	r.waiting = func(string) { r.b.Store(cluster("")) } // b starts late
+	out, err := r.Run(t.Context())
+	if err != nil || out.Action != start.Join || len(out.Witnesses) != 2 {
+		t.Fatalf("got %+v, %v", out, err)
+	}
+	if id := r.h.ID; !id.Joining || id.MemberID != 9 || id.ClusterID != 31 || len(id.Ancestors) != 1 {
+		t.Errorf("identity: %+v", id)
+	}
+	if r.port != nil {
+		t.Error("it has listened, so founders would wait for it")
+	}
+}
+
+func TestRun_refusesIfItsMemberHasStartedBefore(t *testing.T) {
+	r := newRig(t, config.ClusterStateNew)
+	r.b.Store(cluster("a"))
+	_, err := r.Run(t.Context())
+	if p, ok := errors.AsType[start.Problem](err); !ok || p.Cause != start.NotAdded || r.h.ID.MemberID != 0 {
+		t.Errorf("got %v, and member ID %x", err, r.h.ID.MemberID)
+	}
+}
+
+func TestRun_waitsAndAnswersWhileAPeerHasARecord(t *testing.T) {
+	r := newRig(t, config.ClusterStateNew)
+	r.b.Store(&start.Answer{Status: formation.Status{Phase: formation.Blank}, Record: &start.Record{Cluster: start.Cluster{ClusterID: 31}}})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r.waiting = func(reason string) {
+		defer cancel()
+		if !strings.Contains(reason, urlC) || r.port == nil {
+			t.Fatalf("waits with port %v for: %s", r.port, reason)
+		}
+		client := (&host.Host{Config: config.Config{Dial: new(net.Dialer).DialContext}}).ClientWith(nil)
+		defer client.Close()
+		if p := client.Ask(ctx, "http://"+r.port.Addr().String(), host.Request{}); p.Phase != formation.Blank || p.Name != "a" {
+			t.Errorf("it answers %+v", p)
+		}
+	}
+	if out, err := r.Run(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %+v, %v", out, err)
+	}
+}
+
+func TestConfirm_noticesAClusterThatHasAppeared(t *testing.T) {
+	r := newRig(t, config.ClusterStateNew)
+	if out, err := r.Run(t.Context()); err != nil || out.Action != start.Found || len(r.h.ID.Members) != 3 {
+		t.Fatalf("got %+v, %v", out, err)
+	}
+	if err := r.Confirm(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	r.b.Store(cluster(""))
+	if err := r.Confirm(t.Context()); !errors.Is(err, ErrClusterExists) {
+		t.Errorf("got %v", err)
+	}
+}

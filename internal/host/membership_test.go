@@ -1,0 +1,121 @@
+package host
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+)
+
+// memberHost returns a host with a cluster secret, and with a member in its locked data directory.
+func memberHost(t *testing.T) *Host {
+	t.Helper()
+	dir, c := t.TempDir(), config.NewConfig()
+	c.DataDir, c.ClusterSecretFile, c.HostKeyFile = filepath.Join(dir, "data"), filepath.Join(dir, "secret"), filepath.Join(dir, "host.key")
+	h := &Host{Config: c, Given: c, Log: zerolog.Nop()}
+	must(t, h.Lock())
+	t.Cleanup(func() { _ = h.Dir.Close() })
+	h.SetIdentity(datadir.Identity{Format: datadir.Format, Instance: datadir.NewInstance(), ClusterID: 31, MemberID: 1, Incarnation: "i"})
+	return h
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func writeRecord(t *testing.T, path, content string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	must(t, os.WriteFile(path, []byte(content), 0o600))
+}
+
+func TestMembership_files(t *testing.T) {
+	for name, tt := range map[string]struct {
+		file, content string
+		found, fails  bool
+	}{
+		"written by 0.3.0":         {file: "a", content: `{"cluster_id":31,"peers":[{"ID":2,"Name":"","PeerURLs":["https://b:2380"]}]}`, found: true},
+		"damaged":                  {file: "a", content: `{"cluster_id":3`, fails: true},
+		"empty":                    {file: "a", fails: true},
+		"another member's":         {file: "b", content: `{"cluster_id":31,"data_dir":"/another"}`},
+		"another member's damaged": {file: "b", content: "{"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := memberHost(t)
+			path := h.MembershipPath(tt.file)
+			writeRecord(t, path, tt.content)
+			r, err := h.Membership("a")
+			if (r != nil) != tt.found || (err != nil) != tt.fails || err != nil && !strings.Contains(err.Error(), path) {
+				t.Fatalf("got %+v, %v", r, err)
+			}
+			if r != nil && (r.ClusterID != 31 || r.Path != path || len(r.Peers) != 1 || len(r.Peers[0].PeerURLs) != 1) {
+				t.Errorf("got %+v", r)
+			}
+		})
+	}
+}
+
+func TestMembership_renamedMember(t *testing.T) {
+	h := memberHost(t)
+	for _, name := range []string{"old", "new"} {
+		must(t, h.SaveMembership(h.MembershipPath(name), new(fsm.Members)))
+		if r, err := h.Membership("new"); err != nil || r == nil || r.ClusterID != 31 || r.Path != h.MembershipPath(name) {
+			t.Fatalf("saved as %s: got %+v, %v", name, r, err)
+		}
+	}
+	if _, err := os.Stat(h.MembershipPath("old")); !os.IsNotExist(err) {
+		t.Errorf("the record under the old name remains: %v", err)
+	}
+}
+
+func storedStarts(t *testing.T, h *Host) string {
+	t.Helper()
+	id, _, err := h.Dir.Load()
+	must(t, err)
+	return id.Starts
+}
+
+func TestRecordStart_keepsTheLatestOnce(t *testing.T) {
+	h := memberHost(t)
+	var all []string
+	for i := range maxStarts + 2 {
+		h.StartID = "s" + strconv.Itoa(i)
+		h.RecordStart()
+		h.RecordStart() // another attempt in the same process
+		all = append(all, h.StartID)
+	}
+	if got, want := storedStarts(t, h), strings.Join(all[2:], ","); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestRecordStart_keepsDiscoveryIfTheFlagIsForgotten(t *testing.T) {
+	h := memberHost(t)
+	for i, name := range []string{"peers.test", ""} {
+		h.StartID, h.Given.DiscoveryDNS = strconv.Itoa(i), name
+		if h.RecordStart(); h.Recorded().Discovery.Value != "peers.test" {
+			t.Errorf("with %q: got %+v", name, h.Recorded().Discovery)
+		}
+	}
+}
+
+func TestForgetStartsAfter(t *testing.T) {
+	for rejected, want := range map[string]string{"aa": "aa", "bb": "aa,bb", "cc": "aa,bb,cc", "dd": "aa,bb,cc"} {
+		h := memberHost(t)
+		must(t, h.Record(func(id *datadir.Identity) { id.Starts = "aa,bb,cc" }))
+		must(t, h.ForgetStartsAfter(rejected))
+		if got := storedStarts(t, h); got != want {
+			t.Errorf("after %s: got %s, want %s", rejected, got, want)
+		}
+	}
+}
