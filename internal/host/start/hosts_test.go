@@ -21,12 +21,15 @@ const (
 // maxRounds bounds settle.
 const maxRounds = 30
 
-// settle runs the hosts until nothing changes.
-func (w *world) settle(s schedule) {
+// settle runs the hosts until nothing changes. idle remembers such states, which saves a round.
+func (w *world) settle(s schedule, idle map[world]bool) {
 	for range maxRounds {
-		before := *w
-		if w.round(s); *w == before || w.ended() {
+		if w.ended() || idle[*w] {
 			return
+		}
+		before := *w
+		if w.round(s); *w == before {
+			idle[before] = true
 		}
 	}
 	w.violate(neverSettles)

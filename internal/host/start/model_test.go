@@ -54,6 +54,7 @@ func TestModel(t *testing.T) {
 type explorer struct {
 	origins  map[world]origin
 	outcomes map[world]violation // of following the remedies from a settled state
+	idle     map[world]bool
 	exempt   [exemptions]int
 	failures map[violation]*failure
 }
@@ -79,13 +80,13 @@ func (s scenario) firstState() world {
 		w.listed |= setOf(w.addHost(w.unusedAddress()).addr)
 	}
 	if s.formed {
-		w.settle(forward)
+		w.settle(forward, map[world]bool{})
 	}
 	return w
 }
 
 func explore(s scenario) *explorer {
-	x := &explorer{origins: map[world]origin{}, outcomes: map[world]violation{}, failures: map[violation]*failure{}}
+	x := &explorer{origins: map[world]origin{}, outcomes: map[world]violation{}, idle: map[world]bool{}, failures: map[violation]*failure{}}
 	level := x.visit(nil, s.firstState(), origin{})
 	for events := 0; ; events++ {
 		for i := 0; i < len(level); i++ { // it grows meanwhile
@@ -148,14 +149,17 @@ func (x *explorer) applyEvents(queue []*world, from *world, script []string) []*
 func (x *explorer) runHosts(queue []*world, from *world, byRounds bool) []*world {
 	for _, s := range []schedule{forward, backward} {
 		w := *from
-		if w.round(s); w == *from {
+		if !x.idle[w] {
+			w.round(s)
+		}
+		if w == *from {
 			if v := x.outcome(w, 0); v != 0 {
 				x.fail(v, w)
 			}
 			break
 		}
-		if !byRounds && !w.ended() {
-			w.settle(s)
+		if !byRounds {
+			w.settle(s, x.idle)
 		}
 		queue = x.visit(queue, w, origin{from: from, by: map[schedule]string{forward: "run forward", backward: "run backward"}[s]})
 	}
@@ -171,7 +175,7 @@ func (x *explorer) outcome(w world, remedies int) violation {
 	if known {
 		return v
 	}
-	switch next, action := w.remedy(); {
+	switch next, action := x.remedy(w); {
 	case next.ended() || action == "":
 		v = next.violation
 		x.exempt[next.exemption]++
@@ -185,8 +189,8 @@ func (x *explorer) outcome(w world, remedies int) violation {
 }
 
 // remedy returns the settled state after the operator's next action. There is none in a healthy state.
-func (w *world) remedy() (next world, action string) {
-	next = *w
+func (x *explorer) remedy(w world) (next world, action string) {
+	next = w
 	if next.checkSettled(); next.ended() || next.healthy() {
 		return next, ""
 	}
@@ -195,7 +199,7 @@ func (w *world) remedy() (next world, action string) {
 		return next, ""
 	}
 	next.elect()
-	if next.settle(forward); w.any(w.hasData) && (next.exemption != 0 && next.exemption != joinedBlindly || !next.any(next.hasData)) {
+	if next.settle(forward, x.idle); w.any(w.hasData) && (next.exemption != 0 && next.exemption != joinedBlindly || !next.any(next.hasData)) {
 		next.violation = dataAbandoned
 	}
 	return next, action
@@ -212,7 +216,7 @@ func (x *explorer) fail(v violation, w world) {
 		f := &failure{summary: fmt.Sprintf("%s, after: %s", v, strings.Join(steps, "; "))}
 		for n := 0; !w.ended() && n < maxRemedies; n++ {
 			var action string
-			if w, action = w.remedy(); action != "" {
+			if w, action = x.remedy(w); action != "" {
 				f.details += action + "\n"
 			}
 		}
