@@ -58,7 +58,7 @@ func (a *attempt) decide(ctx context.Context) error {
 		return a.resume(ctx)
 	}
 
-	a.status.setWaiting("a cluster to found or join")
+	a.status.setWaiting("peer discovery and the other hosts")
 	if e.Settings.Existing || e.UsesToken() {
 		a.status.setWaiting("a member of the running cluster")
 	}

@@ -45,6 +45,7 @@ func (a *attempt) startMesh(context.Context) error {
 			return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 		}
 	}
+	a.host.RecordStart()
 	a.gate.claims, a.ranBefore = claims, a.host.ID.Started
 	a.reporter.loadConsent()
 	restores := a.step.Action == start.Restore

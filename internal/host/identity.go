@@ -40,9 +40,8 @@ func (h *Host) Record(change func(*datadir.Identity)) error {
 // maxStarts bounds Identity.Starts.
 const maxStarts = 16
 
-// RecordStart adds this process, and its source of peers, to the identity. A full disk must not keep a
-// member from starting, so a failure is only logged.
-func (h *Host) RecordStart() {
+// addStart adds this process, and its source of peers, to the identity.
+func (h *Host) addStart() {
 	if copies.Current(h.ID.Starts) == h.StartID {
 		return
 	}
@@ -50,6 +49,15 @@ func (h *Host) RecordStart() {
 	h.ID.Starts = strings.Join(ids[max(0, len(ids)-maxStarts):], ",")
 	if config.PeerSourceOf(h.Given).Flag != "" {
 		h.ID.Discovery = config.DiscoveryOf(h.Given)
+	}
+}
+
+// RecordStart writes this start to the data directory. It precedes the first request to a peer, and follows
+// the checks of the settings, so that a refused start changes nothing. A full disk must not keep a member
+// from starting, so a failure is only logged.
+func (h *Host) RecordStart() {
+	if h.Recorded().Starts == h.ID.Starts {
+		return
 	}
 	if err := h.Record(func(id *datadir.Identity) { id.Starts, id.Discovery = h.ID.Starts, h.ID.Discovery }); err != nil {
 		h.Log.Warn().Err(err).Msg("cannot record this start in the data directory")

@@ -40,11 +40,12 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	if err := h.inheritRecord(); err != nil {
 		return start.Evidence{}, err
 	}
-	h.RecordStart()
+	h.addStart()
 	e := h.Evidence()
 	if len(e.Dir.MovedFrom) == 0 {
 		return e, nil
 	}
+	h.RecordStart()
 	req := Request{Member: e.Dir.Member, Incarnation: e.Dir.Cluster.Incarnation, Starts: e.Dir.Starts}
 	return e, h.surveyOnce(ctx, &e, SurveyOptions{Request: func(string) Request { return req }})
 }
