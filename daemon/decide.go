@@ -54,7 +54,11 @@ func (a *attempt) decide(ctx context.Context) error {
 	if _, err := a.host.Secret(); err != nil {
 		return err
 	}
-	if a.from.refusal == nil && !e.Blank() {
+	if a.from.refusal != nil {
+		if e.Refusal = a.from.refusal.Error(); !e.Blank() { // it is too late to join a cluster instead
+			return a.from.refusal
+		}
+	} else if !e.Blank() {
 		return a.resume(ctx)
 	}
 

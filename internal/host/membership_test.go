@@ -90,8 +90,10 @@ func TestRecordStart_keepsTheLatestOnce(t *testing.T) {
 	var all []string
 	for i := range maxStarts + 2 {
 		h.StartID = "s" + strconv.Itoa(i)
-		h.RecordStart()
-		h.RecordStart() // another attempt in the same process
+		for range 2 { // attempts in the same process
+			h.addStart()
+			h.RecordStart()
+		}
 		all = append(all, h.StartID)
 	}
 	if got, want := storedStarts(t, h), strings.Join(all[2:], ","); got != want {
@@ -103,6 +105,7 @@ func TestRecordStart_keepsDiscoveryIfTheFlagIsForgotten(t *testing.T) {
 	h := memberHost(t)
 	for i, name := range []string{"peers.test", ""} {
 		h.StartID, h.Given.DiscoveryDNS = strconv.Itoa(i), name
+		h.addStart()
 		if h.RecordStart(); h.Recorded().Discovery.Value != "peers.test" {
 			t.Errorf("with %q: got %+v", name, h.Recorded().Discovery)
 		}
