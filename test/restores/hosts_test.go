@@ -180,7 +180,7 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 	}
 	m[0].Launch()
 	m[1].Launch()
-	s.awaitLog("2 of 3 hosts respond")
+	s.awaitLog("not restoring, because hosts that may still have newer data do not respond")
 	start(m[2])
 	s.wantKeys(root, "a", seen)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
