@@ -79,6 +79,28 @@ func (r *Renewer) aliases(view *ledger.View, id uint64) (aliases []*pb.Host) {
 			}
 		}
 	}
+	return r.withEarlierKeys(view, id, aliases)
+}
+
+// withEarlierKeys adds the keys that the host has replaced, and the IDs that it had with those. It leaves
+// out the keys and IDs of other members: a data directory may have moved, and a restore reuses IDs.
+func (r *Renewer) withEarlierKeys(view *ledger.View, id uint64, aliases []*pb.Host) []*pb.Host {
+	recorded := inventoryHosts(view)
+	for _, m := range view.Members() {
+		recorded = append(recorded, &pb.Host{Member: m.GetId(), Key: m.GetHostKey()})
+	}
+	recorded = slices.DeleteFunc(recorded, func(h *pb.Host) bool {
+		return h.GetKey() == "" || h.GetMember() != id && r.o.Known(h.GetMember())
+	})
+	for i := 0; i < len(aliases); i++ {
+		for _, h := range recorded {
+			next := &pb.Host{Member: h.GetMember(), Key: h.GetKey()}
+			related := next.GetKey() == aliases[i].GetKey() || next.GetMember() == aliases[i].GetMember() && !r.keyInUse(view, next.GetKey())
+			if related && !slices.ContainsFunc(aliases, func(a *pb.Host) bool { return proto.Equal(a, next) }) {
+				aliases = append(aliases, next)
+			}
+		}
+	}
 	return aliases
 }
 

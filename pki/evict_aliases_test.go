@@ -76,6 +76,26 @@ func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 	}
 }
 
+func TestEvict_earlierKeyOfTheHost(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel)
+	m := w.hosts(3)
+	safe, stolen := issueOffline(t, m[1], "admin", 0), issueOffline(t, m[2], "root", 0)
+	w.settle(m...)
+	o := m[2].o
+	o.HostKeyFile = filepath.Join(t.TempDir(), "host.key")
+	rekeyed := w.run(o)
+	w.join(rekeyed)
+	w.settle(m[0], m[1], rekeyed)
+	w.join(w.run(w.rejoin(rekeyed, 4)))
+
+	evict(t, m[0], &pb.EvictRequest{Member: 4})
+	wantStanding(t, m[0], ledger.Revoked, "issued with the earlier key", stolen)
+	wantStanding(t, m[0], ledger.Valid, "of another host", safe)
+	if old := m[2].recipient(); old == rekeyed.recipient() || !w.log.view.KeyEvicted(old) {
+		t.Error("the earlier key is not recorded")
+	}
+}
+
 func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 	w := newWorldAt(t, ledger.HostKeyLevel-1)
 	m := w.hosts(3)

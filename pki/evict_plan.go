@@ -28,8 +28,10 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 		e.Host.Name = ledger.HostName(req.GetName())
 	}
 	if m, _ := view.Certified(req.GetMember()); len(m.GetSerial()) == 0 { // see checkUncertified
-		resp.Warnings = append(resp.Warnings, "this member never started in this cluster, so its host cannot be recognized. "+
-			"If that host is in conclave member list under another ID, evict that member too")
+		if len(e.GetAliases()) == 0 {
+			resp.Warnings = append(resp.Warnings, "this member never started in this cluster, so its host cannot be recognized, and its host key is not rejected. "+
+				"If that host is in conclave member list under another ID, evict that member too")
+		}
 		for _, other := range r.clusterMembers().GetMembers() {
 			if other.GetId() != req.GetMember() {
 				e.Others = append(e.Others, r.hostOf(other.GetId()))

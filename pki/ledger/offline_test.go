@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -41,5 +42,20 @@ func TestForgetMembers_keepsEvictedCertificatesRevoked(t *testing.T) {
 	}
 	if f.load().View().Status([]byte("p7"), "") != Revoked {
 		t.Error("the certificate of the evicted member is valid again")
+	}
+}
+
+func TestKeepHostKeys_outlastsForgetMembers(t *testing.T) {
+	f := open(t)
+	f.apply(Create(generation(1, "x")))
+	peer, m := of("m7", "p7"), member(7, "p7")
+	peer.Profile, peer.Member, m.HostKey = "peer", 7, "age1seven"
+	f.apply(Certify(m, []*pb.Issued{peer}, 1000))
+	f.commit()
+	if err := errors.Join(f.db.Update(KeepHostKeys), f.db.Update(ForgetMembers)); err != nil {
+		t.Fatal(err)
+	}
+	if host, _ := HostOf(f.load().View().Record([]byte("p7"))); host.GetMember() != 7 || host.GetKey() != "age1seven" {
+		t.Errorf("got host %v", host)
 	}
 }

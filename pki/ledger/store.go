@@ -64,6 +64,23 @@ func ForgetMembers(tx *bbolt.Tx) error {
 	return err
 }
 
+// KeepHostKeys copies the host key of each member to the record of its certificate, where it outlasts
+// ForgetMembers. An eviction of the former ID finds it there. The state must have had HostKeyLevel.
+func KeepHostKeys(tx *bbolt.Tx) error {
+	l, err := Open(tx)
+	if err != nil {
+		return err
+	}
+	changes := newChanges()
+	for id, m := range l.view.members {
+		if i := proto.CloneOf(l.view.issued[string(m.GetSerial())]); i != nil && m.GetHostKey() != "" {
+			i.Origin = &pb.Origin{Host: &pb.Host{Member: id, Key: m.GetHostKey()}}
+			changes.issued[string(i.GetSerial())] = i
+		}
+	}
+	return changes.Write(tx)
+}
+
 // revokeEvicted revokes the certificates of evicted members by serial number. Earlier versions
 // rejected them only through the records of the members.
 func revokeEvicted(tx *bbolt.Tx) error {

@@ -271,7 +271,7 @@ func evictedText(name string, r *pb.EvictResponse) string {
 	if r.GetOwn() != "" {
 		text += "Your own certificate is revoked. Issue a new one on another member's host: conclave cert issue --profile client --cn NAME --host-key-file FILE --data-dir DIR\n"
 	}
-	text += "Before you use that host again, reinstall it. Never reuse its host key file: below feature level 7, it would decrypt the new CA keys.\n"
+	text += "Before you use that host again, reinstall it. Never reuse its host key file, which may decrypt the new CA keys.\n"
 	return text + next + "renew every remaining client certificate (conclave cert renew --force FILE), run conclave cert ca retire, " +
 		"and renew them again to remove the old CA from their ca.pem\n"
 }
