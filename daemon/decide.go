@@ -92,7 +92,10 @@ func (a *attempt) resume(ctx context.Context) error {
 	if step := start.Decide(e); step.Action == start.Refuse {
 		return a.refuse(step)
 	}
-	e.Peers = nil // the watcher follows up on what else they have said, such as a removal
+	if err := a.host.RecordRejection(""); err != nil {
+		return err
+	}
+	e.Dir.RejectedAs, e.Discovery, e.Peers = "", start.Discovery{}, nil // the watcher follows up on what else they have said, such as a removal
 	a.step.Step = start.Decide(e)
 	if a.host.Config.RestoreFrom != "" && !a.host.Restored() {
 		a.log.Info().Str("data-dir", a.host.Dir.Path).Msg("ignoring --restore-from: the data directory already has a member")
@@ -105,7 +108,7 @@ func (a *attempt) resume(ctx context.Context) error {
 // refuse returns the error with which a member exits.
 func (a *attempt) refuse(step start.Step) error {
 	if step.RejectedAs != "" {
-		if err := a.host.ForgetStartsAfter(step.RejectedAs); err != nil {
+		if err := a.host.RecordRejection(step.RejectedAs); err != nil {
 			a.log.Warn().Err(err).Msg("cannot record the rejection in the data directory")
 		}
 	}

@@ -224,6 +224,12 @@ func (d *Dir) Wipe() error {
 // IsDataDir reports whether path is the data directory of a member.
 func IsDataDir(path string) bool { return exists(At(path, "").identityPath()) }
 
+// HasMember reports whether a data directory has a member that has run, and has not been removed.
+func HasMember(path string) bool {
+	id, _, err := At(path, "").Load()
+	return err == nil && id.Started && id.Removed == ""
+}
+
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil

@@ -37,7 +37,7 @@ func (h *Host) Evidence() start.Evidence {
 		Dir: start.Directory{
 			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(),
 			Cluster: recorded.Cluster(), Member: id.MemberID, Initial: id.PlanText(),
-			Starts: id.Starts, Copies: recorded.Copies, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
+			Starts: id.Starts, Copies: recorded.Copies, RejectedAs: recorded.RejectedAs, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
 		},
 	}
 	if c.DiscoveryTimeout == config.DefaultDiscoveryTimeout {

@@ -64,10 +64,15 @@ func (h *Host) RecordStart() {
 	}
 }
 
-// ForgetStartsAfter keeps a rejected start in the identity, however often a supervisor restarts the copy.
-func (h *Host) ForgetStartsAfter(rejected string) error {
+// RecordRejection records start.Step.RejectedAs, and keeps that start in the identity, however often a
+// supervisor restarts the copy. "" lifts the rejection.
+func (h *Host) RecordRejection(rejected string) error {
+	if rejected == "" && h.Recorded().RejectedAs == "" {
+		return nil
+	}
 	return h.Record(func(id *datadir.Identity) {
-		if before, _, found := strings.Cut(id.Starts, rejected); found {
+		id.RejectedAs = rejected
+		if before, _, found := strings.Cut(id.Starts, rejected); found && rejected != "" {
 			id.Starts = before + rejected
 		}
 	})

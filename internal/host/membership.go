@@ -13,6 +13,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -49,7 +50,9 @@ func (h *Host) Membership(name string) (*start.Record, error) {
 	for _, path := range append([]string{path}, h.renamedMemberships(path)...) {
 		switch m, err := readMembership(path); {
 		case err == nil:
-			m.Path = path
+			if m.Path = path; m.DataDir != "" && m.DataDir != h.absoluteDataDir() && datadir.HasMember(m.DataDir) {
+				m.Unused = m.DataDir
+			}
 			return &m.Record, nil
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, fmt.Errorf("cannot tell whether this host has been a cluster member: read %s: %w; if its former cluster no longer exists, delete that file", path, err)

@@ -78,6 +78,17 @@ func TestMembership_renamedMember(t *testing.T) {
 	}
 }
 
+func TestMembership_memberInAnotherDirectory(t *testing.T) {
+	h, other := memberHost(t), memberHost(t)
+	must(t, other.SaveMembership(h.MembershipPath("a"), new(fsm.Members)))
+	for _, tt := range []struct{ removed, want string }{{"", other.Dir.Path}, {"yesterday", ""}} {
+		must(t, other.Record(func(id *datadir.Identity) { id.Started, id.Removed = true, tt.removed }))
+		if r, err := h.Membership("a"); err != nil || r.Unused != tt.want {
+			t.Errorf("removed %q: got %+v, %v", tt.removed, r, err)
+		}
+	}
+}
+
 func storedStarts(t *testing.T, h *Host) string {
 	t.Helper()
 	id, _, err := h.Dir.Load()
@@ -112,11 +123,11 @@ func TestRecordStart_keepsDiscoveryIfTheFlagIsForgotten(t *testing.T) {
 	}
 }
 
-func TestForgetStartsAfter(t *testing.T) {
+func TestRecordRejection(t *testing.T) {
 	for rejected, want := range map[string]string{"aa": "aa", "bb": "aa,bb", "cc": "aa,bb,cc", "dd": "aa,bb,cc"} {
 		h := memberHost(t)
 		must(t, h.Record(func(id *datadir.Identity) { id.Starts = "aa,bb,cc" }))
-		must(t, h.ForgetStartsAfter(rejected))
+		must(t, h.RecordRejection(rejected))
 		if got := storedStarts(t, h); got != want {
 			t.Errorf("after %s: got %s, want %s", rejected, got, want)
 		}

@@ -19,8 +19,8 @@ import (
 )
 
 // PrepareResume completes the identity of the member in the data directory, which keeps its ID, and returns
-// the evidence for its start. It asks other hosts only if the member has moved, or was restored for other
-// members than its settings list. waiting is told what discovery still lacks.
+// the evidence for its start. It asks other hosts only if the member has moved, was a copy, or was restored for
+// other members than its settings list. waiting is told what discovery still lacks.
 func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.Evidence, error) {
 	var other *otherMembers
 	err := h.completeURLs(ctx, waiting)
@@ -42,7 +42,9 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	}
 	h.addStart()
 	e := h.Evidence()
-	if len(e.Dir.MovedFrom) == 0 {
+	if e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
+		e.Discovery = h.LookUp(ctx)
+	} else if len(e.Dir.MovedFrom) == 0 {
 		return e, nil
 	}
 	h.RecordStart()

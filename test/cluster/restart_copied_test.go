@@ -83,6 +83,12 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			for range 20 { // more than the starts that a data directory remembers
 				refusal(t, twin.launch(), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
 			}
+			g.members[0].proc.kill()
+			g.members[1].proc.kill()
+			refusal(t, twin.launch(), "was rejected as a copy", "too few members respond")
+			g.members[0].launch()
+			g.members[1].launch()
+			g.members[1].serves()
 			testwait.NoError(t, time.Minute, "accept-copy", func() error {
 				_, err := g.members[0].ctl(conclave, "member", "accept-copy", original.name)
 				return err

@@ -63,6 +63,12 @@ func successor() Peer {
 	return p
 }
 
+func restoredAtD() Peer {
+	p := serves(urlD, 4, Cluster{ClusterID: 3, Incarnation: "next", Ancestors: []string{"ours"}})
+	p.Members = []bootstrap.Member{{ID: 4, Name: "d", PeerURLs: []string{urlD}}}
+	return p
+}
+
 // A decision is a change to some evidence, and the step that must follow.
 type decision struct {
 	name   string
@@ -141,6 +147,21 @@ var blankDecisions = []decision{
 	{"only another cluster responds", blank, func(e *Evidence) {
 		e.Settings.Consent, e.Record, e.Peers[0] = true, &Record{Cluster: ours}, serves(urlB, 2, theirs)
 	}, Wait, OtherCluster, UnlistHosts},
+	{"forgotten --data-dir", blank, func(e *Evidence) {
+		e.Peers[0].Reach, e.Peers[1].Reach, e.Peers[1].Record = Answers, Answers, &Record{Cluster: ours, Unused: "/data"}
+	}, Wait, WrongData, FixSettings},
+	{"a restored copy responds, and listed peers are silent", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
+		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, urlD), append(e.Peers, restoredAtD())
+	}, Wait, OtherCluster, UnlistHosts},
+	{"a restored cluster responds, and the lost peers are unlisted", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
+		e.Discovery.URLs, e.Peers = []string{urlA, urlD}, append(e.Peers, restoredAtD())
+	}, Wait, NotAdded, AddHost},
+	{"its cluster runs, but only another is listed", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Record = true, &Record{Cluster: ours}
+		e.Peers = []Peer{serves(urlB, 2, theirs), serves(urlD, 4, ours)}
+	}, Wait, OtherCluster, ForgetCluster},
 	{"two clusters respond", blank, func(e *Evidence) {
 		e.Settings.Consent, e.Peers = true, []Peer{serves(urlB, 2, ours), serves(urlC, 3, theirs)}
 	}, Wait, OtherCluster, UnlistHosts},
@@ -157,6 +178,15 @@ var memberDecisions = []decision{
 		e.Peers[0] = serves(urlB, 2, ours)
 		e.Peers[0].Copies = []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
 	}, Refuse, Copy, KeepStopped},
+	{"once rejected, and only a stale member responds", member, func(e *Evidence) {
+		e.Dir.RejectedAs, e.Peers[0] = "s1", serves(urlB, 2, ours)
+		e.Peers[0].Serving = false
+	}, Refuse, Copy, StartHosts},
+	{"once rejected, and accepted since", member, func(e *Evidence) { e.Dir.RejectedAs, e.Peers[0] = "s1", serves(urlB, 2, ours) }, Resume, "", 0},
+	{"once rejected, and accepted by the only other member", member, func(e *Evidence) {
+		e.Dir.RejectedAs, e.Peers[0] = "s1", serves(urlB, 2, ours)
+		e.Peers[0].Serving, e.Peers[0].Members = false, abc[:2]
+	}, Resume, "", 0},
 	{"a rejected copy calls the original a copy", leaderless, func(e *Evidence) {
 		e.Dir.Copies, e.Peers[0] = []copies.Rejection{{Member: 2, Copy: "x", Original: "y"}}, serves(urlB, 2, ours)
 		e.Peers[0].Starts, e.Peers[0].Removed, e.Peers[0].Copies = "x", true, []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}

@@ -81,6 +81,8 @@ type Directory struct {
 	// Starts and Copies are described in package copies.
 	Starts string
 	Copies []copies.Rejection
+	// RejectedAs is Step.RejectedAs of an earlier start, unless the member has resumed since.
+	RejectedAs string
 	// MovedFrom has the peer URLs of its last start, if they have changed since.
 	MovedFrom []string
 	// Discovery is the flag by which it last found its peers, without the dashes.
@@ -125,6 +127,8 @@ type Record struct {
 	Peers []bootstrap.Member `json:"peers"` // the other members
 	// Path is its file.
 	Path string `json:"path,omitempty"`
+	// Unused is the recorded data directory, if the host runs with another one although the member is still there.
+	Unused string `json:"unused,omitempty"`
 }
 
 // Discovery is the answer of the discovery source.

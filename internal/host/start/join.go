@@ -74,6 +74,16 @@ func (e Evidence) ownCluster() []Peer {
 	if len(successors) == 0 || slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) {
 		return same
 	}
+	// A restore into a test system looks like a replacement. But a replacement is only restored once
+	// discovery lists no silent host, and recover checks that a quorum is lost.
+	recovered := slices.ContainsFunc(successors, func(p Peer) bool { return slices.Contains(p.Recovered.From, e.Record.ClusterID) })
+	mayReturn := slices.ContainsFunc(e.Peers, func(p Peer) bool {
+		reused := slices.ContainsFunc(successors, func(s Peer) bool { return hasURL(urlsOf(s.Members), p.URL) })
+		return e.listed(p) && hasURL(urlsOf(e.Record.Peers), p.URL) && !reused && (p.Reach != Answers || p.isMember() && p.Is(e.Record.Cluster))
+	})
+	if mayReturn && !recovered && !e.Settings.RestoreIncarnation {
+		return same
+	}
 	return successors
 }
 
@@ -128,6 +138,10 @@ func awaitAddition(e Evidence) Step {
 		return e.notAdded(append(listed, own...))
 	case len(own) == 0:
 		return e.foreign(listed).wait(0)
+	case len(listed) > 0 && e.Record != nil && !slices.ContainsFunc(listed, func(p Peer) bool { return p.Is(own[0].Cluster) }):
+		step := e.foreign(listed).wait(0)
+		step.Cluster = own // its leader may have other discovery
+		return step
 	}
 	if other, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
 		return problem(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, other.ClusterID, other.URL).at(own...).
@@ -166,10 +180,13 @@ func (e Evidence) patience() time.Duration {
 
 // foreign returns the problem of a host whose discovery lists only members of another cluster.
 func (e Evidence) foreign(listed []Peer) Problem {
-	p := problem(OtherCluster, "%s belongs to cluster %x, which is not this host's, and no member of this host's cluster responds", listed[0].URL, listed[0].ClusterID).at(listed...).
+	p := problem(OtherCluster, "%s belongs to cluster %x, which is not this host's, and no listed member of this host's cluster responds", listed[0].URL, listed[0].ClusterID).at(listed...).
 		or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster, and start them")
 	if e.Dir.Content == Removed {
 		return p.or(ForgetCluster, "to move this host to that cluster instead, move --data-dir %q aside", e.Dir.Path)
+	}
+	if listed[0].succeeds(e.Record.Cluster) {
+		p = p.or(UnlistHosts, "if that cluster was restored to replace this host's, remove the lost hosts from discovery")
 	}
 	return p.or(ForgetCluster, "to move this host to that cluster instead, delete %s", e.Record.Path)
 }

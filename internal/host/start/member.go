@@ -72,7 +72,11 @@ func stopCopy(e Evidence) Step {
 		return step
 	}
 	if twin, ok := e.Twin(); ok && e.Running == nil && len(e.Dir.MovedFrom) > 0 {
-		return e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
+		step := e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
+		if twin.Serving && len(twin.Members) > 1 { // the request has told it, and its quorum records the rejection
+			step.RejectedAs = cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts))
+		}
+		return step
 	}
 	if r := e.Running; r != nil && r.Duplicate != "" && !r.HasLeader {
 		return e.isCopy(problem(Copy, "--data-dir %q: %s", e.Dir.Path, r.Duplicate))
@@ -80,10 +84,24 @@ func stopCopy(e Evidence) Step {
 	return Step{}
 }
 
+// awaitAcceptance keeps a rejected copy from forming a quorum with members that have missed the rejection.
+// One of half of the members would know it.
+func awaitAcceptance(e Evidence) Step {
+	others := filter(e.Fellows(), func(p Peer) bool { return p.runs() && p.Member != e.Dir.Member })
+	if e.Dir.RejectedAs == "" || slices.ContainsFunc(others, func(p Peer) bool { return p.Serving || 2*len(others) >= len(p.Members) }) {
+		return Step{}
+	}
+	step := e.isCopy(problem(Copy, "--data-dir %q was rejected as a copy of another member's, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
+		or(StartHosts, "if it has, start the other members, and then this host again"))
+	step.RejectedAs = e.Dir.RejectedAs
+	return step
+}
+
 func (e Evidence) isCopy(p Problem) Step {
 	name, urls := e.Settings.Name, strings.Join(e.Settings.PeerURLs, ",")
 	return p.or(KeepStopped, "to make it a separate cluster, run \"conclave snapshot restore DATA_DIR/member/snap/db --skip-hash-check --data-dir NEW_DIR --name %s "+
-		"--initial-cluster %[1]s=%s --initial-advertise-peer-urls %[2]s\", and start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host", name, urls).
+		"--initial-cluster %[1]s=%s --initial-advertise-peer-urls %[2]s\", and start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host. "+
+		"Unless the original runs on this machine too, first delete the copied directory, host.key and the membership directory beside it, which give access to the original cluster", name, urls).
 		or(AcceptCopy, "to replace the other process with this one instead, stop that process permanently, run \"conclave member accept-copy %x\" on the cluster, and start this host again", e.Dir.Member).refuse()
 }
 
@@ -146,7 +164,7 @@ func misplaced(e Evidence) Step {
 	}
 	return problem(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.Foreign, "; ")).
 		or(FixSettings, "specify this member's own directory").
-		or(SetAside, "to move this host to their cluster, %s", e.joinAgain(e.addCommand())).refuse()
+		or(SetAside, "to move this host to their cluster, %s; keep this directory, which may have writes that their cluster lacks", e.joinAgain(e.addCommand())).refuse()
 }
 
 // rejected explains why a member finds no leader, if only hosts that it did not know respond, and reject it.
@@ -173,13 +191,15 @@ func resume(e Evidence) Step {
 func (e Evidence) otherClusters() (all []Problem) {
 	successor, claims := e.successor()
 	if claims {
-		p := problem(Superseded, "%s was recovered as a new cluster although this cluster had not lost its quorum, so clients can reach two clusters", successor.URL).at(successor).
-			or(SetOthersAside, "stop that member, move its data directory aside, and add the host to this cluster again with --initial-cluster-state existing")
+		p := problem(Superseded, "%s was recovered as a new cluster, but this cluster has had a quorum since. Clients can reach both, and each may have writes that the other lacks: "+
+			"save a snapshot of each, compare them with \"conclave snapshot diff\", and choose one", successor.URL).at(successor).
+			or(SetOthersAside, "to keep this cluster, stop that member, move its data directory and the membership directory beside its host.key aside, "+
+				"and add the host to this cluster again with --initial-cluster-state existing")
 		if more := filter(e.Peers, func(o Peer) bool { return o.URL != successor.URL && o.isMember() && o.Is(successor.Cluster) }); len(more) > 0 {
 			p = p.at(more...)
 			p.Remedies[0].Text += ", and do the same at " + describe(more)
 		}
-		all = append(all, p)
+		all = append(all, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
 	}
 	others := filter(e.Peers, func(p Peer) bool {
 		return e.listed(p) && p.isMember() && !p.Is(e.Dir.Cluster) && (!claims || p.ClusterID != successor.ClusterID)
