@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/addresses"
 	"github.com/conclave-kv/conclave/internal/config"
@@ -284,11 +286,11 @@ func (c *Candidate) report(p start.Problem) {
 	}
 	c.reason = p.Error()
 	c.o.Missing(c.reason)
-	line := c.h.Log.Info()
+	level := zerolog.InfoLevel
 	if len(p.Remedies) > 0 {
-		line = c.h.Log.Warn()
+		level = zerolog.WarnLevel
 	}
-	line.Str("missing", c.reason).Msg("waiting to found or join a cluster")
+	c.h.Log.WithLevel(level).Str("missing", c.reason).Msg("waiting to found or join a cluster")
 }
 
 func hex(id uint64) string { return strconv.FormatUint(id, 16) }
