@@ -15,7 +15,7 @@ type Discovery struct {
 	Server  string `json:"server,omitempty"`
 }
 
-// DiscoveryOf returns the record of a configuration. It is zero for sources that only know the first members.
+// DiscoveryOf returns the record of a configuration. It is zero for sources that only know the initial members.
 func DiscoveryOf(c Config) Discovery {
 	switch s := PeerSourceOf(c); {
 	case s.Flag == execPeers.Flag:

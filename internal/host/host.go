@@ -70,7 +70,7 @@ func (h *Host) Self() bootstrap.Self {
 	return bootstrap.Self{Name: h.Config.Name, PeerURLs: h.Config.AdvertisePeerURLs.Strings(), ClientURLs: h.Config.AdvertiseClientURLs.Strings()}
 }
 
-// Resolve asks a source until it lists all first members. waiting is told what is still missing.
+// Resolve asks a source until it lists all initial members. waiting is told what is still missing.
 func (h *Host) Resolve(ctx context.Context, source bootstrap.Source, self bootstrap.Self, joining bool, waiting func(string)) (bootstrap.Plan, error) {
 	return bootstrap.Resolve(ctx, source, self, bootstrap.Options{
 		Token: h.Config.InitialClusterToken, Timeout: h.Config.DiscoveryTimeout, Joining: joining, Waiting: waiting, Log: h.Log,

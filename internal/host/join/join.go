@@ -173,7 +173,8 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 			return step, nil
 		}
 		// With a fixed list, a host that only joins must look absent, or the founders would wait for it.
-		if listen && (c.watcher != nil || step.Problem.Cause == start.SilentHosts) {
+		// One that waits because of a record must show it to them.
+		if cause := step.Problem.Cause; listen && (c.watcher != nil || cause == start.SilentHosts || cause == start.WrongData) {
 			stop, err := c.listen(ctx)
 			if err != nil {
 				return step, err

@@ -10,8 +10,9 @@
 //   - A host belongs to one cluster, and to the clusters that were restored or recovered from it.
 //     It joins another one only if an operator has added it there.
 //   - A cluster that has had a quorum since a recovery is not stopped by that recovery.
-//   - A copy of a member stops, and the original does not.
-//   - A forgotten discovery flag does not hide a running cluster from a recovery.
+//   - A copy of a member stops, and the original does not. It stays out until the cluster accepts it.
+//   - A forgotten flag hides neither a running cluster from a recovery, nor a data directory from
+//     the founders.
 //   - Every wait and refusal has remedies that discard no data.
 //
 // Hosts that have no record and reach no member cannot know that a cluster exists.
