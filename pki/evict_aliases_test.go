@@ -96,6 +96,19 @@ func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 	}
 }
 
+func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
+	w := newWorldAt(t, ledger.HostKeyLevel)
+	m := w.hosts(3)
+	o := m[2].o
+	o.HostKeyFile = filepath.Join(t.TempDir(), "host.key")
+	rekeyed := w.run(o)
+	w.join(rekeyed)
+	w.settle(m[0], m[1], rekeyed)
+	if evict(t, m[0], &pb.EvictRequest{Member: 3}); !w.log.view.KeyEvicted(m[2].recipient()) {
+		t.Error("the earlier key is not recorded")
+	}
+}
+
 func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 	w := newWorldAt(t, ledger.HostKeyLevel-1)
 	m := w.hosts(3)

@@ -128,6 +128,11 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 	if l.level >= HostKeyLevel && cur.KeyEvicted(c.GetMember().GetHostKey()) {
 		return false, reject("member %x has the host key of an evicted host", c.GetMember().GetId())
 	}
+	if old := cur.members[c.GetMember().GetId()]; l.level >= HostKeyLevel && old.GetHostKey() != c.GetMember().GetHostKey() {
+		if i := cur.withHostKey(old); i != nil { // so that an eviction finds the replaced key
+			l.ownIssued().issued[string(i.GetSerial())], l.changes.issued[string(i.GetSerial())] = i, i
+		}
+	}
 	changed := false
 	if m := c.GetMember(); !proto.Equal(cur.members[m.GetId()], m) {
 		l.ownMembers()[m.GetId()] = m

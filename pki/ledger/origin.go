@@ -65,6 +65,17 @@ func (v *View) OriginOf(i *pb.Issued, signer *pb.Host, parent []byte) *pb.Origin
 	return o
 }
 
+// withHostKey returns the record of a member's certificate with the member's host key as its origin, or nil if
+// either is missing. It keeps one earlier key.
+func (v *View) withHostKey(m *pb.CertifiedMember) *pb.Issued {
+	i := proto.CloneOf(v.issued[string(m.GetSerial())])
+	if i == nil || m.GetHostKey() == "" {
+		return nil
+	}
+	i.Origin = &pb.Origin{Host: &pb.Host{Member: m.GetId(), Key: m.GetHostKey()}, First: i.GetOrigin().GetHost()}
+	return i
+}
+
 // Exposure says why an eviction revokes a certificate.
 type Exposure int
 

@@ -72,9 +72,8 @@ func KeepHostKeys(tx *bbolt.Tx) error {
 		return err
 	}
 	changes := newChanges()
-	for id, m := range l.view.members {
-		if i := proto.CloneOf(l.view.issued[string(m.GetSerial())]); i != nil && m.GetHostKey() != "" {
-			i.Origin = &pb.Origin{Host: &pb.Host{Member: id, Key: m.GetHostKey()}}
+	for _, m := range l.view.members {
+		if i := l.view.withHostKey(m); i != nil {
 			changes.issued[string(i.GetSerial())] = i
 		}
 	}
