@@ -92,7 +92,7 @@ func (a *attempt) resume(ctx context.Context) error {
 	if step := start.Decide(e); step.Action == start.Refuse {
 		return a.refuse(step)
 	}
-	if err := a.host.RecordRejection(""); err != nil {
+	if err := a.host.RecordRejection("", nil); err != nil {
 		return err
 	}
 	e.Dir.RejectedAs, e.Discovery, e.Peers = "", start.Discovery{}, nil // the watcher follows up on what else they have said, such as a removal
@@ -108,7 +108,7 @@ func (a *attempt) resume(ctx context.Context) error {
 // refuse returns the error with which a member exits.
 func (a *attempt) refuse(step start.Step) error {
 	if step.RejectedAs != "" {
-		if err := a.host.RecordRejection(step.RejectedAs); err != nil {
+		if err := a.host.RecordRejection(step.RejectedAs, step.RejectedBy); err != nil {
 			a.log.Warn().Err(err).Msg("cannot record the rejection in the data directory")
 		}
 	}

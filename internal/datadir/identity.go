@@ -43,7 +43,9 @@ type Identity struct {
 	Starts string             `json:"starts,omitempty"`
 	Copies []copies.Rejection `json:"copies,omitempty"`
 	// RejectedAs is the start at which this directory was found to be a copy, until the cluster accepts it.
-	RejectedAs string `json:"rejected_as,omitempty"`
+	// RejectedBy are the cluster's members at that time.
+	RejectedAs string             `json:"rejected_as,omitempty"`
+	RejectedBy []bootstrap.Member `json:"rejected_by,omitempty"`
 	// QuorumAt is a time at which the cluster had a quorum, although a peer claimed to succeed it.
 	QuorumAt time.Time `json:"quorum_at,omitzero"`
 	// Discovery is how the member last found its peers.

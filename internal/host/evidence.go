@@ -46,7 +46,7 @@ func (h *Host) Evidence() start.Evidence {
 	if recorded.Started && !slices.Equal(recorded.PeerURLs, id.PeerURLs) {
 		e.Dir.MovedFrom = recorded.PeerURLs
 	}
-	e.Dir.Peers = slices.DeleteFunc(slices.Clone(id.Members), func(m bootstrap.Member) bool { return m.ID == id.MemberID })
+	e.Dir.Peers = slices.DeleteFunc(slices.Concat(id.Members, recorded.RejectedBy), func(m bootstrap.Member) bool { return m.ID == id.MemberID })
 	return e
 }
 

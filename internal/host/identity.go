@@ -64,14 +64,16 @@ func (h *Host) RecordStart() {
 	}
 }
 
-// RecordRejection records start.Step.RejectedAs, and keeps that start in the identity, however often a
-// supervisor restarts the copy. "" lifts the rejection.
-func (h *Host) RecordRejection(rejected string) error {
+// RecordRejection records start.Step.RejectedAs and RejectedBy, and keeps that start in the identity, however
+// often a supervisor restarts the copy. "" lifts the rejection.
+func (h *Host) RecordRejection(rejected string, by []bootstrap.Member) error {
 	if rejected == "" && h.Recorded().RejectedAs == "" {
 		return nil
 	}
 	return h.Record(func(id *datadir.Identity) {
-		id.RejectedAs = rejected
+		if id.RejectedAs = rejected; len(by) > 0 || rejected == "" {
+			id.RejectedBy = by
+		}
 		if before, _, found := strings.Cut(id.Starts, rejected); found && rejected != "" {
 			id.Starts = before + rejected
 		}

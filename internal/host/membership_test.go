@@ -127,7 +127,7 @@ func TestRecordRejection(t *testing.T) {
 	for rejected, want := range map[string]string{"aa": "aa", "bb": "aa,bb", "cc": "aa,bb,cc", "dd": "aa,bb,cc"} {
 		h := memberHost(t)
 		must(t, h.Record(func(id *datadir.Identity) { id.Starts = "aa,bb,cc" }))
-		must(t, h.RecordRejection(rejected))
+		must(t, h.RecordRejection(rejected, nil))
 		if got := storedStarts(t, h); got != want {
 			t.Errorf("after %s: got %s, want %s", rejected, got, want)
 		}

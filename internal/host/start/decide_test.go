@@ -154,6 +154,11 @@ var blankDecisions = []decision{
 		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
 		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, urlD), append(e.Peers, restoredAtD())
 	}, Wait, OtherCluster, UnlistHosts},
+	{"a restored copy responds, and a peer has forgotten its --data-dir", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
+		e.Peers[0].Reach, e.Peers[1].Reach, e.Peers[1].Record = Answers, Answers, &Record{Cluster: ours, Unused: "/data"}
+		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, urlD), append(e.Peers, restoredAtD())
+	}, Wait, OtherCluster, FixSettings},
 	{"a restored cluster responds, and the lost peers are unlisted", blank, func(e *Evidence) {
 		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
 		e.Discovery.URLs, e.Peers = []string{urlA, urlD}, append(e.Peers, restoredAtD())

@@ -71,20 +71,23 @@ func (e Evidence) ownCluster() []Peer {
 		sibling := slices.ContainsFunc(p.Ancestors, func(id string) bool { return slices.Contains(e.Record.Ancestors, id) })
 		return !p.Is(e.Record.Cluster) && (p.succeeds(e.Record.Cluster) || sibling)
 	})
-	if len(successors) == 0 || slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) {
-		return same
-	}
-	// A restore into a test system looks like a replacement. But a replacement is only restored once
-	// discovery lists no silent host, and recover checks that a quorum is lost.
-	recovered := slices.ContainsFunc(successors, func(p Peer) bool { return slices.Contains(p.Recovered.From, e.Record.ClusterID) })
-	mayReturn := slices.ContainsFunc(e.Peers, func(p Peer) bool {
-		reused := slices.ContainsFunc(successors, func(s Peer) bool { return hasURL(urlsOf(s.Members), p.URL) })
-		return e.listed(p) && hasURL(urlsOf(e.Record.Peers), p.URL) && !reused && (p.Reach != Answers || p.isMember() && p.Is(e.Record.Cluster))
-	})
-	if mayReturn && !recovered && !e.Settings.RestoreIncarnation {
+	if len(successors) == 0 || slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) || e.mayReturn(successors) {
 		return same
 	}
 	return successors
+}
+
+// mayReturn reports whether the recorded cluster may still have its data on a listed host. Then its
+// successors may only be copies of it, such as a test system that was restored from its backups.
+func (e Evidence) mayReturn(successors []Peer) bool {
+	if e.Settings.RestoreIncarnation {
+		return false
+	}
+	return e.Record.Unused != "" || slices.ContainsFunc(e.Peers, func(p Peer) bool {
+		reused := slices.ContainsFunc(successors, func(s Peer) bool { return hasURL(urlsOf(s.Members), p.URL) })
+		mayHaveData := p.Reach != Answers || p.isMember() && p.Is(e.Record.Cluster) || p.Record != nil && p.Record.Unused != ""
+		return e.listed(p) && hasURL(urlsOf(e.Record.Peers), p.URL) && !reused && mayHaveData
+	})
 }
 
 // clustersOf returns the peers that match, and the other members of their clusters.
@@ -185,8 +188,11 @@ func (e Evidence) foreign(listed []Peer) Problem {
 	if e.Dir.Content == Removed {
 		return p.or(ForgetCluster, "to move this host to that cluster instead, move --data-dir %q aside", e.Dir.Path)
 	}
+	if i := slices.IndexFunc(e.records(), func(r *Record) bool { return r.Unused != "" }); i >= 0 {
+		p = p.or(FixSettings, "restart %s with --data-dir %s, which still has a member", e.holder(e.records()[i]), e.records()[i].Unused)
+	}
 	if listed[0].succeeds(e.Record.Cluster) {
-		p = p.or(UnlistHosts, "if that cluster was restored to replace this host's, remove the lost hosts from discovery")
+		p = p.or(UnlistHosts, "if that cluster replaces this host's, start the former members without their data, or remove them from discovery")
 	}
 	return p.or(ForgetCluster, "to move this host to that cluster instead, delete %s", e.Record.Path)
 }

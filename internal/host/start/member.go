@@ -68,13 +68,12 @@ func stopCopy(e Evidence) Step {
 			continue
 		}
 		step := e.isCopy(problem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(p.Members[i].PeerURLs, ",")))
-		step.RejectedAs = r.Copy
-		return step
+		return step.rejectedBy(p, r.Copy)
 	}
 	if twin, ok := e.Twin(); ok && e.Running == nil && len(e.Dir.MovedFrom) > 0 {
 		step := e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
-		if twin.Serving && len(twin.Members) > 1 { // the request has told it, and its quorum records the rejection
-			step.RejectedAs = cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts))
+		if twin.Serving { // the request has told it, and its quorum records the rejection
+			return step.rejectedBy(twin, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
 		}
 		return step
 	}
@@ -84,6 +83,14 @@ func stopCopy(e Evidence) Step {
 	return Step{}
 }
 
+// rejectedBy makes the copy remember its rejection, unless no other member could ever lift that.
+func (s Step) rejectedBy(p Peer, start string) Step {
+	if len(p.Members) > 1 {
+		s.RejectedAs, s.RejectedBy = start, p.Members
+	}
+	return s
+}
+
 // awaitAcceptance keeps a rejected copy from forming a quorum with members that have missed the rejection.
 // One of half of the members would know it.
 func awaitAcceptance(e Evidence) Step {
@@ -91,8 +98,8 @@ func awaitAcceptance(e Evidence) Step {
 	if e.Dir.RejectedAs == "" || slices.ContainsFunc(others, func(p Peer) bool { return p.Serving || 2*len(others) >= len(p.Members) }) {
 		return Step{}
 	}
-	step := e.isCopy(problem(Copy, "--data-dir %q was rejected as a copy of another member's, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
-		or(StartHosts, "if it has, start the other members, and then this host again"))
+	step := e.isCopy(problem(Copy, "--data-dir %q was rejected as a copy, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
+		or(StartHosts, "if it has, start the other members, list their present addresses in discovery or --initial-cluster, and start this host again"))
 	step.RejectedAs = e.Dir.RejectedAs
 	return step
 }
@@ -100,9 +107,10 @@ func awaitAcceptance(e Evidence) Step {
 func (e Evidence) isCopy(p Problem) Step {
 	name, urls := e.Settings.Name, strings.Join(e.Settings.PeerURLs, ",")
 	return p.or(KeepStopped, "to make it a separate cluster, run \"conclave snapshot restore DATA_DIR/member/snap/db --skip-hash-check --data-dir NEW_DIR --name %s "+
-		"--initial-cluster %[1]s=%s --initial-advertise-peer-urls %[2]s\", and start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host. "+
-		"Unless the original runs on this machine too, first delete the copied directory, host.key and the membership directory beside it, which give access to the original cluster", name, urls).
-		or(AcceptCopy, "to replace the other process with this one instead, stop that process permanently, run \"conclave member accept-copy %x\" on the cluster, and start this host again", e.Dir.Member).refuse()
+		"--initial-cluster %[1]s=%s --initial-advertise-peer-urls %[2]s\", then, unless the original runs on this machine too, delete DATA_DIR, the cluster secret, host.key and the membership "+
+		"directory beside it, which give access to the original cluster, and start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host", name, urls).
+		or(AcceptCopy, "to replace the other process with this one instead, run \"conclave member accept-copy %x\" on the cluster, stop that process permanently, and start this host again", e.Dir.Member).
+		or(RecoverSurvivor, adviceRecover).refuse()
 }
 
 // leaveIfRemoved learns of a removal from members at addresses that this one did not know. Autopilot may

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/formation"
 )
 
@@ -119,8 +120,10 @@ type Step struct {
 	Formation formation.Decision
 	// All: Found needs every planned member, and not only a majority.
 	All bool
-	// RejectedAs is the start as which the cluster has rejected this copy, or "".
+	// RejectedAs is the start as which the cluster has rejected this copy, or "". RejectedBy are the
+	// cluster's members, which a later start must ask.
 	RejectedAs string
+	RejectedBy []bootstrap.Member
 	// Complete: Recover has compared the logs of a majority, so no acknowledged write is missing.
 	Complete bool
 }

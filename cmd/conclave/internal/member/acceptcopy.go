@@ -25,7 +25,7 @@ func memberAcceptCopyCommand() *cli.Command {
 		ArgsUsage: "<memberID or name>",
 		Description: "The cluster rejects a copy of a data directory that it has seen running beside the original. This command lifts\n" +
 			"all rejections of the member, and requires a quorum.\n" +
-			"First stop the process that currently runs as that member. Otherwise the copy is rejected again.",
+			"Then stop the process that currently runs as that member, before you start the copy. Otherwise the copy is rejected again.",
 		Action: runMemberAcceptCopy,
 	}
 }
