@@ -381,7 +381,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 // the time, go on, and say which one has to go. They do so even if they learn of it amid an election.
 func TestRecover_byMistake(t *testing.T) {
 	t.Parallel()
-	said := newWaitFor("so clients can reach two clusters")
+	said := newWaitFor("but this cluster has had a quorum since")
 	waits := newWaitFor("this member stops unless a leader is elected")
 	c := testcluster.Start(t, 3, testcluster.Options{Log: io.MultiWriter(said, waits)})
 	c.Isolate(0)
