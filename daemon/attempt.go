@@ -125,8 +125,8 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 	if errors.Is(err, raftstore.ErrDiverged) {
 		err = errors.Join(err, a.host.Record(func(id *datadir.Identity) { id.Diverged = true }))
 	}
-	if a.isReady() && isRemoval(err) && next == nil {
-		err = nil // a removed member exits gracefully
+	if next == nil && (a.isReady() && isRemoval(err) || !hung && errors.Is(err, errAgain)) {
+		err = nil // a removed member exits gracefully, and so does one that is stopped between two attempts
 	}
 	err = durable.Explain(ignoreInterrupt(ctx, err), a.host.Config.DataDir)
 
