@@ -159,6 +159,10 @@ var blankDecisions = []decision{
 		e.Peers[0].Reach, e.Peers[1].Reach, e.Peers[1].Record = Answers, Answers, &Record{Cluster: ours, Unused: "/data"}
 		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, urlD), append(e.Peers, restoredAtD())
 	}, Wait, OtherCluster, FixSettings},
+	{"a former peer was recovered, and another is silent", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Record, e.Peers[0] = true, &Record{Cluster: ours, Peers: abc[1:]}, successor()
+		e.Peers[0].Members = abc[1:2]
+	}, Wait, NotAdded, AddHost},
 	{"a restored cluster responds, and the lost peers are unlisted", blank, func(e *Evidence) {
 		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
 		e.Discovery.URLs, e.Peers = []string{urlA, urlD}, append(e.Peers, restoredAtD())

@@ -80,7 +80,10 @@ func (e Evidence) ownCluster() []Peer {
 // mayReturn reports whether the recorded cluster may still have its data on a listed host. Then its
 // successors may only be copies of it, such as a test system that was restored from its backups.
 func (e Evidence) mayReturn(successors []Peer) bool {
-	if e.Settings.RestoreIncarnation {
+	recoveredInPlace := slices.ContainsFunc(successors, func(p Peer) bool {
+		return slices.Contains(p.Recovered.From, e.Record.ClusterID) && hasURL(urlsOf(e.Record.Peers), p.URL)
+	})
+	if recoveredInPlace || e.Settings.RestoreIncarnation { // an operator has given up the silent hosts
 		return false
 	}
 	return e.Record.Unused != "" || slices.ContainsFunc(e.Peers, func(p Peer) bool {
