@@ -78,6 +78,8 @@ func (o Options) stallTimeout() time.Duration {
 type Stats struct {
 	// Last is the newest stored backup that this member knows, zero if none.
 	Last Good
+	// Confirmed is when this member last found Last in the store, or stored it. It is zero if it never did.
+	Confirmed time.Time
 	// Waiting is the file of a newer snapshot that is not in the store yet, empty if none.
 	Waiting   string
 	WaitingAt time.Time

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // listing is the content of the store.
@@ -59,6 +60,11 @@ func (k *Keeper) survey(ctx context.Context) (listing, error) {
 	if g, ok := k.recorded(); ok && History(l.own).contains(g.Name) {
 		k.Heard(g)
 	}
+	k.update(func(s *Stats) {
+		if History(l.own).contains(s.Last.Name) {
+			s.Confirmed = time.Now()
+		}
+	})
 	return l, nil
 }
 

@@ -45,7 +45,7 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	}
 	k.update(func(s *Stats) {
 		if !good.At.Before(s.Last.At) {
-			s.Last = good
+			s.Last, s.Confirmed = good, time.Now()
 		}
 	})
 	k.o.Member.Stored(good)

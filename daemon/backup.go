@@ -1,17 +1,14 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/backup"
@@ -61,12 +58,7 @@ func (b *backups) startBackups(context.Context) error {
 			return proto.Marshal(encodeBackup(keeper.Heard(g)))
 		})
 	}
-	b.member.ReportBackups(func() *conclavepb.BackupReport {
-		r := backupReport(keeper.Stats(), o)
-		r.Continuous = b.continuousReport()
-		return r
-	})
-	b.registerBackups(keeper, o.Every)
+	b.reportBackups(keeper, o)
 	b.serveTake(keeper, o.Own)
 	ctx, cancel := context.WithCancel(b.ctx)
 	b.runBackups(ctx, cancel, "backups", keeper.Run)
@@ -198,40 +190,4 @@ func decodeBackup(payload []byte) (g backup.Good, err error) {
 		return g, fmt.Errorf("%q is not a valid backup name", m.Name)
 	}
 	return backup.Good{Name: name, Size: m.Bytes, Settings: m.Settings, At: time.Now().Add(-time.Duration(m.AgeSeconds * float64(time.Second)))}, nil
-}
-
-func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
-	if s.Failure == "" {
-		s.Waiting = "" // a snapshot on its way to the store is only named as a last resort
-	}
-	r := &conclavepb.BackupReport{
-		EverySeconds: o.Every.Seconds(), Own: o.Own, Newest: s.Newest(), AgeSeconds: -1, Failure: s.Failure,
-		RetentionFailure: s.RetentionFailure, RetentionWarning: s.RetentionWarning, Conflict: s.Conflict, Others: s.Others,
-		EncryptedTo: cmp.Or(strings.Join(o.PublicKeys(), ","), "none"),
-	}
-	if at := s.NewestAt(); !at.IsZero() {
-		r.AgeSeconds = time.Since(at).Seconds()
-	}
-	return r
-}
-
-func (b *backups) registerBackups(k *backup.Keeper, every time.Duration) {
-	gauge := func(name, help string, of func(backup.Stats) float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return of(k.Stats()) })
-	}
-	stamp := func(at time.Time) float64 {
-		if at.IsZero() {
-			return 0
-		}
-		return float64(time.Now().Add(-time.Since(at)).UnixMilli()) / 1000 // the clock may have been set since
-	}
-	b.registry.MustRegister(
-		gauge("conclave_backup_interval_seconds", "Configured interval between backups (--backup-every).", func(backup.Stats) float64 { return every.Seconds() }),
-		gauge("conclave_backup_last_success_timestamp_seconds", "Unix time of the newest successful backup known to this member, or 0 if there is none.", func(s backup.Stats) float64 { return stamp(s.Last.At) }),
-		gauge("conclave_backup_last_size_bytes", "Size of the newest successful backup.", func(s backup.Stats) float64 { return float64(s.Last.Size) }),
-		gauge("conclave_backup_last_duration_seconds", "Duration of this member's last successful backup.", func(s backup.Stats) float64 { return s.Took.Seconds() }),
-		gauge("conclave_backup_last_restore_timestamp_seconds", "Unix time of this member's last test restore of a backup, or 0 if there was none.", func(s backup.Stats) float64 { return stamp(s.Tried) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "conclave_backup_failures_total", Help: "Number of failed backups on this member. Each is retried."},
-			func() float64 { return float64(k.Stats().Failures) }),
-	)
 }

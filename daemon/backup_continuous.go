@@ -7,10 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/internal/segment"
@@ -140,32 +137,4 @@ func (s *segmentSource) Exchange(ctx context.Context, own shipper.Progress) (all
 		}
 	})
 	return all
-}
-
-// continuousReport returns nil without --backup-continuous.
-func (b *backups) continuousReport() *conclavepb.ContinuousReport {
-	shipping := b.shipper.Load()
-	if shipping == nil {
-		return nil
-	}
-	s := shipping.Stats()
-	return &conclavepb.ContinuousReport{
-		MaxLossSeconds: config.BackupMaxLoss(b.host.Config).Seconds(), Shipping: s.Shipping, LagSeconds: s.Lag.Seconds(),
-		Revision: s.Revision, Failure: s.Failure, UpkeepFailure: s.Upkeep, Damage: s.Damage,
-	}
-}
-
-func (b *backups) registerShipper(s *shipper.Shipper) {
-	counter := func(name, help string, of func(shipper.Stats) uint64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(of(s.Stats())) })
-	}
-	b.registry.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "conclave_backup_lag_seconds", Help: "Age of the oldest change that continuous backup cannot restore yet. It is 0 on members that do not ship changes."},
-			func() float64 { return s.Stats().Lag.Seconds() }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "conclave_backup_max_loss_seconds", Help: "Configured limit of the lag of continuous backup (--backup-max-loss)."},
-			config.BackupMaxLoss(b.host.Config).Seconds),
-		counter("conclave_backup_segments_total", "Number of segments that this member has shipped.", func(s shipper.Stats) uint64 { return s.Segments }),
-		counter("conclave_backup_segment_failures_total", "Number of failed attempts to ship a segment, and of damaged segments found.", func(s shipper.Stats) uint64 { return s.Failures }),
-		counter("conclave_backup_gaps_total", "Number of gaps in continuous backup that this member found. Each triggers a snapshot.", func(s shipper.Stats) uint64 { return s.Gaps }),
-	)
 }

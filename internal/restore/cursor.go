@@ -1,14 +1,11 @@
 package restore
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"iter"
-	"os"
 	"slices"
 	"time"
 
@@ -84,68 +81,6 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 }
 
 func timed(t segment.Target) bool { return t.Revision == 0 && !t.Time.IsZero() }
-
-// download writes the decrypted content of a snapshot to path.
-func download(ctx context.Context, from segment.Reader, name backup.Name, path string) error {
-	body, err := from.Store.OpenObject(ctx, name.String())
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	t := &transfer{ctx: ctx, from: body, to: file}
-	err = t.run(from.KeyFile)
-	switch {
-	case t.failed != nil:
-		err = t.failed
-	case err != nil && !errors.Is(err, backup.ErrNoKey):
-		err = fmt.Errorf("%w: %w", errBadSnapshot, err)
-	}
-	return errors.Join(err, file.Close())
-}
-
-// transfer records the errors of the store and of the disk, to distinguish them from damaged content.
-type transfer struct {
-	ctx    context.Context
-	from   io.Reader
-	to     io.Writer
-	failed error
-}
-
-func (t *transfer) run(keyFile string) (err error) {
-	stored := bufio.NewReaderSize(t, 1<<20)
-	var content io.Reader = stored
-	if backup.Encrypted(stored) {
-		if keyFile == "" {
-			return fmt.Errorf("it is %w, and no private key was specified", backup.ErrNoKey)
-		}
-		if content, err = backup.Decrypt(stored, keyFile); err != nil {
-			return err
-		}
-	}
-	_, err = io.Copy(t, content)
-	return err
-}
-
-func (t *transfer) Read(p []byte) (n int, err error) {
-	if err = t.ctx.Err(); err == nil {
-		n, err = t.from.Read(p)
-	}
-	if err != nil && !errors.Is(err, io.EOF) {
-		t.failed = err
-	}
-	return n, err
-}
-
-func (t *transfer) Write(p []byte) (n int, err error) {
-	if n, err = t.to.Write(p); err != nil {
-		t.failed = err
-	}
-	return n, err
-}
 
 // Advance applies the entries up to a target. One entry can have several revisions, so it may pass
 // a target revision by some. After an error, which is a *segment.BrokenError unless an observer

@@ -80,6 +80,9 @@ type Stats struct {
 	Lag time.Duration
 	// Revision is the last one that was shipped.
 	Revision int64
+	// Confirmed is when a listing last showed all segments after the newest snapshot. Until the first
+	// listing, it is the start of the turn.
+	Confirmed time.Time
 	// Failure is why the last attempt to ship failed. Upkeep is why segments could not be merged,
 	// deleted or checked. Damage names a damaged segment, or says why the test restore failed.
 	Failure, Upkeep, Damage  string
@@ -298,7 +301,7 @@ func (s *Shipper) setTurn(mine bool) {
 	s.locked(func() {
 		if same = mine == s.stats.Shipping; !same {
 			s.stats.Shipping, s.stats.Failure, s.stats.Upkeep, s.stats.Damage = mine, "", "", ""
-			s.turn = turn{exposed: time.Now()}
+			s.turn, s.stats.Confirmed = turn{exposed: time.Now()}, time.Now()
 		}
 	})
 	if !same {

@@ -126,6 +126,7 @@ func (u *upkeep) audit(tip uint64) {
 	switch {
 	case from <= max(u.o.Member.Base(), p.Since):
 		u.broken = time.Time{}
+		u.locked(func() { u.stats.Confirmed = time.Now() })
 	case u.broken.IsZero():
 		u.broken = time.Now()
 	case time.Since(u.broken) >= staleFor:
