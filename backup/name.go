@@ -30,6 +30,9 @@ type Name struct {
 	// Keys has the last 8 characters of each public key that the backup is encrypted to, separated
 	// by "_". Like Index, it is set only together with Incarnation.
 	Keys string
+	// Incomplete reports that the snapshot lacks values that the cluster had lost, in current or in
+	// earlier revisions. It is set only from feature level 7, because older versions cannot parse it.
+	Incomplete bool
 }
 
 // layout is the form of the time. It is valid in file names everywhere.
@@ -42,6 +45,9 @@ const encryptedEnd = ".age"
 
 func (n Name) String() string {
 	end := ".db"
+	if n.Incomplete {
+		end = "-incomplete" + end
+	}
 	if n.Keys != "" {
 		end = "-k" + n.Keys + end
 	}
@@ -65,7 +71,7 @@ const keysForm = `[0-9a-z]{8}(?:_[0-9a-z]{8})*`
 var keyIDs = regexp.MustCompile(`^` + keysForm + `$`)
 
 var nameForm = regexp.MustCompile(`^` + namesBegin + `([0-9a-f]{16})-(\d{8}T\d{6}Z)-r(\d{1,19})-([0-9a-f]{16})` +
-	`(?:-([iu])([0-9a-f]{32})(?:-x(\d{1,20}))?(?:-k(` + keysForm + `))?)?\.db(\.age)?$`)
+	`(?:-([iu])([0-9a-f]{32})(?:-x(\d{1,20}))?(?:-k(` + keysForm + `))?)?(-incomplete)?\.db(\.age)?$`)
 
 // ParseName parses a name. ok is false if it is not the name of a backup.
 func ParseName(s string) (n Name, ok bool) {
@@ -79,7 +85,7 @@ func ParseName(s string) (n Name, ok bool) {
 	n.Revision, errs[2] = strconv.ParseInt(m[3], 10, 64)
 	n.Member, errs[3] = strconv.ParseUint(m[4], 16, 64)
 	n.Index, errs[4] = strconv.ParseUint(cmp.Or(m[7], "0"), 10, 64)
-	n.Upgraded, n.Incarnation, n.Keys, n.Encrypted = m[5] == "u", m[6], m[8], m[9] != ""
+	n.Upgraded, n.Incarnation, n.Keys, n.Incomplete, n.Encrypted = m[5] == "u", m[6], m[8], m[9] != "", m[10] != ""
 	return n, errs == [5]error{} && n.String() == s
 }
 
