@@ -31,9 +31,10 @@ const partEnd = ".part"
 // piece is how much is written before each sync. One large sync would delay others that use the disk.
 const piece = 4 << 20
 
-func (d directory) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, d.list) }
+func (d directory) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, d) }
 
-func (d directory) list(_ context.Context, each func(name string, size int64)) error {
+// ListFrom implements lister.
+func (d directory) ListFrom(_ context.Context, prefix, after string, each func(name string, size int64) bool) error {
 	entries, err := os.ReadDir(d.path)
 	switch missing := errors.Is(err, os.ErrNotExist); {
 	case missing && d.own:
@@ -42,11 +43,12 @@ func (d directory) list(_ context.Context, each func(name string, size int64)) e
 		return fmt.Errorf("%w; mount or create the directory", err)
 	}
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), namesBegin) {
+		if !selected(e.Name(), prefix, after) {
 			continue
 		}
-		if info, err := e.Info(); err == nil && info.Mode().IsRegular() { // others may remove old ones meanwhile
-			each(e.Name(), info.Size())
+		// Others may remove old ones meanwhile.
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && !each(e.Name(), info.Size()) {
+			break
 		}
 	}
 	return err

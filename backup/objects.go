@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -23,9 +24,27 @@ import (
 // objectStall is how long a bucket may make no progress with such an object.
 const objectStall = 15 * time.Second
 
-// snapshots returns the backups among the objects that list reports.
-func snapshots(ctx context.Context, list func(context.Context, func(string, int64)) error) (out []Stored, err error) {
-	err = list(ctx, func(text string, size int64) {
+// lister is a store whose objects can be listed.
+type lister interface {
+	// ListFrom reports, in ascending order, the objects whose names start with prefix and sort
+	// after the given name, which may be empty. It stops as soon as each returns false.
+	ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error
+}
+
+func selected(name, prefix, after string) bool {
+	return strings.HasPrefix(name, prefix) && name > after
+}
+
+func listAll(ctx context.Context, l lister, each func(name string, size int64)) error {
+	return l.ListFrom(ctx, namesBegin, "", func(name string, size int64) bool {
+		each(name, size)
+		return true
+	})
+}
+
+// snapshots returns the backups among the objects of a store.
+func snapshots(ctx context.Context, l lister) (out []Stored, err error) {
+	err = listAll(ctx, l, func(text string, size int64) {
 		if name, ok := ParseName(text); ok && size > 0 {
 			out = append(out, Stored{Name: name, Size: size})
 		}
@@ -34,7 +53,7 @@ func snapshots(ctx context.Context, list func(context.Context, func(string, int6
 }
 
 func (d directory) ListObjects(ctx context.Context, each func(name string, size int64)) error {
-	return d.list(ctx, each)
+	return listAll(ctx, d, each)
 }
 
 func (d directory) PutObject(ctx context.Context, name string, from io.ReadSeeker, size int64) error {
@@ -50,9 +69,7 @@ func (d directory) OpenObject(_ context.Context, name string) (io.ReadCloser, er
 }
 
 func (b *bucket) ListObjects(ctx context.Context, each func(name string, size int64)) error {
-	ctx, stop := withStallTimeout(ctx, objectStall)
-	defer stop()
-	return causedIfFailed(ctx, b.list(ctx, each))
+	return listAll(ctx, b, each)
 }
 
 // PutObject needs one request, where Put needs four, and leaves nothing behind if it is interrupted.
@@ -128,7 +145,11 @@ func (b *bucket) OpenObject(ctx context.Context, name string) (io.ReadCloser, er
 // missing object if the credentials can list only a prefix.
 func (b *bucket) unlisted(ctx context.Context, name string) bool {
 	found := false
-	return b.list(ctx, func(listed string, _ int64) { found = found || listed == name }) == nil && !found
+	err := b.ListFrom(ctx, name, "", func(first string, _ int64) bool {
+		found = first == name
+		return false
+	})
+	return err == nil && !found
 }
 
 type closerFunc func() error

@@ -18,7 +18,11 @@ type progressKey struct{}
 func withStallTimeout(ctx context.Context, timeout time.Duration) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(timeout, func() { cancel(errSilent) })
-	return context.WithValue(ctx, progressKey{}, func() { timer.Reset(timeout) }), func() {
+	reset := func() {
+		timer.Reset(timeout)
+		progress(ctx) // of an enclosing timeout
+	}
+	return context.WithValue(ctx, progressKey{}, reset), func() {
 		timer.Stop()
 		cancel(nil)
 	}

@@ -103,25 +103,31 @@ func (b *bucket) client() (*minio.Client, error) {
 
 func (b *bucket) key(name Name) string { return b.prefix + name.String() }
 
-func (b *bucket) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, b.list) }
+func (b *bucket) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, b) }
 
-func (b *bucket) list(ctx context.Context, each func(name string, size int64)) error {
+// ListFrom implements lister.
+func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error {
 	c, err := b.client()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx) // ends the listing after an error
-	defer cancel()
-	for o := range c.ListObjects(ctx, b.bucket, minio.ListObjectsOptions{Prefix: b.prefix + namesBegin}) {
+	ctx, stop := withStallTimeout(ctx, objectStall)
+	defer stop()
+	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, FetchOwner: new(false)}
+	if after != "" {
+		options.StartAfter = b.prefix + after
+	}
+	for o := range c.ListObjectsIter(ctx, b.bucket, options) {
 		if o.Err != nil {
-			return b.explain(o.Err)
+			return caused(ctx, b.explain(o.Err))
 		}
 		progress(ctx)
-		if name := path.Base(o.Key); o.Key == b.prefix+name {
-			each(name, o.Size)
+		// A server may ignore start-after.
+		if name := path.Base(o.Key); o.Key == b.prefix+name && selected(name, prefix, after) && !each(name, o.Size) {
+			return nil
 		}
 	}
-	return ctx.Err()
+	return context.Cause(ctx)
 }
 
 func (b *bucket) Open(ctx context.Context, name Name) (io.ReadCloser, error) {
