@@ -11,6 +11,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/bolttx"
 	"github.com/conclave-kv/conclave/internal/digest"
 )
 
@@ -143,7 +144,7 @@ func (s *Store) read(fn func(*bbolt.Tx) error) error {
 		if db == nil {
 			return ErrClosed
 		}
-		err := s.guard(func() error { return db.View(fn) })
+		err := s.guard(func() error { return bolttx.View(db, fn) })
 		if !errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
 			return s.report(err)
 		}

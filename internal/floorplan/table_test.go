@@ -4,7 +4,7 @@ package floorplan
 const modulePath = "github.com/conclave-kv/conclave"
 
 // floor lists our packages that every other one may import: helpers that import only each other.
-var floor = []string{"internal/copies", "internal/digest", "internal/durable", "internal/duration", "internal/conclavepb", "internal/moment", "internal/pemfile", "internal/textfile", "internal/timeline", "internal/version", "internal/wait"}
+var floor = []string{"internal/bolttx", "internal/copies", "internal/digest", "internal/durable", "internal/duration", "internal/conclavepb", "internal/moment", "internal/pemfile", "internal/textfile", "internal/timeline", "internal/version", "internal/wait"}
 
 // rows is the floor plan: each package of the module, by its directory, and
 // what it may import of ours besides floor. A name ending in /... stands for
@@ -158,6 +158,7 @@ var rows = map[string][]string{
 	// Floor 0: helpers that know nobody.
 	"internal/conclavepb": {},
 	"internal/copies":     {},
+	"internal/bolttx":     {},
 	"internal/digest":     {},
 	"internal/durable":    {},
 	"internal/etcdlog":    {},
@@ -208,7 +209,7 @@ var doors = []door{
 	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal", "bench/stages"}, "consensus has one keeper; its log speaks of its entries"},
 	{"github.com/hashicorp/go-hclog", []string{"raftstore"}, "raft's logger is bridged to zerolog in one place"},
 	{"github.com/hashicorp/go-metrics", []string{"raftstore"}, "raft's metrics are bridged to Prometheus in one place"},
-	{"go.etcd.io/bbolt", []string{"raftstore/fsm", "internal/digest", "internal/salvage", "kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery", "bootstrap/discovery/registry"},
+	{"go.etcd.io/bbolt", []string{"raftstore/fsm", "internal/bolttx", "internal/digest", "internal/salvage", "kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery", "bootstrap/discovery/registry"},
 		"fsm owns the state file, the others their buckets in its transactions"},
 	{"github.com/klauspost/compress", []string{"kv/compressed", "internal/segment"}, "values are compressed in one place, the log entries of backups in another"},
 	{"github.com/miekg/dns", []string{"bootstrap/dnssrv"}, "DNS is spoken in one place"},

@@ -61,12 +61,12 @@ type Backup struct {
 	length int64      // of the copy
 }
 
-// Backup opens a copy of the state file in use, as of the last Commit. Error:
-// kv.ErrClosed.
+// Backup opens a copy of the state file in use, as of the last Commit. Errors: kv.ErrClosed,
+// ErrCorrupt.
 func (m *Machine) Backup() (b *Backup, err error) {
 	err = m.read(func(f *stateFile) error {
 		b, err = f.backup()
-		return err
+		return m.noteDamage(f, err)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("copy of the state file: %w", err)
@@ -85,20 +85,27 @@ func (f *stateFile) backup() (*Backup, error) {
 		return nil, err
 	}
 	b := &Backup{size: tx.Size(), length: tx.Size(), owner: &f.backups, db: tx.DB(), tx: tx, file: file, released: make(chan struct{})}
-	// bbolt writes the two meta pages in the form that a copy needs. Then errHeadDone stops
-	// it, and Read reads the rest from the file, piece by piece.
-	head := &headWriter{want: 2 * tx.DB().Info().PageSize}
-	if _, err := tx.WriteTo(head); !errors.Is(err, errHeadDone) {
-		return nil, errors.Join(err, b.release(nil))
-	}
-	b.head = head.data
-	if err := guarded(func() error { b.checksummed = digest.Enabled(tx); return nil }); err != nil {
-		return nil, errors.Join(corrupt(f.path, err), b.release(nil))
+	if err := b.with(b.readHead); err != nil {
+		return nil, errors.Join(f.classify(err), b.release(nil))
 	}
 	if !f.backups.add(b) {
 		return nil, errors.Join(closedError(bolterrors.ErrDatabaseNotOpen), b.release(nil))
 	}
 	return b, nil
+}
+
+// readHead lets bbolt write the two meta pages in the form that a copy needs. Then errHeadDone stops
+// it, and Read reads the rest from the file, piece by piece.
+func (b *Backup) readHead(tx *bbolt.Tx) error {
+	head := &headWriter{want: 2 * tx.DB().Info().PageSize}
+	switch _, err := tx.WriteTo(head); {
+	case errors.Is(err, io.EOF):
+		return damage{-1, "the file is truncated"}
+	case !errors.Is(err, errHeadDone):
+		return err
+	}
+	b.head, b.checksummed = head.data, digest.Enabled(tx)
+	return nil
 }
 
 // beginCopy begins a transaction, and opens the file that it reads.
@@ -264,16 +271,14 @@ func (f *stateFile) makeWay(bytes int64) {
 	if oldest == nil {
 		return
 	}
-	page := int64(db.Info().PageSize)
+	size, _, kept, err := f.pages()
+	if err != nil {
+		return // a closed file has no copies, and the commit reports damage
+	}
 	limit := max(f.minPinned, oldest.size/2)
-	if kept := int64(db.Stats().PendingPageN) * page; kept > limit && !oldest.install.Load() {
+	if kept > limit && !oldest.install.Load() {
 		f.backups.endOldest(db, fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", kept>>20, limit>>20))
 	}
-	size := oldest.size
-	_ = db.View(func(tx *bbolt.Tx) error { // a closed file has no copies
-		size = tx.Size()
-		return nil
-	})
 	if mapped(max(f.mapped, size))-size < 2*bytes+commitRoom {
 		f.backups.endAll(db, "the state file has to be mapped anew, which waits for readers; ask again")
 	}

@@ -113,14 +113,12 @@ func (s *snapshot) content() io.Reader {
 
 // verifyReceived refuses a received file with any damage. Placeholders are not damage.
 func (f *stateFile) verifyReceived() error {
-	err := guarded(func() error {
-		return f.view(func(tx *bbolt.Tx) error {
-			if !digest.Enabled(tx) {
-				return nil
-			}
-			values, err := verifyFile(tx)
-			return errors.Join(err, values.of(kv.DamagedValue).err(), forgetPages(tx.DB(), tx.Size()))
-		})
+	err := f.view(func(tx *bbolt.Tx) error {
+		if !digest.Enabled(tx) {
+			return nil
+		}
+		values, err := verifyFile(tx)
+		return errors.Join(err, values.of(kv.DamagedValue).err(), forgetPages(tx.DB(), tx.Size()))
 	})
 	if err != nil {
 		return loadError(f.path, err)

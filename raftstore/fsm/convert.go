@@ -71,7 +71,7 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 	if err := d.write(sets[:at+1]); err != nil {
 		return sum, err
 	}
-	tx, err := d.to.Begin(false)
+	tx, err := beginGuarded(d.to, false)
 	if err != nil {
 		return sum, err
 	}
@@ -84,8 +84,12 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 // follow writes the committed changes to the new file while a transaction reads it. It leaves them for
 // later if the file may outgrow its mapping, because bbolt would wait for that transaction.
 func (d *Defrag) follow() error {
-	var size int64
-	if err := d.to.View(func(tx *bbolt.Tx) error { size = tx.Size(); return nil }); err != nil {
+	tx, err := beginGuarded(d.to, false)
+	if err != nil {
+		return err
+	}
+	size := tx.Size()
+	if err := tx.Rollback(); err != nil {
 		return err
 	}
 	if mapped(max(d.f.mapped, size))-size < 4*d.m.defrag.kept+commitRoom {

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"syscall"
 
+	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/bolttx"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -55,6 +58,15 @@ func guarded(fn func() error) (err error) {
 		}
 	}()
 	return fn()
+}
+
+// beginGuarded begins a transaction, which reads the meta pages. All further use of it must be guarded.
+func beginGuarded(db *bbolt.DB, writable bool) (tx *bbolt.Tx, err error) {
+	err = guarded(func() error {
+		tx, err = bolttx.Begin(db, writable)
+		return err
+	})
+	return tx, err
 }
 
 // loadError returns the error for a file that could not be loaded. Any cause but a newer format,

@@ -20,7 +20,7 @@ type Fingerprint struct {
 	Buckets map[string]uint64 `json:"buckets"`
 }
 
-// fingerprintOf reads a whole file, which is at the position of view. with runs one step in the file's
+// fingerprintOf reads a whole file, which is at the position of view. with runs one guarded step in the file's
 // transaction. rest is called between steps.
 func fingerprintOf(view *View, with func(func(*bbolt.Tx) error) error, rest func() error) (Fingerprint, error) {
 	if view.Following.Copying() {
@@ -28,7 +28,7 @@ func fingerprintOf(view *View, with func(func(*bbolt.Tx) error) error, rest func
 	}
 	p := fingerprinter{keys: view.KV, Fingerprint: Fingerprint{Buckets: map[string]uint64{}}}
 	for next := p.otherBuckets; !p.done; next = p.nextKeys {
-		err := with(func(tx *bbolt.Tx) error { return guarded(func() error { return next(tx) }) })
+		err := with(next)
 		if err == nil && !p.done {
 			err = rest()
 		}

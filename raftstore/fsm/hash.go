@@ -69,7 +69,7 @@ func tellsPosition(bucket, key []byte) bool {
 	return false
 }
 
-// with runs fn on the copy. The copy cannot end meanwhile, so fn must be short.
+// with runs fn guarded on the copy. The copy cannot end meanwhile, so fn must be short.
 func (b *Backup) with(fn func(*bbolt.Tx) error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -79,5 +79,5 @@ func (b *Backup) with(fn func(*bbolt.Tx) error) error {
 	case b.tx == nil:
 		return os.ErrClosed
 	}
-	return fn(b.tx)
+	return guarded(func() error { return fn(b.tx) })
 }

@@ -375,7 +375,7 @@ func (m *Machine) Path() string { return m.file.Load().path }
 func (m *Machine) Size() (total, inUse int64, err error) {
 	err = m.read(func(f *stateFile) error {
 		total, inUse, err = f.size()
-		return err
+		return m.noteDamage(f, err)
 	})
 	if err != nil {
 		return 0, 0, fmt.Errorf("size of state file: %w", err)

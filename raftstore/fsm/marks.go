@@ -127,7 +127,7 @@ func (m *Machine) commitApplied() error {
 	return m.Commit()
 }
 
-// direct returns a function that runs steps in a transaction.
+// direct returns a function that runs guarded steps in a transaction.
 func direct(tx *bbolt.Tx) func(func(*bbolt.Tx) error) error {
-	return func(step func(*bbolt.Tx) error) error { return step(tx) }
+	return func(step func(*bbolt.Tx) error) error { return guarded(func() error { return step(tx) }) }
 }

@@ -92,7 +92,7 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 	var c *plainCopy
 	err := b.with(func(tx *bbolt.Tx) error {
 		if b.checksummed || written == formPlain && tx.Bucket(kv.BucketDictionaries) != nil {
-			c = &plainCopy{from: b, tree: treeWriter{pageSize: tx.DB().Info().PageSize, dry: true}}
+			c = &plainCopy{from: b, tree: treeWriter{pageSize: len(b.head) / firstPage, dry: true}}
 			c.begin(tx, measured)
 		}
 		return nil

@@ -327,21 +327,21 @@ func (f *stateFile) write(sets []*changeSet) error {
 	})
 }
 
-// view runs fn in a read transaction. Error: kv.ErrClosed.
+// view runs fn guarded in a read transaction. Errors: kv.ErrClosed, a damage.
 func (f *stateFile) view(fn func(*bbolt.Tx) error) (err error) {
 	tx, err := f.beginRead()
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
-	return fn(tx)
+	return guarded(func() error { return fn(tx) })
 }
 
-// beginRead begins a read transaction of the file. The caller rolls it back. Error: kv.ErrClosed.
+// beginRead begins a read transaction of the file. The caller rolls it back. Errors: kv.ErrClosed, a damage.
 func (f *stateFile) beginRead() (*bbolt.Tx, error) {
 	for {
 		db := f.db.Load()
-		tx, err := db.Begin(false)
+		tx, err := beginGuarded(db, false)
 		if !errors.Is(err, bolterrors.ErrDatabaseNotOpen) || f.db.Load() == db {
 			return tx, closedError(err)
 		}

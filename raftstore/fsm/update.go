@@ -49,17 +49,17 @@ func (f *stateFile) classify(err error) error {
 // updateGuarded is bbolt's Update for a transaction that may read damaged pages. After a panic,
 // Update would search the whole file for free pages on another goroutine, and crash the process.
 func updateGuarded(db *bbolt.DB, fn func(*bbolt.Tx) error) error {
-	var tx *bbolt.Tx
-	err := guarded(func() (err error) {
-		if tx, err = db.Begin(true); err != nil {
-			return err
-		}
+	tx, err := beginGuarded(db, true)
+	if err != nil {
+		return err
+	}
+	err = guarded(func() error {
 		if err := fn(tx); err != nil {
 			return err
 		}
 		return tx.Commit()
 	})
-	if err != nil && tx != nil {
+	if err != nil {
 		_ = guarded(tx.Rollback) // a failed Commit may have closed it already
 	}
 	return err

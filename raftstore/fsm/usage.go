@@ -18,7 +18,7 @@ func (m *Machine) Used() int64 {
 }
 
 // measure stores how many bytes are in use. It is called whenever that may have changed. An
-// error means that the file was closed, and then the number does not matter.
+// error means that the file was closed, or has damage that the next commit reports.
 func (f *stateFile) measure() {
 	if total, free, pending, err := f.pages(); err == nil {
 		f.used.Store(max(total-free-pending, 0))

@@ -1,0 +1,7 @@
+// Package bolttx begins bbolt transactions in a file that may be damaged while it is open.
+//
+// bbolt panics if neither meta page is readable, and keeps its locks. A caller that recovers would then
+// block forever in the next transaction, or in Close.
+//
+// The package imports no other package of conclave, and owns no goroutine.
+package bolttx
