@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-	_ "time/tzdata" // the test must not depend on the host's zones
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testfuzz"
@@ -40,6 +39,28 @@ var valid = map[string]string{
 	"1h30m ago":                        "2026-10-26T10:30:00+01:00",
 	"1 min 5 seconds ago":              "2026-10-26T11:58:55+01:00",
 	"2 days ago":                       "2026-10-24T13:00:00+02:00",
+	"90m":                              "2026-10-26T10:30:00+01:00",
+	"-1h":                              "2026-10-26T11:00:00+01:00",
+	"2 hours":                          "2026-10-26T10:00:00+01:00",
+
+	// date(1)
+	"Mon Oct  5 15:04:05 CEST 2026":       "2026-10-05T15:04:05+02:00",
+	"Mon Oct  5 03:04:05 PM UTC 2026":     "2026-10-05T17:04:05+02:00",
+	"Mon 05 Oct 2026 12:04:05 AM CEST":    "2026-10-05T00:04:05+02:00",
+	"Mon  5 Oct 15:04:05 GMT 2026":        "2026-10-05T17:04:05+02:00",
+	"Mon Oct  5 15:04:05 +04 2026":        "2026-10-05T13:04:05+02:00",
+	"Sun Oct 25 02:30:00 CEST 2026":       "2026-10-25T02:30:00+02:00",
+	"Sun Oct 25 02:30:00 CET 2026":        "2026-10-25T02:30:00+01:00",
+	"Mon, 05 Oct 2026 15:04:05 +0545":     "2026-10-05T11:19:05+02:00",
+	"2026-10-05T15:04:05,123456789+02:00": "2026-10-05T15:04:05+02:00",
+	"2026-10-05 15:04:05.123456789-03:00": "2026-10-05T20:04:05+02:00",
+
+	// Logs, messages and names of backups
+	`"2026-10-05T15:04:05.123456+0900",`: "2026-10-05T08:04:05+02:00",
+	"Oct  5 15:04:05.123":                "2026-10-05T15:04:05+02:00",
+	"2026-10-05T15:04:05Z (revision 12)": "2026-10-05T17:04:05+02:00",
+	"2026-10-05 15:04:05 JST (+09:00).":  "2026-10-05T08:04:05+02:00",
+	"20261005T150405Z":                   "2026-10-05T17:04:05+02:00",
 }
 
 func TestParse_valid(t *testing.T) {
@@ -55,14 +76,22 @@ func TestParse_invalid(t *testing.T) {
 		"":                        "use a time such as",
 		"42":                      "use a time such as",
 		"2026-01-31":              "use a time such as",
-		"10:42 pm":                "use a time such as",
-		"10:42 EST":               "use a time such as",
+		"0":                       "use a time such as",
+		"+1h":                     "use a time such as",
+		"1M":                      "use a time such as",
+		"10h30":                   "use a time such as",
+		"a 5 minutes ago":         "use a time such as",
+		"10:42 2026":              "use a time such as",
+		"13:42 pm":                "out of range",
+		"Oct 27 10:00:00":         "in the future",
+		"2026-07-01 10:42 CET":    "CET is neither UTC nor the local time zone",
+		"10:42 EST":               "EST is neither UTC nor the local time zone",
 		"10:42.5":                 "use a time such as",
 		"2 months ago":            "use a time such as",
 		"1 5 minutes ago":         "use a time such as",
 		"-1h ago":                 "use a time such as",
 		"24:00":                   "out of range",
-		"2026-02-30 10:00":        "out of range",
+		"2026-02-30 10:00":        "date is not valid",
 		"10:42 +99:00":            "out of range",
 		"12:00:01":                "in the future; the time is now 2026-10-26 12:00:00 CET (+01:00)",
 		"100y ago":                "1970",
@@ -76,10 +105,26 @@ func TestParse_invalid(t *testing.T) {
 	}
 }
 
+func TestParse_logOfLastYear(t *testing.T) {
+	now := time.Date(2027, 1, 1, 0, 5, 0, 0, time.UTC)
+	if got, err := Parse("Dec 31 23:55:00.000", now); err != nil || now.Sub(got) != 10*time.Minute {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
+
+// Hosts may reconcile only the times that Ago accepts. One that depends on the date is not among them.
+func TestAgo_onlyDurations(t *testing.T) {
+	for text, want := range map[string]bool{"now": true, "2 Hours AGO ": true, "2h": true, "": false, "10:41": false, "yesterday 10:41": false} {
+		if _, got := Ago(text); got != want {
+			t.Errorf("%q: got %v", text, got)
+		}
+	}
+}
+
 // Parse never returns the future, and reads what Format prints.
 func FuzzParse(tf *testing.F) {
 	f := testfuzz.New(tf, 100)
-	for _, seed := range []string{"yesterday 9:05", "1 hour 5 min ago", "2026-01-31T10:42:00.9+01:00", "10:42 UTC"} {
+	for _, seed := range []string{"yesterday 9:05", "1 hour 5 min ago", "2026-01-31T10:42:00.9+01:00", "10:42 UTC", "Mon Oct 5 03:04:05 PM CEST 2026", "Oct 5 15:04:05.1"} {
 		f.Add(seed)
 	}
 	now := berlin(tf)
