@@ -110,6 +110,8 @@ func (r *restorer) act(ctx context.Context, next restore.Decision) (err error) {
 		return fmt.Errorf("--restore-from does not apply, because %s: %w", next.Reason, join.ErrClusterExists)
 	case restore.Fail:
 		return fmt.Errorf("--restore-from: %s", next.Reason)
+	case restore.Refuse:
+		err = errors.New(next.Reason)
 	case restore.Retime:
 		r.self.Time, r.self.Offer, r.self.State = next.Time, restore.Offer{}, ""
 		r.request.Time = time.Unix(next.Time, 0)

@@ -2,16 +2,18 @@ package daemon
 
 import (
 	"fmt"
-	"strings"
-	"time"
+
+	"github.com/conclave-kv/conclave/internal/moment"
+	"github.com/conclave-kv/conclave/internal/restore"
 )
 
-// restoreSettings describes the settings that all hosts of a restore must share.
-func (r *restorer) restoreSettings() string {
+// emptyStatus returns the first status of a host that restores, with the settings that all hosts must share.
+//
+// Version 0.3.0 takes the earliest reading of any --restore-to. It adds its time zone to the settings unless
+// the time is relative or in RFC 3339, so it never restores with this version if the readings could differ.
+func (r *restorer) emptyStatus() *restore.Status {
 	c := r.host.Config
-	text := fmt.Sprintf("cluster ID %x, --restore-incarnation %q, --restore-cas %q and --restore-to %q", r.host.ID.ClusterID, c.RestoreIncarnation, c.RestoreCAs, c.RestoreTo)
-	if _, err := time.Parse(time.RFC3339, c.RestoreTo); err != nil && c.RestoreTo != "" && !strings.HasSuffix(c.RestoreTo, "ago") {
-		text += " in time zone " + r.host.Now().Format("-07:00")
-	}
-	return text
+	_, relative := moment.Ago(c.RestoreTo)
+	settings := fmt.Sprintf("cluster ID %x, --restore-incarnation %q, --restore-cas %q and --restore-to %q", r.host.ID.ClusterID, c.RestoreIncarnation, c.RestoreCAs, c.RestoreTo)
+	return &restore.Status{Host: c.Name, Phase: restore.Empty, Settings: settings, Relative: relative}
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/rebuild"
-	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -50,7 +49,7 @@ func (a *attempt) startMesh(context.Context) error {
 	a.reporter.loadConsent()
 	restores := a.step.Action == start.Restore
 	if restores {
-		a.restorer.restoring.Store(&restore.Status{Phase: restore.Empty, Settings: a.restorer.restoreSettings()})
+		a.restorer.restoring.Store(a.restorer.emptyStatus())
 	}
 	o := mesh.Config{
 		Self:            a.host.ID.MemberID,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Phase is the progress of a planned host. The values are part of the protocol between hosts.
@@ -42,8 +43,10 @@ type Status struct {
 	// Settings describes the flags that must be the same on all hosts.
 	Settings string `json:"settings,omitempty"`
 	// Time is the target in seconds since 1970, or 0 for the newest state.
-	Time  int64 `json:"time,omitempty"`
-	Offer Offer `json:"offer"`
+	Time int64 `json:"time,omitempty"`
+	// Relative means that Time counts back from the host's start. Hosts with equal Settings agree on that.
+	Relative bool  `json:"-"`
+	Offer    Offer `json:"offer"`
 	// State is a hash of the state that it has built for its offer, empty until then.
 	State string `json:"state,omitempty"`
 	// Reason explains Absent, Other and Failed.
@@ -58,6 +61,7 @@ const (
 	Wait   Action = iota // ask the others again later
 	Join                 // never restore: join the cluster that exists
 	Fail                 // exit
+	Refuse               // take the phase Failed, so that the others learn why before this host exits
 	Retime               // take Decision.Time as the target, and drop the offer and the state
 	List                 // list the store, and replace the offer unless the new one is older
 	Build                // build the state of the offer, beside the data directory
@@ -67,7 +71,7 @@ const (
 // Decision is the result of Decide.
 type Decision struct {
 	Action Action
-	Reason string // for Wait, Join and Fail, and for List if the offers differ
+	Reason string // for Wait, Join, Fail and Refuse, and for List if the offers differ
 	Time   int64
 }
 
@@ -97,6 +101,9 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 	present := slices.DeleteFunc(slices.Clone(peers), func(p Status) bool { return p.Phase == Absent })
 	if reason := obstacle(self, peers, present, majority); reason != "" {
 		return Decision{Reason: reason}
+	}
+	if p, ok := find(present, func(p Status) bool { return p.Time != 0 && p.Time != self.Time }); ok && self.Time != 0 && !self.Relative {
+		return Decision{Action: Refuse, Reason: timeConflict(self, p)}
 	}
 	if at := commonTime(self, present); at != self.Time {
 		return Decision{Action: Retime, Time: at}
@@ -139,7 +146,7 @@ func obstacle(self Status, peers, present []Status, majority bool) string {
 		return fmt.Sprintf("%s may have data: %s", p.Host, p.Reason)
 	}
 	if p, ok := find(present, func(p Status) bool { return p.Settings != self.Settings }); ok {
-		return fmt.Sprintf("%s has %s, but this host has %s; use the same flags on all hosts", p.Host, p.Settings, self.Settings)
+		return fmt.Sprintf("%s has %s, but this host has %s; use the same flags and version of conclave on all hosts", p.Host, p.Settings, self.Settings)
 	}
 	enough := 2*(len(present)+1) > len(peers)+1
 	if len(present) == len(peers) || majority && enough {
@@ -154,6 +161,17 @@ func obstacle(self Status, peers, present []Status, majority bool) string {
 	reason := fmt.Sprintf("%d of %d hosts respond; missing %s", len(present)+1, len(peers)+1, strings.Join(missing, ", "))
 	if enough {
 		reason += "; if they are permanently lost, pass --restore-incarnation with the ID that --restore-dry-run shows"
+	}
+	return reason
+}
+
+// timeConflict describes two readings of one absolute --restore-to.
+func timeConflict(self, p Status) string {
+	utc := func(s Status) string { return time.Unix(s.Time, 0).UTC().Format(time.RFC3339) }
+	reason := fmt.Sprintf("%s reads --restore-to as %s, but %s reads it as %s, because their time zones or dates differ; pass the time that you mean in this form on all hosts",
+		self.Host, utc(self), p.Host, utc(p))
+	if p.Phase == Restored {
+		reason += fmt.Sprintf("; %s has already restored but has never started, so first stop it and empty its data directory", p.Host)
 	}
 	return reason
 }

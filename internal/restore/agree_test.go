@@ -15,6 +15,7 @@ func TestDecide(t *testing.T) {
 	older, newer := Offer{Text: "older", Revision: 5}, Offer{Text: "newer", Revision: 9}
 	empty, absent := Status{Phase: Empty}, Status{Phase: Absent}
 	with := func(phase Phase, o Offer, state string) Status { return Status{Phase: phase, Offer: o, State: state} }
+	at := func(t int64) Status { return Status{Host: fmt.Sprint("m", t), Phase: Empty, Time: t} }
 	built := with(Empty, newer, "s")
 	for name, c := range map[string]struct {
 		self     Status
@@ -39,9 +40,15 @@ func TestDecide(t *testing.T) {
 		"failed peer":                 {empty, []Status{absent, {Phase: Failed, Reason: "wrong key"}}, false, Fail, "wrong key"},
 		"failed, peer does not know":  {Status{Phase: Failed}, []Status{empty, absent}, false, Wait, ""},
 		"failed, all know":            {Status{Phase: Failed, Reason: "own"}, []Status{{Phase: Failed}, absent}, false, Fail, "own"},
-		"earlier time":                {Status{Phase: Empty, Time: 9}, []Status{{Phase: Empty, Time: 8}}, false, Retime, ""},
-		"later time":                  {Status{Phase: Empty, Time: 8}, []Status{{Phase: Empty, Time: 9}}, false, List, ""},
-		"time of a restored host":     {Status{Phase: Empty, Time: 8}, []Status{{Phase: Restored, Time: 9}}, false, Retime, ""},
+		"earlier time":                {Status{Phase: Empty, Time: 9, Relative: true}, []Status{{Phase: Empty, Time: 8}}, false, Retime, ""},
+		"later time":                  {Status{Phase: Empty, Time: 8, Relative: true}, []Status{{Phase: Empty, Time: 9}}, false, List, ""},
+		"time of a restored host":     {Status{Phase: Empty, Time: 8, Relative: true}, []Status{{Phase: Restored, Time: 9}}, false, Retime, ""},
+		"earlier reading":             {at(9), []Status{at(9), at(8)}, false, Refuse, "as 1970-01-01T00:00:09Z, but m8 reads it as 1970-01-01T00:00:08Z"},
+		"later reading":               {at(8), []Status{at(9)}, false, Refuse, "m8 reads --restore-to"},
+		"reading of a restored host":  {at(8), []Status{{Phase: Restored, Time: 9}}, false, Refuse, "empty its data directory"},
+		"same reading":                {at(8), []Status{at(8)}, false, List, ""},
+		"peer has no reading":         {at(8), []Status{empty}, false, List, ""},
+		"own time is invalid":         {empty, []Status{at(8)}, false, List, ""},
 		"peer has not listed":         {with(Empty, newer, ""), []Status{empty}, false, Wait, "listing"},
 		"own listing is stale":        {with(Empty, older, ""), []Status{built}, false, List, "same backups"},
 		"stale, peer restored":        {with(Empty, older, ""), []Status{with(Restored, newer, "s")}, false, List, ""},
@@ -104,7 +111,7 @@ func (s *simulation) step(h *simHost) {
 	others := slices.DeleteFunc(slices.Clone(s.hosts), func(o *simHost) bool { return o == h })
 	switch s.clock++; {
 	case !h.running:
-		h.running, h.answers, h.self = true, nil, Status{Phase: Empty, Time: s.clock} // as with "2 hours ago"
+		h.running, h.answers, h.self = true, nil, Status{Phase: Empty, Time: s.clock, Relative: true} // as with "2 hours ago"
 	case h.cluster != 0:
 	case h.disk != nil:
 		s.found(h)
