@@ -10,17 +10,21 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/restorable"
 	"github.com/conclave-kv/conclave/internal/shipper"
 )
 
 // reportBackups publishes the state of the backups in the member's status and metrics.
 func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 	b.member.ReportBackups(func() *conclavepb.BackupReport {
-		r := backupReport(keeper.Stats(), o)
-		r.Continuous = b.continuousReport()
+		s := keeper.Stats()
+		r := backupReport(s, o)
+		r.Stored.Command = backup.Command(b.host.Config.BackupTo) != ""
+		r.Continuous = b.continuousReport(s.Last.Name)
 		return r
 	})
 	b.registerBackups(keeper, o.Every)
+	b.registry.MustRegister(restorableMetrics(b.member.RaftReport))
 }
 
 func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
@@ -30,12 +34,46 @@ func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
 	r := &conclavepb.BackupReport{
 		EverySeconds: o.Every.Seconds(), Own: o.Own, Newest: s.Newest(), AgeSeconds: -1, Failure: s.Failure,
 		RetentionFailure: s.RetentionFailure, RetentionWarning: s.RetentionWarning, Conflict: s.Conflict, Others: s.Others,
-		EncryptedTo: cmp.Or(strings.Join(o.PublicKeys(), ","), "none"),
+		EncryptedTo: cmp.Or(strings.Join(o.PublicKeys(), ","), "none"), Stored: &conclavepb.StoredBackup{},
 	}
 	if at := s.NewestAt(); !at.IsZero() {
 		r.AgeSeconds = time.Since(at).Seconds()
 	}
+	if name, at := s.Last.Name, s.Last.At; !at.IsZero() {
+		r.Stored = &conclavepb.StoredBackup{Name: name.String(), Revision: name.Revision, AgeSeconds: time.Since(at).Seconds(), Incomplete: name.Incomplete}
+	}
+	if !s.Confirmed.IsZero() {
+		r.Stored.ConfirmedSeconds = new(time.Since(s.Confirmed).Seconds())
+	}
 	return r
+}
+
+// restorableMetrics exports the assessment of a member's own report. A member that stands by does
+// not examine the store, so it exports zeros.
+func restorableMetrics(report func() *conclavepb.RaftReport) prometheus.CollectorFunc {
+	return func(out chan<- prometheus.Metric) {
+		var a restorable.Assessment
+		if r := report(); restorable.TakesBackups(r) {
+			a = restorable.Assess([]*conclavepb.RaftReport{r})
+		}
+		gauge := func(name, help string, value float64, labels prometheus.Labels) {
+			out <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, labels), prometheus.GaugeValue, value)
+		}
+		var revision, at, confirmed float64
+		if p := a.Point; p != nil {
+			revision, at = float64(p.Revision), float64(time.Now().Add(-p.Age).Unix())
+			if p.Confirmed >= 0 {
+				confirmed = float64(time.Now().Add(-p.Confirmed).Unix())
+			}
+		}
+		const standby = " It is 0 on members that do not take the backups."
+		gauge("conclave_backup_restorable_revision", "Newest revision that can be restored from the backups, or 0 if there is none."+standby, revision, nil)
+		gauge("conclave_backup_restorable_timestamp_seconds", "Unix time up to which the backups have all changes, or 0 if there is no backup."+standby, at, nil)
+		gauge("conclave_backup_confirmed_timestamp_seconds", "Unix time at which the restorable revision was last confirmed in the store, or 0 if it was not."+standby, confirmed, nil)
+		for _, kind := range restorable.Kinds {
+			gauge("conclave_backup_problems", "Number of problems with the backups that conclave doctor reports, by kind."+standby, float64(len(a.Messages(kind))), prometheus.Labels{"kind": string(kind)})
+		}
+	}
 }
 
 func (b *backups) registerBackups(k *backup.Keeper, every time.Duration) {
@@ -59,17 +97,21 @@ func (b *backups) registerBackups(k *backup.Keeper, every time.Duration) {
 	)
 }
 
-// continuousReport returns nil without --backup-continuous.
-func (b *backups) continuousReport() *conclavepb.ContinuousReport {
+// continuousReport returns nil without --backup-continuous. base is the newest snapshot in the store.
+func (b *backups) continuousReport(base backup.Name) *conclavepb.ContinuousReport {
 	shipping := b.shipper.Load()
 	if shipping == nil {
 		return nil
 	}
 	s := shipping.Stats()
-	return &conclavepb.ContinuousReport{
+	r := &conclavepb.ContinuousReport{
 		MaxLossSeconds: config.BackupMaxLoss(b.host.Config).Seconds(), Shipping: s.Shipping, LagSeconds: s.Lag.Seconds(),
 		Revision: s.Revision, Failure: s.Failure, UpkeepFailure: s.Upkeep, Damage: s.Damage,
 	}
+	if minIndex, _ := shipping.MinIndex(); s.Shipping {
+		r.ConfirmedSeconds, r.NeedsSnapshot = time.Since(s.Confirmed).Seconds(), base.Index < max(minIndex, 1)
+	}
+	return r
 }
 
 func (b *backups) registerShipper(s *shipper.Shipper) {

@@ -1,13 +1,13 @@
 package doctor
 
 import (
-	"cmp"
+	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/restorable"
 )
 
 // longUnsaved is after how long without a snapshot a nightly backup must have failed.
@@ -15,95 +15,46 @@ const longUnsaved = 26 * time.Hour
 
 // backups finds a cluster that is not backed up: by its members, or else by somebody who
 // saves snapshots.
-func backups(all []Member) (f Finding) {
-	var newest, shared *conclavepb.BackupReport // the reports with the newest backup, of all and in a shared store
-	var sharing []Member
-	others, kept := "", ""
+func backups(all []Member) Finding {
+	var reports []*conclavepb.RaftReport
 	for _, m := range all {
-		b := m.Raft.GetBackup()
-		if b == nil {
-			continue
-		}
-		f.backupFaults(m)
-		newest, others, kept = newer(newest, b), cmp.Or(others, b.Others), cmp.Or(kept, b.RetentionWarning)
-		if b.Own {
-			f.late(m)
-		} else {
-			shared, sharing = newer(shared, b), append(sharing, m)
+		if m.Raft != nil {
+			reports = append(reports, m.Raft)
 		}
 	}
-	if newest == nil {
+	a := restorable.Assess(reports)
+	if !a.Enabled {
 		return lastSnapshot(all)
 	}
-	if len(f.Problems) == 0 && shared != nil {
-		f.late(sharing[slices.IndexFunc(sharing, func(m Member) bool { return m.Raft.Backup == shared })])
+	f := Finding{Problems: a.Failures(), Unknown: strings.Join(a.Messages(restorable.Unconfirmed), "\n")}
+	f.Note = strings.Join(append([]string{describePoint(a.Point)}, a.Notes...), "\n")
+	if a.Point == nil || a.Point.Confirmation == restorable.Pending {
+		f.Skipped = f.Note
 	}
-	if shared != nil {
-		f.sameBackupSettings(all, sharing[0])
-	}
-	kept = strings.TrimSpace(kept + "\n" + f.continuous(all))
-	if newest.AgeSeconds < 0 {
-		f.Skipped = "no backup has been stored and verified yet"
-	}
-	f.Note = strings.TrimSpace("newest: " + cmp.Or(newest.Newest, "none") + "\n" + strings.TrimSpace(others+"\n"+kept))
 	return f
 }
 
-// newer returns the report with the newer backup. a may be nil.
-func newer(a, b *conclavepb.BackupReport) *conclavepb.BackupReport {
-	if a == nil || b.AgeSeconds >= 0 && (a.AgeSeconds < 0 || b.AgeSeconds < a.AgeSeconds) {
-		return b
+// describePoint returns the sentence about backups that doctor, status and the console share.
+func describePoint(p *restorable.Point) string {
+	if p == nil {
+		return "no stored backup is known"
 	}
-	return a
-}
-
-func minutes(seconds float64) time.Duration {
-	return time.Duration(seconds * float64(time.Second)).Round(time.Minute)
-}
-
-// backupFaults adds what a member itself reports as wrong.
-func (f *Finding) backupFaults(m Member) {
-	b := m.Raft.Backup
+	text := "restorable to " + roughly(p.Age) + " ago"
+	if p.Age < time.Second {
+		text = "restorable to now"
+	}
+	if p.Revision > 0 {
+		text += fmt.Sprintf(" (revision %d)", p.Revision)
+	}
 	switch {
-	case b.Failure != "" && b.AgeSeconds < 0:
-		f.add("backups on %s are failing, and it knows of no verified backup: %s", m.label(), b.Failure)
-	case b.Failure != "":
-		f.add("backups on %s are failing, and the newest one (%s) is %v old: %s", m.label(), b.Newest, minutes(b.AgeSeconds), b.Failure)
+	case p.Confirmation == restorable.ByCommand:
+		return text + "; a command's backups cannot be confirmed"
+	case p.Confirmation == restorable.OldVersion:
+		return text + "; versions up to 0.3.0 do not confirm backups"
+	case p.Confirmed < 0:
+		return text + "; not confirmed yet"
 	}
-	if b.RetentionFailure != "" {
-		f.add("%s cannot delete old backups: %s; if something else deletes them, set --backup-keep all", m.label(), b.RetentionFailure)
-	}
-	if b.Conflict != "" {
-		f.add("%s: %s", m.label(), b.Conflict)
-	}
-}
-
-// late adds a problem if the newest backup that a member knows is too old.
-func (f *Finding) late(m Member) {
-	b := m.Raft.Backup
-	age := b.AgeSeconds
-	if age < 0 { // there is none yet
-		age = m.Raft.UnsavedSeconds
-	}
-	if b.Failure == "" && age > b.EverySeconds {
-		every := time.Duration(b.EverySeconds * float64(time.Second))
-		f.add("the newest backup known to %s (%s) is %v old, with --backup-every %v: search the leader's log for \"backup\"", m.label(), b.Newest, minutes(age), every)
-	}
-}
-
-// sameBackupSettings finds the members that would not continue a shared store's backups as leader.
-func (f *Finding) sameBackupSettings(all []Member, first Member) {
-	want := first.Raft.Backup.EncryptedTo
-	for _, m := range all {
-		switch b := m.Raft.GetBackup(); {
-		case m.Raft == nil:
-		case b == nil:
-			f.add("%s has no --backup-to, so no backups are taken while it is the leader: start it with the same --backup-to as %s", m.label(), first.label())
-		case !b.Own && want != "" && b.EncryptedTo != "" && b.EncryptedTo != want:
-			f.add("%s and %s have different keys in --backup-encrypt-to (%s; %s), so the key that decrypts a backup depends on the leader: set the same keys on all members",
-				first.label(), m.label(), want, b.EncryptedTo)
-		}
-	}
+	return text + "; confirmed " + roughly(p.Confirmed) + " ago"
 }
 
 // lastSnapshot warns if nobody saves snapshots of the cluster. Those of one member are enough.

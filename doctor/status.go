@@ -47,7 +47,7 @@ func Summarize(o Observation) *conclavepb.ClusterStatus {
 	s := &summary{Observation: o, status: &conclavepb.ClusterStatus{ClusterName: o.Overview.GetClusterName()}}
 	for _, step := range []func(){
 		s.totals, s.members, s.quorum, s.memberProblems, s.autopilot, s.zones,
-		s.certificate, s.backup, s.continuousBackup, s.integrity, s.alarms, s.following, s.upgrade,
+		s.certificate, s.backup, s.integrity, s.alarms, s.following, s.upgrade,
 		s.findings, s.conclude,
 	} {
 		step()

@@ -1,11 +1,13 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/restorable"
 )
 
 // The states of a detail, besides OK and Unknown. They do not change the cluster's health.
@@ -57,41 +59,74 @@ func (s *summary) certificate() {
 	s.detail(label, state, text+" ("+s.name(next.GetId())+")").Time = timestamp(end)
 }
 
-// backup adds the newest backup, or else the newest snapshot that a client saved. Automatic backups
-// that fail degrade the cluster; a cluster that has none only gets a warning.
+// backup adds what can be restored. Automatic backups that fail degrade the cluster; a cluster that
+// has none only gets a warning.
 func (s *summary) backup() {
-	const label, check = "Backup", "last-snapshot"
-	var automatic *conclavepb.BackupReport
+	a := restorable.Assess(s.reports)
+	if !a.Enabled {
+		s.savedSnapshot()
+		return
+	}
+	state := OK
+	for _, message := range a.Messages(restorable.Unconfirmed) {
+		state = Unknown
+		s.reason(Unknown, "last-snapshot", "%s", message)
+	}
+	for _, message := range a.Failures() {
+		state = Warning
+		s.reason(Degraded, "last-snapshot", "%s", message)
+	}
+	line := s.detail("Backup", state, describePoint(a.Point))
+	if a.Point == nil {
+		line.State = Warning
+	} else if line.Time = timestamp(s.Now.Add(-a.Point.Age)); state == OK && a.Point.Confirmation == restorable.Pending {
+		line.State = Unknown
+	}
+	if c := a.Continuous; c != nil {
+		s.backupLag(c)
+	}
+}
+
+// backupLag adds the state of continuous backup.
+func (s *summary) backupLag(c *conclavepb.ContinuousReport) {
+	state, text := Warning, time.Duration(c.LagSeconds*float64(time.Second)).Round(time.Second).String()
+	switch {
+	case !c.Shipping:
+		text = "no member is shipping changes"
+	case c.Failure != "":
+		text += "; shipping is failing"
+	case c.NeedsSnapshot:
+		text += "; waiting for a snapshot"
+	case c.LagSeconds <= c.MaxLossSeconds:
+		state = OK
+		fallthrough
+	default:
+		text += fmt.Sprintf("; shipped up to revision %d", c.Revision)
+	}
+	s.detail("Backup lag", state, text).Name = "backup-lag"
+}
+
+// savedSnapshot adds the newest snapshot that a client saved.
+func (s *summary) savedSnapshot() {
+	const label = "Backup"
 	var saved []float64
 	for _, r := range s.reports {
-		if r.GetBackup() != nil {
-			automatic = newer(automatic, r.GetBackup())
-		}
 		if r.GetCas() != nil && !r.GetNeverSaved() { // 0.2.0 has neither field
 			saved = append(saved, r.GetUnsavedSeconds())
 		}
 	}
 	state := OK
-	for _, problem := range s.problems(check) {
-		if state = Warning; automatic != nil {
-			s.reason(Degraded, check, "%s", problem)
-		}
-	}
-	taken := func(what string, seconds float64) {
-		age := time.Duration(seconds * float64(time.Second))
-		s.detail(label, state, what+" "+roughly(age)+" ago").Time = timestamp(s.Now.Add(-age))
+	if len(s.problems("last-snapshot")) > 0 {
+		state = Warning
 	}
 	switch {
-	case automatic != nil && automatic.GetAgeSeconds() >= 0:
-		taken("last taken", automatic.GetAgeSeconds())
-	case automatic != nil:
-		s.detail(label, Warning, "none stored yet")
 	case s.newest.GetCas() == nil && s.newest.GetUnsavedSeconds() == 0:
 		s.detail(label, Unknown, notReported)
 	case s.newest.GetCas() == nil: // 0.2.0 reports its start like a snapshot
 		s.detail(label, Unknown, "no --backup-to; this version does not report snapshots")
 	case len(saved) > 0:
-		taken("snapshot saved", slices.Min(saved))
+		age := time.Duration(slices.Min(saved) * float64(time.Second))
+		s.detail(label, state, "snapshot saved "+roughly(age)+" ago").Time = timestamp(s.Now.Add(-age))
 	case state == Warning:
 		s.detail(label, Warning, "none for over a day; set --backup-to (docs/backup.md)")
 	default:

@@ -117,8 +117,7 @@ func TestSummarize_health(t *testing.T) {
 		{"unfinished upgrade", func(o *observed) { o.find("feature-level", Failed, "x") }, fine, ""},
 		{"no backups", func(o *observed) { o.find("last-snapshot", Failed, "x") }, fine, ""},
 		{"failing backups", func(o *observed) {
-			o.find("last-snapshot", Failed, "x")
-			o.member("1").Raft.Backup = &conclavepb.BackupReport{}
+			o.member("1").Raft.Backup = &conclavepb.BackupReport{Own: true, Failure: "x"}
 		}, troubled, "last-snapshot"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -153,8 +152,8 @@ func TestSummarize_details(t *testing.T) {
 			o.each(func(r *conclavepb.RaftReport) { r.Cas, r.NeverSaved = nil, false })
 		}, "backup unknown: no --backup-to; this version does not report snapshots"},
 		{func(o *observed) {
-			o.member("1").Raft.Backup, o.member("2").Raft.Backup = &conclavepb.BackupReport{AgeSeconds: 300}, &conclavepb.BackupReport{AgeSeconds: -1}
-		}, "backup ok: last taken 5 minutes ago"},
+			o.member("1").Raft.Backup = &conclavepb.BackupReport{Continuous: &conclavepb.ContinuousReport{Shipping: true, MaxLossSeconds: 5, NeedsSnapshot: true}}
+		}, "backup-lag warning: 0s; waiting for a snapshot"},
 		{func(o *observed) {
 			o.member("1").Raft.Backup = &conclavepb.BackupReport{Continuous: &conclavepb.ContinuousReport{Shipping: true, MaxLossSeconds: 5, LagSeconds: 2, Revision: 9}}
 		}, "backup-lag ok: 2s; shipped up to revision 9"},

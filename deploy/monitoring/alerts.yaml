@@ -156,6 +156,14 @@ groups:
           summary: "Continuous backup on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
           description: A restore would lose more than --backup-max-loss. `conclave doctor` and the member's log show the cause.
 
+      - alert: ConclaveBackupNotRestorable
+        expr: conclave_backup_problems{kind=~"conflict|damaged|incomplete|missing|unconfirmed"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backups of {{ $labels.instance }} may not restore the cluster's data ({{ $labels.kind }})"
+          description: Run `conclave doctor`, which shows the cause and the remedy.
+
       - alert: ConclaveBackupFails
         expr: increase(conclave_backup_failures_total[2h]) > 2
         labels: {severity: warning}

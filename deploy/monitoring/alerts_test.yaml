@@ -94,6 +94,9 @@ tests:
       - {series: 'conclave_backup_failures_total{job="conclave", instance="m1"}', values: 0x800 1x800 2+1x100}
       - {series: 'conclave_backup_max_loss_seconds{job="conclave", instance="m1"}', values: 5x1700}
       - {series: 'conclave_backup_lag_seconds{job="conclave", instance="m1"}', values: 2x1598 9 9 60+60x100}
+      - {series: 'conclave_backup_problems{job="conclave", instance="m1", kind="missing"}', values: 0x1597 1 1 1 0x100}
+      - {series: 'conclave_backup_problems{job="conclave", instance="m1", kind="retention"}', values: 1x1700}
+      - {series: 'conclave_backup_problems{job="conclave", instance="m1", kind="conflict"}', values: 0x1600 1x100}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 1600m, exp_samples: []}
       - expr: sort(count by (alertname) (ALERTS{alertstate="firing"}))
@@ -101,6 +104,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="ConclaveBackupLagging"}', value: 1}
           - {labels: '{alertname="ConclaveBackupLate"}', value: 1}
+          - {labels: '{alertname="ConclaveBackupNotRestorable"}', value: 1}
           - {labels: '{alertname="ConclaveBackupFails"}', value: 1}
 
   - name: one of five members is down

@@ -832,7 +832,7 @@ type BackupReport struct {
 	Failure string `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`
 	// Why old backups could not be deleted.
 	RetentionFailure string `protobuf:"bytes,6,opt,name=retention_failure,json=retentionFailure,proto3" json:"retention_failure,omitempty"`
-	// Set if the store has backups of an earlier cluster with the same ID and a higher revision.
+	// Set, with the remedy, if a restore would not choose the backups of this cluster.
 	Conflict string `protobuf:"bytes,7,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	// Set if the store has backups of any other cluster or incarnation.
 	Others string `protobuf:"bytes,8,opt,name=others,proto3" json:"others,omitempty"`
@@ -842,7 +842,9 @@ type BackupReport struct {
 	// Set if the store keeps expired backups, because of versions or locks.
 	RetentionWarning string `protobuf:"bytes,10,opt,name=retention_warning,json=retentionWarning,proto3" json:"retention_warning,omitempty"`
 	// Set if the member has --backup-continuous.
-	Continuous    *ContinuousReport `protobuf:"bytes,11,opt,name=continuous,proto3" json:"continuous,omitempty"`
+	Continuous *ContinuousReport `protobuf:"bytes,11,opt,name=continuous,proto3" json:"continuous,omitempty"`
+	// Versions up to 0.3.0 leave it out.
+	Stored        *StoredBackup `protobuf:"bytes,12,opt,name=stored,proto3" json:"stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -954,6 +956,102 @@ func (x *BackupReport) GetContinuous() *ContinuousReport {
 	return nil
 }
 
+func (x *BackupReport) GetStored() *StoredBackup {
+	if x != nil {
+		return x.Stored
+	}
+	return nil
+}
+
+// StoredBackup is the newest backup in the store, as far as a member knows.
+type StoredBackup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if there is none.
+	Name       string  `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Revision   int64   `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	AgeSeconds float64 `protobuf:"fixed64,3,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	// It lacks values that the cluster has lost.
+	Incomplete bool `protobuf:"varint,4,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// How long ago this member last found a backup in the store, or stored one. Absent if it never did.
+	ConfirmedSeconds *float64 `protobuf:"fixed64,5,opt,name=confirmed_seconds,json=confirmedSeconds,proto3,oneof" json:"confirmed_seconds,omitempty"`
+	// The store is a command, so its backups cannot be listed.
+	Command       bool `protobuf:"varint,6,opt,name=command,proto3" json:"command,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredBackup) Reset() {
+	*x = StoredBackup{}
+	mi := &file_debug_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredBackup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredBackup) ProtoMessage() {}
+
+func (x *StoredBackup) ProtoReflect() protoreflect.Message {
+	mi := &file_debug_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredBackup.ProtoReflect.Descriptor instead.
+func (*StoredBackup) Descriptor() ([]byte, []int) {
+	return file_debug_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *StoredBackup) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StoredBackup) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *StoredBackup) GetAgeSeconds() float64 {
+	if x != nil {
+		return x.AgeSeconds
+	}
+	return 0
+}
+
+func (x *StoredBackup) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
+func (x *StoredBackup) GetConfirmedSeconds() float64 {
+	if x != nil && x.ConfirmedSeconds != nil {
+		return *x.ConfirmedSeconds
+	}
+	return 0
+}
+
+func (x *StoredBackup) GetCommand() bool {
+	if x != nil {
+		return x.Command
+	}
+	return false
+}
+
 // ContinuousReport describes a member's part in continuous backup.
 type ContinuousReport struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -969,14 +1067,19 @@ type ContinuousReport struct {
 	// Why segments could not be merged, deleted or checked.
 	UpkeepFailure string `protobuf:"bytes,6,opt,name=upkeep_failure,json=upkeepFailure,proto3" json:"upkeep_failure,omitempty"`
 	// Set if the last check, or a merge since then, found a damaged segment.
-	Damage        string `protobuf:"bytes,7,opt,name=damage,proto3" json:"damage,omitempty"`
+	Damage string `protobuf:"bytes,7,opt,name=damage,proto3" json:"damage,omitempty"`
+	// How long ago a listing last showed all segments after the newest snapshot. Versions up to
+	// 0.3.0 leave out this field and the next.
+	ConfirmedSeconds float64 `protobuf:"fixed64,8,opt,name=confirmed_seconds,json=confirmedSeconds,proto3" json:"confirmed_seconds,omitempty"`
+	// The shipped changes cannot be restored until a new snapshot is stored.
+	NeedsSnapshot bool `protobuf:"varint,9,opt,name=needs_snapshot,json=needsSnapshot,proto3" json:"needs_snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ContinuousReport) Reset() {
 	*x = ContinuousReport{}
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1091,7 @@ func (x *ContinuousReport) String() string {
 func (*ContinuousReport) ProtoMessage() {}
 
 func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1104,7 @@ func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContinuousReport.ProtoReflect.Descriptor instead.
 func (*ContinuousReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{8}
+	return file_debug_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ContinuousReport) GetMaxLossSeconds() float64 {
@@ -1053,6 +1156,20 @@ func (x *ContinuousReport) GetDamage() string {
 	return ""
 }
 
+func (x *ContinuousReport) GetConfirmedSeconds() float64 {
+	if x != nil {
+		return x.ConfirmedSeconds
+	}
+	return 0
+}
+
+func (x *ContinuousReport) GetNeedsSnapshot() bool {
+	if x != nil {
+		return x.NeedsSnapshot
+	}
+	return false
+}
+
 // RaftLog describes the log; indexes are 0 when it is empty.
 type RaftLog struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -1071,7 +1188,7 @@ type RaftLog struct {
 
 func (x *RaftLog) Reset() {
 	*x = RaftLog{}
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1200,7 @@ func (x *RaftLog) String() string {
 func (*RaftLog) ProtoMessage() {}
 
 func (x *RaftLog) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1213,7 @@ func (x *RaftLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftLog.ProtoReflect.Descriptor instead.
 func (*RaftLog) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{9}
+	return file_debug_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RaftLog) GetFirstIndex() uint64 {
@@ -1158,7 +1275,7 @@ type RaftMembership struct {
 
 func (x *RaftMembership) Reset() {
 	*x = RaftMembership{}
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1287,7 @@ func (x *RaftMembership) String() string {
 func (*RaftMembership) ProtoMessage() {}
 
 func (x *RaftMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1300,7 @@ func (x *RaftMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMembership.ProtoReflect.Descriptor instead.
 func (*RaftMembership) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{10}
+	return file_debug_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RaftMembership) GetIndex() uint64 {
@@ -1213,7 +1330,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1342,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1355,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{11}
+	return file_debug_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RaftServer) GetId() string {
@@ -1289,7 +1406,7 @@ type RaftPeer struct {
 
 func (x *RaftPeer) Reset() {
 	*x = RaftPeer{}
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1418,7 @@ func (x *RaftPeer) String() string {
 func (*RaftPeer) ProtoMessage() {}
 
 func (x *RaftPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1431,7 @@ func (x *RaftPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeer.ProtoReflect.Descriptor instead.
 func (*RaftPeer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{12}
+	return file_debug_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RaftPeer) GetId() string {
@@ -1383,7 +1500,7 @@ type WatchesReportRequest struct {
 
 func (x *WatchesReportRequest) Reset() {
 	*x = WatchesReportRequest{}
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1512,7 @@ func (x *WatchesReportRequest) String() string {
 func (*WatchesReportRequest) ProtoMessage() {}
 
 func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1525,7 @@ func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReportRequest.ProtoReflect.Descriptor instead.
 func (*WatchesReportRequest) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{13}
+	return file_debug_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchesReportRequest) GetAll() bool {
@@ -1434,7 +1551,7 @@ type WatchesReport struct {
 
 func (x *WatchesReport) Reset() {
 	*x = WatchesReport{}
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1563,7 @@ func (x *WatchesReport) String() string {
 func (*WatchesReport) ProtoMessage() {}
 
 func (x *WatchesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1576,7 @@ func (x *WatchesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReport.ProtoReflect.Descriptor instead.
 func (*WatchesReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{14}
+	return file_debug_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchesReport) GetMemberId() string {
@@ -1523,7 +1640,7 @@ type WatchReport struct {
 
 func (x *WatchReport) Reset() {
 	*x = WatchReport{}
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1652,7 @@ func (x *WatchReport) String() string {
 func (*WatchReport) ProtoMessage() {}
 
 func (x *WatchReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1665,7 @@ func (x *WatchReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReport.ProtoReflect.Descriptor instead.
 func (*WatchReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{15}
+	return file_debug_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchReport) GetId() string {
@@ -1643,7 +1760,7 @@ type RaftInstall struct {
 
 func (x *RaftInstall) Reset() {
 	*x = RaftInstall{}
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1772,7 @@ func (x *RaftInstall) String() string {
 func (*RaftInstall) ProtoMessage() {}
 
 func (x *RaftInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1785,7 @@ func (x *RaftInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstall.ProtoReflect.Descriptor instead.
 func (*RaftInstall) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{16}
+	return file_debug_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RaftInstall) GetReceivingFrom() string {
@@ -1721,7 +1838,7 @@ type RaftDisk struct {
 
 func (x *RaftDisk) Reset() {
 	*x = RaftDisk{}
-	mi := &file_debug_proto_msgTypes[17]
+	mi := &file_debug_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1850,7 @@ func (x *RaftDisk) String() string {
 func (*RaftDisk) ProtoMessage() {}
 
 func (x *RaftDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[17]
+	mi := &file_debug_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1863,7 @@ func (x *RaftDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftDisk.ProtoReflect.Descriptor instead.
 func (*RaftDisk) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{17}
+	return file_debug_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RaftDisk) GetSyncP50Seconds() float64 {
@@ -1865,7 +1982,7 @@ const file_debug_proto_rawDesc = "" +
 	"RaftMemory\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12\x1f\n" +
 	"\vlimit_bytes\x18\x02 \x01(\x03R\n" +
-	"limitBytes\"\x8e\x03\n" +
+	"limitBytes\"\xc7\x03\n" +
 	"\fBackupReport\x12#\n" +
 	"\revery_seconds\x18\x01 \x01(\x01R\feverySeconds\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
@@ -1881,7 +1998,19 @@ const file_debug_proto_rawDesc = "" +
 	" \x01(\tR\x10retentionWarning\x12C\n" +
 	"\n" +
 	"continuous\x18\v \x01(\v2#.conclave.debug.v1.ContinuousReportR\n" +
-	"continuous\"\xee\x01\n" +
+	"continuous\x127\n" +
+	"\x06stored\x18\f \x01(\v2\x1f.conclave.debug.v1.StoredBackupR\x06stored\"\xe1\x01\n" +
+	"\fStoredBackup\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x1f\n" +
+	"\vage_seconds\x18\x03 \x01(\x01R\n" +
+	"ageSeconds\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x04 \x01(\bR\n" +
+	"incomplete\x120\n" +
+	"\x11confirmed_seconds\x18\x05 \x01(\x01H\x00R\x10confirmedSeconds\x88\x01\x01\x12\x18\n" +
+	"\acommand\x18\x06 \x01(\bR\acommandB\x14\n" +
+	"\x12_confirmed_seconds\"\xc2\x02\n" +
 	"\x10ContinuousReport\x12(\n" +
 	"\x10max_loss_seconds\x18\x01 \x01(\x01R\x0emaxLossSeconds\x12\x1a\n" +
 	"\bshipping\x18\x02 \x01(\bR\bshipping\x12\x1f\n" +
@@ -1890,7 +2019,9 @@ const file_debug_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x03R\brevision\x12\x18\n" +
 	"\afailure\x18\x05 \x01(\tR\afailure\x12%\n" +
 	"\x0eupkeep_failure\x18\x06 \x01(\tR\rupkeepFailure\x12\x16\n" +
-	"\x06damage\x18\a \x01(\tR\x06damage\"\xde\x01\n" +
+	"\x06damage\x18\a \x01(\tR\x06damage\x12+\n" +
+	"\x11confirmed_seconds\x18\b \x01(\x01R\x10confirmedSeconds\x12%\n" +
+	"\x0eneeds_snapshot\x18\t \x01(\bR\rneedsSnapshot\"\xde\x01\n" +
 	"\aRaftLog\x12\x1f\n" +
 	"\vfirst_index\x18\x01 \x01(\x04R\n" +
 	"firstIndex\x12\x1d\n" +
@@ -1973,7 +2104,7 @@ func file_debug_proto_rawDescGZIP() []byte {
 	return file_debug_proto_rawDescData
 }
 
-var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_debug_proto_goTypes = []any{
 	(*RaftReportRequest)(nil),    // 0: conclave.debug.v1.RaftReportRequest
 	(*RaftReport)(nil),           // 1: conclave.debug.v1.RaftReport
@@ -1983,42 +2114,44 @@ var file_debug_proto_goTypes = []any{
 	(*CAReport)(nil),             // 5: conclave.debug.v1.CAReport
 	(*RaftMemory)(nil),           // 6: conclave.debug.v1.RaftMemory
 	(*BackupReport)(nil),         // 7: conclave.debug.v1.BackupReport
-	(*ContinuousReport)(nil),     // 8: conclave.debug.v1.ContinuousReport
-	(*RaftLog)(nil),              // 9: conclave.debug.v1.RaftLog
-	(*RaftMembership)(nil),       // 10: conclave.debug.v1.RaftMembership
-	(*RaftServer)(nil),           // 11: conclave.debug.v1.RaftServer
-	(*RaftPeer)(nil),             // 12: conclave.debug.v1.RaftPeer
-	(*WatchesReportRequest)(nil), // 13: conclave.debug.v1.WatchesReportRequest
-	(*WatchesReport)(nil),        // 14: conclave.debug.v1.WatchesReport
-	(*WatchReport)(nil),          // 15: conclave.debug.v1.WatchReport
-	(*RaftInstall)(nil),          // 16: conclave.debug.v1.RaftInstall
-	(*RaftDisk)(nil),             // 17: conclave.debug.v1.RaftDisk
+	(*StoredBackup)(nil),         // 8: conclave.debug.v1.StoredBackup
+	(*ContinuousReport)(nil),     // 9: conclave.debug.v1.ContinuousReport
+	(*RaftLog)(nil),              // 10: conclave.debug.v1.RaftLog
+	(*RaftMembership)(nil),       // 11: conclave.debug.v1.RaftMembership
+	(*RaftServer)(nil),           // 12: conclave.debug.v1.RaftServer
+	(*RaftPeer)(nil),             // 13: conclave.debug.v1.RaftPeer
+	(*WatchesReportRequest)(nil), // 14: conclave.debug.v1.WatchesReportRequest
+	(*WatchesReport)(nil),        // 15: conclave.debug.v1.WatchesReport
+	(*WatchReport)(nil),          // 16: conclave.debug.v1.WatchReport
+	(*RaftInstall)(nil),          // 17: conclave.debug.v1.RaftInstall
+	(*RaftDisk)(nil),             // 18: conclave.debug.v1.RaftDisk
 }
 var file_debug_proto_depIdxs = []int32{
-	9,  // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
-	10, // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
-	10, // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
-	12, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
-	16, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
-	17, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
+	10, // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
+	11, // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
+	11, // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
+	13, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
+	17, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
+	18, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
 	7,  // 6: conclave.debug.v1.RaftReport.backup:type_name -> conclave.debug.v1.BackupReport
 	6,  // 7: conclave.debug.v1.RaftReport.memory:type_name -> conclave.debug.v1.RaftMemory
 	5,  // 8: conclave.debug.v1.RaftReport.cas:type_name -> conclave.debug.v1.CAReport
 	4,  // 9: conclave.debug.v1.RaftReport.integrity:type_name -> conclave.debug.v1.IntegrityReport
 	3,  // 10: conclave.debug.v1.RaftReport.autopilot:type_name -> conclave.debug.v1.AutopilotReport
 	2,  // 11: conclave.debug.v1.RaftReport.conflicts:type_name -> conclave.debug.v1.Conflict
-	8,  // 12: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
-	11, // 13: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
-	15, // 14: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
-	0,  // 15: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
-	13, // 16: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
-	1,  // 17: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
-	14, // 18: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
-	17, // [17:19] is the sub-list for method output_type
-	15, // [15:17] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	9,  // 12: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
+	8,  // 13: conclave.debug.v1.BackupReport.stored:type_name -> conclave.debug.v1.StoredBackup
+	12, // 14: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
+	16, // 15: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
+	0,  // 16: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
+	14, // 17: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
+	1,  // 18: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
+	15, // 19: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
+	18, // [18:20] is the sub-list for method output_type
+	16, // [16:18] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_debug_proto_init() }
@@ -2027,13 +2160,14 @@ func file_debug_proto_init() {
 		return
 	}
 	file_debug_proto_msgTypes[4].OneofWrappers = []any{}
+	file_debug_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debug_proto_rawDesc), len(file_debug_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

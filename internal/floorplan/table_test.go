@@ -88,7 +88,7 @@ var rows = map[string][]string{
 	"internal/addresses":  {"bootstrap"},
 	"internal/autopilot":  {},
 	"internal/formation":  {},
-	"daemon":              {"api", "audit", "auth/token", "auth/wanted", "backup", "bootstrap", "bootstrap/discovery", "bootstrap/dnssrv", "doctor", "internal/addresses", "internal/autopilot", "internal/config", "internal/datadir", "internal/examine", "internal/formation", "internal/history", "internal/host", "internal/host/join", "internal/host/start", "internal/rebuild", "internal/recovery", "internal/repairlog", "internal/restore", "internal/salvage", "internal/segment", "internal/shipper", "internal/term", "kv", "member", "pki", "pki/acme", "pki/certificate", "pki/ledger", "raftstore", "raftstore/fsm", "raftstore/mesh", "web"},
+	"daemon":              {"api", "audit", "auth/token", "auth/wanted", "backup", "bootstrap", "bootstrap/discovery", "bootstrap/dnssrv", "doctor", "internal/addresses", "internal/autopilot", "internal/config", "internal/datadir", "internal/examine", "internal/formation", "internal/history", "internal/host", "internal/host/join", "internal/host/start", "internal/rebuild", "internal/recovery", "internal/repairlog", "internal/restorable", "internal/restore", "internal/salvage", "internal/segment", "internal/shipper", "internal/term", "kv", "member", "pki", "pki/acme", "pki/certificate", "pki/ledger", "raftstore", "raftstore/fsm", "raftstore/mesh", "web"},
 	"internal/config":     {"internal/addresses", "internal/autopilot", "internal/segment", "api", "audit", "auth/token", "backup", "bootstrap", "bootstrap/discovery", "bootstrap/dnssrv", "internal/logging", "member", "pki/acme", "pki/vault", "raftstore"},
 	"internal/datadir":    {"bootstrap", "internal/config", "internal/etcdlog", "internal/host/start", "internal/restore", "member/offline", "pki", "pki/ledger", "raftstore", "raftstore/fsm", "raftstore/wal"},
 	"internal/host":       {"bootstrap", "bootstrap/dnssrv", "doctor", "internal/addresses", "internal/autopilot", "internal/config", "internal/datadir", "internal/formation", "internal/host/start", "pki", "pki/acme", "pki/certificate", "pki/filetls", "pki/vault", "raftstore/fsm"},
@@ -153,7 +153,9 @@ var rows = map[string][]string{
 	"pki/pkitest": {"pki/certificate", "pki/vault", "pki/verdict"},
 	"pki/acme":    {"pki/certificate", "pki/filetls"},
 	"pki/ledger":  {},
-	"doctor":      {"bootstrap", "pki/certificate"},
+	"doctor":      {"bootstrap", "internal/restorable", "pki/certificate"},
+
+	"internal/restorable": {},
 
 	// Floor 0: helpers that know nobody.
 	"internal/conclavepb": {},

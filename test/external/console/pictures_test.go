@@ -183,7 +183,7 @@ func TestPictures(t *testing.T) {
 	if *everyWay {
 		views = append(views, view{"keys", "keys?prefix=/config/shop/&key=/config/shop/limits", "basket"}, view{"keys-all", "keys", "jobs"},
 			view{"access", "access?who=alice&key=/config/shop/limits", "operator"}, view{"certificates", "certificates", "alice"},
-			view{"backups", "backups", "a restore would lose the"}, view{"audit", "audit?method=Auth/", "allowed"})
+			view{"backups", "backups", "restorable to"}, view{"audit", "audit?method=Auth/", "allowed"})
 	}
 	for _, v := range views {
 		visit(v.place, v.text).pictures(v.name)

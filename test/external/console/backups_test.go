@@ -1,0 +1,56 @@
+package console_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// The page shows what status shows: the end of continuous backup, and that shipping fails.
+func TestBackups_restorablePoint(t *testing.T) {
+	store := filepath.Join(t.TempDir(), "store")
+	m := launchMembers(t, 1, "http", func(int) []string {
+		return []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
+	})[0].ready()
+	await := func(what string, ok func(revision string, failing bool) bool) {
+		m.until(what, func() bool {
+			var report struct {
+				Members []struct {
+					Raft struct {
+						Backup struct {
+							Continuous struct{ Revision, Failure string }
+						}
+					}
+				}
+			}
+			if m.post("conclave/overview/show", struct{}{}, &report) != nil {
+				return false
+			}
+			c := report.Members[0].Raft.Backup.Continuous
+			return ok(c.Revision, c.Failure != "")
+		})
+	}
+	m.run("snapshot", "take")
+	m.run("put", "k", "1")
+	await("the change to be shipped", func(revision string, _ bool) bool { return revision == "2" })
+	p := shared(t).open(t, m.url+"/console/#backups")
+	p.shows("restorable to now (revision 2); confirmed", "Takes backups")
+	if p.has("alert", "") {
+		t.Errorf("an alert while the backups work:\n%s", p.text())
+	}
+
+	if err := os.Rename(store, store+".moved"); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(store, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.run("put", "k", "2")
+	await("shipping to fail", func(_ string, failing bool) bool { return failing })
+	p = shared(t).open(t, m.url+"/console/#backups")
+	p.shows("shipping is failing", "not a directory")
+	if !p.has("alert", "") {
+		t.Errorf("no alert:\n%s", p.text())
+	}
+	p.quiet()
+}
