@@ -42,9 +42,9 @@ func ParseKeep(s string) (k Keep, err error) {
 	return k, nil
 }
 
-// expired returns the backups to delete. list is in order, and the newest always stays. Only days
-// and weeks with a backup count, so that no backup expires early if a clock jumps ahead. Nor does
-// one if a clock goes back.
+// expired returns the backups to delete. list is in order. The newest and the newest complete one always
+// stay. Only days and weeks with a backup count, so that no backup expires early if a clock jumps ahead.
+// Nor does one if a clock goes back.
 func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Stored {
 	if k.All {
 		return nil
@@ -52,13 +52,15 @@ func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Store
 	lastDay := int(day/every) + 1
 	days, weeks := span{n: k.Days, length: 1}, span{n: k.Weeks, length: 7}
 	var out []Stored
+	complete := false // a newer backup is
 	for i := range list {
 		b := list[len(list)-1-i]
 		// Both must see each backup, so neither call may be skipped.
 		daily, weekly := days.keeps(b.Time, now), weeks.keeps(b.Time, now)
-		if !daily && !weekly && i >= lastDay && now.Sub(b.Time) > day {
+		if !daily && !weekly && i >= lastDay && now.Sub(b.Time) > day && (complete || b.Incomplete) {
 			out = append(out, b)
 		}
+		complete = complete || !b.Incomplete
 	}
 	return out
 }

@@ -15,6 +15,12 @@ import (
 // difference.
 var ErrDiffers = errors.New("snapshot verification failed")
 
+// lossy is a Member whose snapshots may lack values.
+type lossy interface {
+	// Incomplete reports whether a file of Save does.
+	Incomplete(path string) (bool, error)
+}
+
 // tryEvery is how often a snapshot is restored as a check. The first one of a process always is.
 const tryEvery = day
 
@@ -112,10 +118,13 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	if next.name.Revision, err = k.o.Member.Save(ctx, part); err != nil {
 		return fmt.Errorf("save a snapshot: %w", err)
 	}
-	if indexed && name.Incarnation != "" {
+	if m, ok := k.o.Member.(lossy); ok {
+		next.name.Incomplete, err = m.Incomplete(part)
+	}
+	if err == nil && indexed && name.Incarnation != "" {
 		next.name.Index, err = c.IndexOf(part)
 	}
-	if err == nil {
+	if err == nil && !next.name.Incomplete { // no hash covers a lost value, so there is nothing to compare
 		err = k.try(ctx, part, try)
 	}
 	if err != nil {

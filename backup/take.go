@@ -50,7 +50,11 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	})
 	k.o.Member.Stored(good)
 	k.drop()
-	k.o.Log.Info().Stringer("name", good.Name).Int64("bytes", good.Size).Msg("backup saved")
+	if name.Incomplete {
+		k.o.Log.Warn().Stringer("name", name).Int64("bytes", good.Size).Msg("backup saved without the values that are lost; run conclave doctor")
+	} else {
+		k.o.Log.Info().Stringer("name", name).Int64("bytes", good.Size).Msg("backup saved")
+	}
 	if !k.o.Own {
 		k.o.Member.Tell(ctx, good)
 	}

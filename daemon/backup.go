@@ -62,6 +62,9 @@ func (b *backups) startBackups(context.Context) error {
 	b.serveTake(keeper, o.Own)
 	ctx, cancel := context.WithCancel(b.ctx)
 	b.runBackups(ctx, cancel, "backups", keeper.Run)
+	b.runBackups(ctx, cancel, "backups after lost values", func(ctx context.Context) {
+		backUpLosses(ctx, b.lostValues, func() { _, _ = keeper.Take(ctx) }) // the keeper logs a failure, and retries
+	})
 	return nil
 }
 

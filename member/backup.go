@@ -34,7 +34,7 @@ const (
 )
 
 // SaveSnapshot writes a snapshot to a new file, at half the speed of the disk, and checks it as
-// InspectSnapshot does. After an error it removes the file.
+// InspectSnapshot does. The file may lack lost values, see fsm.Backup.MakeBackup. After an error it removes the file.
 func (m *Member) SaveSnapshot(ctx context.Context, path string) (offline.SnapshotStatus, error) {
 	if m.Damaged() {
 		return offline.SnapshotStatus{}, errors.New("this member's data differs from that of the other members; rebuild the member first")
@@ -57,7 +57,7 @@ func (m *Member) saveSnapshot(ctx context.Context, path string) error {
 	m.snapshots.Add(1) // without a check of maxSnapshots, which is for clients
 	s.staged = true
 	defer s.Close() //nolint:errcheck // it was only read
-	if err := s.MakeNative(wait.HalfSpeed(ctx)); err != nil {
+	if err := s.MakeBackup(wait.HalfSpeed(ctx)); err != nil {
 		return err
 	}
 	if err := checkFreeSpace(path, s.Size()); err != nil {

@@ -25,6 +25,8 @@ type Result struct {
 	// Unknown says why more than the last seconds of revocations may be missing after End. It is
 	// empty if continuous backup is intact up to its newest segment.
 	Unknown string
+	// LostValues names the values that the cluster had lost, and of which the backups have no copy either.
+	LostValues string
 	// Revoked describes the changes after At that stay in effect.
 	Revoked []string
 	// Trust has the built-in CAs, nil if there are none. KeptCAs is the result of Request.KeepCAs.
@@ -35,16 +37,20 @@ type Result struct {
 }
 
 // Build writes the state at the target to path, as a snapshot without a checksum. If the target
-// is not the newest state, it needs space for a second file. After an error, the caller removes path.
+// is not the newest state, or values were lost, it needs space for a second file. After an error, the caller removes path.
 func (p Plan) Build(ctx context.Context, path string) (r Result, err error) {
 	c, err := Open(ctx, p.From, p.Window, p.target(), path)
 	if err != nil {
 		return r, p.explain(err)
 	}
-	if err := errors.Join(c.Advance(ctx, p.target()), c.Close()); err != nil {
+	var lost string
+	if err = c.Finish(ctx, p.target(), p.Windows); err == nil {
+		lost = fsm.NameValues(c.lostInRestore(p.Margin == 0))
+	}
+	if err := errors.Join(err, c.Close()); err != nil {
 		return r, err
 	}
-	r = Result{Plan: p, Base: c.Base, Skipped: c.Skipped, At: c.At, End: c.At}
+	r = Result{Plan: p, Base: c.Base, Skipped: c.Skipped, At: c.At, End: c.At, LostValues: lost}
 	if last := p.Windows[len(p.Windows)-1]; last.Last.Index == 0 {
 		r.Unknown = "the cluster did not use continuous backup"
 	} else if last.Broken() {
@@ -145,6 +151,9 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 		fact("Lost: %d revisions after the target, up to %s, and any later writes", newest.Revision-r.At.Revision, point(newest))
 	} else {
 		fact("Lost: any writes after %s", point(last.Last))
+	}
+	if r.LostValues != "" {
+		fact("Lost: values of which neither the cluster nor its backups had an intact copy: %s", r.LostValues)
 	}
 	if r.Bump > 0 {
 		fact("The revision is raised by %d, and all earlier revisions are compacted", r.Bump)

@@ -25,6 +25,7 @@ type Cursor struct {
 	// At is the current state. Its time is that of the last entry, or that of the snapshot.
 	At segment.Point
 
+	path     string
 	from     segment.Reader
 	window   segment.Window
 	verified segment.Point // the last state whose revision was compared with the cluster's
@@ -35,7 +36,7 @@ var errBadSnapshot = errors.New("the snapshot is unusable")
 
 // Open downloads to path the best intact snapshot from which Advance reaches a target.
 func Open(ctx context.Context, from segment.Reader, w segment.Window, target segment.Target, path string) (*Cursor, error) {
-	c := &Cursor{from: from, window: w}
+	c := &Cursor{path: path, from: from, window: w}
 	for _, base := range w.BasesFor(target) {
 		err := c.open(ctx, base.Name, target, path)
 		if err == nil {

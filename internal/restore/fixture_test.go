@@ -3,6 +3,7 @@ package restore
 import (
 	"bytes"
 	"crypto/sha256"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -66,7 +67,7 @@ func newSource(t *testing.T) *source {
 	s := &source{t: t, dir: t.TempDir(), writer: segment.Writer{Cluster: 1, Member: 1, Incarnation: incarnation("a")}}
 	s.key, s.writer.To = newKey(t)
 	var err error
-	s.machine, err = fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 20})
+	s.machine, err = fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 20, Checksums: true})
 	must(t, err)
 	t.Cleanup(func() { must(t, s.machine.Close()) })
 	s.machine.Configure(1, 1, &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 1, PeerUrls: []string{"http://m1:2380"}}}})
@@ -110,7 +111,11 @@ func (s *source) ship() {
 
 func (s *source) snapshot(second int) (path string) {
 	must(s.t, s.machine.Commit())
-	data, err := os.ReadFile(s.machine.Path())
+	b, err := s.machine.Backup()
+	must(s.t, err)
+	defer b.Close()
+	must(s.t, b.MakeBackup(s.t.Context().Err))
+	data, err := io.ReadAll(b)
 	must(s.t, err)
 	sum := sha256.Sum256(data)
 	var out bytes.Buffer
@@ -120,6 +125,7 @@ func (s *source) snapshot(second int) (path string) {
 	must(s.t, err)
 	must(s.t, w.Close())
 	name := backup.Name{Cluster: 1, Member: 1, Time: at(second), Revision: s.machine.Revision(), Encrypted: true, Incarnation: incarnation("a"), Index: s.machine.Applied()}
+	name.Incomplete = len(s.machine.View().KV.Lost()) > 0
 	path = filepath.Join(s.dir, name.String())
 	must(s.t, os.WriteFile(path, out.Bytes(), 0o600))
 	return path

@@ -100,22 +100,25 @@ func duplicates(list []segment.Stored) (out []duplicate) {
 
 // expired returns the segments before the oldest snapshot that keep retains for a day or as a daily
 // one. As for snapshots, only days with a backup count. A segment must be old by the clock too,
-// because the listing may lack snapshots.
+// because the listing may lack snapshots. The segments after the newest complete snapshot stay, since
+// they may have the only copy of a value that later ones lack.
 func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.Stored) {
 	if keep.All {
 		return nil
 	}
 	var horizon uint64
 	var days []time.Time
+	complete := false // a newer snapshot is
 	for _, b := range slices.Backward(c.Snapshots) {
 		date, daily := b.Time.Truncate(day), false
 		if !slices.ContainsFunc(days, date.Equal) {
 			days = append(days, date)
 			daily = len(days) <= max(keep.Days, 1) || date.After(now.Truncate(day).Add(-time.Duration(keep.Days)*day))
 		}
-		if b.Index > 0 && (daily || now.Sub(b.Time) <= day) && (horizon == 0 || b.Index < horizon) {
+		if b.Index > 0 && (daily || !complete || now.Sub(b.Time) <= day) && (horizon == 0 || b.Index < horizon) {
 			horizon = b.Index
 		}
+		complete = complete || !b.Incomplete
 	}
 	for _, s := range c.Segments {
 		if age := now.Sub(s.To); s.Last <= horizon && (age > time.Duration(max(keep.Days-1, 1))*day || age < -day) {

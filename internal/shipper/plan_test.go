@@ -115,6 +115,13 @@ func TestExpired(t *testing.T) {
 		c.Segments = append(c.Segments, segment.Stored{Name: segment.Name{First: 10*i + 1, Last: 10*i + 10, To: at}})
 	}
 	now := begun.Add(9*day + time.Hour)
+	incomplete := func(from, to int) []backup.Stored {
+		list := slices.Clone(c.Snapshots)
+		for i := from; i < to; i++ {
+			list[i].Incomplete = true
+		}
+		return list
+	}
 	for name, tt := range map[string]struct {
 		snapshots []backup.Stored
 		keep      backup.Keep
@@ -128,6 +135,8 @@ func TestExpired(t *testing.T) {
 		"a clock that is a year behind": {c.Snapshots, backup.Keep{Days: 3}, now.Add(-365 * day), 1},
 		"a listing without old ones":    {c.Snapshots[9:], backup.Keep{Days: 3}, now, 8},
 		"a listing without new ones":    {c.Snapshots[:5], backup.Keep{Days: 3}, now, 3},
+		"a value is lost":               {incomplete(2, 10), backup.Keep{Days: 3}, now, 2},
+		"a value was lost":              {incomplete(2, 9), backup.Keep{Days: 3}, now, 8},
 		"no snapshot":                   {nil, backup.Keep{Days: 3}, now, 0},
 	} {
 		if got := expired(segment.Catalog{Snapshots: tt.snapshots, Segments: c.Segments}, tt.keep, tt.now); len(got) != tt.want {

@@ -120,7 +120,7 @@ func (b *Backups) At(ctx context.Context, target segment.Target) (*State, error)
 	if err != nil {
 		return nil, err
 	}
-	if err = s.cursor.Advance(ctx, replayTo); err == nil {
+	if err = s.cursor.Finish(ctx, replayTo, windows); err == nil {
 		if _, err = s.revisionOf(target); err != nil && outside != nil {
 			err = outside
 		}

@@ -36,7 +36,8 @@ var ErrDiverged = errors.New("the changes do not match the snapshot")
 // A Replay applies log entries to a private copy of a snapshot. The same snapshot and the same
 // calls always result in the same records. It is not safe for concurrent use.
 type Replay struct {
-	machine     *fsm.Machine
+	options     fsm.Options
+	machine     *fsm.Machine // nil if it could not be opened again
 	index, term uint64
 	unpublished int // bytes
 	stream      *kv.Stream
@@ -58,15 +59,19 @@ func OpenReplay(path string) (*Replay, error) {
 	if err := os.Truncate(path, size); err != nil {
 		return nil, err
 	}
-	machine, err := fsm.Open(fsm.Options{Path: path, Quota: size + roomForLog, Log: zerolog.Nop()})
-	if errors.Is(err, fsm.ErrCorrupt) {
-		err = fmt.Errorf("%w: %w", fsm.ErrNotSnapshot, err)
-	}
-	if err != nil {
+	r := &Replay{options: fsm.Options{Path: path, Quota: size + roomForLog, Log: zerolog.Nop()}}
+	if err := r.open(); err != nil {
 		return nil, err
 	}
-	view := machine.View()
-	return &Replay{machine: machine, index: view.Applied, term: view.Term}, nil
+	r.index, r.term = r.machine.View().Applied, r.machine.View().Term
+	return r, nil
+}
+
+func (r *Replay) open() (err error) {
+	if r.machine, err = fsm.Open(r.options); errors.Is(err, fsm.ErrCorrupt) {
+		return fmt.Errorf("%w: %w", fsm.ErrNotSnapshot, err)
+	}
+	return err
 }
 
 // Position returns the index and the term of the last entry in the state.
@@ -166,6 +171,9 @@ func (r *Replay) HashKV(revision int64) (kv.Hash, error) {
 
 // Close writes the state file. It can then be used as a snapshot without a checksum.
 func (r *Replay) Close() error {
+	if r.machine == nil {
+		return nil
+	}
 	r.machine.Publish()
 	if r.stream != nil {
 		r.stream.Close()

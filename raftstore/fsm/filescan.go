@@ -27,6 +27,7 @@ const (
 	formPlain  recordForm = iota // as etcd stores them
 	formNative                   // without checksums, but compressed if they are; with the dictionaries
 	formLength                   // as formNative, but without the dictionaries: enough for kv.PlainLength
+	formStored                   // as they are, placeholders too; with the dictionaries and the digests
 )
 
 // A fileScan reads the state in one transaction, bucket by bucket. In a checksummed file it verifies
@@ -41,7 +42,7 @@ type fileScan struct {
 	// begin and end get the name of each bucket. May be nil.
 	begin, end func(bucket []byte)
 
-	// unreadable has the records that lack an intact value. record gets their heads.
+	// unreadable has the records that lack an intact value. record gets their heads, except in formStored.
 	unreadable unreadable
 	read       int64 // bytes of the file so far
 
@@ -65,7 +66,7 @@ func (s *fileScan) start() error {
 		if n := len(s.names); s.tx.Bucket(name) == nil || n > 0 && bytes.Compare(name, s.names[n-1]) <= 0 {
 			return damage{-1, "the list of buckets is damaged"}
 		}
-		if isState(name) || s.form == formNative && !digest.Owns(name) {
+		if isState(name) || s.form == formNative && !digest.Owns(name) || s.form == formStored {
 			s.names = append(s.names, bytes.Clone(name))
 		}
 	}
@@ -172,17 +173,25 @@ func (s *fileScan) verified(bucket []byte, keys bool, k, stored []byte) (v []byt
 	} else {
 		v, err = s.records.Unsealed(k, stored, s.buf)
 	}
-	if err != nil {
-		if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
-			s.unreadable = append(s.unreadable, d)
-			return d.Head, nil
-		}
+	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
+		s.unreadable, v = append(s.unreadable, d), d.Head
+	} else if err != nil {
 		return nil, err
-	}
-	if n := len(v); n > 0 && &v[n-1] != &stored[len(stored)-1] { // it is not a part of stored
+	} else if n := len(v); n > 0 && &v[n-1] != &stored[len(stored)-1] { // it is not a part of stored
 		s.buf = v
 	}
+	if s.form == formStored {
+		return stored, nil
+	}
 	return v, nil
+}
+
+// lacking returns an error that names the values without which the records are unusable in the form of the scan.
+func (s *fileScan) lacking() error {
+	if s.form == formStored {
+		return s.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
+	}
+	return s.unreadable.err()
 }
 
 // verifyFile verifies all of a checksummed file, and returns the records that lack an intact value.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 
 	"go.etcd.io/bbolt"
@@ -106,18 +107,22 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	}
 	view := f.keys.View()
 	found.Revision, found.Keys = view.Rev(), view.Len()
+	var values unreadable
 	err = f.view(func(tx *bbolt.Tx) error {
 		found.Auth = auth.EnabledIn(tx)
-		var values unreadable
 		if found.Origin, values, err = originOf(tx, o.Salted); err != nil {
 			return notSnapshot(path, err)
 		}
-		if len(values) > 0 {
-			found.Warning = "These values are damaged or lost, and requests for them will fail: " + values.keys() +
-				". Overwrite or delete the keys, then compact the history. To read a value from a backup: conclave snapshot get FILE KEY"
-		}
 		return nil
 	})
+	values = slices.DeleteFunc(values, func(d *kv.Damage) bool {
+		_, err := view.ReadRecord(d.ID, d.Key)
+		return errors.Is(err, kv.ErrCompacted)
+	})
+	if len(values) > 0 {
+		found.Warning = "These values are damaged or lost, and requests for them will fail: " + NameValues(values) +
+			". Overwrite or delete the keys, then compact the history. To read a value from a backup: conclave snapshot get FILE KEY"
+	}
 	if l.at.index != ImportIndex && err == nil {
 		err = fmt.Errorf("%w: %s is at index %d", ErrNotSnapshot, path, l.at.index)
 	}
@@ -254,6 +259,9 @@ func (o ImportOptions) bump(tx *bbolt.Tx) error {
 	}
 	if newest > math.MaxInt64 || o.Bump > math.MaxInt64-newest {
 		return fmt.Errorf("%w: its revision %d cannot be raised by %d", ErrNotSnapshot, newest, o.Bump)
+	}
+	if err := kv.ForgetEarlierLost(tx); err != nil {
+		return err
 	}
 	k := binary.BigEndian.AppendUint64(nil, newest+o.Bump)
 	k = append(k, '_', 0, 0, 0, 0, 0, 0, 0, 0)

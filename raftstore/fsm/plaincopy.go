@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// A plainCopy writes a state file again, page by page, without checksums and optionally without
-// compression, as clients expect a snapshot. It needs no room on the disk, and keeps a few pages in
+// A plainCopy writes a state file again, page by page, in a recordForm: clients expect a snapshot
+// without checksums and compression. It needs no room on the disk, and keeps a few pages in
 // memory. It scans the file twice: first to measure the copy, then to write it.
 type plainCopy struct {
 	from *Backup
@@ -64,7 +64,7 @@ func (c *plainCopy) Read(p []byte) (n int, err error) {
 		}
 		more, err := c.from.step(c.scan)
 		if err == nil {
-			err = c.scan.unreadable.err()
+			err = c.scan.lacking()
 		}
 		if err != nil {
 			c.from.why = fmt.Errorf("read state file: %w", err)
@@ -101,7 +101,7 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 		return err
 	}
 	if err = b.scan(c.scan, rest); err == nil {
-		err = c.scan.unreadable.err()
+		err = c.scan.lacking()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot take a snapshot: %w", err)

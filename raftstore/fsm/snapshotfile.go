@@ -9,6 +9,8 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/kv"
 )
 
 // SnapshotStatus describes a snapshot.
@@ -23,6 +25,8 @@ type SnapshotStatus struct {
 	StoreRevision int64
 	// Incarnation is that of the cluster that the snapshot was taken from; see View.Incarnation.
 	Incarnation string
+	// Lost names the values that the snapshot lacks because the cluster had lost them. It is empty if there are none.
+	Lost string
 }
 
 // InspectSnapshot checks a snapshot, and returns what etcdutl's `snapshot status` prints. It
@@ -74,8 +78,9 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 	}
 	err := scan.all()
 	if err == nil {
-		err = scan.unreadable.err()
+		err = scan.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
 	}
+	s.Lost = NameValues(scan.unreadable)
 	s.Hash, s.Keys = h.Sum32(), len(living)
 	s.StoreRevision = max(1, s.Revision, compactedTo(tx))
 	return err

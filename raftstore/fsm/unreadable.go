@@ -14,8 +14,8 @@ type unreadable []*kv.Damage
 // namedKeys is how many keys a message names.
 const namedKeys = 10
 
-// keys names the keys for a message.
-func (u unreadable) keys() string {
+// NameValues names the keys and revisions of the first few values, for a message.
+func NameValues(u []*kv.Damage) string {
 	var names []string
 	for _, d := range u[:min(len(u), namedKeys)] {
 		names = append(names, fmt.Sprintf("%.200q at revision %d", d.Key, d.Revision))
@@ -35,10 +35,10 @@ func (u unreadable) of(kinds ...kv.DamageKind) unreadable {
 // restore a value, and kv.ErrLost if all are lost.
 func (u unreadable) err() error {
 	if local := u.of(kv.DamagedValue, kv.MissingValue); len(local) > 0 {
-		return unreadableError{"values are damaged in this copy of the database: " + local.keys() + "; use another member, or wait for the repair", local[0]}
+		return unreadableError{"values are damaged in this copy of the database: " + NameValues(local) + "; use another member, or wait for the repair", local[0]}
 	}
 	if len(u) > 0 {
-		return unreadableError{"values are lost: " + u.keys() + "; overwrite or delete these keys, then compact the history (an earlier backup may have the values)", u[0]}
+		return unreadableError{"values are lost: " + NameValues(u) + "; overwrite or delete these keys, then compact the history (an earlier backup may have the values)", u[0]}
 	}
 	return nil
 }

@@ -18,6 +18,8 @@ type Backup struct {
 	Cluster   string    `json:"cluster"`
 	Member    string    `json:"member"`
 	Newest    bool      `json:"newest"`
+	// Incomplete says that it lacks values that the cluster had lost.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// Incarnation is empty for a backup that was taken below feature level 5.
 	Incarnation string `json:"incarnation,omitempty"`
 	// Keys are the abbreviated public keys whose private keys open it, if its name has them. It is a
@@ -47,11 +49,14 @@ func (b Backup) key() string {
 }
 
 func (b Backup) row() []string {
-	mark := ""
-	if b.Newest {
-		mark = "newest"
+	var marks []string
+	if b.Incomplete {
+		marks = append(marks, "incomplete")
 	}
-	return []string{b.Name, b.Time.Format(time.RFC3339), fmt.Sprint(b.Revision), BytesText(b.Size), mark}
+	if b.Newest {
+		marks = append(marks, "newest")
+	}
+	return []string{b.Name, b.Time.Format(time.RFC3339), fmt.Sprint(b.Revision), BytesText(b.Size), strings.Join(marks, " ")}
 }
 
 func (u unsupported) Backups([]Backup) error { return u.refuse() }

@@ -120,7 +120,11 @@ func backupTable(all []Backup, now time.Time) *term.Table {
 		term.Column{Name: "size", Right: true, Drop: 1}, term.Column{Name: "key", OmitEmpty: true}, term.Column{Name: "status", OmitEmpty: true},
 	)
 	for _, b := range all {
-		t.Row(b.Name, Relative(b.Time, now), b.Revision, BytesText(b.Size), b.key(), term.Good.Text(b.row()[4]))
+		style := term.Good
+		if b.Incomplete {
+			style = term.Bad
+		}
+		t.Row(b.Name, Relative(b.Time, now), b.Revision, BytesText(b.Size), b.key(), style.Text(b.row()[4]))
 	}
 	return t
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -23,10 +24,10 @@ func snapshotAt(c *cli.Context, location string, at time.Time) (plain string, do
 	if at.IsZero() {
 		return localSnapshot(c, location)
 	}
-	store, continuous, err := backupsAt(c, location)
+	store, snapshots, err := backupsAt(c, location)
 	if err != nil {
 		return "", nil, err
-	} else if !continuous {
+	} else if !slices.ContainsFunc(snapshots, continued) {
 		return localSnapshot(c, location)
 	}
 	from := segment.Reader{Store: store, KeyFile: c.String("decrypt-key-file")}
@@ -42,7 +43,7 @@ func snapshotAt(c *cli.Context, location string, at time.Time) (plain string, do
 	cursor, err := restore.Open(c.Context, from, plan.Window, target, plain)
 	if err == nil {
 		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", cursor.Base)
-		err = errors.Join(cursor.Advance(c.Context, target), cursor.Close())
+		err = errors.Join(cursor.Finish(c.Context, target, plan.Windows), cursor.Close())
 	}
 	if err != nil {
 		done()

@@ -37,6 +37,9 @@ func fetchBackup(c *cli.Context, location string) (plain string, done func(), er
 	}
 	for i, name := range names {
 		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", name)
+		if name.Incomplete {
+			fmt.Fprintln(c.App.ErrWriter, "Warning: it lacks values that the cluster had lost. An earlier backup may have them; see conclave snapshot list.")
+		}
 		plain, done, err = readBackup(ctx, c, store, name)
 		if !errors.Is(err, errCorrupt) || i == len(names)-1 {
 			break

@@ -83,7 +83,7 @@ func runSnapshotList(c *cli.Context) error {
 	out := make([]printing.Backup, 0, len(list))
 	for _, b := range list {
 		out = append(out, printing.Backup{
-			Name: b.Name.String(), Time: b.Time, Revision: b.Revision, Size: b.Size, Encrypted: b.Encrypted,
+			Name: b.Name.String(), Time: b.Time, Revision: b.Revision, Size: b.Size, Encrypted: b.Encrypted, Incomplete: b.Incomplete,
 			Cluster: fmt.Sprintf("%x", b.Cluster), Incarnation: b.Incarnation, Member: fmt.Sprintf("%x", b.Member),
 			Newest: slices.ContainsFunc(histories, func(h backup.History) bool { return h.Newest() == b }),
 			Window: windowOf(windows, b),

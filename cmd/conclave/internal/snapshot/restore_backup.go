@@ -22,30 +22,34 @@ import (
 // planFlags choose among the backups at a location.
 var planFlags = []string{"restore-to", "restore-incarnation", "dry-run"}
 
-// backupsAt returns the store at a location, and whether it has continuous backup. store is nil for a
-// single snapshot.
-func backupsAt(c *cli.Context, location string) (store segment.Store, continuous bool, err error) {
+// backupsAt returns the store at a location, and its snapshots. store is nil for a single snapshot.
+func backupsAt(c *cli.Context, location string) (store segment.Store, snapshots []backup.Stored, err error) {
 	if info, err := os.Stat(location); !strings.Contains(location, "://") && (err != nil || !info.IsDir()) {
-		return nil, false, nil //nolint:nilerr // the reader of the file reports it
+		return nil, nil, nil //nolint:nilerr // the reader of the file reports it
 	}
 	found, name, err := session.StoreAccess(c).Find(location)
 	if err != nil || name != (backup.Name{}) {
-		return nil, false, err
+		return nil, nil, err
 	}
 	if store, err = segment.StoreOf(found); err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
 	catalog, err := segment.List(c.Context, store)
-	return store, slices.ContainsFunc(catalog.Snapshots, func(b backup.Stored) bool { return b.Index > 0 }), err
+	return store, catalog.Snapshots, err
 }
 
+// continued reports whether continuous backup continues a snapshot.
+func continued(b backup.Stored) bool { return b.Index > 0 }
+
 // planRestore returns how to restore from a backup location. It returns nil for a single snapshot, and
-// for a location without continuous backup unless one of planFlags is set.
+// for a location with only complete snapshots and no segments, unless one of planFlags is set.
 func planRestore(c *cli.Context, location string) (*restore.Plan, error) {
 	asked := slices.IndexFunc(planFlags, c.IsSet)
-	store, continuous, err := backupsAt(c, location)
+	store, snapshots, err := backupsAt(c, location)
+	continuous := slices.ContainsFunc(snapshots, continued)
+	incomplete := slices.ContainsFunc(snapshots, func(b backup.Stored) bool { return b.Incomplete })
 	switch {
-	case err != nil || !continuous && asked < 0:
+	case err != nil || !continuous && !incomplete && asked < 0:
 		return nil, err
 	case store == nil:
 		return nil, exit.Failf(exit.BadArgs, "--%s requires the location of the backups, and not a single snapshot", planFlags[asked])

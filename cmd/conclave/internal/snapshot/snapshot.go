@@ -69,7 +69,11 @@ func runSnapshotStatus(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.Print.SnapshotStatus(printing.SnapshotStatus{
+	err = s.Print.SnapshotStatus(printing.SnapshotStatus{
 		Hash: found.Hash, Revision: found.Revision, TotalKey: found.Keys, TotalSize: found.Size, Version: found.Version,
 	})
+	if err == nil && found.Lost != "" {
+		return exit.Failf(exit.Failed, "the snapshot is intact but incomplete: it lacks values that the cluster had lost: %s", found.Lost)
+	}
+	return err
 }

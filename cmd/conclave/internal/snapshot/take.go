@@ -10,6 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 )
@@ -43,7 +45,12 @@ func runSnapshotTake(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		return session.PrintResult(c, fmt.Sprintf("Backup of revision %d stored as %s\n", r.Revision, r.Name),
-			session.Fields{"name": r.Name, "revision": r.Revision, "size": r.Bytes})
+		name, _ := backup.ParseName(r.Name)
+		err = session.PrintResult(c, fmt.Sprintf("Backup of revision %d stored as %s\n", r.Revision, r.Name),
+			session.Fields{"name": r.Name, "revision": r.Revision, "size": r.Bytes, "incomplete": name.Incomplete})
+		if err == nil && name.Incomplete {
+			return exit.Failf(exit.Failed, "the backup is incomplete: it lacks values that the cluster has lost\nRun conclave doctor to list the keys.")
+		}
+		return err
 	})
 }

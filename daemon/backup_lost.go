@@ -1,0 +1,37 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+)
+
+// lossPoll is how often a member looks whether its lost values call for a backup.
+const lossPoll = 5 * time.Second
+
+// Incomplete reports whether a file of Save lacks values.
+func (backupSource) Incomplete(path string) (bool, error) { return fsm.Incomplete(path) }
+
+// lostValues returns the number of lost values. known is false while a backup would fail because of them:
+// below fsm.IncompleteLevel, or until a compaction has removed their records.
+func (b *backups) lostValues() (n int, known bool) {
+	view := b.member.View()
+	n = len(view.KV.Lost())
+	return n, view.Level >= fsm.IncompleteLevel && (n > 0 || b.machine.CompactedOnDisk() >= view.KV.CompactRev())
+}
+
+// backUpLosses requests a backup when a value is lost, and when the last lost value is gone. The first cannot
+// wait, because a loss that all members agreed on while they were halted is not in the log, so no replay gets
+// past it. The second ends the time without a complete backup.
+func backUpLosses(ctx context.Context, lost func() (n int, known bool), take func()) {
+	for before := 0; wait.For(ctx, lossPoll); {
+		if n, known := lost(); known {
+			if n > before || n == 0 && before > 0 {
+				take()
+			}
+			before = n
+		}
+	}
+}

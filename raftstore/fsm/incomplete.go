@@ -1,0 +1,54 @@
+package fsm
+
+import (
+	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/kv"
+)
+
+// IncompleteLevel is the lowest feature level at which a backup may lack values. Older programs would
+// not recognize such a backup, and could expire the last complete one.
+const IncompleteLevel = 7
+
+// incomplete reports whether a backup of a file is an incomplete one.
+func incomplete(tx *bbolt.Tx) (bool, error) {
+	lost, err := kv.LostIn(tx)
+	if len(lost) == 0 {
+		return false, err
+	}
+	level, err := loadLevel(tx.Bucket(bucketOwn), NewestLevel)
+	return level >= IncompleteLevel, err
+}
+
+// MakeBackup is MakeNative, except that from IncompleteLevel on it accepts lost values. The copy then keeps
+// its checksums and placeholders, so that no program can mistake a lost value for an empty one.
+func (b *Backup) MakeBackup(rest func() error) error {
+	form := formNative
+	err := b.with(func(tx *bbolt.Tx) error {
+		return guarded(func() error {
+			lacks, err := incomplete(tx)
+			if lacks {
+				form = formStored
+			}
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return b.rewrite(form, form, rest)
+}
+
+// Incomplete reports whether a copy of MakeBackup lacks values.
+func Incomplete(path string) (lacks bool, err error) {
+	err = viewSnapshot(path, func(tx *bbolt.Tx) (err error) {
+		lacks, err = incomplete(tx)
+		return err
+	})
+	return lacks, err
+}
+
+// RestoreLost applies kv.RestoreLost to the snapshot at path. Call it before Import.
+func RestoreLost(path string, copies map[string][]byte) error {
+	return editSnapshot(path, func(tx *bbolt.Tx) error { return kv.RestoreLost(tx, copies) })
+}

@@ -1,0 +1,78 @@
+package fsm
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"go.etcd.io/bbolt"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/kv"
+)
+
+func TestMakeBackup_lostValue(t *testing.T) {
+	m, _ := copySource(t, true, true)
+	update := func(change func(*bbolt.Tx) error) { succeeds(t, m.file.Load().db.Load().Update(change)) }
+	id, other := revisionKey(1200, 0), revisionKey(1100, 0)
+	record, err := m.ReadValue(id, []byte("ke"))
+	succeeds(t, err)
+	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
+	m.Publish()
+	commit(t, m)
+	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel-1) })
+	if _, err := copyFor(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrLost) {
+		t.Errorf("a backup that older members would not recognize: %v", err)
+	}
+	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel) })
+	for _, forClient := range []func(*Backup, func() error) error{(*Backup).MakePlain, (*Backup).MakeNative} {
+		if _, err := copyFor(m, forClient); !errors.Is(err, kv.ErrLost) {
+			t.Errorf("a client's snapshot: %v", err)
+		}
+	}
+	content, err := copyFor(m, (*Backup).MakeBackup)
+	succeeds(t, err)
+	path := savedAs(t, content)
+	status, err := InspectSnapshot(path)
+	lacks, errLacks := Incomplete(path)
+	if err != nil || errLacks != nil || !lacks || status.Keys != 26 || status.Lost != `"ke" at revision 1200` {
+		t.Errorf("%+v, %v; incomplete: %v, %v", status, err, lacks, errLacks)
+	}
+	another, err := m.ReadValue(other, []byte("ki"))
+	succeeds(t, err)
+	for want, copied := range map[error][]byte{kv.ErrLost: another, nil: record} {
+		path := savedAs(t, content)
+		succeeds(t, RestoreLost(path, map[string][]byte{string(id): copied}))
+		file, err := OpenSnapshot(path)
+		succeeds(t, err)
+		got, err := file.Range(&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")})
+		if !errors.Is(err, want) || err == nil && len(got.Kvs[4].Value) != 300 {
+			t.Errorf("got %v, want %v", err, want)
+		}
+		succeeds(t, file.Close())
+	}
+	// Another member may have this value, so the backup is left to that one.
+	update(func(tx *bbolt.Tx) error { return flipStored(tx, "key", other) })
+	if _, err := copyFor(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrCorrupt) || !strings.Contains(err.Error(), `"ki"`) {
+		t.Errorf("with a damaged value: %v", err)
+	}
+}
+
+// A placeholder that only waits for its removal is no reason for a warning.
+func TestImport_compactedLoss(t *testing.T) {
+	m, path := copySource(t, true, false)
+	id := revisionKey(1100, 0)
+	record, err := m.ReadValue(id, []byte("ki"))
+	succeeds(t, err)
+	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
+	m.Publish()
+	succeeds(t, m.Close())
+	succeeds(t, editSnapshot(path, func(tx *bbolt.Tx) error {
+		return digest.Put(tx, bucketMeta, []byte("scheduledCompactRev"), revisionKey(1200, 0))
+	}))
+	if found, err := Import(path, ImportOptions{Members: members(9)}); err != nil || found.Warning != "" {
+		t.Errorf("%+v, %v", found, err)
+	}
+}
