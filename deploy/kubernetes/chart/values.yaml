@@ -35,7 +35,8 @@ certHosts: []
 extraArgs: []
 
 # Additional variables, volumes and mounts for the members, as in a pod's specification. The
-# chart's Jobs do not get them: they connect only to the members.
+# chart's Jobs do not get them: they connect only to the members. A mount at /tmp replaces the
+# chart's emptyDir.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

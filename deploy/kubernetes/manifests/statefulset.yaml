@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: conclave
     app.kubernetes.io/version: "0.3.0"
   annotations:
-    checksum/pod: 9f4b94fe6d5fbf234eaebfc4e0e78f3c9cb65f9c4c60ec2b5e30f2aca337873e # tells the next upgrade whether it restarts pods
+    checksum/pod: 6e15508fff78457f13ae233da853cbef935c5e1ba4f0869ff048743ea9e98db2 # tells the next upgrade whether it restarts pods
 spec:
   replicas: 3
   serviceName: conclave-peers
@@ -26,6 +26,8 @@ spec:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
         app.kubernetes.io/version: "0.3.0"
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: conclave-tmp
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -105,11 +107,14 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/conclave}
             - {name: secret, mountPath: /etc/conclave, readOnly: true}
+            - {name: conclave-tmp, mountPath: /tmp}
       volumes:
         - name: secret
           secret:
             secretName: "conclave"
             defaultMode: 0440
+        - name: conclave-tmp
+          emptyDir: {} # on the node's disk, so that a dry run of a restore cannot fill the member's volume
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -73,22 +73,12 @@ extraVolumeMounts: [{name: backups, mountPath: /backups}]
 			t.Errorf("the members were %v, and are %v", ids, now)
 		}
 	}
-	uninstall := func() {
-		t.Helper()
-		c.use("helm", "uninstall", "conclave")
-		c.until("the deletion of all pods", func() error {
-			if len(c.runs) > 0 {
-				return errors.New("some are running")
-			}
-			return nil
-		})
-	}
 	step(false, "upgrade", "--reuse-values")
 	step(false, "upgrade", "--reset-values")
 	step(true, "upgrade", "--reuse-values", "--set=autopilot=true")
 	step(true, "upgrade", "--reset-values")
 	unchanged()
-	uninstall()
+	c.uninstall()
 	step(true, "install", "--set=extraArgs={--replace-dead-after=15s}")
 	unchanged()
 
@@ -104,7 +94,7 @@ extraVolumeMounts: [{name: backups, mountPath: /backups}]
 	c.awaitMembers(3)
 
 	c.client("conclave-0", "snapshot take")
-	uninstall()
+	c.uninstall()
 	c.use("kubectl", "delete", "pvc", "--all")
 	for from := range ids { // the pods have no shared storage
 		for to := range ids {

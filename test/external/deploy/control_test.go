@@ -319,10 +319,11 @@ func (c *control) begin(o *object) bool {
 		}
 		var secret object
 		err := c.call(http.MethodGet, core+"secrets/"+v.Secret.SecretName, nil, &secret)
-		if errors.Is(err, errNotFound) {
+		if !errors.Is(err, errNotFound) {
+			c.check(err)
+		} else if !v.Secret.Optional {
 			return false
 		}
-		c.check(err)
 		files := map[string][]byte{}
 		for key, text := range secret.Data {
 			files[key], err = base64.StdEncoding.DecodeString(text)

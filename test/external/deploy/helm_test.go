@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -56,6 +57,18 @@ func (c *control) install(from string, args ...string) string {
 	chart, err := filepath.Abs(chartDir)
 	c.check(err)
 	return chart
+}
+
+// uninstall removes the release, and waits until its pods have stopped.
+func (c *control) uninstall() {
+	c.t.Helper()
+	c.use("helm", "uninstall", "conclave")
+	c.until("the deletion of all pods", func() error {
+		if len(c.runs) > 0 {
+			return errors.New("some are running")
+		}
+		return nil
+	})
 }
 
 // client runs a client command in a member's pod.

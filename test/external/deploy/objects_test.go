@@ -87,6 +87,7 @@ type volume struct {
 type secretVolume struct {
 	SecretName  string
 	DefaultMode uint32
+	Optional    bool
 }
 
 // identity is the user, the group and the supplementary group of a container.

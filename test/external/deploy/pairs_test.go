@@ -309,6 +309,8 @@ func checkSettings(t *testing.T, c combination, o, set *object) {
 	want["limits"] = c.get("resources.limits")
 	if o != set {
 		want["podAnnotations"], want["limits"] = c.get("jobs.podAnnotations"), c.get("jobs.resources.limits")
+	} else {
+		merge(want, values{"podAnnotations": values{"cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes": "conclave-tmp"}})
 	}
 	for key, value := range got {
 		if encode(t, value) != encode(t, want[key]) {

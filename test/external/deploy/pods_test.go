@@ -96,9 +96,10 @@ func (k *kubelet) lay(name string, spec podSpec) (root string) {
 			k.check(os.Chmod(at, 0o775|os.ModeSetgid))
 			continue
 		}
+		k.check(os.RemoveAll(at))
+		k.check(os.Mkdir(at, 0o755))
 		for key, text := range k.secrets[secret.SecretName] {
 			file := filepath.Join(at, key)
-			k.check(os.RemoveAll(file))
 			k.check(os.WriteFile(file, text, 0o600))
 			k.check(os.Chown(file, 0, group))
 			k.check(os.Chmod(file, os.FileMode(cmp.Or(secret.DefaultMode, 0o644))))

@@ -179,6 +179,19 @@ func TestChart_restore(t *testing.T) {
 	}
 }
 
+// Members have one volume at /tmp: the user's, or else the chart's.
+func TestChart_temporaryDirectory(t *testing.T) {
+	for want, v := range map[string]values{
+		"conclave-tmp": nil,
+		"tmp":          {"extraVolumes": []any{values{"name": "tmp", "emptyDir": values{}}}, "extraVolumeMounts": []any{values{"name": "tmp", "mountPath": "/tmp/"}}},
+	} {
+		mounts := slices.DeleteFunc(upgrade(t, v).set.pod().Containers[0].VolumeMounts, func(m volumeMount) bool { return !strings.HasPrefix(m.MountPath, "/tmp") })
+		if len(mounts) != 1 || mounts[0].Name != want {
+			t.Errorf("the mounts at /tmp are %v, want %s", mounts, want)
+		}
+	}
+}
+
 // The credentials follow a destination that is not in backup.to.
 func TestChart_backupDestinationElsewhere(t *testing.T) {
 	for _, v := range []values{

@@ -15,9 +15,13 @@
 {{- $keys := and $s3 (eq $source "static") .Values.backup.credentialsSecret -}}
 {{- $restore := .Values.restore | default dict -}}
 {{- $restoreKey := and $restore.from $restore.keySecret -}}
+{{- $tmp := "conclave-tmp" -}}
+{{- range .Values.extraVolumeMounts }}{{ if eq (clean .mountPath) "/tmp" }}{{ $tmp = "" }}{{ end }}{{ end -}}
+{{- $annotations := dict -}}
+{{- with $tmp }}{{ $annotations = dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" . }}{{ end -}}
 metadata:
   labels: {{- include "conclave.labels" . | nindent 4 }}
-  {{- with .Values.podAnnotations }}
+  {{- with mergeOverwrite $annotations (.Values.podAnnotations | default dict) }}
   annotations: {{- include "conclave.yaml" (list . true) | nindent 4 }}
   {{- end }}
 spec:
@@ -113,6 +117,9 @@ spec:
       volumeMounts:
         - {name: data, mountPath: /var/lib/conclave}
         - {name: secret, mountPath: /etc/conclave, readOnly: true}
+        {{- with $tmp }}
+        - {name: {{ . }}, mountPath: /tmp}
+        {{- end }}
         {{- if $keys }}
         - {name: backup, mountPath: /etc/conclave-backup, readOnly: true}
         {{- end }}
@@ -140,6 +147,10 @@ spec:
       secret:
         secretName: {{ .Values.clusterSecret | default .Release.Name | quote }}
         defaultMode: 0440
+    {{- with $tmp }}
+    - name: {{ . }}
+      emptyDir: {} # on the node's disk, so that a dry run of a restore cannot fill the member's volume
+    {{- end }}
     {{- with .Values.extraVolumes }}
     {{- include "conclave.yaml" (list . false) | nindent 4 }}
     {{- end }}
