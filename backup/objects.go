@@ -7,8 +7,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -78,26 +76,22 @@ func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker,
 	if err != nil {
 		return err
 	}
-	sum := md5.New() //nolint:gosec // see above
-	if err := hashAll(sum, from); err != nil {
+	sum, sent := md5.New(), sha256.New() //nolint:gosec // see above
+	if err := hashAll(io.MultiWriter(sum, sent), from); err != nil {
 		return err
 	}
-	ctx, stop := withStallTimeout(ctx, objectStall)
+	put, stop := withStallTimeout(ctx, objectStall)
 	defer stop()
 	body := struct {
 		io.Reader
 		io.Seeker // allows retries
-	}{withProgress(ctx, from), from}
-	info, err := minio.Core{Client: c}.PutObject(ctx, b.bucket, b.prefix+name, body, size,
+	}{withProgress(put, from), from}
+	info, err := minio.Core{Client: c}.PutObject(put, b.bucket, b.prefix+name, body, size,
 		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", minio.PutObjectOptions{DisableContentSha256: true})
-	if err != nil || info.ETag == hex.EncodeToString(sum.Sum(nil)) {
-		return causedIfFailed(ctx, b.explain(err))
+	if err == nil && info.ETag == hex.EncodeToString(sum.Sum(nil)) {
+		return nil
 	}
-	sent := sha256.New()
-	if err := hashAll(sent, from); err != nil {
-		return err
-	}
-	return causedIfFailed(ctx, b.verifyOrRemove(ctx, name, sent))
+	return b.confirm(ctx, name, sent, causedIfFailed(put, b.explain(err)))
 }
 
 // hashAll writes all of from to sum, and rewinds it.
@@ -111,50 +105,6 @@ func hashAll(sum io.Writer, from io.ReadSeeker) error {
 	_, err := from.Seek(0, io.SeekStart)
 	return err
 }
-
-// OpenObject counts only the time within a read as a stall, because a replay pauses between reads.
-func (b *bucket) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stall := time.AfterFunc(objectStall, func() { cancel(errSilent) })
-	defer stall.Stop()
-	body, err := b.open(ctx, name)
-	if err != nil {
-		defer cancel(nil)
-		if e, ok := errors.AsType[minio.ErrorResponse](err); ok && (e.Code == minio.NoSuchKey || e.Code == minio.AccessDenied && b.unlisted(ctx, name)) {
-			return nil, fmt.Errorf("bucket %s at %s: %w", b.bucket, b.endpoint.Host, os.ErrNotExist)
-		}
-		return nil, caused(ctx, err)
-	}
-	read := func(p []byte) (int, error) {
-		stall.Reset(objectStall)
-		defer stall.Stop()
-		n, err := body.Read(p)
-		if err != nil && !errors.Is(err, io.EOF) {
-			// Without %w: a connection that closes early must not look like a truncated object.
-			err = fmt.Errorf("download interrupted: %s", caused(ctx, err).Error())
-		}
-		return n, err
-	}
-	return struct {
-		readerFunc
-		closerFunc
-	}{read, func() error { defer cancel(nil); return body.Close() }}, nil
-}
-
-// unlisted reports whether a listing shows that an object does not exist. Amazon may deny access to a
-// missing object if the credentials can list only a prefix.
-func (b *bucket) unlisted(ctx context.Context, name string) bool {
-	found := false
-	err := b.ListFrom(ctx, name, "", func(first string, _ int64) bool {
-		found = first == name
-		return false
-	})
-	return err == nil && !found
-}
-
-type closerFunc func() error
-
-func (f closerFunc) Close() error { return f() }
 
 func (b *bucket) DeleteObject(ctx context.Context, name string) error {
 	ctx, stop := withStallTimeout(ctx, objectStall)

@@ -18,9 +18,9 @@ type progressKey struct{}
 func withStallTimeout(ctx context.Context, timeout time.Duration) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(timeout, func() { cancel(errSilent) })
-	reset := func() {
-		timer.Reset(timeout)
-		progress(ctx) // of an enclosing timeout
+	reset := func(delay time.Duration) {
+		timer.Reset(max(timeout, delay))
+		expectDelay(ctx, delay) // for an enclosing timeout
 	}
 	return context.WithValue(ctx, progressKey{}, reset), func() {
 		timer.Stop()
@@ -28,10 +28,13 @@ func withStallTimeout(ctx context.Context, timeout time.Duration) (_ context.Con
 	}
 }
 
-// progress restarts the stall timeout of ctx, if it has one.
-func progress(ctx context.Context) {
-	if reset, ok := ctx.Value(progressKey{}).(func()); ok {
-		reset()
+// progress restarts the stall timeouts of ctx, if it has any.
+func progress(ctx context.Context) { expectDelay(ctx, 0) }
+
+// expectDelay is progress, and allows at least the given time until the next.
+func expectDelay(ctx context.Context, delay time.Duration) {
+	if reset, ok := ctx.Value(progressKey{}).(func(time.Duration)); ok {
+		reset(delay)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -23,6 +22,7 @@ import (
 type bucket struct {
 	bucket, prefix string // the prefix ends with /, or is empty
 	endpoint       *url.URL
+	explicit       bool   // the endpoint is not the default
 	region         string // empty: the server is asked
 	keys           func() (s3Keys, error)
 	role           *credentials.Credentials // if set, it replaces keys
@@ -30,6 +30,13 @@ type bucket struct {
 	proxy          func(*http.Request) (*url.URL, error) // of transport; nil for none
 	ignoredProxy   string                                // the name of a proxy variable that is set and not used
 	deleteMarkers  atomic.Bool                           // the last deletion only hid its object
+	session        atomic.Pointer[session]               // nil before the first request, and after a sign of a wrong region
+}
+
+// session is a client with its static keys. It is kept because it remembers the region of the bucket.
+type session struct {
+	*minio.Client
+	keys s3Keys
 }
 
 // amazon is the default endpoint.
@@ -53,8 +60,10 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 	if b.prefix != "" {
 		b.prefix += "/"
 	}
+	given := cmp.Or(q.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	b.explicit = given != ""
 	var ok bool
-	b.endpoint, ok = parseServer(cmp.Or(q.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), amazon))
+	b.endpoint, ok = parseServer(cmp.Or(given, amazon))
 	if !ok {
 		return nil, errors.New("the endpoint must have the form https://HOST:PORT or http://HOST:PORT")
 	}
@@ -66,7 +75,7 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.transport, b.proxy, b.ignoredProxy = t, t.Proxy, a.ignoredProxy(b.endpoint)
+	b.transport, b.proxy, b.ignoredProxy = withSlowListings(t), t.Proxy, a.ignoredProxy(b.endpoint)
 	if cmp.Or(a.CredentialsSource, sourceStatic) == sourceStatic {
 		b.keys = func() (s3Keys, error) { return findKeys(a.CredentialsFile) }
 		_, err = b.keys()
@@ -83,22 +92,38 @@ func parseServer(text string) (*url.URL, bool) {
 }
 
 // client returns a client with the current credentials, since their file may have been renewed.
-func (b *bucket) client() (*minio.Client, error) {
+func (b *bucket) client() (_ *minio.Client, err error) {
 	o := &minio.Options{
 		Creds: b.role, Secure: b.endpoint.Scheme == "https", Region: b.region,
 		Transport: roundTripFunc(b.roundTrip), MaxRetries: s3Tries,
 	}
+	var k s3Keys
 	if b.role == nil {
-		k, err := b.keys()
-		if err != nil {
+		if k, err = b.keys(); err != nil {
 			return nil, err
 		}
 		o.Creds = credentials.NewStaticV4(k.id, k.secret, k.token)
 	}
+	if s := b.session.Load(); s != nil && s.keys == k {
+		return s.Client, nil
+	}
 	if s3utils.CheckValidBucketNameStrict(b.bucket) != nil { // it cannot be part of a host name
 		o.BucketLookup = minio.BucketLookupPath
 	}
-	return minio.New(b.endpoint.Host, o)
+	c, err := minio.New(b.endpoint.Host, o)
+	if err != nil {
+		return nil, err
+	}
+	// minio-go replaces Amazon's host names with dual-stack names, which private endpoints may not
+	// cover. It uses any host unchanged as the one for acceleration, but not for a bucket with dots.
+	if b.explicit {
+		c.SetS3EnableDualstack(strings.Contains(b.endpoint.Host, ".dualstack."))
+		if !strings.Contains(b.bucket, ".") {
+			c.SetS3TransferAccelerate(b.endpoint.Host)
+		}
+	}
+	b.session.Store(&session{c, k})
+	return c, nil
 }
 
 func (b *bucket) key(name Name) string { return b.prefix + name.String() }
@@ -113,6 +138,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(n
 	}
 	ctx, stop := withStallTimeout(ctx, objectStall)
 	defer stop()
+	defer progress(ctx) // the last page is no longer awaited
 	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, FetchOwner: new(false)}
 	if after != "" {
 		options.StartAfter = b.prefix + after
@@ -121,27 +147,12 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(n
 		if o.Err != nil {
 			return caused(ctx, b.explain(o.Err))
 		}
-		progress(ctx)
 		// A server may ignore start-after.
 		if name := path.Base(o.Key); o.Key == b.prefix+name && selected(name, prefix, after) && !each(name, o.Size) {
 			return nil
 		}
 	}
 	return context.Cause(ctx)
-}
-
-func (b *bucket) Open(ctx context.Context, name Name) (io.ReadCloser, error) {
-	return b.open(ctx, name.String())
-}
-
-func (b *bucket) open(ctx context.Context, name string) (io.ReadCloser, error) {
-	c, err := b.client()
-	if err != nil {
-		return nil, err
-	}
-	// Client.GetObject would return no data until it has filled the buffer, which hides slow progress.
-	body, _, _, err := minio.Core{Client: c}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
-	return body, b.explain(err)
 }
 
 func (b *bucket) Delete(ctx context.Context, name Name) error { return b.remove(ctx, name.String()) }

@@ -62,7 +62,7 @@ type mockS3 struct {
 	rules                 string // the lifecycle rules
 	locked, settingsDeny  bool
 	denyReads             bool
-	losePart, loseOutcome bool   // once: the response to a part, or to a completion
+	losePart, loseOutcome bool   // once: the response to a part, or to the request that creates an object
 	failCompletion        bool   // with an error in a response of status 200
 	corrupt               bool   // the object differs from its parts
 	rejectToken           string // a session token that is no longer valid
@@ -139,7 +139,7 @@ func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
 	case m.losePart && q.Has("partNumber"):
 		m.losePart = false
 		return nil, net.ErrClosed
-	case m.loseOutcome && r.Method == http.MethodPost && q.Has("uploadId"):
+	case m.loseOutcome && (r.Method == http.MethodPost && q.Has("uploadId") || r.Method == http.MethodPut && len(q) == 0):
 		m.loseOutcome = false
 		return nil, net.ErrClosed
 	}
@@ -223,6 +223,8 @@ func (m *mockS3) serveObject(w http.ResponseWriter, r *http.Request, key string,
 	switch {
 	case r.URL.RawQuery != "" || m.denyReads && r.Method == http.MethodGet: // a request for a version, for example
 		return http.StatusForbidden, "AccessDenied"
+	case r.Method == http.MethodPut && exists && m.locked && m.lockCode != "":
+		return m.lockStatus, m.lockCode
 	case r.Method == http.MethodPut:
 		sum := md5.Sum(body)
 		if r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(sum[:]) {

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/net/http/httpproxy"
@@ -73,6 +75,26 @@ func (a Access) transport(secure bool) (*http.Transport, error) {
 	}
 	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
 	return t, nil
+}
+
+// pageTimeout bounds one page of a listing, for which a server may step over millions of delete markers.
+const pageTimeout = 5 * time.Minute
+
+// withSlowListings counts each page of a listing as progress, and suspends the stall timeouts
+// for pageTimeout once the server has the request.
+func withSlowListings(t *http.Transport) http.RoundTripper {
+	slow := t.Clone()
+	slow.ResponseHeaderTimeout = 0
+	slow.IdleConnTimeout = time.Second // a connection that has died would look like a slow page
+	return roundTripFunc(func(r *http.Request) (*http.Response, error) {
+		ctx, q := r.Context(), r.URL.Query()
+		if r.Method != http.MethodGet || !q.Has("list-type") && !q.Has("uploads") {
+			return t.RoundTrip(r)
+		}
+		progress(ctx)
+		trace := &httptrace.ClientTrace{WroteHeaders: func() { expectDelay(ctx, pageTimeout) }}
+		return slow.RoundTrip(r.WithContext(httptrace.WithClientTrace(ctx, trace)))
+	})
 }
 
 // proxyError describes a request that a proxy rejected. It omits the password in the proxy's URL.

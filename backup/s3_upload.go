@@ -58,26 +58,25 @@ func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64)
 		return b.explain(err)
 	}
 	info, err := u.core.CompleteMultipartUpload(ctx, u.bucket, u.key, u.id, u.parts, minio.PutObjectOptions{})
-	switch {
-	case err != nil:
+	if err != nil {
 		u.abort(ctx)
-		// If only the response was lost, the repeated request fails although the object exists.
-		if b.readBack(ctx, name.String(), u.sum) == nil {
-			return nil
-		}
-		return b.explain(err)
-	case info.ETag == u.etag():
+	} else if info.ETag == u.etag() {
 		return nil
 	}
-	return b.verifyOrRemove(ctx, name.String(), u.sum)
+	return b.confirm(ctx, name.String(), u.sum, b.explain(err))
 }
 
-// verifyOrRemove verifies an object whose ETag is not derived from MD5 sums, as with Google and
-// some kinds of encryption.
-func (b *bucket) verifyOrRemove(ctx context.Context, name string, sent hash.Hash) error {
+// confirm reads an object back after a write whose outcome is in doubt.
+//
+// If the write failed, only its response may have been lost: a repeated request then fails because
+// the upload is complete, or because a locked bucket refuses to overwrite. If it succeeded, the
+// ETag was not derived from MD5 sums, as with Google and some kinds of encryption.
+func (b *bucket) confirm(ctx context.Context, name string, sent hash.Hash, failed error) error {
 	err := b.readBack(ctx, name, sent)
 	if err == nil {
 		return nil
+	} else if failed != nil {
+		return failed
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
@@ -88,8 +87,8 @@ func (b *bucket) verifyOrRemove(ctx context.Context, name string, sent hash.Hash
 }
 
 func (b *bucket) readBack(ctx context.Context, name string, sent hash.Hash) error {
-	o, err := b.open(ctx, name)
-	if err != nil {
+	o := &download{ctx: ctx, from: b, name: name}
+	if err := o.request(); err != nil {
 		return err
 	}
 	return errors.Join(compare(withProgress(ctx, o), sent), o.Close())
@@ -158,6 +157,7 @@ func (b *bucket) probe(ctx context.Context, name Name) error {
 // tidy aborts uploads that an earlier process of this member has not finished. They take space,
 // and a listing of objects does not show them. Backups work without the permission to do so.
 func (b *bucket) tidy(ctx context.Context, c *minio.Client, own Name) {
+	defer progress(ctx)
 	core := minio.Core{Client: c}
 	for afterKey, afterID := "", ""; ; {
 		page, err := core.ListMultipartUploads(ctx, b.bucket, b.prefix+namesBegin, afterKey, afterID, "", 0)

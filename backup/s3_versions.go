@@ -20,6 +20,9 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 			return nil, errors.Join(proxyError(proxy, resp.StatusCode), resp.Body.Close())
 		}
 	}
+	if err == nil && (resp.StatusCode == http.StatusMovedPermanently || resp.StatusCode == http.StatusBadRequest) {
+		b.session.Store(nil) // the region may be wrong
+	}
 	if err == nil && r.Method == http.MethodDelete && r.URL.RawQuery == "" && resp.StatusCode == http.StatusNoContent {
 		b.deleteMarkers.Store(resp.Header.Get("X-Amz-Delete-Marker") == "true")
 	}

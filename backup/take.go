@@ -82,6 +82,10 @@ func (k *Keeper) nameFor(l listing, newest Name) Name {
 	if !name.Time.After(newest.Time) {
 		name.Time = newest.Time.Add(time.Second)
 	}
+	// A locked bucket refuses to overwrite an earlier attempt, and encryption never repeats its bytes.
+	for slices.ContainsFunc(l.unverified, func(b Stored) bool { return b.Time.Equal(name.Time) }) {
+		name.Time = name.Time.Add(time.Second)
+	}
 	// Last comes from this cluster's own members. If it has no incarnation ID, this cluster took
 	// backups before it got one.
 	last := k.Stats().Last
@@ -95,9 +99,7 @@ func (k *Keeper) nameFor(l listing, newest Name) Name {
 func (k *Keeper) put(ctx context.Context, name Name, l listing) (Good, error) {
 	k.record.Unverified = nil
 	for _, b := range l.unverified {
-		if b.Name != name {
-			k.record.Unverified = append(k.record.Unverified, b.Name.String())
-		}
+		k.record.Unverified = append(k.record.Unverified, b.Name.String())
 	}
 	earlier := k.record.Unverified
 	k.record.Unverified = append(earlier, name.String())
