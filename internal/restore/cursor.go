@@ -84,8 +84,8 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 func timed(t segment.Target) bool { return t.Revision == 0 && !t.Time.IsZero() }
 
 // Advance applies the entries up to a target. One entry can have several revisions, so it may pass
-// a target revision by some. After an error, which is a *segment.BrokenError unless an observer
-// returned it, the state is unusable.
+// a target revision by some. After an error, which is a *segment.BrokenError if the content of the
+// store caused it, the state is unusable.
 func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 	byTime := timed(target)
 	reached := func() bool { return target.Revision > 0 && c.At.Revision >= target.Revision }
@@ -134,6 +134,9 @@ func (c *Cursor) entries(ctx context.Context) iter.Seq2[segment.Entry, error] {
 }
 
 func (c *Cursor) broken(err error) error {
+	if !permanent(err) {
+		return err
+	}
 	if b, ok := errors.AsType[*segment.BrokenError](err); ok {
 		err = b.Err
 	}

@@ -6,14 +6,30 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/segment"
 )
 
-// download writes the decrypted content of a snapshot to path.
+// download writes the decrypted content of a snapshot to path. It starts again if the store fails.
 func download(ctx context.Context, from segment.Reader, name backup.Name, path string) error {
+	for failures := 1; ; failures++ {
+		err := downloadOnce(ctx, from, name, path)
+		if errors.Is(err, fs.ErrNotExist) {
+			if _, err = segment.Relist(ctx, from.Store); err == nil { // it is available, at least now
+				err = downloadOnce(ctx, from, name, path)
+			}
+		}
+		local, ok := errors.AsType[*fs.PathError](err)
+		if err == nil || permanent(err) || ok && local.Path == path || !segment.Retry(ctx, failures) {
+			return err
+		}
+	}
+}
+
+func downloadOnce(ctx context.Context, from segment.Reader, name backup.Name, path string) error {
 	body, err := from.Store.OpenObject(ctx, name.String())
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package segment
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -20,7 +21,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/wait"
 )
 
-// BrokenError means that the entries after a point cannot be read.
+// BrokenError means that the entries after a point are missing or unusable. A store that is only
+// unavailable never causes it.
 type BrokenError struct {
 	// Last is the last point that can be restored.
 	Last Point
@@ -40,17 +42,41 @@ type Reader struct {
 	KeyFile string
 }
 
-// A segment that a listing shows may have been merged since, or the listing may be stale. So the
-// store is listed again, up to attempts times without progress.
 const (
-	attempts   = 4
+	// A segment that a listing shows may have been merged since, or the listing may be stale. So it
+	// counts as missing only after several listings.
+	listings = 4
+	// retries bounds the attempts without progress. The pauses add up to 16 seconds.
+	retries    = 6
 	retryPause = 250 * time.Millisecond // doubles
 )
 
+// Retry pauses after a number of failed attempts to read from a store, and reports whether to make another.
+func Retry(ctx context.Context, failures int) bool {
+	return failures <= retries && wait.For(ctx, retryPause<<(failures-1))
+}
+
+// Relist lists a store in which an object was not found. It fails if that may only be because the
+// store is unavailable. Its errors never wrap fs.ErrNotExist.
+func Relist(ctx context.Context, s Store) (Catalog, error) {
+	c, err := List(ctx, s)
+	if err != nil {
+		return c, fmt.Errorf("list the backups: %s", err.Error())
+	} else if len(c.Snapshots)+len(c.Segments) == 0 {
+		return c, errors.New("all backups have disappeared; if they are in a directory, check that it is mounted")
+	}
+	return c, nil
+}
+
+// unusable reports whether an error is caused by the content of the store.
+func unusable(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, backup.ErrNoKey) || errors.Is(err, fs.ErrNotExist)
+}
+
 // Entries yields the verified entries after a position, without a gap, up to the last segment of
 // the window. from is usually a base's; its term should be set, and its time may be 0. The consumer
-// may keep the data. The sequence ends after an error, which is a *BrokenError and may wrap
-// ErrDamaged, backup.ErrNoKey or fs.ErrNotExist.
+// may keep the data. The sequence ends after an error. That is a *BrokenError, which wraps
+// ErrDamaged, backup.ErrNoKey or fs.ErrNotExist, unless another attempt could succeed.
 func (r Reader) Entries(ctx context.Context, w Window, from Position) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if len(w.Segments) == 0 {
@@ -60,8 +86,10 @@ func (r Reader) Entries(ctx context.Context, w Window, from Position) iter.Seq2[
 		if i := slices.IndexFunc(w.Bases, func(b backup.Stored) bool { return b.Index == from.Index }); i >= 0 {
 			c.good = pointOf(w.Bases[i])
 		}
-		if err := c.run(ctx, w); err != nil && !errors.Is(err, errStop) {
+		if err := c.run(ctx, w); unusable(err) {
 			yield(Entry{}, &BrokenError{Last: c.good, Err: err})
+		} else if err != nil {
+			yield(Entry{}, err)
 		}
 	}
 }
@@ -86,30 +114,41 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 	}
 	defer c.zstd.Close()
 	list, bad := []Stored(w.Segments), map[Name]bool{}
-	var cause error
-	for failures := 0; c.at.Index < c.end; {
+	var cause error // why the first segment with the next entry is unusable
+	failures, listed := 0, 0
+	for c.at.Index < c.end {
 		before := c.at.Index
 		err := fmt.Errorf("the segment with log entry %d is missing: %w", before+1, fs.ErrNotExist)
 		if s, ok := containing(list, before+1, bad); ok {
-			if err = c.segment(ctx, s.Name); err == nil {
-				continue
-			} else if errors.Is(err, errStop) {
+			if err = c.segment(ctx, s.Name); errors.Is(err, errStop) {
 				return nil
+			} else if err != nil {
+				err = fmt.Errorf("read %s: %w", s.Name, err)
 			}
-			err = fmt.Errorf("read %s: %w", s.Name, err)
-			bad[s.Name] = errors.Is(err, ErrDamaged) || errors.Is(err, backup.ErrNoKey) || errors.Is(err, fs.ErrNotExist)
-		}
-		if c.at.Index > before || cause == nil {
-			failures, cause = 0, err
-		}
-		if failures++; failures > attempts || failures > 1 && !errors.Is(cause, fs.ErrNotExist) && errors.Is(err, fs.ErrNotExist) {
+			// It is missing only if a listing has shown that the store is available.
+			bad[s.Name] = unusable(err) && (listed > 0 || !errors.Is(err, fs.ErrNotExist))
+		} else if listed >= listings || listed > 0 && !errors.Is(cause, fs.ErrNotExist) {
 			return cause
 		}
-		if failures > 1 && !wait.For(ctx, retryPause<<(failures-2)) {
-			return errors.Join(cause, ctx.Err())
+		if c.at.Index > before {
+			cause, failures, listed = nil, 0, 0
 		}
-		if all, err := List(ctx, c.Store); err == nil {
-			list = slices.Concat(w.Segments, all.Of(w.Incarnation).Segments)
+		if unusable(err) {
+			cause = cmp.Or(cause, err)
+			if listed > 0 && !Retry(ctx, min(listed, listings)) {
+				return ctx.Err()
+			}
+			var all Catalog
+			if all, err = Relist(ctx, c.Store); err == nil {
+				list, listed = slices.Concat(w.Segments, all.Of(w.Incarnation).Segments), listed+1
+			} else {
+				bad, cause, listed = map[Name]bool{}, nil, 0
+			}
+		}
+		if err != nil {
+			if failures++; !Retry(ctx, failures) {
+				return errors.Join(err, ctx.Err())
+			}
 		}
 	}
 	return nil
