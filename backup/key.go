@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -38,6 +37,9 @@ func NewKey(now time.Time) (file, public string, err error) {
 // A Recipient is a public key to which backups are encrypted.
 type Recipient = age.Recipient
 
+// maxRecipients is the most that age accepts when it decrypts.
+const maxRecipients = 1024
+
 // ParseRecipients parses a list of public keys, and of files with one public key a line.
 func ParseRecipients(list []string) ([]Recipient, error) {
 	var out []Recipient
@@ -48,7 +50,7 @@ func ParseRecipients(list []string) ([]Recipient, error) {
 			return nil, errors.New("this is a private key, which members must not have: generate a new key pair, because this one is exposed, and specify its public key (age1...)")
 		case !strings.HasPrefix(s, "age1"):
 			var err error
-			if content, err = os.ReadFile(s); err != nil {
+			if content, err = readFile(s); err != nil {
 				return nil, fmt.Errorf("%q is neither a public key (age1...) nor a file of public keys: %w", s, err)
 			}
 			if strings.Contains(textfile.Text(content), "AGE-SECRET-KEY-") {
@@ -60,6 +62,13 @@ func ParseRecipients(list []string) ([]Recipient, error) {
 			return nil, fmt.Errorf("%q: %w", s, textfile.Explain(content, err, textfile.AgePublicKey))
 		}
 		out = append(out, found...)
+	}
+	if len(out) > maxRecipients {
+		return nil, fmt.Errorf("a backup that is encrypted to %d keys could not be decrypted: specify at most %d", len(out), maxRecipients)
+	} else if len(out) > 0 {
+		if _, err := Encrypt(io.Discard, out); err != nil { // such as post-quantum keys together with others
+			return nil, fmt.Errorf("cannot encrypt to these keys: %w", err)
+		}
 	}
 	return out, nil
 }
@@ -74,19 +83,11 @@ func Encrypted(r *bufio.Reader) bool {
 	return strings.HasPrefix(string(begin), ageIntro) || string(begin) == armorIntro
 }
 
-// maxKeyFile bounds what is read of a key file, in bytes: it may be a snapshot by mistake.
-const maxKeyFile = 16 << 20
-
 func readKeys(keyFile string) ([]age.Identity, error) {
 	if strings.Contains(strings.ToUpper(keyFile), "AGE-SECRET-KEY-") { // an error about the file would show it
 		return nil, errors.New("specify the path of the key file, and not the private key itself")
 	}
-	f, err := os.Open(keyFile)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	content, err := io.ReadAll(io.LimitReader(f, maxKeyFile))
+	content, err := readFile(keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -101,8 +102,8 @@ func readKeys(keyFile string) ([]age.Identity, error) {
 // ErrNoKey. Reading from the result fails if the file is damaged.
 func Decrypt(r *bufio.Reader, keyFile string) (io.Reader, error) {
 	keys, err := readKeys(keyFile)
-	if err != nil {
-		return nil, err
+	if err != nil { // the backup must not count as damaged
+		return nil, fmt.Errorf("%w, and the private key cannot be read: %w", ErrNoKey, err)
 	}
 	var from io.Reader = r
 	if begin, _ := r.Peek(len(armorIntro)); string(begin) == armorIntro {

@@ -23,7 +23,7 @@ func findKeys(file string) (s3Keys, error) {
 		}
 		return k, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := readFile(file)
 	if err != nil {
 		return s3Keys{}, fmt.Errorf("--backup-credentials-file: %w", err)
 	}

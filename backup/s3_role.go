@@ -41,6 +41,9 @@ func (a Access) role(b *bucket) (*credentials.Credentials, error) {
 	if err == nil && a.CredentialsFile != "" {
 		err = errors.New("it cannot be combined with --backup-credentials-file; remove one of them")
 	}
+	if err == nil {
+		err = checkTokenFile(a.CredentialsSource)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("--backup-credentials-source %s: %w", a.CredentialsSource, err)
 	}

@@ -59,7 +59,7 @@ func (a Access) transport(secure bool) (*http.Transport, error) {
 	if !secure || file == "" {
 		return t, nil
 	}
-	pem, err := os.ReadFile(file)
+	pem, err := readFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // ErrNoList is returned for a command as the store: its backups cannot be listed.
@@ -58,23 +60,39 @@ func Directory(s Store) string {
 }
 
 // Validate returns an error if the store can never work on this host as it is configured: a
-// command is malformed, or the member's own directory cannot be written. Faults that may pass, such
-// as a full disk, a missing mount or an unreachable server, are left to the Keeper to report.
+// command is malformed, a directory is a file, or the member's own directory cannot be
+// written. Faults that may pass, such as a full disk, a missing or hanging mount or an unreachable
+// server, are left to the Keeper to report.
 func (o Options) Validate(ctx context.Context) error {
 	switch s := o.Store.(type) {
 	case command:
 		return s.validate(ctx)
 	case directory:
-		if !s.own {
-			return nil
+		result := make(chan error, 1)
+		go func() { result <- s.validate(ctx) }() // abandoned if the file system hangs
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(mountWait):
 		}
-		_, err := s.List(ctx)
-		if err == nil {
-			err = s.probe(ctx, Name{})
+	}
+	return nil
+}
+
+// mountWait bounds how long a directory delays a start.
+const mountWait = 5 * time.Second
+
+func (d directory) validate(ctx context.Context) error {
+	_, err := os.Stat(d.path + "/.") // fails for a file
+	lasting := errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENAMETOOLONG)
+	if d.own && !lasting {
+		if _, err = d.List(ctx); err == nil {
+			err = d.probe(ctx, Name{})
 		}
-		if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("cannot write to %s: %w; specify a directory that this user can write to (under systemd, list it in ReadWritePaths=)", s.path, err)
-		}
+		lasting = errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, os.ErrNotExist)
+	}
+	if lasting {
+		return fmt.Errorf("cannot write to %s: %w; specify a directory that this user can write to (under systemd, list it in ReadWritePaths=)", d.path, err)
 	}
 	return nil
 }
@@ -125,10 +143,45 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 		if err := onlyQuery(u, "endpoint", "region"); err != nil {
 			return nil, false, err
 		}
-		s, err = newBucket(u, a)
-		return s, false, err
+		b, err := newBucket(u, a)
+		if err == nil {
+			err = a.checkRequests(b.endpoint)
+		}
+		return b, false, err
 	}
 	return nil, false, errors.New("use " + forms)
+}
+
+// checkRequests refuses settings with which no request can be sent to an endpoint.
+func (a Access) checkRequests(endpoint *url.URL) error {
+	setting, proxy := "--backup-proxy", a.Proxy
+	if proxy == proxyFromEnvironment { // net/http ignores a variable that it cannot parse
+		setting = strings.ToUpper(endpoint.Scheme) + "_PROXY"
+		proxy = cmp.Or(os.Getenv(setting), os.Getenv(strings.ToLower(setting)))
+	}
+	static := cmp.Or(a.CredentialsSource, sourceStatic) == sourceStatic && a.CredentialsFile == ""
+	switch {
+	case !dialable(endpoint.Host):
+		return errors.New("the endpoint must have a host name, and a port from 1 to 65535 or none")
+	case proxy != "" && !dialable(proxy):
+		return errors.New(setting + " is not a valid URL: use http://HOST:PORT or https://HOST:PORT, and percent-encode the special characters of a password")
+	case static && strings.ContainsAny(os.Getenv("AWS_ACCESS_KEY_ID")+os.Getenv("AWS_SESSION_TOKEN"), "\r\n"): // they are sent in headers
+		return errors.New("AWS_ACCESS_KEY_ID or AWS_SESSION_TOKEN contains a line break: remove it")
+	}
+	return nil
+}
+
+// dialable reports whether a URL, whose scheme is optional, has a host and no invalid port.
+func dialable(address string) bool {
+	if !strings.Contains(address, "://") {
+		address = "//" + address
+	}
+	u, err := url.Parse(address)
+	if err != nil || u.Hostname() == "" {
+		return false
+	}
+	port, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16)
+	return err == nil && port > 0
 }
 
 func openDirectory(u *url.URL) (s Store, own bool, err error) {

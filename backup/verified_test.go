@@ -174,6 +174,7 @@ func TestOptions_validate(t *testing.T) {
 	}
 	for place, want := range map[string]string{
 		file: "cannot write to", file + "/below": "cannot write to", "exec:upload 'hidden": "not valid shell syntax", "exec:gzip |": "not valid shell syntax",
+		"file://" + file + "?shared=true": "not a directory", "file://" + file + "/below?shared=true": "not a directory",
 		file + "-new": "", "file://" + file + "-unmounted?shared=true": "", "exec:gzip | cat >" + file + "/never-run": "",
 	} {
 		store, _, err := OpenStore(place, "")

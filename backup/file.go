@@ -1,0 +1,78 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/textfile"
+)
+
+const (
+	// maxFile bounds a file of keys, credentials or certificates. A setting may name a backup by mistake.
+	maxFile = 4 << 20
+	// writerWait is how long a pipe may have no writer. pipeWait is how long its writer may take,
+	// which may ask for a passphrase.
+	writerWait, pipeWait = 2 * time.Second, 2 * time.Minute
+)
+
+// piped has the content of pipes by path. A pipe can be read once, but a restore needs its key for
+// every segment.
+var piped sync.Map
+
+// readFile reads a file that a setting names, with limits on its size and on the wait for a pipe.
+func readFile(path string) ([]byte, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // otherwise a named pipe blocks here
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	pipe, begun := info.Mode()&os.ModeNamedPipe != 0, time.Now()
+	_ = f.SetReadDeadline(begun.Add(pipeWait)) // regular files have none, and macOS returns EAGAIN instead
+	var content bytes.Buffer
+	for limited := io.LimitReader(f, maxFile+1); ; time.Sleep(10 * time.Millisecond) {
+		_, err := content.ReadFrom(limited)
+		earlier, known := piped.Load(path)
+		switch {
+		case errors.Is(err, syscall.EAGAIN) && time.Since(begun) < pipeWait:
+		case err != nil:
+			return nil, err
+		case content.Len() > maxFile:
+			return nil, textfile.Naming(fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20), content.Bytes()[:textfile.HeadSize])
+		case !pipe:
+			return content.Bytes(), nil
+		case content.Len() > 0:
+			piped.Store(path, content.Bytes())
+			return content.Bytes(), nil
+		case known:
+			return earlier.([]byte), nil
+		case time.Since(begun) > writerWait:
+			return nil, fmt.Errorf("%s is a pipe to which nothing was written", path)
+		}
+	}
+}
+
+// checkTokenFile checks the token file of a credentials source, if it has one. minio-go reads it without a limit.
+func checkTokenFile(source string) error {
+	variable := map[string]string{sourceWebIdentity: envIdentityToken, sourceContainer: "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"}[source]
+	path := os.Getenv(variable)
+	if path == "" {
+		return nil
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s: %s is not a regular file", variable, path)
+	}
+	if _, err := readFile(path); err != nil {
+		return fmt.Errorf("%s: %w", variable, err)
+	}
+	return nil
+}
