@@ -35,8 +35,8 @@ func TestBackups_restorablePoint(t *testing.T) {
 	await("the change to be shipped", func(revision string, _ bool) bool { return revision == "2" })
 	p := shared(t).open(t, m.url+"/console/#backups")
 	p.shows("restorable to now (revision 2); confirmed", "Takes backups")
-	if p.has("alert", "") {
-		t.Errorf("an alert while the backups work:\n%s", p.text())
+	if eval[bool](p, `document.querySelector("main .notice:is(.bad, .warn)") !== null`) {
+		t.Errorf("a warning while the backups work:\n%s", p.text())
 	}
 
 	if err := os.Rename(store, store+".moved"); err != nil {
@@ -49,8 +49,8 @@ func TestBackups_restorablePoint(t *testing.T) {
 	await("shipping to fail", func(_ string, failing bool) bool { return failing })
 	p = shared(t).open(t, m.url+"/console/#backups")
 	p.shows("shipping is failing", "not a directory")
-	if !p.has("alert", "") {
-		t.Errorf("no alert:\n%s", p.text())
+	if !eval[bool](p, `document.querySelector("main .notice.bad") !== null && document.querySelector("main .notice.good") === null`) {
+		t.Errorf("the page does not look failed:\n%s", p.text())
 	}
 	p.quiet()
 }
