@@ -107,7 +107,7 @@ func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 		a.add(Late, "the newest backup known to %s (%s) is %v old, with --backup-every %v: search the leader's log for \"backup\"", name(r), b.Newest, minutes(age), seconds(b.EverySeconds))
 	}
 	if s.Incomplete {
-		a.add(Incomplete, "the newest backup of %s (%s) is incomplete, because the cluster has lost values: follow \"Lost values\" in docs/damage.md, then run \"conclave snapshot take\"", name(r), s.Name)
+		a.add(Incomplete, "the newest backup of %s (%s) is incomplete, because the cluster has lost values: follow \"Lost values\" in docs/damage.md", name(r), s.Name)
 	}
 	if p != nil && p.Confirmation == Overdue {
 		a.add(Unconfirmed, "%s has not confirmed in the last %.0f minutes that the backups are still at their destination: check them with \"conclave snapshot list\", and search the log for \"backup\"", name(r), confirmWithin.Minutes())
