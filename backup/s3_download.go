@@ -9,27 +9,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"github.com/conclave-kv/conclave/internal/wait"
 )
-
-// resumes is how often a download is resumed without receiving data. The pauses double from a second.
-const resumes = 3
-
-// download reads an object, and resumes where a connection failed. Only the time within a call
-// counts as a stall, because a replay pauses between reads.
-type download struct {
-	ctx    context.Context
-	from   *bucket
-	name   string
-	etag   string
-	offset int64
-
-	// The current request.
-	body    io.ReadCloser // nil after a failure
-	current context.Context
-	cancel  context.CancelCauseFunc
-}
 
 func (b *bucket) Open(ctx context.Context, name Name) (io.ReadCloser, error) {
 	return b.OpenObject(ctx, name.String())
@@ -39,10 +19,9 @@ func (b *bucket) Open(ctx context.Context, name Name) (io.ReadCloser, error) {
 // responds with 404 too, and Amazon may deny access to a missing object if the credentials can list
 // only a prefix.
 func (b *bucket) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
-	d := &download{ctx: ctx, from: b, name: name}
-	err := d.request()
+	body, err := b.open(ctx, name)
 	if err == nil {
-		return d, nil
+		return body, nil
 	}
 	e, _ := errors.AsType[minio.ErrorResponse](err)
 	fromS3 := e.XMLName.Local != ""
@@ -65,77 +44,37 @@ func (b *bucket) unlisted(ctx context.Context, name string) bool {
 	return err == nil && !found
 }
 
-// request asks for the rest of the object.
-func (d *download) request() error {
-	c, err := d.from.client()
+// open counts only the time within a read as a stall, because a replay pauses between reads.
+func (b *bucket) open(ctx context.Context, name string) (io.ReadCloser, error) {
+	c, err := b.client()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	d.current, d.cancel = context.WithCancelCause(d.ctx)
-	var options minio.GetObjectOptions
-	if d.offset > 0 {
-		options.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
-	}
-	stall := d.watch()
+	ctx, cancel := context.WithCancelCause(ctx)
+	stall := time.AfterFunc(objectStall, func() { cancel(errSilent) })
+	defer stall.Stop()
 	// Client.GetObject would return no data until it has filled the buffer, which hides slow progress.
-	body, info, header, err := minio.Core{Client: c}.GetObject(d.current, d.from.bucket, d.from.prefix+d.name, options)
-	stall.Stop()
-	switch d.body = body; {
-	case err != nil:
-		err = caused(d.current, d.from.explain(err))
-	case d.offset == 0:
-		d.etag = info.ETag
-	case info.ETag != d.etag:
-		err = errors.New("the object was replaced")
-	case header.Get("Content-Range") == "": // the server ignores ranges
-		_, err = io.CopyN(io.Discard, readerFunc(d.receive), d.offset)
-	}
+	body, _, _, err := minio.Core{Client: c}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
 	if err != nil {
-		_ = d.Close() // err matters more
+		defer cancel(nil)
+		return nil, caused(ctx, b.explain(err))
 	}
-	return err
-}
-
-// watch cancels the current request unless the timer is stopped in time.
-func (d *download) watch() *time.Timer {
-	cancel := d.cancel
-	return time.AfterFunc(objectStall, func() { cancel(errSilent) })
-}
-
-func (d *download) receive(p []byte) (int, error) {
-	defer d.watch().Stop()
-	n, err := d.body.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		err = caused(d.current, err)
-	}
-	return n, err
-}
-
-func (d *download) Read(p []byte) (n int, err error) {
-	for failures := 0; ; failures++ {
-		if d.body == nil {
-			err = d.request()
-		}
-		if d.body != nil {
-			n, err = d.receive(p)
-			if d.offset += int64(n); err == nil || errors.Is(err, io.EOF) {
-				return n, err
-			}
-			if _ = d.Close(); n > 0 {
-				return n, nil
-			}
-		}
-		if failures == resumes || !wait.For(d.ctx, time.Second<<failures) {
+	read := func(p []byte) (int, error) {
+		stall.Reset(objectStall)
+		defer stall.Stop()
+		n, err := body.Read(p)
+		if err != nil && !errors.Is(err, io.EOF) {
 			// Without %w: a connection that closes early must not look like a truncated object.
-			return 0, caused(d.ctx, fmt.Errorf("download interrupted: %s", err.Error()))
+			err = caused(ctx, fmt.Errorf("download interrupted: %s", err.Error()))
 		}
+		return n, err
 	}
+	return struct {
+		readerFunc
+		closerFunc
+	}{read, func() error { defer cancel(nil); return body.Close() }}, nil
 }
 
-func (d *download) Close() (err error) {
-	defer d.cancel(nil)
-	if d.body != nil {
-		err, d.body = d.body.Close(), nil
-	}
-	return err
-}
+type closerFunc func() error
+
+func (f closerFunc) Close() error { return f() }

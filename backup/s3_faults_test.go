@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/iotest"
 	"testing/synctest"
 	"time"
 )
@@ -233,50 +231,6 @@ func TestListFrom(t *testing.T) {
 	}
 	if !slices.Equal(queries, slices.Repeat([]string{"a b/conclave-b>a b/conclave-b1"}, 3)) {
 		t.Errorf("requests: %q", queries)
-	}
-}
-
-func TestBucket_interruptedDownload(t *testing.T) {
-	staticKeys(t)
-	data := content(1000)
-	for _, fault := range []string{"cut", "stalled", "no ranges", "replaced", "down"} {
-		synctest.Test(t, func(t *testing.T) {
-			b, _ := openMock(t, dialects["S3"], Access{})
-			requests := 0
-			b.transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
-				w, limit := httptest.NewRecorder(), int64(100)
-				w.Header().Set("ETag", `"1"`)
-				switch requests++; {
-				case requests == 1:
-				case fault == "down" || requests < 6: // longer than minio-go retries
-					return nil, net.ErrClosed
-				case fault == "replaced":
-					w.Header().Set("ETag", `"2"`)
-				case fault == "no ranges":
-					r.Header.Del("Range")
-					limit = 1000
-				}
-				http.ServeContent(w, r, "", time.Now(), bytes.NewReader(data))
-				resp := w.Result()
-				end := iotest.ErrReader(io.ErrUnexpectedEOF)
-				if fault == "stalled" {
-					end = readerFunc(func([]byte) (int, error) { <-r.Context().Done(); return 0, r.Context().Err() })
-				}
-				if resp.ContentLength > limit {
-					resp.Body = io.NopCloser(io.MultiReader(io.LimitReader(resp.Body, limit), end))
-				}
-				return resp, nil
-			})
-			r, err := b.Open(t.Context(), sample)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer r.Close()
-			got, err := io.ReadAll(r)
-			if fails := fault == "replaced" || fault == "down"; (err != nil) != fails || bytes.Equal(got, data) == fails || errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Errorf("%s: read %d bytes in %d requests: %v", fault, len(got), requests, err)
-			}
-		})
 	}
 }
 

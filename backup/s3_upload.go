@@ -87,8 +87,8 @@ func (b *bucket) confirm(ctx context.Context, name string, sent hash.Hash, faile
 }
 
 func (b *bucket) readBack(ctx context.Context, name string, sent hash.Hash) error {
-	o := &download{ctx: ctx, from: b, name: name}
-	if err := o.request(); err != nil {
+	o, err := b.open(ctx, name)
+	if err != nil {
 		return err
 	}
 	return errors.Join(compare(withProgress(ctx, o), sent), o.Close())

@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/member/offline"
 )
 
@@ -92,13 +93,23 @@ func (s *trackedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// readBackup starts again if the download is interrupted.
 func readBackup(ctx context.Context, c *cli.Context, store backup.Store, name backup.Name) (plain string, done func(), err error) {
+	from := &trackedReader{} // keeps its error while the store cannot be reached
+	for failures := 1; ; failures++ {
+		if plain, done, err = readOnce(ctx, c, store, name, from); err == nil || from.err == nil || !segment.Retry(ctx, failures) {
+			return plain, done, err
+		}
+	}
+}
+
+func readOnce(ctx context.Context, c *cli.Context, store backup.Store, name backup.Name, from *trackedReader) (plain string, done func(), err error) {
 	stored, err := store.Open(ctx, name)
 	if err != nil {
 		return "", nil, err
 	}
 	defer stored.Close()
-	from := &trackedReader{Reader: stored}
+	*from = trackedReader{Reader: stored}
 	content, _, err := decrypted(c, name.String(), from)
 	if err != nil {
 		return "", nil, err
