@@ -165,3 +165,38 @@ func (c *Changes) writeLost(w *RecordWriter) error {
 	}
 	return c.lost.write(w.tx)
 }
+
+// LostIn returns the records whose values are lost in a file, as View.Lost does.
+func LostIn(tx *bbolt.Tx) ([]*Damage, error) {
+	lost, err := loadLost(tx)
+	return (&View{state{lost: lost}}).Lost(), err
+}
+
+// RestoreLost makes lost values readable: those that the file still has, and those in copies, which has
+// verified records in their plain form by ID. It ignores a copy of another record. It is only for a file from
+// which a new cluster is restored: in the old one, the loss has decided the results of requests.
+func RestoreLost(tx *bbolt.Tx, copies map[string][]byte) error {
+	lost, err := loadLost(tx)
+	if len(lost) == 0 {
+		return err
+	}
+	w, err := NewRecordWriter(tx, nil)
+	if err != nil {
+		return err
+	}
+	var left lostList
+	for _, rec := range lost {
+		id := appendRevKey(nil, rec.revision)
+		d, err := valueDamageAt(tx, id)
+		var e envelope
+		if plain := copies[string(id)]; d != nil && e.decode(plain) && bytes.Equal(e.head(), rec.head) {
+			err = w.Put(id, plain) // replacing a record changes no digest
+		} else if d != nil {
+			left = append(left, rec)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return left.write(tx)
+}

@@ -169,6 +169,16 @@ func (r *Replay) HashKV(revision int64) (kv.Hash, error) {
 	return r.machine.HashKV(revision)
 }
 
+// RestoreLost makes lost values readable, as kv.RestoreLost does. Apply must not be called afterwards,
+// because an entry could have another result than it had in the cluster. After an error, only Close may be called.
+func (r *Replay) RestoreLost(copies map[string][]byte) error {
+	err := r.Close()
+	if r.machine = nil; err != nil {
+		return err
+	}
+	return errors.Join(fsm.RestoreLost(r.options.Path, copies), r.open())
+}
+
 // Close writes the state file. It can then be used as a snapshot without a checksum.
 func (r *Replay) Close() error {
 	if r.machine == nil {

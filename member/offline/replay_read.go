@@ -38,3 +38,15 @@ func (r *Replay) Scan(req *pb.RangeRequest) func() (*mvccpb.KeyValue, error) {
 		return next, nil
 	}
 }
+
+// Lost returns the records whose values are lost, in order of revision.
+func (r *Replay) Lost() []*kv.Damage {
+	r.machine.Publish()
+	return r.machine.View().KV.Lost()
+}
+
+// ReadRecord is kv.View.ReadRecord. The result is valid until Close.
+func (r *Replay) ReadRecord(id, key []byte) ([]byte, error) {
+	r.machine.Publish()
+	return r.machine.View().KV.ReadRecord(id, key)
+}

@@ -115,9 +115,12 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 		}
 		return nil
 	})
+	compacted := map[string][]byte{} // no read reaches these records, so their heads can stand in for them
 	values = slices.DeleteFunc(values, func(d *kv.Damage) bool {
-		_, err := view.ReadRecord(d.ID, d.Key)
-		return errors.Is(err, kv.ErrCompacted)
+		if _, err := view.ReadRecord(d.ID, d.Key); errors.Is(err, kv.ErrCompacted) {
+			compacted[string(d.ID)] = d.Head
+		}
+		return compacted[string(d.ID)] != nil
 	})
 	if len(values) > 0 {
 		found.Warning = "These values are damaged or lost, and requests for them will fail: " + NameValues(values) +
@@ -126,7 +129,10 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	if l.at.index != ImportIndex && err == nil {
 		err = fmt.Errorf("%w: %s is at index %d", ErrNotSnapshot, path, l.at.index)
 	}
-	return found, errors.Join(err, f.close())
+	if err = errors.Join(err, f.close()); err == nil && len(compacted) > 0 {
+		err = RestoreLost(path, compacted)
+	}
+	return found, err
 }
 
 // editSnapshot checks a snapshot and changes it in one synced transaction.
@@ -259,9 +265,6 @@ func (o ImportOptions) bump(tx *bbolt.Tx) error {
 	}
 	if newest > math.MaxInt64 || o.Bump > math.MaxInt64-newest {
 		return fmt.Errorf("%w: its revision %d cannot be raised by %d", ErrNotSnapshot, newest, o.Bump)
-	}
-	if err := kv.ForgetEarlierLost(tx); err != nil {
-		return err
 	}
 	k := binary.BigEndian.AppendUint64(nil, newest+o.Bump)
 	k = append(k, '_', 0, 0, 0, 0, 0, 0, 0, 0)

@@ -48,7 +48,7 @@ func Incomplete(path string) (lacks bool, err error) {
 	return lacks, err
 }
 
-// RestoreLost applies kv.RestoreLost to the snapshot at path. Call it before Import.
+// RestoreLost applies kv.RestoreLost to the snapshot at path.
 func RestoreLost(path string, copies map[string][]byte) error {
 	return editSnapshot(path, func(tx *bbolt.Tx) error { return kv.RestoreLost(tx, copies) })
 }
