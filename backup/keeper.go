@@ -56,7 +56,8 @@ type Options struct {
 	Cluster, ID uint64           // of this member
 	Now         func() time.Time // the clock that names go by
 	Log         zerolog.Logger
-	// Incarnation returns the incarnation ID of the cluster, or "" while it has none. It may be nil.
+	// Incarnation returns the ID for the names of backups, or "" while there is none. That is the
+	// cluster's incarnation ID, or a new one after a rollback. It may be nil.
 	Incarnation func() string
 }
 
@@ -109,10 +110,11 @@ type Keeper struct {
 	request  chan struct{} // Take was called
 
 	// Of Run.
-	staged staged
-	record record
-	retry  wait.Backoff
-	tested bool // the last use of the store, in the current role, succeeded
+	staged   staged
+	record   record
+	retry    wait.Backoff
+	tested   bool // the last use of the store, in the current role, succeeded
+	surveyed time.Time
 
 	mu        sync.Mutex
 	stats     Stats
@@ -191,8 +193,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// recheckEvery is how often the store is examined again while it has a fault that an operator is
-// expected to fix, and no backup is due.
+// recheckEvery is how often the store is examined while no backup is due: after a failure, or if
+// the Keeper watches it.
 const recheckEvery = time.Minute
 
 // standBy is the work of a member that is not the leader: it tests its own access to the store,
@@ -226,8 +228,10 @@ func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (again <-
 
 // work takes a backup if one is due, and returns when to look again.
 func (k *Keeper) work(ctx context.Context) time.Duration {
-	if left := k.untilDue(); left > 0 && k.tested && k.Stats().Conflict == "" {
+	if left := k.untilDue(); left > 0 && k.tested && !k.watches() {
 		return left
+	} else if pause := min(left, recheckEvery-time.Since(k.surveyed)); pause > 0 && k.tested {
+		return pause
 	}
 	begun := time.Now()
 	stored, err := k.backUp(ctx)
@@ -240,7 +244,7 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 		k.retry.Reset()
 	}
 	switch {
-	case err == nil && k.Stats().Conflict == "":
+	case err == nil && !k.watches():
 		return left
 	case err == nil || left > 0:
 		return min(left, recheckEvery)
@@ -252,11 +256,18 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 	return pause
 }
 
+// watches reports whether the store is examined between backups: to confirm them and to notice other
+// clusters, or until an operator has resolved a conflict.
+func (k *Keeper) watches() bool {
+	_, ok := k.o.Member.(branched)
+	return ok || k.Stats().Conflict != ""
+}
+
 // untilDue returns how long until the next backup is due. A backup that was stored with other
 // settings does not count: its key may be lost.
 func (k *Keeper) untilDue() time.Duration {
 	last := k.Stats().Last
-	if last.At.IsZero() || last.Settings != k.settings || !k.suffices(last.Name, last.At) {
+	if last.At.IsZero() || !k.mayOwn(last.Name) || last.Settings != k.settings || !k.suffices(last.Name, last.At) {
 		return 0
 	}
 	return time.Until(last.At.Add(k.o.period()))

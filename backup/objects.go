@@ -50,10 +50,6 @@ func snapshots(ctx context.Context, l lister) (out []Stored, err error) {
 	return out, err
 }
 
-func (d directory) ListObjects(ctx context.Context, each func(name string, size int64)) error {
-	return listAll(ctx, d, each)
-}
-
 func (d directory) PutObject(ctx context.Context, name string, from io.ReadSeeker, size int64) error {
 	if err := d.create(); err != nil {
 		return err
@@ -64,10 +60,6 @@ func (d directory) PutObject(ctx context.Context, name string, from io.ReadSeeke
 
 func (d directory) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(filepath.Join(d.path, name))
-}
-
-func (b *bucket) ListObjects(ctx context.Context, each func(name string, size int64)) error {
-	return listAll(ctx, b, each)
 }
 
 // PutObject needs one request, where Put needs four, and leaves nothing behind if it is interrupted.

@@ -10,6 +10,7 @@ import (
 
 // listing is the content of the store.
 type listing struct {
+	all []Stored
 	// own has the backups with this cluster's ID, in order; only this member's if each member
 	// has its own store. They may be of several histories.
 	own []Stored
@@ -21,17 +22,30 @@ type listing struct {
 	known bool
 }
 
+// branched is a Member that knows how the backups in the store are related.
+type branched interface {
+	// Snapshots replaces Store.List. It may omit the backups with other cluster IDs.
+	Snapshots(context.Context) ([]Stored, error)
+	// Examine is called with that list before a backup is stored, and may change Options.Incarnation.
+	// It returns Stats.Conflict and Stats.Others, and whether a backup is due now.
+	Examine(ctx context.Context, list []Stored, last Name) (conflict, others string, due bool, err error)
+}
+
 func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout()/2)
 	defer stop()
-	all, err := k.o.Store.List(ctx)
+	list := k.o.Store.List
+	if b, ok := k.o.Member.(branched); ok {
+		list = b.Snapshots
+	}
+	all, err := list(ctx)
 	switch {
 	case errors.Is(err, ErrNoList):
 		return l, nil
 	case err != nil:
 		return l, fmt.Errorf("list the backups: %w", caused(ctx, err))
 	}
-	l.known = true
+	l.known, l.all = true, all
 	for _, b := range all {
 		switch {
 		case b.Cluster != k.o.Cluster:
@@ -51,7 +65,7 @@ func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 func (k *Keeper) survey(ctx context.Context) (listing, error) {
 	last := k.Stats().Last // before the listing, which must include it
 	l, err := k.list(ctx)
-	if err != nil || !l.known {
+	if k.surveyed = time.Now(); err != nil || !l.known {
 		return l, err
 	}
 	if !last.At.IsZero() && !History(l.own).contains(last.Name) {
@@ -98,29 +112,44 @@ func (k *Keeper) probe(ctx context.Context) error {
 	return nil
 }
 
-// reportOthers reports the backups in the store that do not belong to the history of the newest one.
-func (k *Keeper) reportOthers(l listing) {
-	own, others := split(l.own, k.Stats().Last.Name)
-	if own == nil {
-		return
-	}
+// examine reports the backups in the store that do not belong to this cluster.
+func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
+	was, due := k.Stats(), false
 	var conflict, note string
+	if b, ok := k.o.Member.(branched); !ok {
+		conflict, note = l.others(was.Last.Name)
+	} else if conflict, note, due, err = b.Examine(ctx, l.all, was.Last.Name); err != nil {
+		return err
+	}
+	k.update(func(s *Stats) {
+		if s.Conflict, s.Others = conflict, note; due {
+			k.requested = time.Now()
+		}
+	})
+	switch {
+	case conflict != "" && was.Conflict == "":
+		k.o.Log.Warn().Msg(conflict)
+	case note != "" && note != was.Others:
+		k.o.Log.Warn().Msg(note)
+	}
+	return nil
+}
+
+// others judges the other histories by their names alone.
+func (l listing) others(last Name) (conflict, note string) {
+	own, others := split(l.own, last)
+	if own == nil {
+		return "", ""
+	}
 	if lost := own.lostTo(others); lost != nil {
 		conflict = fmt.Sprintf("the backups of this cluster start at revision %d, but an earlier cluster with the same ID had reached revision %d (%s). "+
 			"If this cluster lost its data, restore that backup. Otherwise move the earlier cluster's backups elsewhere; \"conclave snapshot list\" shows them",
 			own[0].Revision, lost.Newest().Revision, lost.Newest().Name)
 	}
 	if l.foreign > 0 || len(others) > 0 {
-		note = "the destination also has backups of another cluster or incarnation: retention does not delete them, and unless this cluster was restored from them, a restore must specify which to use"
+		note = "the destination also has backups of another cluster or incarnation, which retention does not delete"
 	}
-	was := k.Stats()
-	k.update(func(s *Stats) { s.Conflict, s.Others = conflict, note })
-	switch {
-	case conflict != "" && conflict != was.Conflict:
-		k.o.Log.Warn().Msg(conflict)
-	case note != "" && note != was.Others:
-		k.o.Log.Warn().Msg(note)
-	}
+	return conflict, note
 }
 
 // thin deletes the expired backups of the history that latest continues, and this member's
@@ -129,7 +158,9 @@ func (k *Keeper) reportOthers(l listing) {
 func (k *Keeper) thin(ctx context.Context, latest Name) {
 	l, err := k.list(ctx)
 	if err == nil {
-		k.reportOthers(l)
+		err = k.examine(ctx, l)
+	}
+	if err == nil {
 		expired, unknown := k.withoutBases(ctx, k.deletable(l, latest))
 		locked, failed := k.deleteAll(ctx, expired)
 		k.reportKept(ctx, locked)

@@ -24,6 +24,9 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 		}
 	}
 	l, listErr := k.survey(ctx)
+	if listErr == nil {
+		listErr = k.examine(ctx, l)
+	}
 	newest := k.newestOwn(l)
 	if err := k.stage(ctx, newest); err != nil {
 		return false, err
@@ -32,7 +35,9 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 		return false, listErr
 	}
 	if k.untilDue() > 0 {
-		k.reportOthers(l)
+		if k.tested {
+			return false, nil
+		}
 		return false, k.probe(ctx)
 	}
 	name := k.nameFor(l, newest)
@@ -89,7 +94,7 @@ func (k *Keeper) nameFor(l listing, newest Name) Name {
 	// Last comes from this cluster's own members. If it has no incarnation ID, this cluster took
 	// backups before it got one.
 	last := k.Stats().Last
-	name.Upgraded = name.Incarnation != "" && (!last.At.IsZero() && (last.Name.Incarnation == "" || last.Name.Upgraded) ||
+	name.Upgraded = name.Incarnation != "" && (!last.At.IsZero() && k.mayOwn(last.Name) && (last.Name.Incarnation == "" || last.Name.Upgraded) ||
 		slices.ContainsFunc(l.own, func(b Stored) bool { return b.Upgraded && b.Incarnation == name.Incarnation }))
 	return name
 }

@@ -163,7 +163,7 @@ func (a *attempt) start(ctx context.Context) error {
 		{"peer connections to be set up", a.startMesh},
 		{"all hosts to restore the backup", a.restorer.restoreBackup},
 		{"the other initial members", a.gate.agreeFirstStart},
-		{"the restore to be recorded in the backup store", a.restorer.recordRestore},
+		{"the restore to be recorded in the backup store", a.restorer.claimRestore},
 		{"damaged data to be repaired", a.repairer.repair},
 		{"the database and the log to be loaded", a.openState},
 		{"the audit log to be opened", a.openAudit},

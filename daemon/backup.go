@@ -44,7 +44,7 @@ func (b *backups) startBackups(context.Context) error {
 		return err
 	}
 	o.Cluster, o.ID, o.Now, o.Log = b.host.ID.ClusterID, b.host.ID.MemberID, b.host.Now, b.log
-	o.Incarnation = func() string { return b.member.View().Incarnation }
+	o.Incarnation = func() string { return b.member.View().BranchID() }
 	keeper, err := b.newKeeper(o)
 	if err != nil {
 		return err

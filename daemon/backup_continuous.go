@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/internal/segment"
@@ -22,20 +23,24 @@ const segmentLevel = 6
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.
 func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	source := backupSource{b.attempt}
-	if o.Member = source; !b.host.Config.BackupContinuous {
+	store, listable, err := config.BackupStore(b.host.Config)
+	if o.Member = source; err != nil || !listable {
+		return backup.New(o), err
+	}
+	tracking := branch.TrackerOptions{Store: store, Member: source, Cluster: o.Cluster, ID: o.ID, Origin: b.host.Recorded().Origin, Now: o.Now, Log: b.log}
+	if !b.host.Config.BackupContinuous {
+		o.Member = trackedSource{source, branch.NewTracker(tracking)}
 		return backup.New(o), nil
 	}
-	store, err := segment.StoreOf(o.Store)
-	if err != nil {
-		return nil, err
-	}
-	log := &segmentSource{backupSource: source}
+	log := &segmentSource{}
 	s := shipper.New(shipper.Options{
 		Store: store, Member: log, Own: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
 		TrialSpan: min(o.Every/6, 10*time.Minute),
 		Dir:       filepath.Join(filepath.Dir(o.Dir), "segments"), Cluster: o.Cluster, ID: o.ID, Log: b.log,
 	})
-	o.Member = continuedSource{source, s}
+	tracking.Resumed = s.Resumed
+	log.trackedSource = trackedSource{source, branch.NewTracker(tracking)}
+	o.Member = continuedSource{log.trackedSource, s}
 	log.keeper = backup.New(o)
 	if !o.Own {
 		b.mesh.Handle(kindSegments, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
@@ -64,9 +69,9 @@ func (b *backups) retainForBackup() uint64 {
 	return 0
 }
 
-// continuedSource is the backupSource of a member with continuous backup.
+// continuedSource is the trackedSource of a member with continuous backup.
 type continuedSource struct {
-	backupSource
+	trackedSource
 	shipper *shipper.Shipper
 }
 
@@ -84,22 +89,16 @@ func (continuedSource) IndexOf(path string) (uint64, error) {
 
 // segmentSource gives package shipper access to this member.
 type segmentSource struct {
-	backupSource
+	trackedSource
 	keeper *backup.Keeper
 }
 
 func (s *segmentSource) Applied() (at segment.Position, incarnation string) {
 	view := s.member.View()
 	if view.Level >= segmentLevel {
-		incarnation = view.Incarnation
+		incarnation = view.BranchID()
 	}
 	return segment.Position{ID: segment.ID{Index: view.Applied, Term: view.Term}, Revision: view.KV.Rev()}, incarnation
-}
-
-func (s *segmentSource) Sync(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.host.Config.RequestTimeout())
-	defer cancel()
-	return s.node.ReadIndex(ctx)
 }
 
 func (s *segmentSource) Entry(index uint64) (segment.Entry, error) {
@@ -112,7 +111,12 @@ func (s *segmentSource) Entry(index uint64) (segment.Entry, error) {
 
 func (*segmentSource) Quiet(e segment.Entry) bool { return e.Type != 0 || fsm.Quiet(e.Data) }
 
-func (s *segmentSource) Base() uint64 { return s.keeper.Stats().Last.Name.Index }
+func (s *segmentSource) Base() uint64 {
+	if last := s.keeper.Stats().Last.Name; last.Incarnation == s.member.View().BranchID() {
+		return last.Index
+	}
+	return 0
+}
 
 func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Reader, segments segment.Run) error {
 	want, err := s.machine.HashKVThrottled(segments.End().Revision, wait.HalfSpeed(ctx)) // first, because a compaction may come

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +11,11 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/moment"
 	"github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/internal/wait"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -22,7 +23,7 @@ import (
 // restoreRequest turns the flags into a request.
 func restoreRequest(h *host.Host) (r restore.Request, err error) {
 	c := h.Config
-	r = restore.Request{Incarnation: c.RestoreIncarnation, To: c.RestoreTo, Margin: restore.Margin, From: segment.Reader{KeyFile: c.RestoreKeyFile}}
+	r = restore.Request{Request: branch.Request{Selector: c.RestoreIncarnation, To: c.RestoreTo, Copy: c.RestoreCopy}, Margin: restore.Margin, KeyFile: c.RestoreKeyFile}
 	r.KeepCAs = func(built restore.Result) (bool, error) { return keepCAs(h, built) }
 	if c.RestoreTo != "" {
 		r.Time, r.BadTime = moment.Parse(c.RestoreTo, h.Now())
@@ -32,10 +33,14 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 			return r, fmt.Errorf("--restore-key-file: %w", err)
 		}
 	}
-	if r.Destination, err = config.BackupObjects(c); err != nil {
+	source, err := config.RestoreSource(c)
+	if err != nil {
 		return r, err
 	}
-	r.From.Store, err = config.RestoreSource(c)
+	destination, ok, err := config.BackupStore(c)
+	if r.Stores = []branch.Store{source}; ok {
+		r.Stores = append(r.Stores, destination)
+	}
 	return r, err
 }
 
@@ -98,7 +103,7 @@ func (r *restorer) checkRestorePeer(h mesh.Hello) error {
 	if r.restoring.Load() != nil {
 		return stateConflict{"this host is still restoring a backup"}
 	}
-	if from := r.host.ID.Restore; from != nil && h.Incarnation == from.Record.Predecessor {
+	if from := r.host.ID.Restore; from != nil && h.Incarnation == cmp.Or(r.host.ID.Predecessor, from.Claim.Predecessor) {
 		return fmt.Errorf("member %s belongs to incarnation %s, which this cluster was restored from; stop it, move its data directory aside, and start it again", r.memberLabel(h.From), h.Incarnation)
 	}
 	return nil
@@ -109,22 +114,21 @@ func (r *restorer) restoredByAll() bool {
 	return r.host.ID.Restore.ByAgreement() && r.host.Config.RestoreIncarnation == ""
 }
 
-// recordRestore stores the record of a restore at --backup-to before this member first votes. The source
-// is never written, because it may belong to a running cluster of which this is a copy. If not all hosts
-// took part, only the record keeps the others from restoring again, so the first start waits for it.
-// Later starts store it again if it is missing.
-func (r *restorer) recordRestore(ctx context.Context) error {
+// claimRestore stores the claim of a restore at --backup-to before this member first votes. The source
+// is never written. If not all hosts took part, only the claim keeps the others from restoring again, so
+// the first start waits for it. Later starts store it again if it is missing.
+func (r *restorer) claimRestore(ctx context.Context) error {
 	from := r.host.ID.Restore
-	if from == nil {
+	if origin := r.host.ID.Origin; from == nil || origin != nil && origin.Copy {
 		return nil
 	}
-	store, err := config.BackupObjects(r.host.Config)
+	store, ok, err := config.BackupStore(r.host.Config)
 	if err != nil {
 		return err
 	}
 	first := !r.host.ID.Started
 	majority := first && from.ByAgreement() && !r.restoredByAll()
-	if store == nil {
+	if !ok {
 		if c := r.host.Config; c.RestoreTo != "" || c.RestoreIncarnation != "" {
 			r.log.Warn().Msg("remove --restore-to and --restore-incarnation now: without a directory or bucket as --backup-to, nothing keeps them from applying to the next restore")
 		}
@@ -132,7 +136,7 @@ func (r *restorer) recordRestore(ctx context.Context) error {
 	}
 	put := func(ctx context.Context) error {
 		for retry := (wait.Backoff{Min: time.Second, Max: time.Minute}); ; {
-			err := from.Record.Put(ctx, store)
+			err := from.Claim.Put(ctx, store)
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
@@ -147,7 +151,7 @@ func (r *restorer) recordRestore(ctx context.Context) error {
 	}
 	brief, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
-	if !first || from.Record.Put(brief, store) != nil {
+	if !first || from.Claim.Put(brief, store) != nil {
 		r.work.Go(func() { _ = put(r.ctx) }) // it fails only when the member stops
 	}
 	return nil

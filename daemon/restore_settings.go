@@ -15,5 +15,8 @@ func (r *restorer) emptyStatus() *restore.Status {
 	c := r.host.Config
 	_, relative := moment.Ago(c.RestoreTo)
 	settings := fmt.Sprintf("cluster ID %x, --restore-incarnation %q, --restore-cas %q and --restore-to %q", r.host.ID.ClusterID, c.RestoreIncarnation, c.RestoreCAs, c.RestoreTo)
+	if c.RestoreCopy {
+		settings += ", with --restore-copy"
+	}
 	return &restore.Status{Host: c.Name, Phase: restore.Empty, Settings: settings, Relative: relative}
 }

@@ -103,7 +103,7 @@ func (m *Member) UpgradeStatus(ctx context.Context) (*conclavepb.UpgradeStatusRe
 		return nil, err
 	}
 	view := m.View()
-	resp := &conclavepb.UpgradeStatusResponse{Level: view.Level, Capable: view.Members.Capable(), Incarnation: view.Incarnation}
+	resp := &conclavepb.UpgradeStatusResponse{Level: view.Level, Capable: view.Members.Capable(), Incarnation: view.Incarnation, BackupBranch: view.BranchID()}
 	for _, e := range view.Members.All() {
 		resp.Members = append(resp.Members, &conclavepb.MemberLevel{Id: e.ID, Name: e.Name, Level: e.Level})
 	}

@@ -107,7 +107,10 @@ type UpgradeStatusResponse struct {
 	Members []*MemberLevel `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
 	// The cluster's random identity, which changes with a restore or a recovery.
 	// Empty below level 5.
-	Incarnation   string `protobuf:"bytes,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Incarnation string `protobuf:"bytes,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// The ID in the names of its backups. It differs from the incarnation ID after a rollback.
+	// Versions up to 0.3.0 leave it out.
+	BackupBranch  string `protobuf:"bytes,5,opt,name=backup_branch,json=backupBranch,proto3" json:"backup_branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -166,6 +169,13 @@ func (x *UpgradeStatusResponse) GetMembers() []*MemberLevel {
 func (x *UpgradeStatusResponse) GetIncarnation() string {
 	if x != nil {
 		return x.Incarnation
+	}
+	return ""
+}
+
+func (x *UpgradeStatusResponse) GetBackupBranch() string {
+	if x != nil {
+		return x.BackupBranch
 	}
 	return ""
 }
@@ -237,12 +247,13 @@ const file_upgrade_proto_rawDesc = "" +
 	"\n" +
 	"\rupgrade.proto\x12\x13conclave.upgrade.v1\x1a\x1cgoogle/api/annotations.proto\"\x16\n" +
 	"\x14UpgradeStatusRequest\"\x16\n" +
-	"\x14UpgradeFinishRequest\"\xa5\x01\n" +
+	"\x14UpgradeFinishRequest\"\xca\x01\n" +
 	"\x15UpgradeStatusResponse\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12\x18\n" +
 	"\acapable\x18\x02 \x01(\rR\acapable\x12:\n" +
 	"\amembers\x18\x03 \x03(\v2 .conclave.upgrade.v1.MemberLevelR\amembers\x12 \n" +
-	"\vincarnation\x18\x04 \x01(\tR\vincarnation\"G\n" +
+	"\vincarnation\x18\x04 \x01(\tR\vincarnation\x12#\n" +
+	"\rbackup_branch\x18\x05 \x01(\tR\fbackupBranch\"G\n" +
 	"\vMemberLevel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +

@@ -297,6 +297,8 @@ type Config struct {
 	// the cluster, and allows a majority of the hosts to restore it. RestoreKeyFile has the private
 	// key of the backups. RestoreCAs is keep, new or empty.
 	RestoreTo, RestoreIncarnation, RestoreKeyFile, RestoreCAs string
+	// RestoreCopy declares that the restored cluster runs beside the original, and never succeeds it.
+	RestoreCopy bool
 	// RestoreDryRun makes the command line call daemon.PreviewRestore instead of running a member.
 	RestoreDryRun bool
 }

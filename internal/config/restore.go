@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 )
 
 // The values of Config.RestoreCAs.
@@ -17,8 +17,9 @@ const (
 	RestoreCAsNew  = "new"
 )
 
-// incarnationForm matches an incarnation ID, or the cluster ID that stands for a missing one.
-var incarnationForm = regexp.MustCompile(`^([0-9a-f]{16}){1,2}$`)
+// incarnationForm matches an incarnation ID, or the cluster ID that stands for a missing one. The
+// suffix is that of branch.Tree.Selector.
+var incarnationForm = regexp.MustCompile(`^([0-9a-f]{16}){1,2}(\.[0-9a-f]{6})?$`)
 
 // validateRestore opens no file and does not parse the time. The flags may stay in the configuration
 // of a running member, whose start must not depend on them.
@@ -28,6 +29,7 @@ func (c Config) validateRestore() error {
 		given bool
 	}{
 		{"to", c.RestoreTo != ""}, {"incarnation", c.RestoreIncarnation != ""}, {"key-file", c.RestoreKeyFile != ""}, {"cas", c.RestoreCAs != ""}, {"dry-run", c.RestoreDryRun},
+		{"copy", c.RestoreCopy},
 	} {
 		if f.given && c.RestoreFrom == "" {
 			return fmt.Errorf("--restore-%s requires --restore-from: set it to the location of the backups", f.name)
@@ -39,7 +41,7 @@ func (c Config) validateRestore() error {
 	case backup.Command(c.RestoreFrom) != "":
 		return errors.New("--restore-from cannot read from a command: use a directory or s3://BUCKET/PREFIX")
 	case c.RestoreIncarnation != "" && !incarnationForm.MatchString(c.RestoreIncarnation):
-		return fmt.Errorf("--restore-incarnation %q is not an incarnation ID: use the 32 hexadecimal digits that --restore-dry-run or conclave snapshot list shows", c.RestoreIncarnation)
+		return fmt.Errorf("--restore-incarnation %q is not an incarnation ID: use the value that --restore-dry-run or conclave snapshot list shows", c.RestoreIncarnation)
 	case !slices.Contains([]string{"", RestoreCAsKeep, RestoreCAsNew}, c.RestoreCAs):
 		return fmt.Errorf("--restore-cas %q: use %s or %s", c.RestoreCAs, RestoreCAsKeep, RestoreCAsNew)
 	}
@@ -50,31 +52,33 @@ func (c Config) storeAccess() backup.Access {
 	return backup.Access{CredentialsSource: c.BackupCredentialsSource, CredentialsFile: c.BackupCredentialsFile, Proxy: c.BackupProxy}
 }
 
-// BackupObjects returns the objects of --backup-to, without contacting the store. It returns nil if
-// the flag is not set, or is a command.
-func BackupObjects(c Config) (segment.Store, error) {
-	if c.BackupTo == "" {
-		return nil, nil
+// BackupStore returns the objects of --backup-to, without contacting the store. ok is false if the flag
+// is not set, or is a command.
+func BackupStore(c Config) (s branch.Store, ok bool, err error) {
+	if c.BackupTo == "" || backup.Command(c.BackupTo) != "" {
+		return s, false, nil
 	}
-	s, _, err := c.storeAccess().OpenStore(c.BackupTo)
-	if err != nil {
-		return nil, fmt.Errorf("--backup-to: %w", err)
+	opened, own, err := c.storeAccess().OpenStore(c.BackupTo)
+	if err == nil {
+		s, err = branch.StoreOf(opened, c.BackupTo)
 	}
-	objects, _ := s.(segment.Store)
-	return objects, nil
+	if s.Own = own; err != nil {
+		return s, false, fmt.Errorf("--backup-to: %w", err)
+	}
+	return s, true, nil
 }
 
 // RestoreSource returns the objects of --restore-from, without contacting the store.
-func RestoreSource(c Config) (objects segment.Store, err error) {
-	s, name, err := c.storeAccess().Find(c.RestoreFrom)
+func RestoreSource(c Config) (s branch.Store, err error) {
+	found, name, err := c.storeAccess().Find(c.RestoreFrom)
 	if err == nil && name != (backup.Name{}) {
 		err = errors.New("specify the location of the backups without a file name, and choose a time with --restore-to")
 	}
 	if err == nil {
-		objects, err = segment.StoreOf(s)
+		s, err = branch.StoreOf(found, c.RestoreFrom)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("--restore-from: %w", err)
+		return s, fmt.Errorf("--restore-from: %w", err)
 	}
-	return objects, nil
+	return s, nil
 }

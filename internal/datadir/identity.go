@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/copies"
@@ -74,6 +75,8 @@ type Identity struct {
 	Recovered *Succession `json:"recovered,omitempty"`
 	// Restore is set if the member was restored from a location of backups, and not from a file.
 	Restore *Restoration `json:"restore,omitempty"`
+	// Origin says where the cluster's branch of backups came from, after a restore or a recovery.
+	Origin *branch.Record `json:"origin,omitempty"`
 	// Forced is the time at which --force-new-cluster was applied to this directory, empty for never.
 	Forced string `json:"forced,omitempty"`
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/pki"
@@ -127,6 +128,7 @@ func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64
 	if err := d.inheritCAs(staged.StatePath(), id.MemberID); err != nil {
 		return found, err
 	}
+	id.Origin = originOf(branch.Recovery, id.Recovered.Clusters[len(id.Recovered.Clusters)-1], found.Restored, recoverBump)
 	if err := staged.Save(id); err != nil { // last: the identity makes the other files valid
 		return found, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/internal/restore"
@@ -162,9 +163,10 @@ func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Rest
 	r.Restored, err = stageSnapshot(s, id, offline.RestoreOptions{
 		Snapshot: cfg.Snapshot, Members: id.Configuration(), Level: id.Restore.level(),
 		SkipHash: cfg.SkipHash, Bump: cfg.Bump, NewCAs: cfg.NewCAs, Prepare: prepare, Progress: cfg.Progress, Logger: cfg.Log,
-	}, func(found offline.Restored) string {
-		if id.Restore != nil { // stageSnapshot saves it next
-			id.Restore.Record = r.Backup.Record(found.Revision, time.Now())
+	}, func(found offline.Restored, id *Identity) string {
+		if id.Origin = originOf(branch.Restore, 0, found, cfg.Bump); id.Restore != nil {
+			id.Origin = new(branch.Record)
+			id.Restore.Claim, *id.Origin = r.Backup.Origin(found.Revision, time.Now())
 		}
 		return ""
 	})
@@ -174,8 +176,9 @@ func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Rest
 	return r, d.chownToOwner(s.stagePath(), s.externalWAL())
 }
 
-// stageSnapshot stages a member from a snapshot. at returns a suffix for the origin in its instance ID.
-func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, at func(offline.Restored) string) (found offline.Restored, err error) {
+// stageSnapshot stages a member from a snapshot. at may complete its identity, and returns a suffix for
+// the origin in its instance ID.
+func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, at func(offline.Restored, *Identity) string) (found offline.Restored, err error) {
 	staged := s.staged()
 	for _, dir := range []string{filepath.Dir(staged.StatePath()), staged.WAL} {
 		if err := durable.MkdirAll(dir, 0o700); err != nil {
@@ -186,7 +189,8 @@ func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, at func(offlin
 	if found, err = offline.Restore(o); err != nil {
 		return found, err
 	}
-	id.Instance = NewInstance() + OriginMark + found.Origin[:originDigits] + at(found)
+	suffix := at(found, &id)
+	id.Instance = NewInstance() + OriginMark + found.Origin[:originDigits] + suffix
 	id.Predecessor = found.Predecessor
 	return found, staged.Save(id)
 }

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -20,8 +23,8 @@ import (
 
 // Restoration says from which backups a member was restored.
 type Restoration struct {
-	// Record is stored with the backups when the member first starts.
-	Record restore.Record `json:"record"`
+	// Claim is stored with the backups when the member first starts.
+	Claim branch.Claim `json:"record"`
 	// Agreed is the common status of the hosts with --restore-from, nil after `conclave snapshot restore`.
 	Agreed *restore.Status `json:"agreed,omitempty"`
 }
@@ -36,6 +39,18 @@ func (r *Restoration) level() uint32 {
 		return fsm.NewestLevel
 	}
 	return 0
+}
+
+// originOf returns the record of a cluster that begins with an imported state, whose revision was
+// raised by bump. It returns nil if the state had no incarnation ID. cluster is its old cluster ID, or 0.
+func originOf(cause branch.Cause, cluster uint64, found fsm.Imported, bump uint64) *branch.Record {
+	if found.Predecessor == "" {
+		return nil
+	}
+	parent := branch.ParseRecord(found.Branch.Record)
+	parent.ID = cmp.Or(found.Branch.ID, found.Predecessor)
+	fork := branch.Mark{Index: found.Index, Revision: found.Revision - int64(bump), Time: time.Now().UTC().Truncate(time.Second)}
+	return new(parent.Child(cause, cluster, fork, found.Revision))
 }
 
 // build creates the staged state file from cfg.Backup, and changes cfg and id to import it.

@@ -80,7 +80,7 @@ func stageEtcd(s swap, etcd *offline.Etcd, token string, log zerolog.Logger) (of
 		}
 	}
 	o := offline.RestoreOptions{Snapshot: s.dir.StatePath(), SkipHash: true, Salted: true, Members: etcd.Configuration(), Logger: log}
-	return stageSnapshot(s, id, o, func(found offline.Restored) string {
+	return stageSnapshot(s, id, o, func(found offline.Restored, _ *Identity) string {
 		return fmt.Sprintf("%s%d.%d", etcdMark, found.Revision, etcd.Index())
 	})
 }

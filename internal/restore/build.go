@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/internal/moment"
@@ -62,7 +63,7 @@ func (p Plan) Build(ctx context.Context, path string) (r Result, err error) {
 		}
 	}
 	if p.Margin > 0 {
-		r.Bump = uint64(max(p.newest-r.At.Revision, 0)) + p.Margin
+		r.Bump = uint64(max(p.Choice.Newest-r.At.Revision, 0)) + p.Margin
 	}
 	ledger, err := fsm.ReadLedger(path)
 	if err != nil {
@@ -94,7 +95,8 @@ func (p Plan) explain(err error) error {
 func (r *Result) keepRevocations(ctx context.Context, path string) (err error) {
 	later := path + ".newest"
 	defer func() { err = errors.Join(err, durable.Remove(later)) }()
-	for i := len(r.Windows) - 1; i >= 0 && r.Windows[i].Last.Revision >= r.At.Revision; i-- {
+	inParent := r.Source != r.Choice.Head
+	for i := len(r.Windows) - 1; i >= 0 && (inParent || r.Windows[i].Last.Revision >= r.At.Revision); i-- {
 		c, err := Open(ctx, r.From, r.Windows[i], segment.Target{}, later)
 		if err == nil {
 			err = c.Advance(ctx, segment.Target{})
@@ -114,7 +116,7 @@ func (r *Result) keepRevocations(ctx context.Context, path string) (err error) {
 		if c == nil {
 			continue
 		}
-		if c.At.Revision < r.At.Revision || c.At.Revision == r.At.Revision && c.At.Index <= r.At.Index {
+		if !inParent && (c.At.Revision < r.At.Revision || c.At.Revision == r.At.Revision && c.At.Index <= r.At.Index) {
 			return nil
 		}
 		r.End = c.At
@@ -124,9 +126,10 @@ func (r *Result) keepRevocations(ctx context.Context, path string) (err error) {
 	return nil
 }
 
-// Record returns the record of this restore. first is the revision of the imported state.
-func (r Result) Record(first int64, now time.Time) Record {
-	return Record{Predecessor: r.Source, Revision: first, To: r.To, At: now.UTC().Truncate(time.Second)}
+// Origin returns the claim and the record of this restore. first is the revision of the imported state.
+func (r Result) Origin(first int64, now time.Time) (branch.Claim, branch.Record) {
+	record := r.Choice.Record(r.Source, r.At, first, now)
+	return branch.Claim{Predecessor: record.Parent, Revision: first, To: r.To, At: record.At}, record
 }
 
 // Describe returns sentences for the operator, with times in a zone: what can be restored, what is
@@ -136,14 +139,22 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 		return fmt.Sprintf("%s (revision %d)", moment.Format(p.Time.In(zone)), p.Revision)
 	}
 	fact := func(format string, args ...any) { facts = append(facts, fmt.Sprintf(format, args...)) }
-	fact("Source: incarnation %s of cluster %x", r.Source, r.Window.Cluster)
+	fact("Source: incarnation %s of cluster %x", r.Choice.Selector, r.Choice.Head.Snapshots[0].Cluster)
+	if r.Source != r.Choice.Head {
+		fact("The target is from before that incarnation began, in incarnation %s", r.Source.ID)
+	}
+	if r.Copy {
+		fact("The new cluster is a copy, so a later restore of the original does not use its backups")
+	}
 	end := r.Window.Last
 	if r.Unknown != "" && r.End.Revision < end.Revision { // the listing does not show damage
 		end = r.End
 	}
 	fact("Restorable window: %s to %s", point(r.Window.First), point(end))
 	fact("Target: %s, starting from %s", point(r.At), r.Base)
-	if last := r.Windows[len(r.Windows)-1]; max(last.Last.Revision, last.Beyond.Revision) > r.At.Revision {
+	if last := r.Windows[len(r.Windows)-1]; r.Source != r.Choice.Head {
+		fact("Lost: all writes after the target, up to %s, and any later ones", point(last.Last))
+	} else if max(last.Last.Revision, last.Beyond.Revision) > r.At.Revision {
 		newest := last.Last
 		if last.Broken() {
 			newest = last.Beyond
@@ -173,8 +184,8 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	if r.Unknown != "" {
 		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; repeat them after the start", point(r.End), r.Unknown))
 	}
-	if r.Superseded {
-		warnings = append(warnings, "this incarnation was restored before; the writes and revocations of its successors are lost")
+	for _, lost := range r.Choice.Abandoned {
+		warnings = append(warnings, "the writes and revocations of another incarnation are lost: "+lost)
 	}
 	return facts, warnings
 }

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -148,7 +149,7 @@ func TestCursor_reportsEvents(t *testing.T) {
 	s.put(50, "c")
 	s.ship()
 	from := segment.Reader{Store: storeAt(t, s.dir), KeyFile: s.key}
-	plan, err := Choose(t.Context(), Request{From: from})
+	plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: from.Store}}, KeyFile: from.KeyFile})
 	must(t, err)
 	c, err := Open(t.Context(), from, plan.Window, segment.Target{}, filepath.Join(t.TempDir(), "db"))
 	must(t, err)

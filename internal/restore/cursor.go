@@ -68,8 +68,8 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 		return err
 	}
 	index, _ := c.Position()
-	if c.Revision() != name.Revision || name.Index != 0 && index != name.Index || name.Incarnation != "" && c.Incarnation() != name.Incarnation {
-		err := fmt.Errorf("%w: its content (incarnation %q, revision %d) does not match its name", errBadSnapshot, c.Incarnation(), c.Revision())
+	if c.Revision() != name.Revision || name.Index != 0 && index != name.Index || name.Incarnation != "" && c.BranchID() != name.Incarnation {
+		err := fmt.Errorf("%w: its content (incarnation %q, revision %d) does not match its name", errBadSnapshot, c.BranchID(), c.Revision())
 		return errors.Join(err, c.Close())
 	}
 	// A snapshot is taken shortly after the time in its name. That only matters if a later target is possible.

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/segment"
 )
 
@@ -25,10 +26,10 @@ type outage struct {
 
 func (o *outage) down() bool { return time.Now().Before(o.until) }
 
-func (o *outage) ListObjects(ctx context.Context, each func(string, int64)) error {
+func (o *outage) ListFrom(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
 	switch {
 	case !o.down():
-		return o.Store.ListObjects(ctx, each)
+		return o.Store.ListFrom(ctx, prefix, after, each)
 	case o.kind == "empty mount point":
 		return nil
 	}
@@ -65,7 +66,7 @@ func TestBuild_unavailableStore(t *testing.T) {
 			for _, lasts := range []time.Duration{10 * time.Second, time.Hour} {
 				synctest.Test(t, func(t *testing.T) {
 					store := &outage{Store: storeAt(t, s.dir), kind: kind, object: filepath.Base(object), lasts: lasts}
-					plan, err := Choose(t.Context(), Request{From: segment.Reader{Store: storeAt(t, s.dir), KeyFile: s.key}, Time: at(35)})
+					plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key, Request: branch.Request{Time: at(35)}})
 					must(t, err)
 					plan.From.Store = store
 					r, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db"))

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -133,7 +134,7 @@ func (s *source) snapshot(second int) (path string) {
 
 // restore builds the state at a second, or the newest for 0, and returns its keys.
 func (s *source) restore(second int) (keys string, r Result, err error) {
-	request := Request{From: segment.Reader{Store: storeAt(s.t, s.dir), KeyFile: s.key}, Margin: Margin}
+	request := Request{Stores: []branch.Store{{Store: storeAt(s.t, s.dir)}}, KeyFile: s.key, Margin: Margin}
 	if second != 0 {
 		request.Time = at(second)
 	}

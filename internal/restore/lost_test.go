@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/kv"
@@ -97,7 +98,7 @@ func TestBuild_lostValues(t *testing.T) {
 			t.Parallel()
 			s := newSource(t)
 			s.play(tc.script)
-			plan, err := Choose(t.Context(), Request{From: segment.Reader{Store: storeAt(t, s.dir), KeyFile: s.key}, Margin: Margin})
+			plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key, Margin: Margin})
 			must(t, err)
 			path := filepath.Join(t.TempDir(), "db")
 			r, err := plan.Build(t.Context(), path)
@@ -133,7 +134,7 @@ func (s withoutComplete) OpenObject(ctx context.Context, name string) (io.ReadCl
 func TestBuild_copyUnavailable(t *testing.T) {
 	s := newSource(t)
 	s.play("a | S -a | S")
-	plan, err := Choose(t.Context(), Request{From: segment.Reader{Store: storeAt(t, s.dir), KeyFile: s.key}})
+	plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key})
 	must(t, err)
 	plan.From.Store = withoutComplete{plan.From.Store}
 	if _, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db")); !errors.Is(err, os.ErrDeadlineExceeded) {

@@ -8,9 +8,11 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -28,9 +30,11 @@ var (
 // memory is a Store.
 type memory map[string][]byte
 
-func (m memory) ListObjects(_ context.Context, each func(string, int64)) error {
-	for name, data := range m {
-		each(name, int64(len(data)))
+func (m memory) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
+	for _, name := range slices.Sorted(maps.Keys(m)) {
+		if strings.HasPrefix(name, prefix) && name > after && !each(name, int64(len(m[name]))) {
+			break
+		}
 	}
 	return nil
 }
@@ -306,4 +310,7 @@ type cancelOnList struct {
 	cancel func()
 }
 
-func (c cancelOnList) ListObjects(context.Context, func(string, int64)) error { c.cancel(); return nil }
+func (c cancelOnList) ListFrom(context.Context, string, string, func(string, int64) bool) error {
+	c.cancel()
+	return nil
+}

@@ -13,8 +13,9 @@ import (
 // Store gives access to all objects of a backup destination, snapshots included. Their names begin
 // with "conclave-". A request that makes no progress fails after some seconds.
 type Store interface {
-	// ListObjects calls each for every object, in any order. The listing may be stale.
-	ListObjects(ctx context.Context, each func(name string, size int64)) error
+	// ListFrom calls each, in ascending order, for the objects whose names start with prefix and sort
+	// after the given name. It stops when each returns false. The listing may be stale.
+	ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error
 	// PutObject stores an object atomically, and returns nil only after verifying it.
 	PutObject(ctx context.Context, name string, from io.ReadSeeker, size int64) error
 	// OpenObject reads an object. Error: fs.ErrNotExist.
@@ -38,24 +39,6 @@ type Catalog struct {
 	Segments  []Stored
 	// Others are the names of the remaining objects.
 	Others []string
-}
-
-// List lists a store. Snapshots are ordered by time, and segments as by Sort.
-func List(ctx context.Context, s Store) (c Catalog, err error) {
-	err = s.ListObjects(ctx, func(text string, size int64) {
-		if name, ok := ParseName(text); ok {
-			c.Segments = append(c.Segments, Stored{name, size})
-		} else if name, ok := backup.ParseName(text); ok && size > 0 {
-			c.Snapshots = append(c.Snapshots, backup.Stored{Name: name, Size: size})
-		} else {
-			c.Others = append(c.Others, text)
-		}
-	})
-	slices.SortFunc(c.Snapshots, func(a, b backup.Stored) int {
-		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Member, b.Member))
-	})
-	Sort(c.Segments)
-	return c, err
 }
 
 // Of returns the snapshots and segments of one incarnation.

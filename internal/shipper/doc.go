@@ -6,6 +6,9 @@
 // even after an outage of the store. If the entries are gone, shipping resumes at the current state,
 // and the Keeper of package backup takes a snapshot for it to continue.
 //
+// If the store has entries that the cluster never committed, the cluster was rolled back. It then
+// continues under a new ID, so that the two histories never mix; see package branch.
+//
 // Nothing depends on there being only one leader, or on a listing being current:
 //   - Only committed entries are shipped, so segments that overlap agree.
 //   - Shipping continues from a position that a member has verified in the store. An older one

@@ -8,10 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/internal/segment"
 )
@@ -150,33 +148,4 @@ func (s *Shipper) remove(ctx context.Context, name segment.Name) error {
 	}
 	s.locked(func() { s.recent[name] = change{at: time.Now(), deleted: true} })
 	return nil
-}
-
-// list returns the snapshots and segments that this member is responsible for, and the names of the
-// objects that are neither.
-func (s *Shipper) list(ctx context.Context) (c segment.Catalog, others []string, err error) {
-	all, err := segment.List(ctx, s.o.Store)
-	if err != nil {
-		return c, nil, fmt.Errorf("list the backups: %w", err)
-	}
-	_, incarnation := s.o.Member.Applied()
-	c = all.Of(incarnation)
-	foreign := func(cluster, member uint64) bool { return cluster != s.o.Cluster || s.o.Own && member != s.o.ID }
-	c.Snapshots = slices.DeleteFunc(c.Snapshots, func(b backup.Stored) bool { return foreign(b.Cluster, b.Member) })
-	c.Segments = s.corrected(slices.DeleteFunc(c.Segments, func(b segment.Stored) bool { return foreign(b.Cluster, b.Member) }))
-	return c, all.Others, nil
-}
-
-// corrected applies this member's recent changes to a list, and sorts it.
-func (s *Shipper) corrected(list []segment.Stored) []segment.Stored {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	list = slices.DeleteFunc(list, func(b segment.Stored) bool { _, ok := s.recent[b.Name]; return ok })
-	for name, c := range s.recent {
-		if !c.deleted {
-			list = append(list, segment.Stored{Name: name, Size: c.size})
-		}
-	}
-	segment.Sort(list)
-	return list
 }

@@ -11,14 +11,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 var errLevel = errors.New(`continuous backup requires feature level 6: upgrade all members, then run "conclave upgrade finish"`)
-
-// errConflict means that the store has entries of this incarnation that this cluster never committed.
-var errConflict = errors.New("the backups have changes that this cluster does not have, so its disks may have been rolled back")
 
 // step ships the entries that are due, if there are any.
 func (s *Shipper) step(ctx context.Context) error {
@@ -26,14 +24,16 @@ func (s *Shipper) step(ctx context.Context) error {
 		err := s.resume(ctx)
 		s.locked(func() {
 			s.turn.attempted, s.turn.resumed = true, err == nil
-			s.turn.conflict = errors.Is(err, errConflict) || s.turn.conflict && err != nil
+			s.turn.conflict = errors.Is(err, branch.ErrRolledBack) || s.turn.conflict && err != nil
 		})
 		if err != nil {
 			return err
 		}
 		wait.Signal(s.needBase)
 	}
-	if p, _ := s.state(); s.pending != nil && s.pending.Last <= p.Tip.Index { // the previous leader was faster
+	// The previous leader may have been faster, or the cluster may have started a new branch.
+	p, _ := s.state()
+	if _, incarnation := s.o.Member.Applied(); s.pending != nil && (s.pending.Last <= p.Tip.Index || s.pending.Incarnation != incarnation) {
 		s.pending, s.backlog = nil, backlog{}
 	}
 	if s.pending == nil {
@@ -142,7 +142,8 @@ func (s *Shipper) noteBase() {
 	})
 }
 
-// resume finds the position from which this member continues.
+// resume finds the position from which this member continues. If a running member knows it, the
+// cluster cannot have been rolled back, and the store is not asked.
 func (s *Shipper) resume(ctx context.Context) error {
 	if _, incarnation := s.o.Member.Applied(); incarnation == "" {
 		return errLevel
@@ -152,25 +153,37 @@ func (s *Shipper) resume(ctx context.Context) error {
 		s.exchange(ctx)
 		cancel()
 	}
-	known, _ := s.state()
-	found, err := s.findTip(ctx, known)
-	if err != nil && known.Tip.Index > 0 {
-		return nil // the upload reports the fault, with the right lag
-	} else if err != nil {
-		return err
+	if known, _ := s.state(); known.Tip.Index > 0 {
+		return nil
 	}
 	if err := s.o.Member.Sync(ctx); err != nil {
 		return fmt.Errorf("confirm the leader: %w", err)
 	}
-	applied, _ := s.o.Member.Applied()
-	if found.Tip.Index == 0 {
-		found = Progress{Tip: applied, Since: applied.Index}
+	series := s.series()
+	found, err := s.findTip(ctx, series)
+	if err != nil {
+		return err
 	}
-	if !s.committed(found.Tip, applied) {
-		return fmt.Errorf("%w (they reach revision %d, log entry %d): restore from them, or set --backup-to to a new place", errConflict, found.Tip.Revision, found.Tip.Index)
+	forked, err := s.forkUnlessCommitted(ctx, series, found.Tip)
+	if err != nil {
+		return err
+	}
+	if applied, _ := s.o.Member.Applied(); forked || found.Tip.Index == 0 {
+		found = Progress{Tip: applied, Since: applied.Index}
 	}
 	s.advance(found)
 	return nil
+}
+
+// forkUnlessCommitted starts a new branch if a position in the store is not one of this cluster.
+func (s *Shipper) forkUnlessCommitted(ctx context.Context, series segment.Series, p segment.Position) (forked bool, err error) {
+	if err := s.o.Member.Sync(ctx); err != nil {
+		return false, fmt.Errorf("confirm the leader: %w", err)
+	}
+	if applied, _ := s.o.Member.Applied(); p.Index == 0 || s.committed(p, applied) {
+		return false, nil
+	}
+	return true, s.o.Member.Fork(ctx, series.ID)
 }
 
 // committed reports whether a position may be one of this cluster.
@@ -183,37 +196,32 @@ func (s *Shipper) committed(p, applied segment.Position) bool {
 }
 
 // findTip returns the furthest progress in the store. A listed segment counts only once it is verified.
-func (s *Shipper) findTip(ctx context.Context, known Progress) (Progress, error) {
-	c, _, err := s.list(ctx)
+// Whether the segments before it reach back to a snapshot is left to the upkeep.
+func (s *Shipper) findTip(ctx context.Context, series segment.Series) (found Progress, err error) {
+	applied, _ := s.o.Member.Applied()
+	tail, err := series.Tail(ctx, s.o.Store, applied.Index)
 	if err != nil {
-		return known, err
+		return found, fmt.Errorf("list the backups: %w", err)
 	}
-	found := known
-	byEnd := slices.Clone(c.Segments)
-	slices.SortStableFunc(byEnd, func(a, b segment.Stored) int { return cmp.Compare(b.Last, a.Last) })
-	for _, stored := range byEnd {
-		if stored.Last <= known.Tip.Index {
-			break
-		}
+	tail = s.own(tail)
+	slices.SortStableFunc(tail, func(a, b segment.Stored) int { return cmp.Compare(b.Last, a.Last) })
+	for _, stored := range tail {
 		sum, err := s.verify(ctx, stored.Name)
-		if errors.Is(err, segment.ErrDamaged) || errors.Is(err, fs.ErrNotExist) {
-			continue
-		} else if err != nil {
-			return known, err
+		if err == nil {
+			found = Progress{Tip: sum.End, Since: 1}
+			break
+		} else if !errors.Is(err, segment.ErrDamaged) && !errors.Is(err, fs.ErrNotExist) {
+			return found, err
 		}
-		if found.Tip = sum.End; known.Tip.Index == 0 {
-			found.Since = reach(c.Segments, stored.Last)
-		}
-		break
 	}
 	// A snapshot will do if no segment leads to the log.
 	_, err = s.o.Member.Entry(found.Tip.Index + 1)
 	usable := found.Tip.Index > 0 && err == nil
-	applied, _ := s.o.Member.Applied()
-	for _, b := range c.Snapshots {
-		if b.Index > found.Tip.Index && (!usable || b.Index > applied.Index) && known.Tip.Index == 0 {
+	snapshots, err := s.snapshots(ctx, series)
+	for _, b := range snapshots {
+		if b.Index > found.Tip.Index && (!usable || b.Index > applied.Index) {
 			found = Progress{Tip: segment.Position{ID: segment.ID{Index: b.Index}, Revision: b.Revision}, Since: b.Index}
 		}
 	}
-	return found, nil
+	return found, err
 }

@@ -23,9 +23,12 @@ var ErrTruncated = errors.New("the log entry was truncated")
 type Member interface {
 	// Leads reports whether this member is the leader. The channel is closed when that may have changed.
 	Leads() (bool, <-chan struct{})
-	// Applied returns the position of the member's state. incarnation is empty while the feature
-	// level does not allow segments.
+	// Applied returns the position of the member's state, and the ID in the names of its backups. That
+	// is empty while the feature level does not allow segments.
 	Applied() (at segment.Position, incarnation string)
+	// Fork gives the cluster's backups a new ID, because those with this one have entries that the
+	// cluster never committed.
+	Fork(ctx context.Context, incarnation string) error
 	// Sync returns when the member has applied all entries that were committed before the call.
 	Sync(context.Context) error
 	// Entry returns an applied entry. Error: ErrTruncated.
@@ -96,7 +99,8 @@ type Shipper struct {
 	needBase chan struct{} // Since has risen
 	copied   atomic.Int64  // an upper bound of the bytes in local copies
 
-	trial trial
+	trial  trial
+	listed listed
 
 	// Of Run.
 	writer  segment.Writer
@@ -113,6 +117,7 @@ type Shipper struct {
 
 // turn is the state of one period in which this member ships.
 type turn struct {
+	began                        time.Time
 	attempted, resumed, conflict bool
 	// exposed is the time of the oldest change that is not shipped, and baseless since when the
 	// segments continue no snapshot. Each is zero if that does not apply.
@@ -199,7 +204,7 @@ func (s *Shipper) MinIndex() (uint64, <-chan struct{}) {
 
 // FirstBases returns the snapshots without which some segments in the store could not be restored.
 func (s *Shipper) FirstBases(ctx context.Context) (names []backup.Name, err error) {
-	c, _, err := s.list(ctx)
+	c, err := s.list(ctx)
 	for _, w := range c.Windows() {
 		if len(w.Segments) > 0 {
 			names = append(names, w.Bases[0].Name)
@@ -211,17 +216,28 @@ func (s *Shipper) FirstBases(ctx context.Context) (names []backup.Name, err erro
 // resumeWait bounds how long a snapshot waits for shipping to resume.
 const resumeWait = 10 * time.Second
 
-// Continues is called before a snapshot is taken, and reports whether segments may continue it. It
-// waits for shipping to resume, so that the snapshot is not just too early for the first segment.
-func (s *Shipper) Continues(ctx context.Context) bool {
+// Resumed waits until this member has found that the segments in the store are its cluster's.
+func (s *Shipper) Resumed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, resumeWait)
 	defer cancel()
 	for {
-		if _, t := s.state(); t.attempted || !wait.For(ctx, 10*time.Millisecond) {
-			_, incarnation := s.o.Member.Applied()
-			return incarnation != "" && !t.conflict
+		_, t := s.state()
+		if _, incarnation := s.o.Member.Applied(); t.resumed || incarnation == "" {
+			return nil
+		} else if t.conflict || !wait.For(ctx, 10*time.Millisecond) {
+			return errors.New(cmp.Or(s.Stats().Failure, "continuous backup has not found its last segment yet"))
 		}
 	}
+}
+
+// Continues is called before a snapshot is taken, and reports whether segments may continue it. It
+// waits for shipping to resume, so that the snapshot is not just too early for the first segment.
+func (s *Shipper) Continues(ctx context.Context) bool {
+	if _, t := s.state(); !t.attempted {
+		_ = s.Resumed(ctx) // the snapshot is a backup even without segments
+	}
+	_, incarnation := s.o.Member.Applied()
+	return incarnation != ""
 }
 
 const (
@@ -301,7 +317,7 @@ func (s *Shipper) setTurn(mine bool) {
 	s.locked(func() {
 		if same = mine == s.stats.Shipping; !same {
 			s.stats.Shipping, s.stats.Failure, s.stats.Upkeep, s.stats.Damage = mine, "", "", ""
-			s.turn, s.stats.Confirmed = turn{exposed: time.Now()}, time.Now()
+			s.turn, s.stats.Confirmed = turn{began: time.Now(), exposed: time.Now()}, time.Now()
 		}
 	})
 	if !same {

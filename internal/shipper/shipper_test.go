@@ -11,8 +11,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/conclave-kv/conclave/internal/segment"
 )
 
 var long = flag.Bool("long", false, "run 200 simulations with faults, and the weeks with the most segments")
@@ -218,22 +216,48 @@ func TestShipper_distrustsListing(t *testing.T) {
 	})
 }
 
-// A cluster whose disks were rolled back must not mix its history with the one in the store.
+// A cluster that was rolled back must not mix its history with the one in the store.
 func TestShipper_rolledBack(t *testing.T) {
-	simulate(t, 5*time.Second, func(t *testing.T, w *world) {
-		w.pass(30*time.Second, 1)
-		for _, m := range w.members {
-			m.stop()
-		}
-		w.do(func() { w.log, w.first = w.log[:20], 1 })
-		before := segment.Runs(w.catalog().Segments)
-		for i := range w.members {
-			w.start(i)
-		}
-		w.pass(5*time.Minute, 1) // beyond the last index in the store
-		m := w.members[0]
-		if s := m.Stats(); !strings.Contains(s.Failure, "rolled back") || m.Continues(t.Context()) || len(w.catalog().Segments) != len(before[0]) {
-			t.Errorf("%d segments became %d; %+v", len(before[0]), len(w.catalog().Segments), s)
-		}
-	})
+	for _, name := range []string{"disks", "disks, below level 7", "disks and memory"} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 5*time.Second, func(t *testing.T, w *world) {
+				w.pass(10*time.Second, 1)
+				w.pass(5*time.Second, 0)
+				synctest.Wait()
+				progress, _ := w.members[0].state()
+				length := len(w.log)
+				w.pass(3*time.Minute, 1)
+				for _, m := range w.members {
+					m.stop()
+				}
+				w.do(func() { w.log, w.first, w.lowLevel = w.log[:length], 1, strings.Contains(name, "level") })
+				before := w.catalog().Segments
+				w.set(faults{down: true})
+				for i := range w.members {
+					w.start(i)
+				}
+				if strings.Contains(name, "memory") {
+					w.members[0].Heard(progress)
+					w.pass(5*time.Second, 0)
+				} else {
+					w.pass(5*time.Minute, 1) // beyond the last index in the store
+				}
+				w.set(faults{})
+				w.pass(2*time.Minute, 0)
+				w.pass(10*time.Second, 1)
+				w.pass(5*time.Second, 0)
+				m := w.members[0]
+				if after := w.catalog().Of(incarnation).Segments; !slices.Equal(after, before) {
+					t.Errorf("%d segments of the parent became %d", len(before), len(after))
+				}
+				if w.lowLevel {
+					if s := m.Stats(); !strings.Contains(s.Failure, "rolled back") || m.Resumed(t.Context()) == nil {
+						t.Errorf("backups continue: %+v", s)
+					}
+				} else if window, err := w.restore(); err != nil || window.Incarnation != forked || m.Resumed(t.Context()) != nil {
+					t.Errorf("restored branch %s: %v; %+v", window.Incarnation, err, m.Stats())
+				}
+			})
+		})
+	}
 }

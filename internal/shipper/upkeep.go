@@ -1,12 +1,12 @@
 package shipper
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// The store is listed every upkeepEvery while segments are shipped, and otherwise every idleEvery.
+	// The newest segments are listed every upkeepEvery while segments are shipped, and otherwise every idleEvery.
 	upkeepEvery = time.Minute
-	idleEvery   = 10 * time.Minute
+	idleEvery   = 2 * time.Minute
 	// checkEvery is how often the new segments are read back.
 	checkEvery = day
 )
@@ -31,6 +31,8 @@ type upkeep struct {
 	damaged  map[segment.Name]bool // they count as missing
 	// broken is since when the listings show no chain from the newest snapshot to the tip.
 	broken time.Time
+	// compared is the tip of the last pass, 0 if this turn has had none.
+	compared uint64
 	// checked is the index up to which the last check has read.
 	checked   uint64
 	checkedAt time.Time
@@ -44,14 +46,17 @@ func (s *Shipper) keepUp(ctx context.Context) {
 	for range wait.Every(ctx, upkeepEvery) {
 		p, t := s.state()
 		if !t.resumed {
-			u.broken, last = time.Time{}, time.Time{}
+			u.broken, u.compared, last = time.Time{}, 0, time.Time{}
 			continue
 		}
-		if p.Tip.Index == tip && time.Since(last) < idleEvery && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
+		if p.Tip.Index == tip && time.Since(last) < idleEvery-upkeepEvery/2 && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
 			continue
 		}
 		tip, last = p.Tip.Index, time.Now()
 		err := u.pass(ctx, tip)
+		if errors.Is(err, fs.ErrNotExist) {
+			s.listed.forget()
+		}
 		if ctx.Err() != nil {
 			return
 		}
@@ -70,14 +75,14 @@ func (s *Shipper) keepUp(ctx context.Context) {
 // fail, nothing is merged: that would only add objects. The parts of a merge stay until the next
 // pass, so that a listing in progress cannot miss both them and the result.
 func (u *upkeep) pass(ctx context.Context, tip uint64) error {
-	u.locked(func() {
-		maps.DeleteFunc(u.recent, func(_ segment.Name, c change) bool { return time.Since(c.at) > staleFor })
-	})
-	c, others, err := u.list(ctx)
+	c, err := u.list(ctx)
 	if err != nil {
 		return err
 	}
 	u.segments = c.Segments
+	if forked, err := u.compare(ctx, tip); err != nil || forked {
+		return err
+	}
 	defer func() { u.pruneCopies(u.segments) }()
 	checkErr := u.check(ctx)
 	u.audit(tip)
@@ -86,7 +91,7 @@ func (u *upkeep) pass(ctx context.Context, tip uint64) error {
 			return errors.Join(checkErr, err)
 		}
 	}
-	u.removeUnfinished(ctx, others, tip)
+	u.removeUnfinished(ctx, c.Others, tip)
 	if err := u.removeDuplicates(ctx); err != nil {
 		return errors.Join(checkErr, err)
 	}
@@ -99,6 +104,31 @@ func (u *upkeep) pass(ctx context.Context, tip uint64) error {
 			return errors.Join(checkErr, err)
 		}
 	}
+}
+
+// compare starts a new branch if new segments that this member has not stored have entries that the
+// cluster never committed. That happens if the members were rolled back together with their memory.
+func (u *upkeep) compare(ctx context.Context, tip uint64) (forked bool, err error) {
+	for _, stored := range u.intact() {
+		if stored.Last <= cmp.Or(u.compared, tip) || u.storedRecently(stored.Name) {
+			continue
+		}
+		sum, err := u.verify(ctx, stored.Name)
+		if u.noteDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err == nil {
+			forked, err = u.forkUnlessCommitted(ctx, segment.Series{Cluster: stored.Cluster, ID: stored.Incarnation}, sum.End)
+		}
+		if err != nil {
+			return false, err
+		} else if forked {
+			applied, _ := u.o.Member.Applied()
+			u.advance(Progress{Since: applied.Index})
+			return true, nil
+		}
+	}
+	u.compared = tip
+	return false, nil
 }
 
 // intact returns the segments that are not known to be damaged.
@@ -133,6 +163,7 @@ func (u *upkeep) audit(tip uint64) {
 		u.o.Log.Warn().Uint64("index", from).Msg("continuous backup has a gap, because a segment is missing or damaged; taking a snapshot")
 		u.broken = time.Time{}
 		u.locked(func() { u.stats.Gaps++ })
+		u.listed.forget()
 		u.advance(Progress{Since: from})
 	}
 }

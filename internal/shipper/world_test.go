@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,12 +19,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 var (
 	incarnation = strings.Repeat("ab", 16)
+	forked      = strings.Repeat("cd", 16)
 	errDown     = errors.New("the store is down")
 	errFull     = errors.New("the bucket is full")
 )
@@ -55,11 +59,13 @@ type world struct {
 	snapshots int
 	replayed  []int // the number of changes in each trial
 	diverge   bool
+	branch    string
+	lowLevel  bool // the cluster cannot start a branch
 	faults
 }
 
 func newWorld(t *testing.T, maxLoss time.Duration) *world {
-	w := &world{t: t, dir: t.TempDir(), maxLoss: maxLoss, retain: 1 << 30, first: 1, changed: make(chan struct{}), objects: map[string][]byte{}}
+	w := &world{t: t, dir: t.TempDir(), maxLoss: maxLoss, retain: 1 << 30, first: 1, branch: incarnation, changed: make(chan struct{}), objects: map[string][]byte{}}
 	w.log = []segment.Entry{{}, {Index: 1, Term: 1, Revision: 1}}
 	for i := range w.members {
 		w.start(i)
@@ -132,7 +138,7 @@ func (w *world) pass(d time.Duration, changes int) {
 			w.first = max(w.first, min(last.Index, max(keep, last.Index-min(last.Index, w.retain))))
 			if needed > w.base && !w.down && !w.full {
 				w.base, w.snapshots = last.Index, w.snapshots+1
-				w.objects[backup.Name{Cluster: 1, Incarnation: incarnation, Index: last.Index, Revision: last.Revision, Time: time.Now()}.String()] = []byte("db")
+				w.objects[backup.Name{Cluster: 1, Incarnation: w.branch, Index: last.Index, Revision: last.Revision, Time: time.Now()}.String()] = []byte("db")
 			}
 		})
 	}
@@ -187,9 +193,22 @@ func (m *simMember) Leads() (leads bool, changed <-chan struct{}) {
 	return leads, changed
 }
 
-func (m *simMember) Applied() (at segment.Position, _ string) {
-	m.world.do(func() { at = segment.Position{ID: m.world.last().ID(), Revision: m.world.last().Revision} })
-	return at, incarnation
+func (m *simMember) Applied() (at segment.Position, id string) {
+	m.world.do(func() {
+		at, id = segment.Position{ID: m.world.last().ID(), Revision: m.world.last().Revision}, m.world.branch
+	})
+	return at, id
+}
+
+func (m *simMember) Fork(_ context.Context, id string) (err error) {
+	m.world.do(func() {
+		if m.world.lowLevel {
+			err = branch.ErrRolledBack
+		} else if id == m.world.branch {
+			m.world.branch, m.world.base = forked, 0
+		}
+	})
+	return err
 }
 
 func (*simMember) Sync(context.Context) error { return nil }
@@ -259,14 +278,16 @@ func (m *simMember) request(f func(*world) error) error {
 	return f(m.world)
 }
 
-func (m *simMember) ListObjects(_ context.Context, each func(string, int64)) error {
+func (m *simMember) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
 	return m.request(func(w *world) error {
 		sizes := w.stale
 		if sizes == nil || m.direct {
 			sizes = w.sizes()
 		}
-		for name, size := range sizes {
-			each(name, size)
+		for _, name := range slices.Sorted(maps.Keys(sizes)) {
+			if strings.HasPrefix(name, prefix) && name > after && !each(name, sizes[name]) {
+				break
+			}
 		}
 		return nil
 	})

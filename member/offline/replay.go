@@ -80,6 +80,9 @@ func (r *Replay) Position() (index, term uint64) { return r.index, r.term }
 // Revision returns the revision of the state.
 func (r *Replay) Revision() int64 { return r.machine.Revision() }
 
+// BranchID returns the ID in the names of the backups of the snapshot's cluster, or "".
+func (r *Replay) BranchID() string { return r.machine.View().BranchID() }
+
 // Incarnation returns the incarnation ID of the snapshot's cluster, or "".
 func (r *Replay) Incarnation() string { return r.machine.View().Incarnation }
 

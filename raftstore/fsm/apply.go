@@ -97,6 +97,8 @@ func (m *Machine) apply(index uint64, t *task, wanted bool) Result {
 		m.applySize(index, req.body)
 	case KindCopy:
 		m.applyCopy(index, req.body)
+	case KindBranch:
+		m.applyBranch(index, req.body)
 	case KindFeatureLevel:
 		return m.applyLevel(index, req.body)
 	case KindLost:

@@ -50,6 +50,8 @@ const (
 	KindClusterSize Kind = 23
 	// KindCopy records or lifts rejections of copies of a member's data directory, from level 7 on.
 	KindCopy Kind = 24
+	// KindBranch records the origin of the cluster's branch of backups, from level 7 on.
+	KindBranch Kind = 25
 	// KindReserved is above every level, and never in a log.
 	KindReserved Kind = 255
 

@@ -64,6 +64,9 @@ type Imported struct {
 	Origin string
 	// Predecessor is the incarnation ID of the snapshot's cluster, or empty if it had none.
 	Predecessor string
+	// With a Predecessor, Branch and Index are its branch of backups and its last log entry.
+	Branch Branch
+	Index  uint64
 	// Warning names the keys whose values are not in the state, and says what to do. It is empty if
 	// there are none. The file keeps its checksums, so such values are never served.
 	Warning string
@@ -89,7 +92,13 @@ var imported = []string{"key", "meta"}
 // the keys with their history, leases, users and roles. Errors: ErrNotSnapshot.
 func Import(path string, o ImportOptions) (found Imported, err error) {
 	err = editSnapshot(path, func(tx *bbolt.Tx) error {
-		found.Predecessor = loadIncarnation(tx)
+		if found.Predecessor = loadIncarnation(tx); found.Predecessor != "" {
+			at, err := loadPosition(tx)
+			if err != nil {
+				return err
+			}
+			found.Branch, found.Index = loadBranch(tx), at.index
+		}
 		err := o.rewrite(tx)
 		if err != nil || !o.NewCAs {
 			return err

@@ -41,6 +41,8 @@ func LevelOf(kind Kind) uint32 {
 		return ChecksumLevel
 	case KindCopy:
 		return copiesLevel
+	case KindBranch:
+		return branchLevel
 	}
 	return FirstLevel
 }

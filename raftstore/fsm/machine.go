@@ -301,6 +301,7 @@ func (m *Machine) publishView() *View {
 		ClusterVersion: m.clusterVersion,
 		Level:          m.level,
 		Incarnation:    m.incarnation,
+		Branch:         m.branch,
 		Applied:        m.at.index,
 		Term:           m.at.term,
 		times:          m.times,

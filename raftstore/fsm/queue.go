@@ -44,6 +44,7 @@ type changeSet struct {
 	clusterVersion string
 	level          uint32 // 0: not changed
 	incarnation    string
+	branch         Branch
 	mark           *mark // members compare their files at this position
 	other          int   // bytes of the requests that changed other things than keys
 }
@@ -85,6 +86,9 @@ func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor) error {
 	}
 	if c.incarnation != "" {
 		errs = append(errs, digest.Put(tx, bucketOwn, keyIncarnation, []byte(c.incarnation)))
+	}
+	if c.branch.ID != "" {
+		errs = append(errs, digest.Put(tx, bucketOwn, keyBranch, c.branch.row()))
 	}
 	if c.clusterVersion != "" {
 		errs = append(errs, digest.Put(tx, bucketCluster, keyClusterVersion, []byte(c.clusterVersion)))

@@ -12,7 +12,7 @@ func Quiet(data []byte) bool {
 		}
 		switch req.kind {
 		case KindTermOpen, KindAttributes, KindClusterVersion, KindLeaseClock, KindTokenIssue, KindTokenRenew,
-			KindAuditAnchor, KindCompare, KindCompact, KindClusterSize, KindCopy:
+			KindAuditAnchor, KindCompare, KindCompact, KindClusterSize, KindCopy, KindBranch:
 		default:
 			return false
 		}

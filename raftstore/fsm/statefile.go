@@ -69,6 +69,7 @@ type loaded struct {
 	clusterVersion string
 	level          uint32
 	incarnation    string
+	branch         Branch
 }
 
 // openFile opens and loads a state file. With flag os.O_CREATE it creates a missing file.
@@ -223,7 +224,7 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 			return err
 		}
 		l.clusterVersion = string(tx.Bucket(bucketCluster).Get(keyClusterVersion))
-		l.incarnation = loadIncarnation(tx)
+		l.incarnation, l.branch = loadIncarnation(tx), loadBranch(tx)
 		at := l.at
 		f.synced.Store(&at)
 		return forgetPages(db, tx.Size())

@@ -31,6 +31,7 @@ type View struct {
 	// Incarnation identifies this cluster: unlike the cluster ID, it is random, and changes with a
 	// restore or a recovery. It is empty below IncarnationLevel.
 	Incarnation string
+	Branch      Branch
 	// Applied and Term are those of the newest entry contained.
 	Applied, Term uint64
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/config"
 	replay "github.com/conclave-kv/conclave/internal/restore"
@@ -138,7 +139,7 @@ func TestRestoreFrom_discovery(t *testing.T) {
 				t.Fatal(err)
 			}
 			testwait.Until(t, "the backup", func() bool {
-				plan, err := replay.Choose(t.Context(), replay.Request{From: segment.Reader{Store: source}})
+				plan, err := replay.Choose(t.Context(), replay.Request{Stores: []branch.Store{{Store: source}}})
 				return err == nil && plan.Window.Last.Index > 0 && plan.Window.Last.Revision >= put.Header.Revision
 			})
 			for _, m := range c.Members {

@@ -14,10 +14,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/internal/testcluster"
 	"github.com/conclave-kv/conclave/internal/testwait"
 )
@@ -99,8 +99,8 @@ func (s *site) awaitBackup(revision int64) (incarnation string) {
 	from, err := config.RestoreSource(cfg)
 	must(s.t, err)
 	testwait.Until(s.t, "the backup", func() bool {
-		plan, err := restore.Choose(s.t.Context(), restore.Request{From: segment.Reader{Store: from}})
-		incarnation = plan.Source
+		plan, err := restore.Choose(s.t.Context(), restore.Request{Stores: []branch.Store{{Store: from}}})
+		incarnation = plan.Choice.Selector
 		return err == nil && plan.Window.Last.Index > 0 && plan.Window.Last.Revision >= revision
 	})
 	return incarnation

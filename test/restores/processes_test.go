@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/internal/segment"
@@ -233,7 +234,7 @@ func (d *deployment) awaitBackup(revision int64) (w segment.Window) {
 	from, err := config.RestoreSource(config.Config{RestoreFrom: d.location, BackupCredentialsFile: keys})
 	must(d.t, err)
 	testwait.NoError(d.t, 10*time.Minute, "the backup", func() error {
-		plan, err := restore.Choose(d.t.Context(), restore.Request{From: segment.Reader{Store: from}})
+		plan, err := restore.Choose(d.t.Context(), restore.Request{Stores: []branch.Store{{Store: from}}})
 		if w = plan.Window; err == nil && (w.Last.Index == 0 || w.Last.Revision < revision) {
 			err = fmt.Errorf("the backups end at %s", w.Last)
 		}

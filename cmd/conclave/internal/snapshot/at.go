@@ -10,6 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/restore"
@@ -30,8 +31,7 @@ func snapshotAt(c *cli.Context, location string, at time.Time) (plain string, do
 	} else if !slices.ContainsFunc(snapshots, continued) {
 		return localSnapshot(c, location)
 	}
-	from := segment.Reader{Store: store, KeyFile: c.String("decrypt-key-file")}
-	plan, err := restore.Choose(c.Context, restore.Request{From: from, Time: at, Manual: true})
+	plan, err := restore.Choose(c.Context, restore.Request{Request: branch.Request{Time: at, Manual: true}, Stores: []branch.Store{{Store: store, Name: location}}, KeyFile: c.String("decrypt-key-file")})
 	if err != nil {
 		return "", nil, fmt.Errorf("%w\nTo read a single backup, append its name to the location", err)
 	}
@@ -40,7 +40,7 @@ func snapshotAt(c *cli.Context, location string, at time.Time) (plain string, do
 		return "", nil, err
 	}
 	plain, target := filepath.Join(dir, "db"), segment.Target{Time: at}
-	cursor, err := restore.Open(c.Context, from, plan.Window, target, plain)
+	cursor, err := restore.Open(c.Context, plan.From, plan.Window, target, plain)
 	if err == nil {
 		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", cursor.Base)
 		err = errors.Join(cursor.Finish(c.Context, target, plan.Windows), cursor.Close())

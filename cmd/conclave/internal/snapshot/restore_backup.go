@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/internal/term"
@@ -54,13 +55,13 @@ func planRestore(c *cli.Context, location string) (*restore.Plan, error) {
 	case store == nil:
 		return nil, exit.Failf(exit.BadArgs, "--%s requires the location of the backups, and not a single snapshot", planFlags[asked])
 	}
-	r := restore.Request{Incarnation: c.String("restore-incarnation"), To: c.String("restore-to"), Manual: true, Margin: c.Uint64("bump-revision")}
-	r.From = segment.Reader{Store: store, KeyFile: c.String("decrypt-key-file")}
+	r := restore.Request{Request: branch.Request{Selector: c.String("restore-incarnation"), To: c.String("restore-to"), Manual: true}, Margin: c.Uint64("bump-revision")}
+	r.Stores, r.KeyFile = []branch.Store{{Store: store, Name: location}}, c.String("decrypt-key-file")
 	r.KeepCAs = func(restore.Result) (bool, error) { return c.Bool("keep-cas"), nil }
 	if c.IsSet("restore-to") {
 		r.Time, r.BadTime = session.ParseTime(r.To)
 	}
-	if continuous || r.To != "" || r.Incarnation != "" {
+	if continuous || r.To != "" || r.Selector != "" {
 		r.Margin = cmp.Or(r.Margin, restore.Margin)
 	}
 	plan, err := restore.Choose(c.Context, r)

@@ -1,0 +1,63 @@
+package branch
+
+import (
+	"fmt"
+	"slices"
+)
+
+// A Finding says why a restore would not choose a running cluster's backups by itself.
+type Finding struct {
+	// Conflict is set if another branch competes with the cluster's, and Note if the store only has
+	// backups of something else. Each is a sentence with its remedy.
+	Conflict, Note string
+	// Superseded says that a restore would choose another branch without asking. A new snapshot ends that.
+	Superseded bool
+}
+
+// foreignNote is the Note of a Finding.
+const foreignNote = "the destination also has backups of another cluster or incarnation: retention does not delete them, and unless this cluster was restored from them, a restore must specify which to use"
+
+// Check examines the tree on behalf of the running cluster that writes b.
+func (t *Tree) Check(b *Branch) (f Finding) {
+	heads := t.Heads()
+	f.Superseded = !slices.Contains(heads, b)
+	for _, o := range t.Branches {
+		head := slices.Contains(heads, o)
+		switch {
+		case o == b:
+		case o.replaces(b) && (head || f.Superseded):
+			f.Conflict = t.claimed(b, o)
+			return f
+		case !o.restorable():
+		case head && (b.replaces(o) || !b.Copy && o.sameClusterID(b) && o.began().Before(b.began()) && o.End.Revision > b.First):
+			f.Conflict = t.behind(b, o)
+		default:
+			f.Note = foreignNote
+		}
+	}
+	return f
+}
+
+// claimed describes a branch o that claims to succeed the running cluster's.
+func (t *Tree) claimed(b, o *Branch) string {
+	objects := claimName(b.ID)
+	if o.ID != "" {
+		objects += " and the objects whose names contain " + o.ID
+	}
+	return fmt.Sprintf("another cluster claims to succeed this one (%s), so a restore must ask which of them to use. If it has replaced this cluster, stop this one. "+
+		"If it is only a copy, give it its own --backup-to, and move %s out of %s", t.Describe(o), objects, t.where(o))
+}
+
+// behind describes a branch o with changes that the running cluster lacks.
+func (t *Tree) behind(b, o *Branch) string {
+	why := "from an earlier cluster with the same ID"
+	if b.Cause == Rollback {
+		why = "because its disks were rolled back"
+	} else if b.replaces(o) {
+		why = "from its predecessor"
+	}
+	return fmt.Sprintf("the backups have changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
+		"To get them back and lose this cluster's later changes, restore with --restore-incarnation %s. "+
+		"To keep this cluster's state, move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to to a new place",
+		why, o.ID, t.Describe(o), t.Selector(o))
+}

@@ -1,0 +1,170 @@
+package branch
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/segment"
+)
+
+// Below feature level 7, and until a new cluster has stored its record, the names of the backups and
+// the claims are all that is known about a branch.
+
+// Margin is how far the first revision of a restored or recovered cluster is above the newest one in
+// the backups. It covers the writes that never reached the store.
+const Margin = 1_000_000_000
+
+// idOf returns the ID in a name. Below feature level 5, the cluster ID stands for it.
+func idOf(n backup.Name) string { return cmp.Or(n.Incarnation, fmt.Sprintf("%016x", n.Cluster)) }
+
+var isID = regexp.MustCompile(`^([0-9a-f]{16}){1,2}$`).MatchString
+
+// group sorts the snapshots and segments of all listings into branches.
+func (t *Tree) group() {
+	var all segment.Catalog
+	in := map[backup.Name][]int{}
+	for i, l := range t.listings {
+		for _, s := range l.Snapshots {
+			if in[s.Name] = append(in[s.Name], i); len(in[s.Name]) == 1 {
+				all.Snapshots = append(all.Snapshots, s)
+			}
+		}
+	}
+	parts := map[string][]*Branch{} // by the ID in their names
+	for _, h := range backup.Histories(all.Snapshots) {
+		id := idOf(h.Newest().Name)
+		var b *Branch
+		for _, s := range h {
+			if b == nil || t.rewinds(b, s, in[s.Name]) {
+				b = t.begin(id, s, parts[id])
+				parts[id] = append(parts[id], b)
+			}
+			b.Snapshots, b.End = append(b.Snapshots, s), b.End.reach(Mark{s.Index, s.Revision, s.Time})
+			b.stores = slices.Compact(slices.Sorted(slices.Values(append(b.stores, in[s.Name]...))))
+		}
+	}
+	for i, l := range t.listings {
+		if i > 0 && l.Store.Name == t.listings[0].Store.Name {
+			continue
+		}
+		for _, s := range l.Segments {
+			if parts[s.Incarnation] == nil {
+				parts[s.Incarnation] = []*Branch{t.named(s.Incarnation, i)}
+			}
+			b := partFor(s, i, parts[s.Incarnation])
+			b.Segments, b.End = append(b.Segments, s), b.End.reach(Mark{s.Last, s.Revision, s.To})
+		}
+	}
+	for _, b := range t.Branches {
+		b.Sort()
+		if b.Segments = slices.Compact(b.Segments); len(b.Snapshots) == 0 {
+			b.First = b.Segments[0].After
+		}
+	}
+}
+
+// begin adds a branch that begins with a snapshot. If earlier ones have the same ID in their names,
+// the cluster was rolled back or created again without a record, and the branch needs an ID of its own.
+func (t *Tree) begin(id string, s backup.Stored, earlier []*Branch) *Branch {
+	b := &Branch{Record: Record{ID: id, First: s.Revision, At: s.Time}}
+	if len(earlier) > 0 {
+		sum := sha256.Sum256([]byte(s.Name.String()))
+		b.ID, b.Cause, b.Parent = fmt.Sprintf("%x", sum[:16]), Rollback, earlier[len(earlier)-1].ID
+	}
+	t.Branches = append(t.Branches, b)
+	return b
+}
+
+// rewinds reports whether a snapshot, which is in some listings, lacks changes that segments of b had
+// before. A leader with a slow clock gives the same picture, so it only counts where the cluster
+// cannot have continued the segments: in another store, or without continuous backup.
+func (t *Tree) rewinds(b *Branch, s backup.Stored, in []int) bool {
+	if s.Index > 0 && slices.ContainsFunc(in, func(i int) bool { return slices.Contains(b.stores, i) }) {
+		return false
+	}
+	return slices.ContainsFunc(b.stores, func(i int) bool {
+		return slices.ContainsFunc(t.listings[i].Segments, func(g segment.Stored) bool {
+			ahead := g.Revision > s.Revision || s.Index > 0 && g.Last > s.Index
+			return ahead && g.Incarnation == s.Incarnation && g.To.Before(s.Time) && !g.To.Before(b.At)
+		})
+	})
+}
+
+// partFor returns the branch of a segment, among those with its ID in their names: the last one that
+// had begun in its store.
+func partFor(s segment.Stored, listing int, parts []*Branch) *Branch {
+	var found *Branch
+	for _, b := range parts {
+		if slices.Contains(b.stores, listing) && (found == nil || !b.At.After(s.To)) {
+			found = b
+		}
+	}
+	return cmp.Or(found, parts[len(parts)-1])
+}
+
+// inferRestores accounts for the claims that no record explains, and for damaged objects.
+func (t *Tree) inferRestores() {
+	recorded := t.filter(func(b *Branch) bool { return b.Cause != "" })
+	for i, l := range t.listings {
+		for _, c := range l.Claims {
+			explained := slices.ContainsFunc(recorded, func(b *Branch) bool {
+				_, ok := b.Supersedes[c.Predecessor]
+				return ok && b.First >= c.Revision
+			})
+			if !explained {
+				t.claimant(c, i, recorded).claims(c)
+			}
+		}
+	}
+	for i, l := range t.listings {
+		for _, name := range l.Damaged {
+			var b *Branch
+			where := name + " in " + l.Store.Name
+			if rest, ok := strings.CutPrefix(name, recordPrefix); ok {
+				id, _, _ := strings.Cut(rest, "-")
+				b = t.named(id, i)
+			} else if t.find(func(b *Branch) bool { return b.damaged == where }) == nil {
+				b = t.named("", i)
+				b.Parent = strings.TrimSuffix(strings.TrimPrefix(name, claimPrefix), claimSuffix)
+			}
+			if b != nil && !slices.Contains(recorded, b) {
+				b.damaged = where
+			}
+		}
+	}
+}
+
+// claimant returns the branch that a claim announced: among those without a record, the one that
+// begins closest above its revision.
+func (t *Tree) claimant(c Claim, listing int, recorded []*Branch) *Branch {
+	candidates := t.filter(func(b *Branch) bool {
+		return !slices.Contains(recorded, b) && b.ID != c.Predecessor && (b.ID != "" && b.First >= c.Revision || b.First == c.Revision)
+	})
+	if len(candidates) > 0 {
+		return slices.MinFunc(candidates, func(a, b *Branch) int { return cmp.Compare(a.First, b.First) })
+	}
+	b := t.named("", listing)
+	b.First = c.Revision
+	return b
+}
+
+// claims makes b the successor that a claim announced. A claim does not say how far the parent had
+// come, so its time decides whether the parent has kept running.
+func (b *Branch) claims(c Claim) {
+	if b.Cause == "" || c.At.After(b.At) {
+		b.Cause, b.Parent, b.At = Restore, c.Predecessor, c.At
+	}
+	b.supersede(c.Predecessor, Mark{math.MaxUint64, math.MaxInt64, c.At})
+}
+
+// continuesRevisions reports whether the revisions of b, which has no record, suggest that it was
+// recovered or restored from o.
+func (b *Branch) continuesRevisions(o *Branch) bool {
+	return b.Cause == "" && b.At.After(o.End.Time) && b.First >= o.End.Revision+Margin/2
+}

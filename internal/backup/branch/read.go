@@ -1,0 +1,142 @@
+package branch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/segment"
+)
+
+// A Store is a location of backups.
+type Store struct {
+	segment.Store
+	// Name is the directory or the URL. It has no secrets.
+	Name string
+	// Own says that every host has such a store for itself.
+	Own bool
+}
+
+// StoreOf returns the store that was opened for a location.
+func StoreOf(s backup.Store, location string) (Store, error) {
+	objects, err := segment.StoreOf(s)
+	if dir := backup.Directory(s); dir != "" {
+		location = dir
+	}
+	return Store{Store: objects, Name: location}, err
+}
+
+// A Listing is the content of one store.
+type Listing struct {
+	Store Store
+	segment.Catalog
+	Records []Record
+	Claims  []Claim
+	// Damaged has the names of the records and claims that cannot be understood.
+	Damaged []string
+}
+
+// Read lists the stores, and returns their tree. The first store is the source of a restore.
+func Read(ctx context.Context, stores ...Store) (*Tree, error) {
+	listings := make([]Listing, len(stores))
+	var parents []string
+	for i, s := range stores {
+		l := &listings[i]
+		var err error
+		if l.Store = s; i > 0 && s.Name == stores[0].Name {
+			l.Catalog = listings[0].Catalog
+		} else if l.Catalog, err = segment.List(ctx, s); err != nil {
+			return nil, fmt.Errorf("list %s: %w", s.Name, err)
+		}
+		parents = append(parents, l.parents()...)
+	}
+	slices.Sort(parents)
+	for i := range listings {
+		if err := listings[i].load(ctx, slices.Compact(slices.Clone(parents)), map[string]Record{}); err != nil {
+			return nil, err
+		}
+	}
+	return New(listings...), nil
+}
+
+// parents returns the IDs for which a claim is listed, or may be hidden by a stale listing.
+func (l *Listing) parents() (ids []string) {
+	for _, h := range backup.Histories(l.Snapshots) {
+		ids = append(ids, idOf(h.Newest().Name))
+	}
+	for _, name := range l.Others {
+		if name, ok := strings.CutSuffix(name, claimSuffix); ok && isID(strings.TrimPrefix(name, claimPrefix)) {
+			ids = append(ids, strings.TrimPrefix(name, claimPrefix))
+		}
+	}
+	return ids
+}
+
+// load reads the listed records, except those in known, and the claims on some parents.
+func (l *Listing) load(ctx context.Context, parents []string, known map[string]Record) error {
+	var failed error
+	found := func(name string, err error) bool {
+		if errors.Is(err, errDamaged) {
+			l.Damaged = append(l.Damaged, name)
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			failed = fmt.Errorf("read %s in %s: %w", name, l.Store.Name, err)
+		}
+		return err == nil
+	}
+	for _, name := range l.Others {
+		if !strings.HasPrefix(name, recordPrefix) || !strings.HasSuffix(name, ".json") || failed != nil {
+			continue
+		}
+		if r, ok := known[name]; ok {
+			l.Records = append(l.Records, r)
+		} else if r, err := readRecord(ctx, l.Store, name); found(name, err) {
+			l.Records, known[name] = append(l.Records, r), r
+		}
+	}
+	for i := 0; i < len(parents) && failed == nil; i++ {
+		if c, err := readClaim(ctx, l.Store, parents[i]); found(claimName(parents[i]), err) {
+			l.Claims = append(l.Claims, c)
+		}
+	}
+	return failed
+}
+
+// Objects returns a store for reading the objects of all stores of the tree. It is for one goroutine.
+func (t *Tree) Objects() segment.Store {
+	u := &union{Store: t.listings[0].Store}
+	for _, l := range t.listings[1:] {
+		if l.Store.Name != t.listings[0].Store.Name {
+			u.others = append(u.others, l.Store)
+		}
+	}
+	return u
+}
+
+// union reads from several stores. Its listing is not in order.
+type union struct {
+	Store
+	others []Store
+}
+
+func (u *union) ListFrom(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
+	err := u.Store.ListFrom(ctx, prefix, after, each)
+	for _, s := range u.others {
+		err = errors.Join(err, s.ListFrom(ctx, prefix, after, each))
+	}
+	return err
+}
+
+// OpenObject first tries the store that had the previous object.
+func (u *union) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
+	body, err := u.Store.OpenObject(ctx, name)
+	for i := 0; i < len(u.others) && errors.Is(err, fs.ErrNotExist); i++ {
+		u.Store, u.others[i] = u.others[i], u.Store
+		body, err = u.Store.OpenObject(ctx, name)
+	}
+	return body, err
+}

@@ -1,0 +1,308 @@
+package branch
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/segment"
+)
+
+// State is what a member knows about its own branch.
+type State struct {
+	// ID is that of the branch, empty while the cluster has no incarnation ID.
+	ID string
+	// Record is the text of its record, empty if it has none. CanRecord says whether the feature level allows one.
+	Record    string
+	CanRecord bool
+	// Index and Revision are those of the last applied entry.
+	Index    uint64
+	Revision int64
+}
+
+// Member is the Tracker's own member.
+type Member interface {
+	// Leads reports whether this member is the leader. The channel is closed when that may have changed.
+	Leads() (bool, <-chan struct{})
+	// Sync returns when the member has applied all entries that were committed before the call.
+	Sync(context.Context) error
+	State() State
+	// Start commits a record, unless the cluster's record has changed since the given state.
+	Start(ctx context.Context, r Record, since State) error
+}
+
+// TrackerOptions configure a Tracker.
+type TrackerOptions struct {
+	Store       Store
+	Member      Member
+	Cluster, ID uint64 // of this member
+	// Origin is the record that a restore or a recovery has left on this host, or nil.
+	Origin *Record
+	// Resumed returns nil once continuous backup has checked the last segment in the store. It is nil
+	// without continuous backup.
+	Resumed func(context.Context) error
+	Now     func() time.Time
+	Log     zerolog.Logger
+}
+
+// A Tracker keeps the snapshots of a running cluster in their branch. It stores the cluster's record,
+// starts a new branch after a rollback, and notices competing branches. The Keeper of package backup
+// calls it every minute, so it needs only a few requests, whatever the size of the store.
+type Tracker struct {
+	o TrackerOptions
+
+	// floor is a state that no backup of the branch can exceed, nil if none was taken since the last
+	// examination. It is valid until leaderChanged is closed, and certain only if synced.
+	floor         *State
+	synced        bool
+	leaderChanged <-chan struct{}
+	// endChecked says that the segments of an earlier continuous backup were compared with the floor.
+	endChecked bool
+
+	// These objects do not change, or not in a way that matters here.
+	records   map[string]Record
+	claims    map[string][]Claim          // on other branches
+	parentEnd map[string][]segment.Stored // by the parent's ID
+
+	foreign            bool
+	foreignAt, aliveAt time.Time
+}
+
+// NewTracker returns a Tracker. Only Fork may be called concurrently.
+func NewTracker(o TrackerOptions) *Tracker {
+	return &Tracker{o: o, records: map[string]Record{}, claims: map[string][]Claim{}, parentEnd: map[string][]segment.Stored{}}
+}
+
+// syncTimeout bounds the wait for a leader. A member with its own store takes backups even without one.
+const syncTimeout = 2 * time.Second
+
+// Snapshots lists the snapshots with this cluster's ID.
+func (t *Tracker) Snapshots(ctx context.Context) ([]backup.Stored, error) {
+	if t.floor == nil || !t.synced || t.deposed() {
+		// It is taken before the store responds, because clients may write beyond the end of the backups meanwhile.
+		_, t.leaderChanged = t.o.Member.Leads()
+		brief, cancel := context.WithTimeout(ctx, syncTimeout)
+		defer cancel()
+		t.synced = t.o.Member.Sync(brief) == nil
+		t.floor = new(t.o.Member.State())
+	}
+	return segment.ListSnapshots(ctx, t.o.Store, t.o.Cluster, t.o.Now())
+}
+
+// deposed reports whether another member may have stored backups since the floor was taken.
+func (t *Tracker) deposed() bool {
+	select {
+	case <-t.leaderChanged:
+		return !t.o.Store.Own
+	default:
+		return false
+	}
+}
+
+// aliveEvery is the least time between two snapshots that only show that the cluster is alive.
+const aliveEvery = 10 * time.Minute
+
+// Examine is called with the result of Snapshots, before this member stores one. last is the newest
+// snapshot that the cluster has verified. After an error, no snapshot may be stored. due asks for one now.
+func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last backup.Name) (conflict, note string, due bool, err error) {
+	if s := t.o.Member.State(); s.Record == "" && s.CanRecord && t.o.Origin != nil {
+		r := *t.o.Origin
+		r.ID = s.ID
+		if err := t.o.Member.Start(ctx, r, s); err != nil {
+			return "", "", false, fmt.Errorf("record the origin of this cluster: %w", err)
+		}
+	}
+	if err := t.checkRollback(ctx, snapshots); err != nil {
+		return "", "", false, err
+	}
+	s := t.o.Member.State()
+	tree, err := t.read(ctx, s, snapshots)
+	if err != nil {
+		return "", "", false, err
+	}
+	b := tree.Containing(last)
+	if b == nil || last.Incarnation != "" && last.Incarnation != s.ID {
+		b = tree.Find(s.ID)
+	}
+	var f Finding
+	if b != nil {
+		f = tree.Check(b)
+	}
+	if t.hasForeign(ctx) {
+		f.Note = foreignNote
+	}
+	if due = f.Superseded && (t.aliveAt.IsZero() || time.Since(t.aliveAt) > aliveEvery); due {
+		t.aliveAt = time.Now()
+	}
+	return f.Conflict, f.Note, due, nil
+}
+
+// checkRollback starts a new branch if the store has a state of this one that the cluster never had.
+func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) error {
+	floor := *t.floor
+	beyond := func(id string, member, index uint64, revision int64) bool {
+		return id == floor.ID && (!t.o.Store.Own || member == t.o.ID) && (index > floor.Index || revision > floor.Revision)
+	}
+	found := slices.ContainsFunc(snapshots, func(s backup.Stored) bool { return beyond(s.Incarnation, s.Member, s.Index, s.Revision) })
+	if t.o.Resumed != nil {
+		if err := t.o.Resumed(ctx); err != nil {
+			return err
+		}
+	} else if !t.endChecked && floor.CanRecord {
+		end, err := segment.Series{Cluster: t.o.Cluster, ID: floor.ID}.Tail(ctx, t.o.Store, floor.Index)
+		if err != nil {
+			return fmt.Errorf("list the backups: %w", err)
+		}
+		found = found || slices.ContainsFunc(end, func(s segment.Stored) bool { return beyond(s.Incarnation, s.Member, s.Last, s.Revision) })
+	}
+	// Without a record, the lower revision of the next snapshot separates the branches.
+	if found && floor.CanRecord {
+		if !t.synced || t.o.Member.Sync(ctx) != nil || t.deposed() {
+			return errors.New("cannot compare the backups with the cluster, because it has no leader or has just elected one")
+		}
+		if err := t.Fork(ctx, floor.ID); err != nil {
+			return err
+		}
+	}
+	t.floor, t.endChecked = nil, floor.CanRecord
+	return nil
+}
+
+// ErrRolledBack means that the cluster was rolled back, and cannot start a new branch.
+var ErrRolledBack = errors.New(`the backups have changes that this cluster lacks, so its disks were rolled back: restore from them, ` +
+	`or resume backups with "conclave upgrade finish" or a new --backup-to`)
+
+// Fork starts a new branch, because the one with the given ID has changes that the cluster lacks.
+// Error: ErrRolledBack.
+func (t *Tracker) Fork(ctx context.Context, id string) error {
+	s := t.o.Member.State()
+	switch {
+	case s.ID != id:
+		return nil
+	case !s.CanRecord:
+		return ErrRolledBack
+	}
+	parent := ParseRecord(s.Record)
+	parent.ID = id
+	r := parent.Child(Rollback, t.o.Cluster, Mark{s.Index, s.Revision, t.o.Now().UTC().Truncate(time.Second)}, s.Revision)
+	var random [16]byte
+	rand.Read(random[:]) // never fails
+	r.ID = hex.EncodeToString(random[:])
+	if err := t.o.Member.Start(ctx, r, s); err != nil {
+		return fmt.Errorf("start a new branch of backups after a rollback: %w", err)
+	}
+	if err := t.o.Member.Sync(ctx); err != nil || t.o.Member.State().ID == id {
+		return errors.Join(errors.New("cannot start a new branch of backups after a rollback"), err)
+	}
+	t.o.Log.Error().Str("parent", id).Str("branch", t.o.Member.State().ID).Int64("revision", s.Revision).
+		Msg("the backups have changes that this cluster lacks, so its disks were rolled back; keeping them, and starting a new branch of backups")
+	return nil
+}
+
+// read returns the part of the tree that concerns this cluster: all records, the snapshots with its
+// own cluster ID and its parent's, and its parent's last segments. It stores the cluster's record if
+// that is missing or damaged.
+func (t *Tracker) read(ctx context.Context, s State, snapshots []backup.Stored) (*Tree, error) {
+	l, own := Listing{Store: t.o.Store}, ParseRecord(s.Record)
+	var err error
+	if l.Catalog, err = segment.ListNamed(ctx, l.Store, recordPrefix); err != nil {
+		return nil, fmt.Errorf("list the backups: %w", err)
+	}
+	l.Snapshots = snapshots
+	if err := t.addParent(ctx, &l, own); err != nil {
+		return nil, fmt.Errorf("list the backups: %w", err)
+	}
+	name := recordName(s.ID, s.Record)
+	delete(t.records, name) // it is read each time, to notice damage
+	if err := t.addRecords(ctx, &l, s.ID); err != nil {
+		return nil, err
+	}
+	if _, stored := t.records[name]; s.Record != "" && !stored {
+		if err := l.Store.PutObject(ctx, name, strings.NewReader(s.Record), int64(len(s.Record))); err != nil {
+			return nil, fmt.Errorf("store %s: %w", name, err)
+		}
+		l.Records = append(l.Records, own)
+	}
+	return New(l), nil
+}
+
+func (t *Tracker) addParent(ctx context.Context, l *Listing, own Record) (err error) {
+	if own.Parent == "" || own.Copy && own.Cause == Restore {
+		return nil
+	}
+	if own.Cluster != t.o.Cluster && own.Cluster != 0 {
+		more, err := segment.ListSnapshots(ctx, l.Store, own.Cluster, t.o.Now())
+		if err != nil {
+			return err
+		}
+		l.Snapshots = slices.Concat(l.Snapshots, more)
+	}
+	i := slices.IndexFunc(l.Snapshots, func(s backup.Stored) bool { return s.Incarnation == own.Parent })
+	if i < 0 {
+		return nil
+	}
+	end, known := t.parentEnd[own.Parent]
+	if !known {
+		if end, err = (segment.Series{Cluster: l.Snapshots[i].Cluster, ID: own.Parent}).Tail(ctx, l.Store, own.Fork.Index); err != nil {
+			return err
+		}
+		t.parentEnd[own.Parent] = end
+	}
+	l.Segments = end
+	return nil
+}
+
+// addRecords reads the listed records, and the claims on all branches that have snapshots.
+func (t *Tracker) addRecords(ctx context.Context, l *Listing, own string) error {
+	if own == "" {
+		own = idOf(backup.Name{Cluster: t.o.Cluster})
+	}
+	if err := l.load(ctx, []string{own}, t.records); err != nil {
+		return err
+	}
+	for _, id := range l.parents() {
+		if _, known := t.claims[id]; !known && id != own {
+			other := Listing{Store: l.Store}
+			if err := other.load(ctx, []string{id}, nil); err != nil {
+				return err
+			}
+			t.claims[id] = other.Claims
+		}
+		l.Claims = append(l.Claims, t.claims[id]...)
+	}
+	return nil
+}
+
+const (
+	foreignEvery   = time.Hour
+	foreignTimeout = 10 * time.Second
+)
+
+// hasForeign reports whether the store has backups with another cluster ID. Names begin with that ID,
+// so it is enough to look at the first backup, and at the first one after this cluster's.
+func (t *Tracker) hasForeign(ctx context.Context) bool {
+	if !t.foreignAt.IsZero() && time.Since(t.foreignAt) < foreignEvery {
+		return t.foreign
+	}
+	ctx, cancel := context.WithTimeout(ctx, foreignTimeout)
+	defer cancel()
+	t.foreign, t.foreignAt = false, time.Now()
+	own := fmt.Sprintf("conclave-%016x-", t.o.Cluster)
+	for _, after := range []string{own + "~", ""} {
+		_ = t.o.Store.ListFrom(ctx, "conclave-", after, func(name string, _ int64) bool { // the result is only a note
+			_, isSnapshot := backup.ParseName(name)
+			_, isSegment := segment.ParseName(name)
+			t.foreign = t.foreign || (isSnapshot || isSegment) && !strings.HasPrefix(name, own)
+			return !isSnapshot && !isSegment
+		})
+	}
+	return t.foreign
+}

@@ -1,0 +1,178 @@
+package branch
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/segment"
+)
+
+// A Branch is a series of backups in which each continues the previous one. A branch without
+// snapshots is known only from a record or a claim.
+type Branch struct {
+	// Record is inferred if the stores have none. ID is empty if they only have a claim.
+	Record
+	segment.Catalog
+	// End is how far the backups reach.
+	End Mark
+
+	// stores has the indexes of the listings with its backups, or else with its record.
+	stores []int
+	// damaged is the name of its record or claim, if that cannot be understood.
+	damaged string
+}
+
+// A Tree has the branches in some stores. They may have several roots.
+type Tree struct {
+	// Branches are ordered by the time of their end.
+	Branches []*Branch
+	listings []Listing
+}
+
+// New returns the tree of some listings.
+func New(listings ...Listing) *Tree {
+	t := &Tree{listings: listings}
+	t.group()
+	for i, l := range listings {
+		for _, r := range l.Records {
+			t.named(r.ID, i).Record = r
+		}
+	}
+	t.inferRestores()
+	// A branch without snapshots stands for backups elsewhere, unless another one came from it.
+	all := slices.Clone(t.Branches)
+	t.Branches = slices.DeleteFunc(t.Branches, func(b *Branch) bool {
+		continued := slices.ContainsFunc(all, func(o *Branch) bool { return b.ID != "" && o.Parent == b.ID && o.Copy == b.Copy })
+		return len(b.Snapshots) == 0 && b.damaged == "" && (b.Cause == "" || continued)
+	})
+	slices.SortStableFunc(t.Branches, func(a, b *Branch) int { return a.End.Time.Compare(b.End.Time) })
+	return t
+}
+
+// Find returns the branch with an ID, or nil.
+func (t *Tree) Find(id string) *Branch {
+	return t.find(func(b *Branch) bool { return b.ID == id && id != "" })
+}
+
+// Containing returns the branch with a snapshot, or nil.
+func (t *Tree) Containing(name backup.Name) *Branch {
+	return t.find(func(b *Branch) bool {
+		return slices.ContainsFunc(b.Snapshots, func(s backup.Stored) bool { return s.Name == name })
+	})
+}
+
+func (t *Tree) find(match func(*Branch) bool) *Branch {
+	if i := slices.IndexFunc(t.Branches, match); i >= 0 {
+		return t.Branches[i]
+	}
+	return nil
+}
+
+func (t *Tree) filter(match func(*Branch) bool) []*Branch {
+	return slices.DeleteFunc(slices.Clone(t.Branches), func(b *Branch) bool { return !match(b) })
+}
+
+// named returns the branch with an ID. If there is none, it adds one that is known from a listing.
+func (t *Tree) named(id string, listing int) *Branch {
+	b := t.Find(id)
+	if b == nil {
+		b = &Branch{Record: Record{ID: id}, stores: []int{listing}}
+		t.Branches = append(t.Branches, b)
+	}
+	return b
+}
+
+// Heads returns the branches that no other one supersedes.
+func (t *Tree) Heads() []*Branch {
+	return t.filter(func(b *Branch) bool { return t.find(b.supersededBy) == nil })
+}
+
+func (b *Branch) supersededBy(o *Branch) bool {
+	end, ok := o.Supersedes[b.ID]
+	return ok && o != b && !b.End.exceeds(end)
+}
+
+// replaces reports whether b was meant to take the place of o, even if o has kept running.
+func (b *Branch) replaces(o *Branch) bool {
+	_, superseded := b.Supersedes[o.ID]
+	return superseded || o.ID != "" && b.Parent == o.ID && (!b.Copy || o.Copy)
+}
+
+// Lineage returns b and those of its ancestors that are in the tree, the oldest last.
+func (t *Tree) Lineage(b *Branch) (line []*Branch) {
+	for ; b != nil && !slices.Contains(line, b); b = t.Find(b.Parent) {
+		line = append(line, b)
+	}
+	return line
+}
+
+// related reports whether two branches may have had the same clients.
+func (t *Tree) related(a, b *Branch) bool {
+	root := func(b *Branch) string {
+		line := t.Lineage(b)
+		return cmp.Or(line[len(line)-1].Parent, line[len(line)-1].ID)
+	}
+	return root(a) == root(b) || a.replaces(b) || b.replaces(a) || a.sameClusterID(b)
+}
+
+func (b *Branch) sameClusterID(o *Branch) bool {
+	return len(b.Snapshots) > 0 && len(o.Snapshots) > 0 && b.Snapshots[0].Cluster == o.Snapshots[0].Cluster
+}
+
+// Selector returns the value of --restore-incarnation that chooses a branch. That is its ID, until
+// another branch replaces it. From then on it has a suffix that changes with each replacement, so
+// that a flag that was left in the configuration chooses nothing.
+func (t *Tree) Selector(b *Branch) string {
+	var firsts []int64
+	for _, o := range t.filter(func(o *Branch) bool { return o.replaces(b) || o.continuesRevisions(b) }) {
+		firsts = append(firsts, o.First)
+	}
+	if len(firsts) == 0 {
+		return b.ID
+	}
+	slices.Sort(firsts)
+	sum := sha256.Sum256(fmt.Append(nil, firsts))
+	return fmt.Sprintf("%s.%x", b.ID, sum[:3])
+}
+
+// Describe says what a branch has, where it is, and where it came from, in one line.
+func (t *Tree) Describe(b *Branch) string {
+	var text string
+	switch {
+	case len(b.Snapshots) > 0:
+		first := b.Snapshots[0]
+		text = fmt.Sprintf("cluster %x, from %s to %s, in %s", first.Cluster, Mark{0, first.Revision, first.Time}, b.End, t.where(b))
+	case b.damaged == "":
+		text = fmt.Sprintf("recorded in %s, which has no snapshot of it", t.where(b))
+	default:
+		text = "an unknown cluster"
+	}
+	if b.Cause != "" && b.damaged == "" {
+		text += fmt.Sprintf("; began with a %s of %s at %s", b.Cause, b.Parent, b.At.UTC().Format(time.RFC3339))
+	}
+	if b.Copy {
+		text += ", as a copy"
+	}
+	if b.damaged != "" {
+		text += fmt.Sprintf("; the object %s is damaged, so delete it once you have checked that no backups are missing", b.damaged)
+	}
+	if o := t.find(func(o *Branch) bool { _, ok := o.Supersedes[b.ID]; return ok }); o != nil && t.find(b.supersededBy) == nil {
+		text += "; has backups that its successor lacks"
+	}
+	return text
+}
+
+func (t *Tree) where(b *Branch) string {
+	var names []string
+	for _, i := range b.stores {
+		names = append(names, t.listings[i].Store.Name)
+	}
+	return strings.Join(slices.Compact(names), " and ")
+}
+
+func (m Mark) String() string { return segment.Point{Revision: m.Revision, Time: m.Time}.String() }

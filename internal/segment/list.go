@@ -1,0 +1,121 @@
+package segment
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/conclave-kv/conclave/backup"
+)
+
+// A store can have hundreds of thousands of segments, and as many delete markers, which a listing
+// must step over. Only List depends on their number. The other functions select by name.
+
+// add adds an object.
+func (c *Catalog) add(text string, size int64) {
+	if name, ok := ParseName(text); ok {
+		c.Segments = append(c.Segments, Stored{name, size})
+	} else if name, ok := backup.ParseName(text); ok && size > 0 {
+		c.Snapshots = append(c.Snapshots, backup.Stored{Name: name, Size: size})
+	} else {
+		c.Others = append(c.Others, text)
+	}
+}
+
+// Sort orders snapshots by time, and segments as the function Sort does.
+func (c Catalog) Sort() {
+	slices.SortFunc(c.Snapshots, func(a, b backup.Stored) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Member, b.Member))
+	})
+	Sort(c.Segments)
+}
+
+// list returns up to limit objects, sorted.
+func list(ctx context.Context, s Store, prefix, after string, limit int) (c Catalog, err error) {
+	err = s.ListFrom(ctx, prefix, after, func(name string, size int64) bool {
+		c.add(name, size)
+		limit--
+		return limit > 0
+	})
+	c.Sort()
+	return c, err
+}
+
+// List lists all of a store.
+func List(ctx context.Context, s Store) (Catalog, error) { return ListNamed(ctx, s, "conclave-") }
+
+// ListNamed lists the objects whose names start with a prefix.
+func ListNamed(ctx context.Context, s Store, prefix string) (Catalog, error) {
+	return list(ctx, s, prefix, "", math.MaxInt)
+}
+
+// ListSnapshots lists the snapshots with a cluster ID, oldest first. After the cluster ID, their
+// names have the year, where those of segments have a random ID.
+func ListSnapshots(ctx context.Context, s Store, cluster uint64, now time.Time) (all []backup.Stored, err error) {
+	for _, century := range slices.Compact([]int{min(now.Year()/100, 20), max(now.Year()/100, 20)}) {
+		prefix := fmt.Sprintf("conclave-%016x-%d", cluster, century)
+		for after, again := "", true; again && err == nil; {
+			again = false
+			err = s.ListFrom(ctx, prefix, after, func(text string, size int64) bool {
+				if name, ok := ParseName(text); ok { // the ID begins like a year
+					after, again = Series{cluster, name.Incarnation}.prefix()+"~", true
+				} else if name, ok := backup.ParseName(text); ok && size > 0 {
+					all = append(all, backup.Stored{Name: name, Size: size})
+				}
+				return !again
+			})
+		}
+	}
+	Catalog{Snapshots: all}.Sort()
+	return all, err
+}
+
+// A Series is the segments of one branch of one cluster.
+type Series struct {
+	Cluster uint64
+	ID      string
+}
+
+func (r Series) prefix() string { return fmt.Sprintf("conclave-%016x-%s-x", r.Cluster, r.ID) }
+
+// From lists the segments that begin at an index or later.
+func (r Series) From(ctx context.Context, s Store, index uint64) (Catalog, error) {
+	return r.from(ctx, s, index, math.MaxInt)
+}
+
+func (r Series) from(ctx context.Context, s Store, index uint64, limit int) (Catalog, error) {
+	return list(ctx, s, r.prefix(), fmt.Sprintf("%s%012d", r.prefix(), index), limit)
+}
+
+// page is how many objects a store returns for one request.
+const page = 1000
+
+// Tail lists the last segments. It searches from an index near their end. That usually takes one
+// request, and at worst a few for each bit of the index.
+func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, error) {
+	// The last segment begins at low or later, and probably not after high.
+	low, high := uint64(0), index
+	for step := uint64(page / 2); ; {
+		from := high - min(step, high-low)
+		c, err := r.from(ctx, s, from, page)
+		n := len(c.Segments)
+		switch {
+		case err != nil, n == 0 && from == low:
+			return nil, err
+		case n == 0:
+			high, step = from, step*8
+		case n+len(c.Others) < page, c.Segments[n-1].First == low:
+			return c.Segments, nil
+		default:
+			if low = c.Segments[n-1].First; low > high {
+				high = 2 * low
+			}
+		}
+		if low > 0 {
+			step = min(step, (high-low+1)/2)
+		}
+	}
+}
