@@ -128,6 +128,14 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 	if err != nil {
 		return "", "", false, err
 	}
+	// The store may have only what came after this branch, if the cluster moved between two rollbacks.
+	forked := tree.find(func(b *Branch) bool { return b.Cause == Rollback && b.Parent == s.ID }) != nil
+	if forked && tree.Find(s.ID) == nil && s.CanRecord {
+		if err := t.Fork(ctx, s.ID); err != nil {
+			return "", "", false, err
+		}
+		return t.Examine(ctx, snapshots, last)
+	}
 	b := tree.Containing(last)
 	if b == nil || last.Incarnation != "" && last.Incarnation != s.ID {
 		b = tree.Find(s.ID)
@@ -147,6 +155,9 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 
 // checkRollback starts a new branch if the store has a state of this one that the cluster never had.
 func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) error {
+	if t.floor == nil {
+		return nil
+	}
 	floor := *t.floor
 	beyond := func(id string, member, index uint64, revision int64) bool {
 		return id == floor.ID && (!t.o.Store.Own || member == t.o.ID) && (index > floor.Index || revision > floor.Revision)

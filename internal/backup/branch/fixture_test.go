@@ -1,0 +1,74 @@
+package branch
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// at returns a time of the fixtures.
+func at(second int) time.Time { return time.Unix(1_700_000_000+int64(second), 0).UTC() }
+
+// memory is a store.
+type memory struct {
+	objects map[string][]byte
+	hidden  []string // listings omit the names that contain one
+	locked  bool
+	down    bool
+}
+
+func newStore(name string) (*memory, Store) {
+	m := &memory{objects: map[string][]byte{}}
+	return m, Store{Store: m, Name: name}
+}
+
+func (m *memory) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
+	if m.down {
+		return io.ErrClosedPipe
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.objects)) {
+		if strings.HasPrefix(name, prefix) && name > after && !slices.ContainsFunc(m.hidden, func(h string) bool { return strings.Contains(name, h) }) && !each(name, 1) {
+			break
+		}
+	}
+	return nil
+}
+
+func (m *memory) PutObject(_ context.Context, name string, from io.ReadSeeker, _ int64) (err error) {
+	if _, exists := m.objects[name]; exists && m.locked {
+		return fs.ErrPermission
+	}
+	m.objects[name], err = io.ReadAll(from)
+	return err
+}
+
+func (m *memory) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
+	data, ok := m.objects[name]
+	if !ok {
+		return nil, fs.ErrNotExist
+	}
+	return io.NopCloser(bytes.NewReader(data)), nil
+}
+
+func (m *memory) DeleteObject(_ context.Context, name string) error {
+	delete(m.objects, name)
+	return nil
+}
+
+// remove deletes the objects whose names contain a text.
+func (m *memory) remove(text string) {
+	maps.DeleteFunc(m.objects, func(name string, _ []byte) bool { return strings.Contains(name, text) })
+}

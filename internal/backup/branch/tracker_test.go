@@ -1,0 +1,116 @@
+package branch
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func wantConflict(t *testing.T, c *cluster, parts ...string) {
+	t.Helper()
+	c.minute()
+	for _, part := range parts {
+		if !strings.Contains(c.finding.Conflict, part) {
+			t.Errorf("%q lacks %q", c.finding.Conflict, part)
+		}
+	}
+	if len(parts) == 0 && c.finding.Conflict != "" {
+		t.Errorf("a conflict: %s", c.finding.Conflict)
+	}
+}
+
+// An idle cluster shows with one snapshot that it is alive. Its advice ends the conflict.
+func TestTracker_claimedWhileIdle(t *testing.T) {
+	w := newWorld(t, true)
+	original := w.found(0)
+	drill := w.restore(0, 0, Request{})
+	wantConflict(t, original, "claims to succeed", claimName(original.ID), drill.ID, "/store0")
+	if _, err := w.read(0, 0).Choose(Request{}); err == nil {
+		t.Error("a restore does not ask")
+	}
+	last := original.last
+	if original.minute(); original.last != last {
+		t.Error("it takes another snapshot")
+	}
+	wantConflict(t, drill, "from its predecessor", "--restore-incarnation "+original.ID+".")
+
+	w.memory[0].remove(drill.ID)
+	w.memory[0].remove(claimName(original.ID))
+	wantConflict(t, original)
+}
+
+func TestTracker_rollback(t *testing.T) {
+	for _, continuous := range []bool{false, true} {
+		w := newWorld(t, continuous)
+		c := w.found(0)
+		saved := c.disks
+		if c.change(false); !continuous {
+			c.snapshot()
+		}
+		back := w.start(saved, 0)
+		wantConflict(t, back, "rolled back", "--restore-incarnation "+c.ID+".")
+		if back.ID == c.ID || back.last.Incarnation != back.ID {
+			t.Errorf("the snapshot %s continues the branch", back.last)
+		}
+		w.memory[0].remove(c.ID)
+		wantConflict(t, back)
+	}
+}
+
+func TestTracker_forkBelowLevel7(t *testing.T) {
+	c := newWorld(t, true).found(0)
+	c.CanRecord = false
+	if err := c.tracker.Fork(t.Context(), c.ID); !errors.Is(err, ErrRolledBack) || c.Record != "" {
+		t.Errorf("%v; record %q", err, c.Record)
+	}
+}
+
+// A recovery continues the backups, unless they have writes that the survivor lacked.
+func TestTracker_recovery(t *testing.T) {
+	for _, behind := range []bool{false, true} {
+		w := newWorld(t, true)
+		c := w.found(0)
+		c.change(false)
+		survivor := c.disks
+		if behind {
+			c.change(true)
+		}
+		next := w.start(w.recovered(survivor), 0)
+		next.minute()
+		choice, err := w.read(0, 0).Choose(Request{})
+		if (err != nil) != behind || (next.finding.Conflict != "") != behind || !behind && choice.Head.ID != next.ID {
+			t.Errorf("survivor behind: %t; %v; %+v", behind, err, next.finding)
+		}
+	}
+}
+
+// A damaged record makes a restore ask, and the running cluster stores it again.
+func TestTracker_repairsItsRecord(t *testing.T) {
+	w := newWorld(t, true)
+	c := w.start(w.recovered(w.found(0).disks), 0)
+	c.minute()
+	name := recordName(c.ID, c.Record)
+	w.memory[0].objects[name][20] ^= 1
+	if _, err := w.read(0, 0).Choose(Request{}); err == nil || !strings.Contains(err.Error(), name+" in /store0 is damaged") {
+		t.Error(err)
+	}
+	c.minute()
+	if _, err := w.read(0, 0).Choose(Request{}); err != nil {
+		t.Error(err)
+	}
+}
+
+// An empty cluster with the same flags competes with its namesake. One with another ID is only noted.
+func TestTracker_unrelatedClusters(t *testing.T) {
+	w := newWorld(t, false)
+	c := w.found(0)
+	c.change(false)
+	c.snapshot()
+	wantConflict(t, w.found(0), "an earlier cluster with the same ID")
+	for _, id := range []uint64{0, 2} {
+		other := w.start(disks{State: State{ID: w.newID(), Revision: 1}, cluster: id}, 0)
+		if wantConflict(t, other); other.finding.Note == "" {
+			t.Errorf("cluster %d has no note", id)
+		}
+	}
+}

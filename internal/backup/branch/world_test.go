@@ -1,0 +1,199 @@
+package branch
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/segment"
+)
+
+// facts is a set of writes and revocations, one bit for each.
+type facts uint64
+
+// disks is what the members of a cluster have on their disks.
+type disks struct {
+	State
+	cluster uint64
+	origin  *Record
+	has     facts
+	// waived are the facts that an operator has chosen to give up on the way to this state.
+	waived facts
+}
+
+// world has clusters with real Trackers, and their stores. It knows the content of each backup.
+type world struct {
+	t          testing.TB
+	stores     [4]Store
+	memory     [4]*memory
+	continuous bool
+	second     int
+	ids        int
+	// all and revocations are the facts so far.
+	all, revocations facts
+	content          map[string]disks // by the name of a snapshot or segment
+}
+
+func newWorld(t testing.TB, continuous bool) *world {
+	w := &world{t: t, continuous: continuous, content: map[string]disks{}}
+	for i := range w.stores {
+		w.memory[i], w.stores[i] = newStore(fmt.Sprint("/store", i))
+	}
+	return w
+}
+
+func (w *world) now() time.Time { w.second += 2; return at(w.second) }
+
+func (w *world) newID() string { w.ids++; return fmt.Sprintf("%032x", w.ids) }
+
+// cluster is a running cluster.
+type cluster struct {
+	*world
+	disks
+	to      int
+	tracker *Tracker
+	last    backup.Name
+	shipped uint64
+	finding Finding
+}
+
+// found starts a new, empty cluster.
+func (w *world) found(to int) *cluster {
+	c := w.start(disks{State: State{ID: w.newID(), CanRecord: true, Index: 3, Revision: 1}, cluster: 1}, to)
+	c.snapshot()
+	return c
+}
+
+// start starts the members on some disks. They have not stored anything yet.
+func (w *world) start(d disks, to int) *cluster {
+	c := &cluster{world: w, disks: d, to: to}
+	c.tracker = NewTracker(TrackerOptions{Store: w.stores[to], Member: c, Cluster: d.cluster, ID: 1, Origin: d.origin, Now: w.now, Log: zerolog.Nop()})
+	return c
+}
+
+func (*cluster) Leads() (bool, <-chan struct{}) { return true, nil }
+func (*cluster) Sync(context.Context) error     { return nil }
+func (c *cluster) State() State                 { return c.disks.State }
+
+func (c *cluster) Start(_ context.Context, r Record, since State) error {
+	if since.Record == c.Record {
+		c.ID, c.Record = r.ID, r.String()
+	}
+	return nil
+}
+
+// examine does what the Keeper does every minute, and reports whether a snapshot is due.
+func (c *cluster) examine() (due bool, err error) {
+	list, err := c.tracker.Snapshots(c.t.Context())
+	if err == nil {
+		c.finding.Conflict, c.finding.Note, due, err = c.tracker.Examine(c.t.Context(), list, c.last)
+	}
+	return due || c.last.Incarnation != c.ID, err
+}
+
+func (c *cluster) minute() {
+	c.tracker.aliveAt, c.tracker.foreignAt = time.Time{}, time.Time{}
+	due, err := c.examine()
+	if must(c.t, err); due {
+		c.snapshot()
+	}
+}
+
+func (c *cluster) snapshot() {
+	_, err := c.examine()
+	must(c.t, err)
+	c.last = backup.Name{Cluster: c.cluster, Member: 1, Time: c.now(), Revision: c.Revision, Incarnation: c.ID}
+	if c.shipped = c.Index; c.continuous {
+		c.last.Index = c.Index
+	}
+	c.store(c.last.String())
+	_, err = c.examine()
+	must(c.t, err)
+}
+
+func (c *cluster) store(name string) {
+	c.memory[c.to].objects[name], c.content[name] = nil, c.disks
+}
+
+// change commits a write or a revocation, which raises no revision, and ships it.
+func (c *cluster) change(revocation bool) {
+	fact, after := c.all+1, c.Revision
+	c.all, c.has = c.all|fact, c.has|fact
+	if c.Index++; revocation {
+		c.revocations |= fact
+	} else {
+		c.Revision++
+	}
+	if now := c.now(); c.continuous && c.shipped > 0 {
+		c.store(segment.Name{Cluster: c.cluster, Incarnation: c.ID, First: c.shipped + 1, Last: c.Index, After: after, Revision: c.Revision, From: now, To: now, Member: 1}.String())
+		c.shipped = c.Index
+	}
+}
+
+// recovered returns the disks after conclave recover on a survivor with d.
+func (w *world) recovered(d disks) disks {
+	parent := ParseRecord(d.Record)
+	parent.ID = d.ID
+	first := d.Revision + Margin
+	d.origin = new(parent.Child(Recovery, d.cluster, Mark{d.Index, d.Revision, w.now()}, first))
+	d.State, d.cluster = State{ID: w.newID(), CanRecord: true, Index: 3, Revision: first}, uint64(w.ids+100)
+	return d
+}
+
+func (w *world) read(from, to int) *Tree {
+	tree, err := Read(w.t.Context(), w.stores[from], w.stores[to])
+	must(w.t, err)
+	return tree
+}
+
+// state returns the newest state of a window that is not after a time, which may be zero.
+func (w *world) state(window segment.Window, target time.Time) (d disks, p segment.Point) {
+	consider := func(name string, q segment.Point) {
+		if !q.Time.Before(p.Time) && (target.IsZero() || !q.Time.After(target)) {
+			d, p = w.content[name], q
+		}
+	}
+	for _, b := range window.Bases {
+		consider(b.Name.String(), segment.Point{Index: b.Index, Revision: b.Revision, Time: b.Time})
+	}
+	for _, s := range window.Segments {
+		consider(s.Name.String(), segment.Point{Index: s.Last, Revision: s.Revision, Time: s.To})
+	}
+	return d, p
+}
+
+// restored returns the disks after a restore, and its claim.
+func (w *world) restored(tree *Tree, r Request) (disks, Claim, error) {
+	c, err := tree.Choose(r)
+	if err != nil {
+		return disks{}, Claim{}, err
+	}
+	source, window, err := c.Window(segment.Target{Time: r.Time})
+	if err != nil {
+		return disks{}, Claim{}, err
+	}
+	d, fork := w.state(window, r.Time)
+	windows := c.Head.Windows()
+	newest, _ := w.state(windows[len(windows)-1], time.Time{})
+	d.has, d.waived = d.has&^w.revocations|newest.has&w.revocations, newest.waived|newest.has&^d.has&^w.revocations
+	first := c.Newest + Margin
+	d.origin = new(c.Record(source, fork, first, w.now()))
+	d.State = State{ID: w.newID(), CanRecord: true, Index: 3, Revision: first}
+	return d, Claim{Predecessor: source.ID, Revision: first, To: r.To, At: d.origin.At}, nil
+}
+
+// restore restores the newest state, and runs it until it has stored a snapshot.
+func (w *world) restore(from, to int, r Request) *cluster {
+	w.t.Helper()
+	d, claim, err := w.restored(w.read(from, to), r)
+	if must(w.t, err); !r.Copy {
+		must(w.t, claim.Put(w.t.Context(), w.stores[to]))
+	}
+	c := w.start(d, to)
+	c.snapshot()
+	return c
+}
