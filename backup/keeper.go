@@ -234,7 +234,9 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 		return pause
 	}
 	begun := time.Now()
+	stop := k.keepConfirming(ctx)
 	stored, err := k.backUp(ctx)
+	stop()
 	if stored {
 		k.update(func(s *Stats) { s.Took = time.Since(begun) })
 	}

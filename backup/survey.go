@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 // listing is the content of the store.
@@ -80,6 +83,23 @@ func (k *Keeper) survey(ctx context.Context) (listing, error) {
 		}
 	})
 	return l, nil
+}
+
+// keepConfirming looks for the newest backup every minute until stop is called, because taking the
+// next one may last much longer.
+func (k *Keeper) keepConfirming(ctx context.Context) (stop func()) {
+	store, ok := k.o.Store.(lister)
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ok && wait.For(ctx, recheckEvery) {
+			_ = store.ListFrom(ctx, k.Stats().Last.Name.String(), "", func(string, int64) bool { // the backup reports a failure
+				k.update(func(s *Stats) { s.Confirmed = time.Now() })
+				return false
+			})
+		}
+	})
+	return func() { cancel(); running.Wait() }
 }
 
 // forget stops counting a backup that is missing from the store.

@@ -45,7 +45,7 @@ func (p Plan) Build(ctx context.Context, path string) (r Result, err error) {
 		return r, p.explain(err)
 	}
 	var lost string
-	if err = c.Finish(ctx, p.target(), p.Windows); err == nil {
+	if err = c.Finish(ctx, p.target(), p.Source.Windows()); err == nil {
 		lost = fsm.NameValues(c.lostInRestore(p.Margin == 0))
 	}
 	if err := errors.Join(err, c.Close()); err != nil {

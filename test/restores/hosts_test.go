@@ -29,7 +29,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// site is three hosts with continuous backup to a shared directory.
+// site is some hosts with continuous backup to a shared directory.
 type site struct {
 	*testcluster.Cluster
 	t     *testing.T
@@ -52,14 +52,16 @@ func (s *site) logged() string {
 	return s.log.String()
 }
 
-func startSite(t *testing.T, secure bool) *site {
+func startSite(t *testing.T, secure bool) *site { return startSiteOf(t, 3, secure) }
+
+func startSiteOf(t *testing.T, size int, secure bool) *site {
 	s := &site{t: t, store: "file://" + t.TempDir() + "?shared=true", flags: func(*daemon.Config) {}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(s.logged())
 		}
 	})
-	s.Cluster = testcluster.Start(t, 3, testcluster.Options{Secure: secure, Log: s, Configure: func(_ int, cfg *daemon.Config) {
+	s.Cluster = testcluster.Start(t, size, testcluster.Options{Secure: secure, Log: s, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.BackupTo, cfg.BackupContinuous, cfg.BackupMaxLoss = s.store, true, time.Second
 		s.flags(cfg)
 	}})
@@ -99,7 +101,7 @@ func (s *site) awaitBackup(revision int64) (incarnation string) {
 	from, err := config.RestoreSource(cfg)
 	must(s.t, err)
 	testwait.Until(s.t, "the backup", func() bool {
-		plan, err := restore.Choose(s.t.Context(), restore.Request{Stores: []branch.Store{{Store: from}}})
+		plan, err := restore.Choose(s.t.Context(), restore.Request{Stores: []branch.Store{from}})
 		incarnation = plan.Choice.Selector
 		return err == nil && plan.Window.Last.Index > 0 && plan.Window.Last.Revision >= revision
 	})

@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+// watched is a branched member.
+type watched struct {
+	alone
+	store Store
+
+	mu       sync.Mutex
+	id       string
+	due      bool
+	refusal  error
+	saveTime time.Duration
+}
+
+func (w *watched) do(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+func (w *watched) Snapshots(ctx context.Context) ([]Stored, error) { return w.store.List(ctx) }
+
+func (w *watched) Examine(context.Context, []Stored, Name) (_, _ string, due bool, err error) {
+	w.do(func() { due, w.due, err = w.due, false, w.refusal })
+	return "", "", due, err
+}
+
+func (w *watched) Save(ctx context.Context, path string) (int64, error) {
+	var d time.Duration
+	w.do(func() { d = w.saveTime })
+	time.Sleep(d)
+	return w.alone.Save(ctx, path)
+}
+
+// Between two backups, the Keeper looks at the store every minute, and takes a backup if it has to.
+func TestKeeper_watches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := directory{path: t.TempDir()}
+		m := &watched{alone: alone{simMember: simMember{sim: &simulation{begun: time.Now()}}}, store: store, id: "0123456789abcdef0123456789abcdef"}
+		k := New(Options{
+			Store: store, Member: m, Every: 24 * time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
+			Incarnation: func() (id string) { m.do(func() { id = m.id }); return id },
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() { k.Run(ctx) })
+		after := func(what string, change func(), wantNew bool) {
+			t.Helper()
+			last := k.Stats().Last.Name
+			m.do(change)
+			time.Sleep(10 * time.Minute)
+			if s := k.Stats(); (s.Last.Name != last) != wantNew || time.Since(s.Confirmed) > recheckEvery {
+				t.Errorf("after %s: %+v", what, s)
+			}
+		}
+		after("the start", func() {}, true)
+		after("nothing", func() {}, false)
+		after("a claim", func() { m.due = true }, true)
+		after("a new branch", func() { m.id = "f" + m.id[1:] }, true)
+		after("a deletion", func() { os.Remove(filepath.Join(store.path, k.Stats().Last.Name.String())) }, true)
+		after("a refusal", func() { m.due, m.refusal = true, errSim }, false)
+		after("the start of a long snapshot", func() { m.due, m.refusal, m.saveTime = true, nil, 15*time.Minute }, false)
+		after("its end", func() {}, true)
+	})
+}

@@ -1,0 +1,96 @@
+package restores_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testwait"
+)
+
+// A time from before a restore is in the parent's backups. A revocation by the successor stays in effect.
+func TestRestoreFrom_timeInParent(t *testing.T) {
+	t.Parallel()
+	s := startSiteOf(t, 1, true)
+	m := s.Members
+	root := s.client(m[0], "root")
+	s.awaitBackup(s.put(root, "a"))
+	alice := s.client(m[0], "alice")
+	target := time.Now().Truncate(time.Second).Add(time.Second)
+	testwait.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
+	s.awaitBackup(s.put(alice, "b"))
+
+	s.destroy(m...)
+	s.flags = func(c *daemon.Config) { c.RestoreFrom = s.store }
+	start(m...)
+	s.put(root, "c")
+	_, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(t.Context(), &conclavepb.RevokeRequest{User: "alice"})
+	must(t, err)
+	seen := s.put(root, "d")
+	s.awaitBackup(seen)
+
+	s.destroy(m...)
+	s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreTo = s.store, target.Format(time.RFC3339) }
+	start(m...)
+	s.wantKeys(root, "a", seen)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if _, err := alice.Get(ctx, "a"); err == nil {
+		t.Error("the revoked certificate works again")
+	}
+}
+
+// After a rollback both histories can be restored, and the flag that chose one chooses nothing later.
+func TestRestoreFrom_rollback(t *testing.T) {
+	t.Parallel()
+	s := startSiteOf(t, 1, false)
+	m, saved := s.Members[0], filepath.Join(t.TempDir(), "saved")
+	c := s.client(m, "")
+	parent := s.awaitBackup(s.put(c, "a"))
+	m.Stop()
+	must(t, os.CopyFS(saved, os.DirFS(m.Dir)))
+	start(m)
+	s.awaitBackup(s.put(c, "b"))
+	s.destroy(m)
+	must(t, os.Rename(saved, m.Dir))
+	start(m)
+	s.put(c, "x")
+	seen := s.put(c, "y")
+
+	var ambiguous *branch.AmbiguousError
+	s.flags = func(c *daemon.Config) { c.RestoreFrom = s.store }
+	preview := func(selector string) (string, error) {
+		cfg := m.Config()
+		cfg.RestoreIncarnation = selector
+		facts, _, err := daemon.PreviewRestore(t.Context(), cfg)
+		return strings.Join(facts, "\n"), err
+	}
+	testwait.NoError(t, time.Minute, "both branches", func() error {
+		if _, err := preview(""); !errors.As(err, &ambiguous) || len(ambiguous.Selectors) != 2 {
+			return fmt.Errorf("no choice between two: %w", err)
+		}
+		for _, selector := range ambiguous.Selectors {
+			if facts, err := preview(selector); err != nil || !strings.HasPrefix(selector, parent) && !strings.Contains(facts, fmt.Sprintf("(revision %d), starting", seen)) {
+				return fmt.Errorf("%s: %w", facts, err)
+			}
+		}
+		return nil
+	})
+	s.destroy(m)
+	old := ambiguous.Selectors[slices.IndexFunc(ambiguous.Selectors, func(id string) bool { return strings.HasPrefix(id, parent) })]
+	s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = s.store, old }
+	start(m)
+	s.wantKeys(c, "ab", seen)
+	s.awaitBackup(s.put(c, "c"))
+	s.destroy(m)
+	s.wantRefusal("out of date", m)
+}
