@@ -16,7 +16,8 @@
 // New builds the tree from listings (tree.go), and infers what versions up to 0.3.0 did not record
 // (infer.go). Choose decides what a restore uses (choose.go), and Check whether that would be a running
 // cluster's branch (check.go). These are pure functions. Read lists the stores (read.go). A Tracker
-// keeps a running cluster's branch and its record up to date (tracker.go).
+// keeps a running cluster's branch and its record up to date (tracker.go), and starts a new branch
+// after a rollback (rollback.go).
 //
 // The package must not know what a backup contains. It owns no goroutine.
 package branch

@@ -2,9 +2,6 @@ package branch
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,11 +56,8 @@ type TrackerOptions struct {
 type Tracker struct {
 	o TrackerOptions
 
-	// floor is a state that no backup of the branch can exceed, nil if none was taken since the last
-	// examination. It is valid until leaderChanged is closed, and certain only if synced.
-	floor         *State
-	synced        bool
-	leaderChanged <-chan struct{}
+	// floor is nil if none was taken since the last examination.
+	floor *floor
 	// endChecked says that the segments of an earlier continuous backup were compared with the floor.
 	endChecked bool
 
@@ -81,30 +75,10 @@ func NewTracker(o TrackerOptions) *Tracker {
 	return &Tracker{o: o, records: map[string]Record{}, claims: map[string][]Claim{}, parentEnd: map[string][]segment.Stored{}}
 }
 
-// syncTimeout bounds the wait for a leader. A member with its own store takes backups even without one.
-const syncTimeout = 2 * time.Second
-
 // Snapshots lists the snapshots with this cluster's ID.
 func (t *Tracker) Snapshots(ctx context.Context) ([]backup.Stored, error) {
-	if t.floor == nil || !t.synced || t.deposed() {
-		// It is taken before the store responds, because clients may write beyond the end of the backups meanwhile.
-		_, t.leaderChanged = t.o.Member.Leads()
-		brief, cancel := context.WithTimeout(ctx, syncTimeout)
-		defer cancel()
-		t.synced = t.o.Member.Sync(brief) == nil
-		t.floor = new(t.o.Member.State())
-	}
+	t.takeFloor(ctx)
 	return segment.ListSnapshots(ctx, t.o.Store, t.o.Cluster, t.o.Now())
-}
-
-// deposed reports whether another member may have stored backups since the floor was taken.
-func (t *Tracker) deposed() bool {
-	select {
-	case <-t.leaderChanged:
-		return !t.o.Store.Own
-	default:
-		return false
-	}
 }
 
 // aliveEvery is the least time between two snapshots that only show that the cluster is alive.
@@ -125,8 +99,8 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 	}
 	s := t.o.Member.State()
 	tree, err := t.read(ctx, s, snapshots)
-	if err != nil {
-		return "", "", false, err
+	if err != nil { // a snapshot is still better than none
+		return "cannot tell whether a restore would choose this cluster's backups: " + err.Error(), "", false, ctx.Err()
 	}
 	// The store may have only what came after this branch, if the cluster moved between two rollbacks.
 	forked := tree.find(func(b *Branch) bool { return b.Cause == Rollback && b.Parent == s.ID }) != nil
@@ -151,71 +125,6 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 		t.aliveAt = time.Now()
 	}
 	return f.Conflict, f.Note, due, nil
-}
-
-// checkRollback starts a new branch if the store has a state of this one that the cluster never had.
-func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) error {
-	if t.floor == nil {
-		return nil
-	}
-	floor := *t.floor
-	beyond := func(id string, member, index uint64, revision int64) bool {
-		return id == floor.ID && (!t.o.Store.Own || member == t.o.ID) && (index > floor.Index || revision > floor.Revision)
-	}
-	found := slices.ContainsFunc(snapshots, func(s backup.Stored) bool { return beyond(s.Incarnation, s.Member, s.Index, s.Revision) })
-	if t.o.Resumed != nil {
-		if err := t.o.Resumed(ctx); err != nil {
-			return err
-		}
-	} else if !t.endChecked && floor.CanRecord {
-		end, err := segment.Series{Cluster: t.o.Cluster, ID: floor.ID}.Tail(ctx, t.o.Store, floor.Index)
-		if err != nil {
-			return fmt.Errorf("list the backups: %w", err)
-		}
-		found = found || slices.ContainsFunc(end, func(s segment.Stored) bool { return beyond(s.Incarnation, s.Member, s.Last, s.Revision) })
-	}
-	// Without a record, the lower revision of the next snapshot separates the branches.
-	if found && floor.CanRecord {
-		if !t.synced || t.o.Member.Sync(ctx) != nil || t.deposed() {
-			return errors.New("cannot compare the backups with the cluster, because it has no leader or has just elected one")
-		}
-		if err := t.Fork(ctx, floor.ID); err != nil {
-			return err
-		}
-	}
-	t.floor, t.endChecked = nil, floor.CanRecord
-	return nil
-}
-
-// ErrRolledBack means that the cluster was rolled back, and cannot start a new branch.
-var ErrRolledBack = errors.New(`the backups have changes that this cluster lacks, so its disks were rolled back: restore from them, ` +
-	`or resume backups with "conclave upgrade finish" or a new --backup-to`)
-
-// Fork starts a new branch, because the one with the given ID has changes that the cluster lacks.
-// Error: ErrRolledBack.
-func (t *Tracker) Fork(ctx context.Context, id string) error {
-	s := t.o.Member.State()
-	switch {
-	case s.ID != id:
-		return nil
-	case !s.CanRecord:
-		return ErrRolledBack
-	}
-	parent := ParseRecord(s.Record)
-	parent.ID = id
-	r := parent.Child(Rollback, t.o.Cluster, Mark{s.Index, s.Revision, t.o.Now().UTC().Truncate(time.Second)}, s.Revision)
-	var random [16]byte
-	rand.Read(random[:]) // never fails
-	r.ID = hex.EncodeToString(random[:])
-	if err := t.o.Member.Start(ctx, r, s); err != nil {
-		return fmt.Errorf("start a new branch of backups after a rollback: %w", err)
-	}
-	if err := t.o.Member.Sync(ctx); err != nil || t.o.Member.State().ID == id {
-		return errors.Join(errors.New("cannot start a new branch of backups after a rollback"), err)
-	}
-	t.o.Log.Error().Str("parent", id).Str("branch", t.o.Member.State().ID).Int64("revision", s.Revision).
-		Msg("the backups have changes that this cluster lacks, so its disks were rolled back; keeping them, and starting a new branch of backups")
-	return nil
 }
 
 // read returns the part of the tree that concerns this cluster: all records, the snapshots with its

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/backup"
 )
 
 func wantConflict(t *testing.T, c *cluster, parts ...string) {
@@ -113,4 +116,33 @@ func TestTracker_unrelatedClusters(t *testing.T) {
 			t.Errorf("cluster %d has no note", id)
 		}
 	}
+}
+
+// A backup that a deposed leader finishes late is no rollback. One from before the restart is, although
+// the clients have written beyond it while the store was down.
+func TestTracker_backupBeyondTheFloor(t *testing.T) {
+	for age, rollback := range map[time.Duration]bool{0: false, time.Hour: true} {
+		w := newWorld(t, false)
+		c := w.found(0)
+		id := c.ID
+		w.memory[0].down = true
+		if _, err := c.examine(); err == nil {
+			t.Fatal("the store is down")
+		}
+		c.change(false)
+		w.memory[0].down = false
+		c.store(backup.Name{Cluster: 1, Member: 2, Incarnation: id, Revision: c.Revision, Time: w.now().Add(-age)}.String())
+		if c.minute(); (c.ID != id) != rollback {
+			t.Errorf("a backup of %v ago: branch %s", age, c.ID)
+		}
+	}
+}
+
+// A record that cannot be stored is reported, and does not stop the snapshots.
+func TestTracker_lockedDamage(t *testing.T) {
+	w := newWorld(t, true)
+	c := w.start(w.recovered(w.found(0).disks), 0)
+	c.minute()
+	w.memory[0].locked, w.memory[0].objects[recordName(c.ID, c.Record)] = true, nil
+	wantConflict(t, c, "cannot tell", recordName(c.ID, c.Record))
 }
