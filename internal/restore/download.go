@@ -18,7 +18,7 @@ func download(ctx context.Context, from segment.Reader, name backup.Name, path s
 	for failures := 1; ; failures++ {
 		err := downloadOnce(ctx, from, name, path)
 		if errors.Is(err, fs.ErrNotExist) {
-			if _, err = segment.Relist(ctx, from.Store); err == nil { // it is available, at least now
+			if err = segment.Available(ctx, from.Store); err == nil { // it is available, at least now
 				err = downloadOnce(ctx, from, name, path)
 			}
 		}

@@ -83,15 +83,29 @@ func (r Series) prefix() string { return fmt.Sprintf("conclave-%016x-%s-x", r.Cl
 
 // From lists the segments that begin at an index or later.
 func (r Series) From(ctx context.Context, s Store, index uint64) (Catalog, error) {
-	return r.from(ctx, s, index, math.MaxInt)
+	return list(ctx, s, r.prefix(), r.before(index), math.MaxInt)
 }
 
-func (r Series) from(ctx context.Context, s Store, index uint64, limit int) (Catalog, error) {
-	return list(ctx, s, r.prefix(), fmt.Sprintf("%s%012d", r.prefix(), index), limit)
-}
+// before returns a name that sorts just before those of the segments that begin at an index.
+func (r Series) before(index uint64) string { return fmt.Sprintf("%s%012d", r.prefix(), index) }
 
 // page is how many objects a store returns for one request.
 const page = 1000
+
+// Containing searches backward from an index for usable segments with that entry.
+func (r Series) Containing(ctx context.Context, s Store, index uint64, usable func(Name) bool) (found []Stored, err error) {
+	for step, from := uint64(page/2), index; from > 0 && len(found) == 0 && err == nil; step *= 4 {
+		from = index - min(step, index)
+		err = s.ListFrom(ctx, r.prefix(), r.before(from), func(text string, size int64) bool {
+			name, ok := ParseName(text)
+			if ok && name.First <= index && index <= name.Last && usable(name) {
+				found = append(found, Stored{name, size})
+			}
+			return name.First <= index
+		})
+	}
+	return found, err
+}
 
 // Tail lists the last segments. It searches from an index near their end. That usually takes one
 // request, and at worst a few for each bit of the index.
@@ -100,13 +114,13 @@ func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, erro
 	low, high := uint64(0), index
 	for step := uint64(page / 2); ; {
 		from := high - min(step, high-low)
-		c, err := r.from(ctx, s, from, page)
+		c, err := list(ctx, s, r.prefix(), r.before(from), page)
 		n := len(c.Segments)
 		switch {
 		case err != nil, n == 0 && from == low:
 			return nil, err
-		case n == 0:
-			high, step = from, step*8
+		case n == 0: // a step too far costs a request for each page of delete markers
+			high, step = from, step*2
 		case n+len(c.Others) < page, c.Segments[n-1].First == low:
 			return c.Segments, nil
 		default:
@@ -115,7 +129,7 @@ func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, erro
 			}
 		}
 		if low > 0 {
-			step = min(step, (high-low+1)/2)
+			step = min(step, (high-low)/2+1)
 		}
 	}
 }

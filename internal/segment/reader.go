@@ -56,16 +56,17 @@ func Retry(ctx context.Context, failures int) bool {
 	return failures <= retries && wait.For(ctx, retryPause<<(failures-1))
 }
 
-// Relist lists a store in which an object was not found. It fails if that may only be because the
-// store is unavailable. Its errors never wrap fs.ErrNotExist.
-func Relist(ctx context.Context, s Store) (Catalog, error) {
-	c, err := List(ctx, s)
-	if err != nil {
-		return c, fmt.Errorf("list the backups: %s", err.Error())
-	} else if len(c.Snapshots)+len(c.Segments) == 0 {
-		return c, errors.New("all backups have disappeared; if they are in a directory, check that it is mounted")
+// Available is called after an object was not found. It fails if that may only be because the store
+// is unavailable. Its errors never wrap fs.ErrNotExist.
+func Available(ctx context.Context, s Store) error {
+	var c Catalog
+	empty := func() bool { return len(c.Snapshots)+len(c.Segments) == 0 }
+	if err := s.ListFrom(ctx, "conclave-", "", func(name string, size int64) bool { c.add(name, size); return empty() }); err != nil {
+		return fmt.Errorf("list the backups: %s", err.Error())
+	} else if empty() {
+		return errors.New("all backups have disappeared; if they are in a directory, check that it is mounted")
 	}
-	return c, nil
+	return nil
 }
 
 // unusable reports whether an error is caused by the content of the store.
@@ -113,20 +114,26 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 		return err
 	}
 	defer c.zstd.Close()
-	list, bad := []Stored(w.Segments), map[Name]bool{}
-	var cause error // why the first segment with the next entry is unusable
+	rest, bad := w.Segments, map[Name]bool{}
+	var others []Stored // of the last listing
+	var cause error     // why the first segment with the next entry is unusable
 	failures, listed := 0, 0
 	for c.at.Index < c.end {
 		before := c.at.Index
 		err := fmt.Errorf("the segment with log entry %d is missing: %w", before+1, fs.ErrNotExist)
-		if s, ok := containing(list, before+1, bad); ok {
+		for rest[0].Last <= before {
+			rest = rest[1:]
+		}
+		if s, ok := containing(append(others, rest[0]), before+1, bad); ok {
 			if err = c.segment(ctx, s.Name); errors.Is(err, errStop) {
 				return nil
 			} else if err != nil {
 				err = fmt.Errorf("read %s: %w", s.Name, err)
 			}
 			// It is missing only if a listing has shown that the store is available.
-			bad[s.Name] = unusable(err) && (listed > 0 || !errors.Is(err, fs.ErrNotExist))
+			if unusable(err) && (listed > 0 || !errors.Is(err, fs.ErrNotExist)) {
+				bad[s.Name] = true
+			}
 		} else if listed >= listings || listed > 0 && !errors.Is(cause, fs.ErrNotExist) {
 			return cause
 		}
@@ -138,9 +145,8 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 			if listed > 0 && !Retry(ctx, min(listed, listings)) {
 				return ctx.Err()
 			}
-			var all Catalog
-			if all, err = Relist(ctx, c.Store); err == nil {
-				list, listed = slices.Concat(w.Segments, all.Of(w.Incarnation).Segments), listed+1
+			if others, err = c.alternatives(ctx, rest[0].Name, bad); err == nil {
+				listed++
 			} else {
 				bad, cause, listed = map[Name]bool{}, nil, 0
 			}
@@ -152,6 +158,17 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 		}
 	}
 	return nil
+}
+
+// alternatives lists the segments with the next entry, in the series of a known one.
+func (c *cursor) alternatives(ctx context.Context, known Name, bad map[Name]bool) ([]Stored, error) {
+	found, err := Series{known.Cluster, known.Incarnation}.Containing(ctx, c.Store, c.at.Index+1, func(n Name) bool { return !bad[n] })
+	if err != nil {
+		return nil, fmt.Errorf("list the backups: %s", err.Error())
+	} else if len(found) == 0 {
+		return nil, Available(ctx, c.Store)
+	}
+	return found, nil
 }
 
 // containing returns the segment with an entry that reaches furthest.
@@ -170,7 +187,7 @@ func (c *cursor) segment(ctx context.Context, name Name) error {
 		return err
 	}
 	defer body.Close()
-	_, err = scan(bufio.NewReaderSize(body, 64<<10), name, func(f frame) error {
+	_, err = scan(bufio.NewReader(body), name, func(f frame) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

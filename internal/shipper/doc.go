@@ -16,6 +16,6 @@
 //   - Before it expires, a segment is deleted only if a single verified segment contains it.
 //     All members order segments alike, so they cannot delete two for each other.
 //
-// The decisions are pure functions in plan.go. Run owns three more goroutines, so that no merge,
-// test restore (trial.go) or slow peer delays an upload.
+// The decisions are pure functions in plan.go. Run owns four more goroutines, so that no merge,
+// test restore (trial.go) or slow peer delays an upload, and no long upkeep delays the audit.
 package shipper

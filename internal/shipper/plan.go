@@ -38,29 +38,31 @@ const (
 // mergeable reports whether a segment may become part of a larger one.
 func mergeable(s segment.Stored) bool { return s.Level < maxLevel && s.Size < maxMerged/2 }
 
-// nextMerge returns consecutive segments to merge, and the level of the result. group is nil if no
-// merge is due. A group is due when it is full, or when it cannot grow.
-func nextMerge(list []segment.Stored) (group []segment.Stored, level int) {
+// merges returns the groups of consecutive segments that are due at the lowest level, and the level
+// of the results. A group is due when it is full, or when it cannot grow.
+func merges(list []segment.Stored) (groups []segment.Run, level int) {
 	runs := segment.Runs(list)
-	for level := range maxLevel {
+	for ; level < maxLevel && groups == nil; level++ {
 		for i, run := range runs {
-			if group := groupIn(run, level, i < len(runs)-1); group != nil {
-				return group, level + 1
-			}
+			groups = append(groups, groupsIn(run, level, i < len(runs)-1)...)
 		}
 	}
-	return nil, 0
+	return groups, level
 }
 
-func groupIn(run segment.Run, level int, ended bool) (group []segment.Stored) {
+func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
+	var group segment.Run
 	size, count := int64(0), 0
+	finish := func() {
+		if len(group) > 1 {
+			groups = append(groups, group)
+		}
+		group, size, count = nil, 0, 0
+	}
 	for _, s := range run {
 		barrier := s.Level > level || !mergeable(s)
 		if barrier || len(group) > 0 && (size+s.Size > maxMerged || s.To.Sub(group[0].From) > maxSpan) {
-			if len(group) > 1 {
-				return group
-			}
-			group, size, count = nil, 0, 0
+			finish()
 		}
 		if barrier {
 			continue
@@ -70,13 +72,13 @@ func groupIn(run segment.Run, level int, ended bool) (group []segment.Stored) {
 			count++
 		}
 		if count == fanIn {
-			return group
+			finish()
 		}
 	}
-	if ended && len(group) > 1 {
-		return group
+	if ended {
+		finish()
 	}
-	return nil
+	return groups
 }
 
 // duplicate is a segment whose entries are all in another one.

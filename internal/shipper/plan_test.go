@@ -66,17 +66,19 @@ func TestPlan_week(t *testing.T) {
 // mergeAll does the merges that are due in a list without overlaps, and returns their size.
 func mergeAll(list *[]segment.Stored) (written int64) {
 	for {
-		group, level := nextMerge(*list)
-		if group == nil {
+		groups, level := merges(*list)
+		if groups == nil {
 			return written
 		}
-		merged, last := group[0], group[len(group)-1]
-		merged.Last, merged.To, merged.Level = last.Last, last.To, level
-		for _, s := range group[1:] {
-			merged.Size += s.Size
+		for _, group := range groups {
+			merged, last := group[0], group.End()
+			merged.Last, merged.To, merged.Level = last.Last, last.To, level
+			for _, s := range group[1:] {
+				merged.Size += s.Size
+			}
+			at := slices.IndexFunc(*list, func(s segment.Stored) bool { return s.First == merged.First })
+			*list, written = slices.Replace(*list, at, at+len(group), merged), written+merged.Size
 		}
-		at := slices.IndexFunc(*list, func(s segment.Stored) bool { return s.First == merged.First })
-		*list, written = slices.Replace(*list, at, at+len(group), merged), written+merged.Size
 	}
 }
 

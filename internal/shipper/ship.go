@@ -217,8 +217,8 @@ func (s *Shipper) findTip(ctx context.Context, series segment.Series) (found Pro
 	// A snapshot will do if no segment leads to the log.
 	_, err = s.o.Member.Entry(found.Tip.Index + 1)
 	usable := found.Tip.Index > 0 && err == nil
-	snapshots, err := s.snapshots(ctx, series)
-	for _, b := range snapshots {
+	c, _, err := s.catalog(ctx, series)
+	for _, b := range c.Snapshots {
 		if b.Index > found.Tip.Index && (!usable || b.Index > applied.Index) {
 			found = Progress{Tip: segment.Position{ID: segment.ID{Index: b.Index}, Revision: b.Revision}, Since: b.Index}
 		}

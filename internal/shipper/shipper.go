@@ -203,8 +203,14 @@ func (s *Shipper) MinIndex() (uint64, <-chan struct{}) {
 }
 
 // FirstBases returns the snapshots without which some segments in the store could not be restored.
+// Until the upkeep has listed the segments, that may be any snapshot that they can continue.
 func (s *Shipper) FirstBases(ctx context.Context) (names []backup.Name, err error) {
-	c, err := s.list(ctx)
+	c, complete, err := s.catalog(ctx, s.series())
+	for _, b := range c.Snapshots {
+		if !complete && b.Index > 0 {
+			names = append(names, b.Name)
+		}
+	}
 	for _, w := range c.Windows() {
 		if len(w.Segments) > 0 {
 			names = append(names, w.Bases[0].Name)

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var long = flag.Bool("long", false, "run 200 simulations with faults, and the weeks with the most segments")
+var long = flag.Bool("long", false, "run 200 simulations with faults, the weeks with the most segments, and the largest stores")
 
 func simulate(t *testing.T, maxLoss time.Duration, test func(*testing.T, *world)) {
 	t.Parallel()

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/segment"
@@ -22,20 +23,21 @@ const (
 	idleEvery   = 2 * time.Minute
 	// checkEvery is how often the new segments are read back.
 	checkEvery = day
+	// expireEvery is how often the snapshots are listed, to find the segments that have expired.
+	expireEvery = time.Hour
 )
 
 // upkeep merges, deletes and checks the segments in the store.
 type upkeep struct {
 	*Shipper
-	segments []segment.Stored      // of the current pass, sorted
-	damaged  map[segment.Name]bool // they count as missing
-	// broken is since when the listings show no chain from the newest snapshot to the tip.
-	broken time.Time
+	// These two are shared with watch, under mu.
+	damaged map[segment.Name]bool // they count as missing
+	broken  time.Time             // since when the listings show no chain from the newest snapshot to the tip
 	// compared is the tip of the last pass, 0 if this turn has had none.
 	compared uint64
 	// checked is the index up to which the last check has read.
-	checked   uint64
-	checkedAt time.Time
+	checked              uint64
+	checkedAt, expiredAt time.Time
 }
 
 // keepUp runs the upkeep during this member's turns, until ctx is canceled.
@@ -53,7 +55,12 @@ func (s *Shipper) keepUp(ctx context.Context) {
 			continue
 		}
 		tip, last = p.Tip.Index, time.Now()
+		during, passed := context.WithCancel(ctx)
+		var watcher sync.WaitGroup
+		watcher.Go(func() { u.watch(during) })
 		err := u.pass(ctx, tip)
+		passed()
+		watcher.Wait()
 		if errors.Is(err, fs.ErrNotExist) {
 			s.listed.forget()
 		}
@@ -75,35 +82,34 @@ func (s *Shipper) keepUp(ctx context.Context) {
 // fail, nothing is merged: that would only add objects. The parts of a merge stay until the next
 // pass, so that a listing in progress cannot miss both them and the result.
 func (u *upkeep) pass(ctx context.Context, tip uint64) error {
-	c, err := u.list(ctx)
+	unfinished, err := u.list(ctx)
 	if err != nil {
 		return err
 	}
-	u.segments = c.Segments
 	if forked, err := u.compare(ctx, tip); err != nil || forked {
 		return err
 	}
-	defer func() { u.pruneCopies(u.segments) }()
+	defer func() { u.pruneCopies(u.intact()) }()
+	u.audit(u.intact(), tip)
 	checkErr := u.check(ctx)
-	u.audit(tip)
-	for _, stored := range expired(c, u.o.Keep, time.Now()) {
-		if err := u.remove(ctx, stored.Name); err != nil {
-			return errors.Join(checkErr, err)
-		}
+	if err := u.removeExpired(ctx); err != nil {
+		return errors.Join(checkErr, err)
 	}
-	u.removeUnfinished(ctx, c.Others, tip)
+	u.removeUnfinished(ctx, unfinished, tip)
 	if err := u.removeDuplicates(ctx); err != nil {
 		return errors.Join(checkErr, err)
 	}
-	for {
-		group, level := nextMerge(u.intact())
-		if _, t := u.state(); group == nil || !t.resumed {
-			return checkErr
-		}
-		if err := u.merge(ctx, group, level); err != nil {
-			return errors.Join(checkErr, err)
+	for groups, level := merges(u.intact()); groups != nil; groups, level = merges(u.intact()) {
+		for _, group := range groups {
+			if _, t := u.state(); !t.resumed {
+				return checkErr
+			}
+			if err := u.merge(ctx, group, level); err != nil {
+				return errors.Join(checkErr, err)
+			}
 		}
 	}
+	return checkErr
 }
 
 // compare starts a new branch if new segments that this member has not stored have entries that the
@@ -133,8 +139,8 @@ func (u *upkeep) compare(ctx context.Context, tip uint64) (forked bool, err erro
 
 // intact returns the segments that are not known to be damaged.
 func (u *upkeep) intact() []segment.Stored {
-	u.segments = u.corrected(u.segments)
-	return slices.DeleteFunc(slices.Clone(u.segments), func(s segment.Stored) bool { return u.damaged[s.Name] })
+	list, _ := u.known(u.series())
+	return slices.DeleteFunc(list, func(s segment.Stored) bool { return u.damaged[s.Name] })
 }
 
 // noteDamage remembers a segment if err says that it is damaged in the store.
@@ -143,44 +149,70 @@ func (u *upkeep) noteDamage(name segment.Name, err error) bool {
 		return false
 	}
 	u.o.Log.Error().Err(err).Int64("revision", name.After).Msg("a backup segment is damaged; revisions after this one may not be restorable up to the next snapshot")
-	u.damaged[name] = true
-	u.locked(func() { u.stats.Damage = err.Error(); u.stats.Failures++ })
+	u.locked(func() { u.damaged[name], u.stats.Damage = true, err.Error(); u.stats.Failures++ })
 	return true
 }
 
 // audit requests a snapshot if no chain leads from the newest one to the tip, and a stale listing
 // cannot be the reason any more.
-func (u *upkeep) audit(tip uint64) {
-	p, _ := u.state()
-	from := reach(u.intact(), tip)
-	switch {
-	case from <= max(u.o.Member.Base(), p.Since):
-		u.broken = time.Time{}
-		u.locked(func() { u.stats.Confirmed = time.Now() })
-	case u.broken.IsZero():
-		u.broken = time.Now()
-	case time.Since(u.broken) >= staleFor:
+func (u *upkeep) audit(list []segment.Stored, tip uint64) {
+	from, base, gap := reach(list, tip), u.o.Member.Base(), false
+	u.locked(func() {
+		switch {
+		case from <= max(base, u.progress.Since):
+			u.broken, u.stats.Confirmed = time.Time{}, time.Now()
+		case u.broken.IsZero():
+			u.broken = time.Now()
+		case time.Since(u.broken) >= staleFor:
+			u.broken, gap = time.Time{}, true
+			u.stats.Gaps++
+		}
+	})
+	if gap {
 		u.o.Log.Warn().Uint64("index", from).Msg("continuous backup has a gap, because a segment is missing or damaged; taking a snapshot")
-		u.broken = time.Time{}
-		u.locked(func() { u.stats.Gaps++ })
 		u.listed.forget()
 		u.advance(Progress{Since: from})
+	}
+}
+
+// watch keeps auditing during a slow pass, with listings of its own.
+func (u *upkeep) watch(ctx context.Context) {
+	usable := func(n segment.Name) (ok bool) {
+		u.locked(func() { ok = !u.damaged[n] && (!u.o.Own || n.Member == u.o.ID) })
+		return ok
+	}
+	for pause := 5 * time.Second; wait.For(ctx, pause); pause = upkeepEvery {
+		p, t := u.state()
+		series, next := u.series(), max(u.o.Member.Base(), p.Since)+1
+		c, err := series.From(ctx, u.o.Store, next+1)
+		var first []segment.Stored
+		if err == nil && next <= p.Tip.Index {
+			first, err = series.Containing(ctx, u.o.Store, next, usable)
+		}
+		if err == nil && t.resumed { // otherwise Stats.Confirmed ages
+			list := u.corrected(series, append(first, c.Segments...))
+			u.audit(slices.DeleteFunc(list, func(s segment.Stored) bool { return !usable(s.Name) }), p.Tip.Index)
+		}
 	}
 }
 
 // check reads back the segments since the last check, or at first those of the last day,
 // if that is due. It verifies their checksums, and that each continues the previous one.
 func (u *upkeep) check(ctx context.Context) error {
-	if !u.checkedAt.IsZero() && time.Since(u.checkedAt) < checkEvery || len(u.segments) == 0 {
+	if !u.checkedAt.IsZero() && time.Since(u.checkedAt) < checkEvery {
 		return nil
 	}
-	if recent := slices.IndexFunc(u.segments, func(s segment.Stored) bool { return time.Since(s.To) < checkEvery }); u.checkedAt.IsZero() {
+	list := u.intact()
+	if len(list) == 0 && len(u.damaged) == 0 {
+		return nil
+	}
+	if recent := slices.IndexFunc(list, func(s segment.Stored) bool { return time.Since(s.To) < checkEvery }); u.checkedAt.IsZero() {
 		if u.checked = u.o.Member.Base(); recent >= 0 {
-			u.checked = min(u.checked, u.segments[recent].First-1)
+			u.checked = min(u.checked, list[recent].First-1)
 		}
 	}
 	u.locked(func() { u.stats.Damage = "" })
-	for _, run := range segment.Runs(u.intact()) {
+	for _, run := range segment.Runs(list) {
 		chain := segment.NewSummary(run[0].Name)
 		for _, stored := range run {
 			if stored.Last <= u.checked {
@@ -196,6 +228,24 @@ func (u *upkeep) check(ctx context.Context) error {
 		}
 	}
 	u.checkedAt = time.Now()
+	return nil
+}
+
+// removeExpired deletes the segments that retention no longer keeps, if that is due.
+func (u *upkeep) removeExpired(ctx context.Context) error {
+	if time.Since(u.expiredAt) < expireEvery {
+		return nil
+	}
+	c, complete, err := u.catalog(ctx, u.series())
+	if err != nil || !complete {
+		return err
+	}
+	for _, stored := range expired(c, u.o.Keep, time.Now()) {
+		if err := u.remove(ctx, stored.Name); err != nil {
+			return err
+		}
+	}
+	u.expiredAt = time.Now()
 	return nil
 }
 

@@ -38,6 +38,7 @@ type faults struct {
 	delay      time.Duration    // of uploads, which complete even if their sender gives up
 	stale      map[string]int64 // the listing, if it is frozen
 	apart      bool             // members cannot reach each other
+	hang       bool             // requests to dead members time out
 }
 
 // world is a cluster of three members with one log, and their store, in fake time.
@@ -45,7 +46,9 @@ type world struct {
 	t       *testing.T
 	dir     string
 	maxLoss time.Duration
-	retain  uint64 // how many entries the log keeps at most for shipping
+	retain  uint64  // how many entries the log keeps at most for shipping
+	bucket  *bucket // if set, it replaces objects and their faults
+	kept    bool    // a Keeper takes the snapshots
 
 	mu        sync.Mutex
 	log       []segment.Entry // by index; Revision is always set
@@ -64,9 +67,12 @@ type world struct {
 	faults
 }
 
-func newWorld(t *testing.T, maxLoss time.Duration) *world {
+func newWorld(t *testing.T, maxLoss time.Duration, prepare ...func(*world)) *world {
 	w := &world{t: t, dir: t.TempDir(), maxLoss: maxLoss, retain: 1 << 30, first: 1, branch: incarnation, changed: make(chan struct{}), objects: map[string][]byte{}}
 	w.log = []segment.Entry{{}, {Index: 1, Term: 1, Revision: 1}}
+	for _, f := range prepare {
+		f(w)
+	}
 	for i := range w.members {
 		w.start(i)
 	}
@@ -90,7 +96,7 @@ func (w *world) set(f faults) { w.do(func() { w.faults = f }) }
 func (w *world) start(i int) {
 	m := &simMember{world: w, id: i}
 	m.Shipper = New(Options{
-		Store: m, Member: m, MaxLoss: w.maxLoss, TrialSpan: 10 * time.Minute, Keep: backup.Keep{Days: 7}, Dir: filepath.Join(w.dir, fmt.Sprint(i)),
+		Store: m.store(), Member: m, MaxLoss: w.maxLoss, TrialSpan: 10 * time.Minute, Keep: backup.Keep{Days: 7}, Dir: filepath.Join(w.dir, fmt.Sprint(i)),
 		Cluster: 1, ID: uint64(i + 1), Log: zerolog.Nop(),
 	})
 	ctx, cancel := context.WithCancel(w.t.Context())
@@ -136,17 +142,28 @@ func (w *world) pass(d time.Duration, changes int) {
 			}
 			last := w.last()
 			w.first = max(w.first, min(last.Index, max(keep, last.Index-min(last.Index, w.retain))))
-			if needed > w.base && !w.down && !w.full {
-				w.base, w.snapshots = last.Index, w.snapshots+1
-				w.objects[backup.Name{Cluster: 1, Incarnation: w.branch, Index: last.Index, Revision: last.Revision, Time: time.Now()}.String()] = []byte("db")
+			if needed > w.base && !w.down && !w.full && !w.kept {
+				w.snapshot()
 			}
 		})
 	}
 }
 
+// snapshot stores one of the current state.
+func (w *world) snapshot() {
+	last := w.last()
+	w.base, w.snapshots = last.Index, w.snapshots+1
+	name := backup.Name{Cluster: 1, Incarnation: w.branch, Index: last.Index, Revision: last.Revision, Time: time.Now()}.String()
+	if w.bucket != nil {
+		w.bucket.set(name, []byte("db"))
+	} else {
+		w.objects[name] = []byte("db")
+	}
+}
+
 // catalog returns what the store really has.
 func (w *world) catalog() segment.Catalog {
-	c, _ := segment.List(w.t.Context(), &simMember{world: w, direct: true})
+	c, _ := segment.List(w.t.Context(), (&simMember{world: w, direct: true}).store())
 	return c
 }
 
@@ -156,19 +173,24 @@ func (w *world) restore() (segment.Window, error) {
 	if err != nil {
 		return window, err
 	}
+	return window, w.replay(segment.Reader{Store: (&simMember{world: w, direct: true}).store()}, window)
+}
+
+// replay compares a window with the log.
+func (w *world) replay(from segment.Reader, window segment.Window) error {
 	at := w.log[window.First.Index]
-	for e, err := range (segment.Reader{Store: &simMember{world: w, direct: true}}).Entries(w.t.Context(), window, segment.Position{ID: at.ID(), Revision: at.Revision}) {
+	for e, err := range from.Entries(w.t.Context(), window, segment.Position{ID: at.ID(), Revision: at.Revision}) {
 		if err != nil {
-			return window, err
+			return err
 		}
 		if at = w.log[at.Index+1]; e.ID() != at.ID() || !bytes.Equal(e.Data, at.Data) || e.Revision != 0 && e.Revision != at.Revision {
-			return window, fmt.Errorf("read %+v, want %+v", e, at)
+			return fmt.Errorf("read %+v, want %+v", e, at)
 		}
 	}
 	if at.Revision != w.last().Revision {
-		return window, fmt.Errorf("restored revision %d of %d", at.Revision, w.last().Revision)
+		return fmt.Errorf("restored revision %d of %d", at.Revision, w.last().Revision)
 	}
-	return window, nil
+	return nil
 }
 
 func (w *world) sizes() map[string]int64 {
@@ -186,6 +208,13 @@ type simMember struct {
 	id           int
 	stop         func()
 	dead, direct bool // direct: no fault applies
+}
+
+func (m *simMember) store() segment.Store {
+	if m.world.bucket != nil {
+		return m.world.bucket
+	}
+	return m
 }
 
 func (m *simMember) Leads() (leads bool, changed <-chan struct{}) {
@@ -253,17 +282,22 @@ func (m *simMember) Entry(index uint64) (e segment.Entry, err error) {
 	return e, err
 }
 
-func (m *simMember) Exchange(_ context.Context, p Progress) (all []Progress) {
+func (m *simMember) Exchange(ctx context.Context, p Progress) (all []Progress) {
 	var peers []*simMember
+	hangs := false
 	m.world.do(func() {
 		for _, peer := range m.world.members {
 			if peer != nil && peer != m && !peer.dead && !m.dead && !m.world.apart {
 				peers = append(peers, peer)
 			}
+			hangs = hangs || m.world.hang && peer != nil && peer.dead
 		}
 	})
 	for _, peer := range peers {
 		all = append(all, peer.Heard(p))
+	}
+	if hangs {
+		wait.For(ctx, 5*time.Second)
 	}
 	return all
 }
