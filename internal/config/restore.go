@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,10 +15,6 @@ const (
 	RestoreCAsKeep = "keep"
 	RestoreCAsNew  = "new"
 )
-
-// incarnationForm matches an incarnation ID, or the cluster ID that stands for a missing one. The
-// suffix is that of branch.Tree.Selector.
-var incarnationForm = regexp.MustCompile(`^([0-9a-f]{16}){1,2}(\.[0-9a-f]{6})?$`)
 
 // validateRestore opens no file and does not parse the time. The flags may stay in the configuration
 // of a running member, whose start must not depend on them.
@@ -40,12 +35,10 @@ func (c Config) validateRestore() error {
 		return errors.New("--restore-key-file takes the path of the key file, and not the private key itself")
 	case backup.Command(c.RestoreFrom) != "":
 		return errors.New("--restore-from cannot read from a command: use a directory or s3://BUCKET/PREFIX")
-	case c.RestoreIncarnation != "" && !incarnationForm.MatchString(c.RestoreIncarnation):
-		return fmt.Errorf("--restore-incarnation %q is not an incarnation ID: use the value that --restore-dry-run or conclave snapshot list shows", c.RestoreIncarnation)
 	case !slices.Contains([]string{"", RestoreCAsKeep, RestoreCAsNew}, c.RestoreCAs):
 		return fmt.Errorf("--restore-cas %q: use %s or %s", c.RestoreCAs, RestoreCAsKeep, RestoreCAsNew)
 	}
-	return nil
+	return branch.CheckSelector(c.RestoreIncarnation)
 }
 
 func (c Config) storeAccess() backup.Access {

@@ -43,7 +43,10 @@ type Choice struct {
 type AmbiguousError struct {
 	// Selectors are those of the candidates, the one with the latest backup first.
 	Selectors []string
-	text      string
+	// Candidates are in the same order, and Reason is the text without them and without a remedy.
+	Candidates []*Branch
+	Reason     string
+	text       string
 }
 
 func (e *AmbiguousError) Error() string { return e.text }
@@ -157,11 +160,12 @@ func (t *Tree) ambiguous(also *Branch, format string, args ...any) error {
 		if head && !b.restorable() {
 			fmt.Fprintf(&known, "\n  Not restorable: %s", t.Describe(b))
 		} else if b.restorable() && (b == also || !slices.ContainsFunc(next, (*Branch).restorable)) {
-			e.Selectors = append(e.Selectors, t.Selector(b))
+			e.Selectors, e.Candidates = append(e.Selectors, t.Selector(b)), append(e.Candidates, b)
 			fmt.Fprintf(&options, "\n  --restore-incarnation %s\n      %s", t.Selector(b), t.Describe(b))
 		}
 	}
-	e.text = fmt.Sprintf(format, args...) + known.String() + "\nTo restore one of these, and lose the changes and revocations that only the others have, pass its flag:" + options.String()
+	e.Reason = fmt.Sprintf(format, args...) + known.String()
+	e.text = e.Reason + "\nTo restore one of these, and lose the changes and revocations that only the others have, pass its flag:" + options.String()
 	if len(t.listings) > 1 && t.listings[1].Store.Name != t.listings[0].Store.Name {
 		e.text += fmt.Sprintf("\nIf this is a drill or a copy of the cluster in %s, pass --restore-copy instead.", t.listings[0].Store.Name)
 	}

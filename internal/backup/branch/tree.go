@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -138,6 +139,16 @@ func (t *Tree) Selector(b *Branch) string {
 	slices.Sort(firsts)
 	sum := sha256.Sum256(fmt.Append(nil, firsts))
 	return fmt.Sprintf("%s.%x", b.ID, sum[:3])
+}
+
+var isSelector = regexp.MustCompile(`^([0-9a-f]{16}){1,2}(\.[0-9a-f]{6})?$`).MatchString
+
+// CheckSelector checks the form of a value of --restore-incarnation, which may be empty.
+func CheckSelector(value string) error {
+	if value != "" && !isSelector(value) {
+		return fmt.Errorf("--restore-incarnation %q is not an incarnation ID: use the value that conclave snapshot list shows", value)
+	}
+	return nil
 }
 
 // Describe says what a branch has, where it is, and where it came from, in one line.
