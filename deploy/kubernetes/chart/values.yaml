@@ -122,5 +122,7 @@ restore:
   to: ""
   incarnation: ""
   cas: ""
+  # Restore a copy, as for a drill (--restore-copy). It must not back up to the original's location.
+  copy: false
   # A Secret with the key backup.key, for encrypted backups. Delete it after the restore.
   keySecret: ""

@@ -168,10 +168,11 @@ func TestChart_memberBackups(t *testing.T) {
 
 // A restore needs the access keys even if the members take no backups.
 func TestChart_restore(t *testing.T) {
-	v := values{"restore": values{"from": "s3://b/p", "to": "10:42", "keySecret": "100"}, "backup": values{"credentialsSecret": "keys"}}
+	v := values{"restore": values{"from": "s3://b/p", "to": "10:42", "keySecret": "100", "copy": true, "incarnation": "0123456789abcdef.00e123"}, "backup": values{"credentialsSecret": "keys"}}
 	args := upgrade(t, v).set.pod().Containers[0].Args
 	for _, want := range []string{
 		"--restore-from=s3://b/p", "--restore-to=10:42", "--restore-key-file=/etc/conclave-restore/backup.key", "--backup-credentials-file=/etc/conclave-backup/credentials",
+		"--restore-copy", "--restore-incarnation=0123456789abcdef.00e123",
 	} {
 		if !slices.Contains(args, want) {
 			t.Errorf("%s is not in %v", want, args)

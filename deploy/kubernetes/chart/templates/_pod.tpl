@@ -76,6 +76,9 @@ spec:
         - {{ printf "--restore-%s=%s" $name . | quote }}
         {{- end }}
         {{- end }}
+        {{- if $restore.copy }}
+        - --restore-copy
+        {{- end }}
         {{- end }}
         {{- if $restoreKey }}
         - --restore-key-file=/etc/conclave-restore/backup.key
