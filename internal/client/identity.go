@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -51,13 +52,25 @@ func (a Identity) String() string {
 	return fmt.Sprintf("cluster %x, incarnation %s", a.ClusterID, a.Incarnation)
 }
 
-// Incarnation returns a cluster's incarnation ID, or "" if it has none.
-func Incarnation(ctx context.Context, cl *clientv3.Client) (string, error) {
+// upgradeStatus returns nil for a server without that service.
+func upgradeStatus(ctx context.Context, cl *clientv3.Client) (*conclavepb.UpgradeStatusResponse, error) {
 	st, err := conclavepb.NewUpgradeClient(cl.ActiveConnection()).Status(ctx, &conclavepb.UpgradeStatusRequest{}, WaitForReady)
 	if status.Code(err) == codes.Unimplemented {
-		return "", nil
+		return nil, nil
 	}
-	return st.GetIncarnation(), rpctypes.Error(err)
+	return st, rpctypes.Error(err)
+}
+
+// Incarnation returns a cluster's incarnation ID, or "" if it has none.
+func Incarnation(ctx context.Context, cl *clientv3.Client) (string, error) {
+	st, err := upgradeStatus(ctx, cl)
+	return st.GetIncarnation(), err
+}
+
+// BackupBranch returns the ID in the names of a cluster's backups, or "" if it has none.
+func BackupBranch(ctx context.Context, cl *clientv3.Client) (string, error) {
+	st, err := upgradeStatus(ctx, cl)
+	return cmp.Or(st.GetBackupBranch(), st.GetIncarnation()), err
 }
 
 // Identify returns a cluster's identity and its current revision, by a linearizable read of a

@@ -9,25 +9,33 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/moment"
 	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/internal/segment"
 )
 
-// Backups reads the history of one incarnation from a backup store.
+// Backups reads the history of a cluster from a backup store: from one branch, and from its ancestors
+// what was before a restore, a recovery or a rollback.
 type Backups struct {
-	segment.Reader
-	Incarnation string
+	Store   branch.Store
+	KeyFile string
+	// Cluster is the ID of the running cluster's branch. Named is a backup whose branch to read instead, or zero.
+	Cluster string
+	Named   backup.Name
 	// Dir is an empty, private directory for a decrypted copy of the database. The caller removes it.
 	Dir string
 	// Notef reports which backup is read.
 	Notef func(format string, args ...any)
+
+	tree *branch.Tree
+	// own is the cluster's branch, and head the one to read. They are nil if the store lacks them.
+	own, head *branch.Branch
 }
 
 // A State is the database as it was at some time. The caller closes it.
@@ -66,20 +74,70 @@ func (s *State) revisionOf(target segment.Target) (int64, error) {
 	return target.Revision, err
 }
 
-func (b *Backups) windows(ctx context.Context) ([]segment.Window, error) {
-	all, err := segment.List(ctx, b.Store)
-	if err != nil {
-		return nil, err
+// list lists the store, once.
+func (b *Backups) list(ctx context.Context) (err error) {
+	if b.tree != nil {
+		return nil
 	}
-	windows := all.Of(b.Incarnation).Windows()
-	if len(windows) == 0 {
-		return nil, fmt.Errorf("the store has no backup of incarnation %s; to read those of another, append the name of one to the destination (see conclave snapshot list)", b.Incarnation)
+	if b.tree, err = branch.Read(ctx, b.Store); err != nil {
+		return err
 	}
-	return windows, nil
+	b.own = b.tree.Find(b.Cluster)
+	for _, o := range b.tree.Branches { // a rollback without a record leaves the ID in the names unchanged
+		if n := len(o.Snapshots); n > 0 && b.Cluster != "" && o.Snapshots[n-1].Incarnation == b.Cluster {
+			b.own = o
+		}
+	}
+	if b.head = b.own; b.Named != (backup.Name{}) {
+		if b.head = b.tree.Containing(b.Named); b.head == nil {
+			return fmt.Errorf("%s has no backup %s", b.Store.Name, b.Named)
+		}
+	}
+	return nil
 }
 
-func (b *Backups) open(ctx context.Context, w segment.Window, target segment.Target) (*State, error) {
-	cursor, err := restore.Open(ctx, b.Reader, w, target, filepath.Join(b.Dir, "db"))
+// InCluster reports whether the cluster's own history is right about a target, unless it is compacted.
+// A cluster maps a time from before its branch to a state that it has inherited, and not to the one that
+// clients saw then. It also gives another meaning to the revisions of a named branch.
+func (b *Backups) InCluster(ctx context.Context, target segment.Target) (bool, error) {
+	if target.Time.IsZero() && b.Named == (backup.Name{}) {
+		return true, nil
+	}
+	if err := b.list(ctx); err != nil {
+		return false, err
+	}
+	return b.head == b.own && (target.Revision > 0 || b.tree.Locate(b.head, target) == b.head), nil
+}
+
+// Branched reports whether the backups that were read have ancestors, so that a revision may not identify a state.
+func (b *Backups) Branched() bool { return b.tree != nil && len(b.tree.Lineage(b.head)) > 1 }
+
+const nameAnother = "to read another incarnation, append the name of one of its backups to the location (see conclave snapshot list)"
+
+// locate returns the branch that was current at a target.
+func (b *Backups) locate(ctx context.Context, target segment.Target) (*branch.Branch, error) {
+	if err := b.list(ctx); err != nil {
+		return nil, err
+	}
+	if b.head == nil {
+		return nil, fmt.Errorf("%s has no backup of incarnation %s; %s", b.Store.Name, b.Cluster, nameAnother)
+	}
+	return b.tree.Locate(b.head, target), nil
+}
+
+// within adds the branch and the store to an error, which may be nil.
+func (b *Backups) within(o *branch.Branch, err error) error {
+	if errors.Is(err, segment.ErrOutside) && len(b.tree.Branches) > 1 {
+		err = fmt.Errorf("%w; %s", err, nameAnother)
+	}
+	if err != nil {
+		err = fmt.Errorf("incarnation %s in %s: %w", o.ID, b.Store.Name, err)
+	}
+	return err
+}
+
+func (b *Backups) open(ctx context.Context, o *branch.Branch, w segment.Window, target segment.Target) (*State, error) {
+	cursor, err := restore.Open(ctx, segment.Reader{Store: b.Store, KeyFile: b.KeyFile}, w, target, filepath.Join(b.Dir, "db"))
 	if errors.Is(err, backup.ErrNoKey) {
 		err = fmt.Errorf("%w; with the right key, the last restorable point is %s", err, w.Last)
 	}
@@ -88,6 +146,9 @@ func (b *Backups) open(ctx context.Context, w segment.Window, target segment.Tar
 	}
 	for _, err := range cursor.Skipped {
 		b.Notef("Warning: %v", err)
+	}
+	if o != b.own {
+		b.Notef("Reading incarnation %s, not the cluster's current one.", o.ID)
 	}
 	b.Notef("Using backup %s", cursor.Base)
 	return &State{cursor: cursor}, nil
@@ -101,12 +162,18 @@ func startsAfter(w segment.Window, t segment.Target) bool {
 	return w.First.Time.After(t.Time)
 }
 
-// At returns a state that can be read at a target. It may be called once.
+// At returns a state that can be read at a target. It must be closed before the next call.
 func (b *Backups) At(ctx context.Context, target segment.Target) (*State, error) {
-	windows, err := b.windows(ctx)
+	o, err := b.locate(ctx, target)
 	if err != nil {
 		return nil, err
 	}
+	s, err := b.at(ctx, o, target)
+	return s, b.within(o, err)
+}
+
+func (b *Backups) at(ctx context.Context, o *branch.Branch, target segment.Target) (*State, error) {
+	windows := o.Windows()
 	replayTo := target
 	w, outside := segment.Find(windows, target)
 	if outside != nil { // the next snapshot may not have compacted the target yet
@@ -116,7 +183,7 @@ func (b *Backups) At(ctx context.Context, target segment.Target) (*State, error)
 		}
 		w, replayTo = windows[next], segment.Target{Revision: windows[next].First.Revision}
 	}
-	s, err := b.open(ctx, w, replayTo)
+	s, err := b.open(ctx, o, w, replayTo)
 	if err != nil {
 		return nil, err
 	}
@@ -130,69 +197,4 @@ func (b *Backups) At(ctx context.Context, target segment.Target) (*State, error)
 		return nil, err
 	}
 	return s, nil
-}
-
-// ErrNoChanges means that the backups have no segments from before the end of a history.
-var ErrNoChanges = errors.New("the backups have no earlier changes; members store them only with --backup-continuous")
-
-// History calls each for the changes after one target and up to another. Without after, it goes back as far as
-// it can without a gap; without upTo, it continues to the newest change. The times are those of the leader's
-// clock. It may be called once. Error: ErrNoChanges, before any call of each.
-func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Target, each func(time.Time, *mvccpb.Event) error) error {
-	windows, err := b.windows(ctx)
-	if err != nil {
-		return err
-	}
-	if after == (segment.Target{}) {
-		for _, w := range windows {
-			if len(w.Segments) > 0 && (upTo == segment.Target{} || !startsAfter(w, upTo)) {
-				after.Revision = w.First.Revision
-			}
-		}
-		if after.Revision == 0 {
-			return ErrNoChanges
-		}
-		b.Notef("The backups have the changes after revision %d.", after.Revision)
-	}
-	w, err := segment.Find(windows, after)
-	if err != nil {
-		return err
-	}
-	s, err := b.open(ctx, w, after)
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	start, err := s.start(ctx, after)
-	if err != nil {
-		return err
-	}
-	err = s.cursor.Observe([]byte(keys.Key), []byte(keys.End), func(at time.Time, e *mvccpb.Event) error {
-		if rev := e.Kv.ModRevision; rev <= start || upTo.Revision > 0 && rev > upTo.Revision {
-			return nil // one entry can have several revisions
-		}
-		return each(at, e)
-	})
-	if err == nil {
-		err = s.cursor.Advance(ctx, upTo)
-	}
-	if err == nil && (upTo.Revision > w.Last.Revision || upTo.Revision == 0 && w.Broken() && (upTo.Time.IsZero() || upTo.Time.After(w.Last.Time))) {
-		err = fmt.Errorf("the history is incomplete: the backups lack the changes directly after %s", w.Last)
-	}
-	return err
-}
-
-// start returns the revision of a target, and leaves the state at or before it.
-func (s *State) start(ctx context.Context, target segment.Target) (int64, error) {
-	if target.Revision > 0 {
-		return target.Revision, nil
-	}
-	if err := s.cursor.Advance(ctx, target); err != nil {
-		return 0, err
-	}
-	revision, err := s.revisionOf(target)
-	if err == nil && revision < s.cursor.At.Revision {
-		err = fmt.Errorf("the backups have the changes only after %s", s.cursor.At)
-	}
-	return revision, err
 }

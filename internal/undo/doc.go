@@ -7,7 +7,8 @@
 // they were at the preview revision. So a transaction can be repeated safely, and the two revisions
 // are all that is needed to resume.
 //
-// [Backups] supplies what the cluster has compacted, by replaying a backup in a temporary directory.
+// [Backups] supplies what the cluster has compacted or has lost in a restore, by replaying a backup in a
+// temporary directory.
 //
 // It must not know the command line, or how a member stores keys.
 //

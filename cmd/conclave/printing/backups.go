@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/term"
 )
 
-// Backup is a backup that a cluster has taken. The newest of each history is marked.
+// Backup is a backup that a cluster has taken. The newest of each branch is marked.
 type Backup struct {
 	Name      string    `json:"name"`
 	Time      time.Time `json:"time"`

@@ -1,8 +1,11 @@
 package keys
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/moment"
 	"github.com/conclave-kv/conclave/internal/segment"
@@ -27,12 +31,7 @@ func backupFlags() []cli.Flag {
 }
 
 // backups are those of --backup-from.
-type backups struct {
-	undo.Backups
-	// foreign: the user named a backup of another incarnation. Its revisions and times mean something else
-	// in the cluster, so the cluster's history must not be used.
-	foreign bool
-}
+type backups struct{ undo.Backups }
 
 // findBackups returns nil without --backup-from. It does not access the store.
 func findBackups(s *session.Session, cl *clientv3.Client) (*backups, error) {
@@ -43,24 +42,28 @@ func findBackups(s *session.Session, cl *clientv3.Client) (*backups, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--backup-from: %w", err)
 	}
-	b := &backups{}
-	if b.Store, err = segment.StoreOf(store); err != nil {
+	b := &backups{undo.Backups{Named: name, KeyFile: s.CLI.String("decrypt-key-file")}}
+	if b.Store, err = branch.StoreOf(store, strings.Replace(s.CLI.String("backup-from"), "/"+name.String(), "", 1)); err != nil {
 		return nil, fmt.Errorf("--backup-from: %w", err)
 	}
-	b.KeyFile = s.CLI.String("decrypt-key-file")
 	b.Notef = func(format string, args ...any) { fmt.Fprintf(s.Stderr, format+"\n", args...) }
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	if b.Incarnation, err = client.Incarnation(ctx, cl); err != nil {
+	if b.Cluster, err = client.BackupBranch(ctx, cl); err != nil {
 		return nil, err
 	}
-	if name != (backup.Name{}) && name.Incarnation != b.Incarnation {
-		b.Incarnation, b.foreign = name.Incarnation, true
-	}
-	if b.Incarnation == "" {
+	if cmp.Or(name.Incarnation, b.Cluster) == "" {
 		return nil, errors.New("--backup-from requires backups from feature level 5 or later; read older ones with conclave snapshot get")
 	}
 	return b, nil
+}
+
+// inCluster reports whether to ask the cluster first. b may be nil.
+func (b *backups) inCluster(ctx context.Context, target segment.Target) (bool, error) {
+	if b == nil {
+		return true, nil
+	}
+	return b.InCluster(ctx, target)
 }
 
 // isCompacted reports whether an error means that only a backup can have a time or a revision.

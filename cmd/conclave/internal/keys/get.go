@@ -145,7 +145,7 @@ func runGet(c *cli.Context, req GetRequest) error {
 	if c.IsSet("backup-from") && target == (segment.Target{}) {
 		return exit.Failf(exit.BadArgs, "--backup-from requires --at or --rev")
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		get := func(ctx context.Context, lookup client.Lookup, kv clientv3.KV, stream bool) error {
 			req, err := req.Resolve(ctx, s, lookup)
 			if err != nil {
@@ -161,7 +161,11 @@ func runGet(c *cli.Context, req GetRequest) error {
 		if err != nil {
 			return err
 		}
-		if b == nil || !b.foreign {
+		if own, err := b.inCluster(c.Context, target); err != nil {
+			return err
+		} else if own {
+			ctx, cancel := s.Timeout() // not before the listing, which can take longer
+			defer cancel()
 			err = get(ctx, client.Timeline(cl), cl, c.Bool("stream"))
 			if b == nil && !req.At.IsZero() {
 				return suggestBackups(err)

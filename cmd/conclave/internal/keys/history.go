@@ -90,38 +90,70 @@ func runHistory(c *cli.Context) (err error) {
 	})
 }
 
-// runWithBackups prints what the cluster has compacted from the backups, and the rest from the cluster.
+// runWithBackups prints from the backups what the cluster has compacted or never had, and the rest from the cluster.
 func (j *historyJob) runWithBackups(b *backups) error {
+	after, upTo := undo.Beginning, segment.Target{Time: j.until}
+	if rev := j.CLI.Int64("rev"); rev > 0 {
+		after = segment.Target{Revision: max(rev-1, 1)} // revision 1 is the empty store
+	} else if !j.since.IsZero() {
+		after.Time = j.since
+	}
+	starts, err := b.InCluster(j.CLI.Context, after)
+	if err != nil {
+		return err
+	}
+	ends, err := b.InCluster(j.CLI.Context, upTo)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := j.Timeout()
 	defer cancel()
 	kept, err := client.Timeline(j.cluster.Client)(ctx, &conclavepb.LookupRequest{})
 	if err != nil {
 		return err
 	}
-	compacted, rev := kept.GetCompactRevision(), j.CLI.Int64("rev")
-	inCluster := func(t time.Time) bool { return kept.GetEarliestTime() != 0 && t.Unix() >= kept.GetEarliestTime() }
-	if !b.foreign && (compacted == 0 || rev > compacted || inCluster(j.since)) {
+	compacted := kept.GetCompactRevision()
+	timed := func(t time.Time) bool { return kept.GetEarliestTime() != 0 && t.Unix() >= kept.GetEarliestTime() }
+	if starts && ends && (compacted == 0 || j.CLI.Int64("rev") > compacted || timed(j.since)) {
 		return j.run()
 	}
-	after, upTo := segment.Target{Time: j.since}, segment.Target{Time: j.until}
-	if rev > 0 {
-		after.Revision = max(rev-1, 1) // revision 1 is the empty store
-	}
 	last := int64(0) // of the cluster's part
-	if !b.foreign && (j.until.IsZero() || inCluster(j.until)) {
-		upTo = segment.Target{Revision: compacted}
+	if ends && (j.until.IsZero() || timed(j.until)) {
+		upTo = segment.Target{Revision: max(compacted, 1)}
 		if last, err = j.lastRevision(ctx); err != nil {
 			return err
 		}
 	}
-	err = b.use(func() error { return b.History(j.CLI.Context, j.keys, after, upTo, j.printEvent) })
+	var fork undo.Fork
+	err = b.use(func() (err error) {
+		fork, err = b.History(j.CLI.Context, j.keys, after, upTo, j.printEvent)
+		return err
+	})
 	if errors.Is(err, undo.ErrNoChanges) && last > 0 {
 		fmt.Fprintf(j.Stderr, "Warning: %v\n", err)
+		if compacted > 0 && !timed(j.since) {
+			j.since = time.Time{}
+		}
 		return j.run()
-	} else if err != nil {
+	} else if err != nil || last == 0 {
 		return err
 	}
-	return j.cluster.History(j.CLI.Context, j.keys, compacted+1, last, j.printEvents)
+	return j.runAfter(fork, compacted, last)
+}
+
+// runAfter prints the changes of the cluster that it has neither compacted nor inherited.
+func (j *historyJob) runAfter(fork undo.Fork, compacted, last int64) error {
+	if !fork.ParentEnd.IsZero() {
+		ctx, cancel := j.Timeout()
+		defer cancel()
+		found, err := client.Timeline(j.cluster.Client)(ctx, &conclavepb.LookupRequest{Time: fork.ParentEnd.Unix()})
+		if err != nil {
+			return err
+		} else if found.GetRevision() > 0 {
+			fork.Revision = min(fork.Revision, found.GetRevision())
+		}
+	}
+	return j.cluster.History(j.CLI.Context, j.keys, max(compacted, fork.Revision)+1, last, j.printEvents)
 }
 
 // run prints the changes that the cluster has.

@@ -59,6 +59,7 @@ type revertJob struct {
 	cluster *undo.Cluster
 	to      time.Time // zero with --to-rev
 	toRev   int64
+	byTime  bool      // toRev may mean another state in the cluster, or in another branch of the backups
 	notes   io.Writer // for sentences, which must not mix with JSON
 	limit   int       // of keys to list; 0: none
 	listed  int       // keys in the current list, including those beyond the limit
@@ -111,7 +112,10 @@ func (j *revertJob) plan(ctx context.Context) (plan *undo.Plan, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if b == nil || !b.foreign {
+	target := segment.Target{Time: j.to, Revision: j.toRev}
+	if own, err := b.inCluster(ctx, target); err != nil {
+		return nil, err
+	} else if own {
 		if err = j.findTarget(client.Timeline(j.cluster.Client)); err == nil {
 			if err = j.cluster.Readable(ctx, j.Keys, j.toRev); err == nil {
 				return j.compare(ctx, j.cluster.Scan(ctx, j.Keys, j.toRev))
@@ -122,7 +126,8 @@ func (j *revertJob) plan(ctx context.Context) (plan *undo.Plan, err error) {
 			return nil, suggestBackups(err)
 		}
 	}
-	err = b.withState(j.CLI, segment.Target{Time: j.to, Revision: j.toRev}, func(state *undo.State) (err error) {
+	err = b.withState(j.CLI, target, func(state *undo.State) (err error) {
+		j.byTime = !j.to.IsZero() && b.Branched()
 		if err = j.findTarget(state.Lookup); err == nil {
 			plan, err = j.compare(ctx, state.Scan(j.Keys, j.toRev))
 		}
@@ -244,7 +249,7 @@ func (j *revertJob) apply(ctx context.Context, plan *undo.Plan) error {
 		j.describeSkipped(result.Skipped)
 	}
 	if result.Writes()+result.Already > 0 || err != nil {
-		fmt.Fprintf(j.notes, "To undo the revert and any later changes to these keys, run with the same connection flags:\n  %s\n", j.command(j.Preview))
+		fmt.Fprintf(j.notes, "To undo the revert and any later changes to these keys, run with the same connection flags:\n  %s\n", j.command("--to-rev", strconv.FormatInt(j.Preview, 10)))
 	}
 	if ctx.Err() != nil && err != nil {
 		err = errors.New("interrupted")
@@ -271,19 +276,22 @@ func (j *revertJob) finish(r undo.Result, failure error) error {
 }
 
 func (j *revertJob) resumeCommand() string {
-	flags := []string{"--preview-rev", strconv.FormatInt(j.Preview, 10)}
+	flags := []string{"--to-rev", strconv.FormatInt(j.toRev, 10), "--preview-rev", strconv.FormatInt(j.Preview, 10)}
+	if j.byTime {
+		flags[0], flags[1] = "--to", j.to.UTC().Format(time.RFC3339)
+	}
 	for _, f := range backupFlags() {
 		if name := f.Names()[0]; j.CLI.IsSet(name) {
 			flags = append(flags, "--"+name, j.CLI.String(name))
 		}
 	}
-	return j.command(j.toRev, flags...)
+	return j.command(flags...)
 }
 
-// command returns the command line that reverts the same keys to a revision. It omits --yes, so that it
+// command returns the command line that reverts the same keys with other flags. It omits --yes, so that it
 // shows a preview first.
-func (j *revertJob) command(revision int64, flags ...string) string {
-	words := append([]string{"conclave", "revert", "--to-rev", strconv.FormatInt(revision, 10)}, flags...)
+func (j *revertJob) command(flags ...string) string {
+	words := append([]string{"conclave", "revert"}, flags...)
 	if j.Leases != undo.SkipLeased {
 		words = append(words, "--leased-keys", string(j.Leases))
 	}

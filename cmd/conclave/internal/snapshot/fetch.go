@@ -13,8 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/member/offline"
 )
@@ -22,61 +21,34 @@ import (
 // errCorrupt means that a backup was read completely, but is not usable.
 var errCorrupt = errors.New("the backup is corrupt")
 
-// fetchBackup copies a backup to a temporary file: the named one, or else the newest intact one.
-func fetchBackup(c *cli.Context, location string) (plain string, done func(), err error) {
-	store, name, err := session.StoreAccess(c).Find(location)
-	if err != nil {
-		return "", nil, err
-	}
+// fetch copies a backup to a temporary file: the named one if b is nil, or else the newest intact one of b.
+func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func(), err error) {
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	names := []backup.Name{name}
-	if name == (backup.Name{}) {
-		if names, err = newestFirst(ctx, store); err != nil {
-			return "", nil, err
-		}
+	candidates := []backup.Stored{{Name: s.name}}
+	if b != nil {
+		candidates = b.Snapshots
 	}
-	for i, name := range names {
-		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", name)
-		if name.Incomplete {
+	for i, next := range slices.Backward(candidates) {
+		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", next.Name)
+		if next.Incomplete {
 			fmt.Fprintln(c.App.ErrWriter, "Warning: it lacks values that the cluster had lost. An earlier backup may have them; see conclave snapshot list.")
 		}
-		plain, done, err = readBackup(ctx, c, store, name)
-		if !errors.Is(err, errCorrupt) || i == len(names)-1 {
+		plain, done, err = readBackup(ctx, c, s.store, next.Name)
+		if err == nil && b != nil && len(b.Segments) > 0 && b.End.Revision > next.Revision {
+			windows := b.Windows()
+			fmt.Fprintf(c.App.ErrWriter, "Warning: this snapshot lacks the later changes in %s, up to %s. To read the newest restorable state, use conclave snapshot get with --at %s\n",
+				s.path, b.End, segment.Target{Time: windows[len(windows)-1].Last.Time})
+		}
+		if !errors.Is(err, errCorrupt) || i == 0 {
 			break
 		}
 		fmt.Fprintf(c.App.ErrWriter, "%v; trying the previous backup\n", err)
 	}
-	return plain, done, err
-}
-
-// newestFirst lists the backups in a store, provided that they form a single history. It never
-// chooses among several: the latest backup may be that of a cluster that has lost its data.
-func newestFirst(ctx context.Context, store backup.Store) (names []backup.Name, err error) {
-	list, err := backup.List(ctx, store)
 	if err != nil {
-		return nil, err
+		return "", nil, fmt.Errorf("%s: %w", s.path, err)
 	}
-	histories := backup.Histories(list)
-	if len(histories) == 0 {
-		return nil, errors.New("no backups found")
-	}
-	if len(histories) > 1 {
-		return nil, exit.Failf(exit.BadArgs, "cannot choose the newest backup: %s\nAppend the name of the backup that you want to the directory, or to the path of the URL.", describeHistories(histories))
-	}
-	for _, b := range slices.Backward(histories[0]) {
-		names = append(names, b.Name)
-	}
-	return names, nil
-}
-
-// describeHistories names the newest backup of each history, on lines of their own.
-func describeHistories(all []backup.History) string {
-	text := "there are backups of several clusters, or of a cluster that was re-created, restored or rolled back. The newest of each:"
-	for _, h := range all {
-		text += fmt.Sprintf("\n  %s\n    %s", h.Newest().Name, h)
-	}
-	return text
+	return plain, done, nil
 }
 
 // trackedReader records a read error, to distinguish it from corrupt content.
@@ -106,7 +78,7 @@ func readBackup(ctx context.Context, c *cli.Context, store backup.Store, name ba
 func readOnce(ctx context.Context, c *cli.Context, store backup.Store, name backup.Name, from *trackedReader) (plain string, done func(), err error) {
 	stored, err := store.Open(ctx, name)
 	if err != nil {
-		return "", nil, err
+		return "", nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	defer stored.Close()
 	*from = trackedReader{Reader: stored}
@@ -123,7 +95,7 @@ func readOnce(ctx context.Context, c *cli.Context, store backup.Store, name back
 	}
 	if _, err := offline.InspectSnapshot(plain); err != nil {
 		done()
-		return "", nil, fmt.Errorf("%w: %w", errCorrupt, err)
+		return "", nil, fmt.Errorf("%w: %s: %w", errCorrupt, name, err)
 	}
 	return plain, done, nil
 }

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/segment"
 )
 
@@ -24,8 +22,8 @@ func snapshotListCommand() *cli.Command {
 		Usage:     "List the backups that members have taken",
 		ArgsUsage: "<URL or directory>",
 		Description: "Takes the value of the members' --backup-to, and marks the newest backup of each cluster and incarnation.\n" +
-			"If only one is marked, snapshot restore uses it for the same URL. To choose a backup, append its name.\n" +
-			"With continuous backup, the periods in which any second can be restored are printed to standard error.",
+			"Standard error shows where each incarnation came from, which one a restore would use, and, with continuous backup,\n" +
+			"the periods in which any second can be restored. To read a single backup, append its name to the location.",
 		Flags:  session.StoreFlags(),
 		Action: runSnapshotList,
 	}
@@ -41,16 +39,30 @@ func windowOf(windows []segment.Window, b backup.Stored) *printing.BackupWindow 
 	return nil
 }
 
-// describeWindows prints the windows that are more than an old snapshot.
-func describeWindows(out io.Writer, windows []segment.Window) {
-	for i, w := range windows {
-		last := i == len(windows)-1 || windows[i+1].Incarnation != w.Incarnation
-		if last || len(w.Segments) > 0 {
-			fmt.Fprintf(out, "Restorable: any second from %s to %s, incarnation %s\n", w.First, w.Last, w.Incarnation)
+// continuousWindows returns the windows of a branch that continuous backup has written.
+func continuousWindows(b *branch.Branch) []segment.Window {
+	return slices.DeleteFunc(b.Windows(), func(w segment.Window) bool { return w.First.Index == 0 })
+}
+
+// describeTree prints the branches, their windows that are more than an old snapshot, and the choice of a restore.
+func describeTree(out io.Writer, tree *branch.Tree) {
+	for _, b := range tree.Branches {
+		fmt.Fprintf(out, "Incarnation %s: %s\n", cmp.Or(tree.Selector(b), "unknown"), tree.Describe(b))
+		windows := continuousWindows(b)
+		for i, w := range windows {
+			last := i == len(windows)-1
+			if last || len(w.Segments) > 0 {
+				fmt.Fprintf(out, "Restorable: any second from %s to %s, incarnation %s\n", w.First, w.Last, b.ID)
+			}
+			if last && w.Broken() {
+				fmt.Fprintf(out, "Warning: the changes up to %s cannot be restored, because a segment or a snapshot before them is missing\n", w.Beyond)
+			}
 		}
-		if last && w.Broken() {
-			fmt.Fprintf(out, "Warning: the changes up to %s cannot be restored, because a segment or a snapshot before them is missing\n", w.Beyond)
-		}
+	}
+	if choice, err := tree.Choose(branch.Request{Manual: true}); err != nil {
+		fmt.Fprintf(out, "Warning: a restore would stop with this error: %v\n", err)
+	} else {
+		fmt.Fprintf(out, "A restore uses incarnation %s.\n", choice.Selector)
 	}
 }
 
@@ -62,31 +74,29 @@ func runSnapshotList(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	store, _, err := session.StoreAccess(c).Find(c.Args().First())
-	if err != nil {
+	from := source{path: c.Args().First()}
+	if from.store, _, err = session.StoreAccess(c).Find(from.path); err != nil {
 		return err
 	}
-	objects, ok := store.(segment.Store)
-	if !ok {
-		return backup.ErrNoList
-	}
-	catalog, err := segment.List(ctx, objects)
-	if err != nil {
+	if err := from.list(c); err != nil {
 		return err
 	}
-	list := slices.Clone(catalog.Snapshots)
+	list := from.snapshots()
+	segment.Catalog{Snapshots: list}.Sort()
 	slices.SortStableFunc(list, func(a, b backup.Stored) int { return cmp.Compare(a.Cluster, b.Cluster) })
-	histories := backup.Histories(list)
-	windows := slices.DeleteFunc(catalog.Windows(), func(w segment.Window) bool { return w.First.Index == 0 })
+	var windows []segment.Window
+	newest := map[backup.Name]bool{}
+	for _, b := range from.tree.Branches {
+		if n := len(b.Snapshots); n > 0 {
+			windows, newest[b.Snapshots[n-1].Name] = append(windows, continuousWindows(b)...), true
+		}
+	}
 	out := make([]printing.Backup, 0, len(list))
 	for _, b := range list {
 		out = append(out, printing.Backup{
 			Name: b.Name.String(), Time: b.Time, Revision: b.Revision, Size: b.Size, Encrypted: b.Encrypted, Incomplete: b.Incomplete,
 			Cluster: fmt.Sprintf("%x", b.Cluster), Incarnation: b.Incarnation, Member: fmt.Sprintf("%x", b.Member),
-			Newest: slices.ContainsFunc(histories, func(h backup.History) bool { return h.Newest() == b }),
-			Window: windowOf(windows, b),
+			Newest: newest[b.Name], Window: windowOf(windows, b),
 		})
 		if b.Keys != "" {
 			out[len(out)-1].Keys = new(segment.KeyList(b.Keys))
@@ -95,12 +105,10 @@ func runSnapshotList(c *cli.Context) error {
 	if err := s.Print.Backups(out); err != nil {
 		return err
 	}
-	describeWindows(c.App.ErrWriter, windows)
-	switch {
-	case len(histories) == 0:
-		fmt.Fprintln(c.App.ErrWriter, "No backups found.")
-	case len(histories) > 1:
-		fmt.Fprintf(c.App.ErrWriter, "Warning: %s\n", describeHistories(histories))
+	if len(list) == 0 {
+		fmt.Fprintf(c.App.ErrWriter, "No backups found in %s.\n", from.path)
+	} else {
+		describeTree(c.App.ErrWriter, from.tree)
 	}
 	return nil
 }

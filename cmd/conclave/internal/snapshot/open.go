@@ -9,12 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/term"
 )
 
@@ -27,18 +29,23 @@ func snapshotFlags() []cli.Flag {
 
 // localSnapshot returns the path of an unencrypted local file for a snapshot argument: the file
 // itself, or a temporary copy of an encrypted file or a backup. The caller calls done afterwards.
-func localSnapshot(c *cli.Context, path string) (plain string, done func(), err error) {
-	info, err := os.Stat(path)
-	if strings.Contains(path, "://") || err == nil && info.IsDir() {
-		return fetchBackup(c, path)
+func localSnapshot(c *cli.Context, arg string) (plain string, done func(), err error) {
+	return snapshotAt(c, arg, time.Time{})
+}
+
+// open is localSnapshot for a source that was found. b is the branch to read from an entire store.
+func (s source) open(c *cli.Context, b *branch.Branch) (plain string, done func(), err error) {
+	if s.store != nil {
+		return s.fetch(c, b)
 	}
+	path := s.path
 	f, err := os.Open(path)
 	if err != nil {
 		return "", nil, err
 	}
 	defer f.Close()
-	if !info.Mode().IsRegular() {
-		return path, func() {}, nil // the reader of the file reports the error
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		return path, func() {}, nil //nolint:nilerr // the reader of the file reports the error
 	}
 	r, encrypted, err := decrypted(c, path, f)
 	if err != nil || !encrypted {

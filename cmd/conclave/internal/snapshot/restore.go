@@ -13,6 +13,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
 	"github.com/conclave-kv/conclave/internal/term"
 )
@@ -36,7 +37,8 @@ func snapshotRestoreCommand() *cli.Command {
 			&cli.StringFlag{Name: "initial-cluster-token", Value: "etcd-cluster", Usage: "token that distinguishes the new cluster from others with the same URLs"},
 			&cli.StringFlag{Name: "initial-advertise-peer-urls", Value: url, Usage: "peer URLs of this member, as in --initial-cluster"},
 			&cli.StringFlag{Name: "restore-to", Aliases: []string{"at"}, Usage: "with a backup location: restore the state at this time; use the same absolute time on all hosts (default: the newest state)"},
-			&cli.StringFlag{Name: "restore-incarnation", Usage: "with a backup location: incarnation ID of the cluster to restore, even if it was restored before"},
+			&cli.StringFlag{Name: "restore-incarnation", Usage: "with a backup location: incarnation to restore, as snapshot list shows it; required if no cluster in the backups continues all others"},
+			&cli.BoolFlag{Name: "restore-copy", Usage: "with a backup location: restore a copy, as for a drill, which never counts as the successor of the original; give it a --backup-to of its own"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "with a backup location: verify the backups, and show what would be restored and what would be lost"},
 			&cli.BoolFlag{Name: "keep-cas", Usage: "keep the built-in CAs, so that client certificates stay valid; undoes revocations after the backup (default: create new CAs)"},
 			&cli.StringFlag{Name: "revocations-from", Usage: "with --keep-cas: take the revocations, CAs and secret from this newer snapshot, or data directory of a stopped member"},
@@ -65,6 +67,9 @@ func runSnapshotRestore(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "snapshot restore does not look up --discovery-dns, and would restore a single member at localhost\n"+
 			"Specify the members with --initial-cluster, and this one with --name and --initial-advertise-peer-urls.")
 	}
+	if err := branch.CheckSelector(c.String("restore-incarnation")); err != nil {
+		return err
+	}
 	name := c.String("name")
 	cfg := daemon.RestoreConfig{
 		DataDir:        cmp.Or(c.String("data-dir"), name+".conclave"),
@@ -87,14 +92,18 @@ func runSnapshotRestore(c *cli.Context) error {
 		return err
 	}
 	defer release()
-	if cfg.Backup, err = planRestore(c, c.Args().First()); err != nil {
+	from, err := findSource(c, c.Args().First())
+	if err != nil {
+		return err
+	}
+	if cfg.Backup, err = planRestore(c, from); err != nil {
 		return err
 	}
 	if c.Bool("dry-run") {
 		return previewRestore(c, cfg.Backup)
 	}
 	if cfg.Backup == nil {
-		path, done, err := localSnapshot(c, c.Args().First())
+		path, done, err := from.openForRestore(c)
 		if err != nil {
 			return err
 		}
