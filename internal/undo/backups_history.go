@@ -87,14 +87,20 @@ func boundary(parent, child *branch.Branch) string {
 // branch replays the windows of one branch. A gap is an error, unless the history has no specific
 // start and continues after it.
 func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Target) (gap error) {
-	reached := o.First
-	for _, w := range o.Windows() {
+	reached, windows := o.First, o.Windows()
+	lacks := func(w segment.Window) bool {
+		return w.Broken() && (upTo == segment.Target{} || upTo.Time.After(w.Last.Time))
+	}
+	for i, w := range windows {
 		from := r.after
 		_, outside := segment.Find([]segment.Window{w}, from)
 		switch {
-		case len(w.Segments) == 0, outside != nil && !startsAfter(w, from): // no changes, or only earlier ones
-			continue
 		case upTo.Revision > 0 && w.First.Revision >= upTo.Revision, !upTo.Time.IsZero() && startsAfter(w, upTo):
+			continue
+		case len(w.Segments) == 0, outside != nil && !startsAfter(w, from): // no changes, or only earlier ones
+			if gap == nil && i == len(windows)-1 && lacks(w) {
+				gap = gapAfter(w.Last)
+			}
 			continue
 		case gap != nil && from != Beginning:
 			return gap
@@ -108,15 +114,18 @@ func (r *replay) branch(ctx context.Context, o *branch.Branch, upTo segment.Targ
 		if err := r.window(ctx, o, w, from, upTo); err != nil {
 			return err
 		}
-		gap, reached, r.started = nil, w.Last.Revision, true
-		if w.Broken() && (upTo == segment.Target{} || upTo.Time.After(w.Last.Time)) || upTo.Revision > reached {
-			gap = fmt.Errorf("%w: the backups lack the changes directly after %s", errGap, w.Last)
+		if gap, reached, r.started = nil, w.Last.Revision, true; lacks(w) || upTo.Revision > reached {
+			gap = gapAfter(w.Last)
 		}
 	}
 	if gap == nil && r.started && upTo.Revision > reached {
-		gap = fmt.Errorf("%w: the backups lack the changes directly after revision %d", errGap, reached)
+		gap = gapAfter(segment.Target{Revision: reached})
 	}
 	return gap
+}
+
+func gapAfter(last fmt.Stringer) error {
+	return fmt.Errorf("%w: the backups lack the changes directly after %s", errGap, last)
 }
 
 func (r *replay) window(ctx context.Context, o *branch.Branch, w segment.Window, after, upTo segment.Target) error {
