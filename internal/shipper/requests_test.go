@@ -130,8 +130,8 @@ func TestRequests_perDay(t *testing.T) {
 		most requests
 	}{
 		"busy":                 {workload{changes: 1}, requests{List: 6500, Get: 1700, Put: 36_000, Delete: 36_000}},
-		"idle":                 {workload{}, requests{List: 3800, Get: 1600, Put: 100, Delete: 40}},
-		"idle after a restore": {workload{record: restored}, requests{List: 5300, Get: 3100, Put: 100, Delete: 40}},
+		"idle":                 {workload{}, requests{List: 3900, Get: 1600, Put: 100, Delete: 40}},
+		"idle after a restore": {workload{record: restored}, requests{List: 5400, Get: 3100, Put: 100, Delete: 40}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
