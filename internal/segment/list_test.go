@@ -82,10 +82,10 @@ func TestTail_random(t *testing.T) {
 // Overlapping segments can fill a page that ends exactly at the index.
 func TestTail_pageEndsAtIndex(t *testing.T) {
 	store := &paged{most: 20}
-	for i := range uint64(page + 10) {
-		store.names = append(store.names, Name{Cluster: 1, Incarnation: incarnation, First: 1000 + i/2, Last: 2000, Sum: i}.String())
+	for i := range uint64(2*page + 10) {
+		store.names = append(store.names, Name{Cluster: 1, Incarnation: incarnation, First: 1000 + i/2, Last: 3000, Sum: i}.String())
 	}
-	if tail, err := (Series{1, incarnation}).Tail(t.Context(), store, 1499); err != nil || len(tail) == 0 || tail[len(tail)-1].First != 1504 {
+	if tail, err := (Series{1, incarnation}).Tail(t.Context(), store, 1499); err != nil || len(tail) == 0 || tail[len(tail)-1].First != 2004 {
 		t.Errorf("found %d segments: %v", len(tail), err)
 	}
 }

@@ -1,6 +1,8 @@
 package shipper
 
 import (
+	"context"
+	"io"
 	"maps"
 	"runtime"
 	"slices"
@@ -81,22 +83,37 @@ func TestRestore_largeStore(t *testing.T) {
 	}
 }
 
-// If all segments are merged after the listing, a restore finds each result with one request.
+// racingMerge is a bucket in which segments are merged just before they are read.
+type racingMerge struct {
+	*bucket
+	past   *past
+	groups [][]string
+}
+
+func (r *racingMerge) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
+	if len(r.groups) > 0 && r.groups[0][0] == name {
+		r.past.merge(r.groups[0])
+		r.groups = r.groups[1:]
+	}
+	return r.bucket.OpenObject(ctx, name)
+}
+
+// A restore finds the result of a merge without listing the whole store again.
 func TestRestore_mergedMeanwhile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := idleWorld(t)
 		layouts["markers first"](p)
-		plan, err := restore.Choose(t.Context(), restore.Request{Stores: []branch.Store{{Store: p.bucket}}})
+		groups := slices.Collect(slices.Chunk(slices.Sorted(maps.Keys(p.bucket.data))[1:], min(large()/10, fanIn*fanIn)))
+		plan, err := restore.Choose(t.Context(), restore.Request{Stores: []branch.Store{{Store: &racingMerge{p.bucket, p, groups}}}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.merge(slices.Sorted(maps.Keys(p.bucket.data))[1:])
 		p.bucket.taken()
 		err = p.replay(plan.From, plan.Window)
-		// The listing ends at the next object, behind the markers of the parts.
-		if r, merged := p.bucket.taken(), len(p.bucket.data)-1; err != nil || r.List > 2*merged || r.Get > 2*merged {
-			t.Errorf("%v; %+v for %d segments", err, r, merged)
+		// Each listing ends at the next object, behind the markers of the parts.
+		if r := p.bucket.taken(); err != nil || r.List > 2*len(groups) || r.Get != 2*len(groups) {
+			t.Errorf("%v; %+v for %d merges", err, r, len(groups))
 		}
 	})
 }
