@@ -42,7 +42,7 @@ var rows = map[string][]string{
 	"cmd/conclave/internal/keys": {
 		"cmd/conclave/cmdline", "cmd/conclave/exit", "cmd/conclave/globals", "cmd/conclave/printing",
 		"cmd/conclave/internal/session",
-		"backup", "internal/client", "internal/segment", "internal/term", "internal/undo",
+		"backup", "internal/backup/branch", "internal/client", "internal/segment", "internal/term", "internal/undo",
 	},
 	"cmd/conclave/internal/member": {
 		"cmd/conclave/cmdline", "cmd/conclave/exit", "cmd/conclave/printing",
