@@ -1,6 +1,7 @@
 package branch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -62,9 +63,9 @@ type Tracker struct {
 	endChecked bool
 
 	// These objects do not change, or not in a way that matters here.
-	records   map[string]Record
-	claims    map[string][]Claim          // on other branches
-	parentEnd map[string][]segment.Stored // by the parent's ID
+	records map[string]Record
+	claims  map[string][]Claim          // on other branches
+	ends    map[string][]segment.Stored // of the ancestors
 
 	foreign            bool
 	foreignAt, aliveAt time.Time
@@ -72,7 +73,7 @@ type Tracker struct {
 
 // NewTracker returns a Tracker. Only Fork may be called concurrently.
 func NewTracker(o TrackerOptions) *Tracker {
-	return &Tracker{o: o, records: map[string]Record{}, claims: map[string][]Claim{}, parentEnd: map[string][]segment.Stored{}}
+	return &Tracker{o: o, records: map[string]Record{}, claims: map[string][]Claim{}, ends: map[string][]segment.Stored{}}
 }
 
 // Snapshots lists the snapshots with this cluster's ID.
@@ -128,66 +129,70 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 }
 
 // read returns the part of the tree that concerns this cluster: all records, the snapshots with its
-// own cluster ID and its parent's, and its parent's last segments. It stores the cluster's record if
-// that is missing or damaged.
+// own cluster ID and those of its ancestors, and its ancestors' last segments. It stores the cluster's
+// record if that is missing or damaged.
 func (t *Tracker) read(ctx context.Context, s State, snapshots []backup.Stored) (*Tree, error) {
-	l, own := Listing{Store: t.o.Store}, ParseRecord(s.Record)
+	l, own := Listing{Store: t.o.Store}, cmp.Or(s.ID, idOf(backup.Name{Cluster: t.o.Cluster}))
 	var err error
 	if l.Catalog, err = segment.ListNamed(ctx, l.Store, recordPrefix); err != nil {
 		return nil, fmt.Errorf("list the backups: %w", err)
 	}
-	l.Snapshots = snapshots
-	if err := t.addParent(ctx, &l, own); err != nil {
-		return nil, fmt.Errorf("list the backups: %w", err)
-	}
-	name := recordName(s.ID, s.Record)
+	name, record := recordName(s.ID, s.Record), ParseRecord(s.Record)
 	delete(t.records, name) // it is read each time, to notice damage
-	if err := t.addRecords(ctx, &l, s.ID); err != nil {
+	if err := l.load(ctx, []string{own}, t.records); err != nil {
 		return nil, err
 	}
 	if _, stored := t.records[name]; s.Record != "" && !stored {
 		if err := l.Store.PutObject(ctx, name, strings.NewReader(s.Record), int64(len(s.Record))); err != nil {
 			return nil, fmt.Errorf("store %s: %w", name, err)
 		}
-		l.Records = append(l.Records, own)
+		l.Records = append(l.Records, record)
+	}
+	l.Snapshots = slices.Clone(snapshots)
+	if err := t.addAncestors(ctx, &l, record); err != nil {
+		return nil, fmt.Errorf("list the backups: %w", err)
+	}
+	if err := t.addClaims(ctx, &l, own); err != nil {
+		return nil, err
 	}
 	return New(l), nil
 }
 
-func (t *Tracker) addParent(ctx context.Context, l *Listing, own Record) (err error) {
-	if own.Parent == "" || own.Copy && own.Cause == Restore {
-		return nil
-	}
-	if own.Cluster != t.o.Cluster && own.Cluster != 0 {
-		more, err := segment.ListSnapshots(ctx, l.Store, own.Cluster, t.o.Now())
-		if err != nil {
-			return err
+// addAncestors adds the snapshots and the last segments of the branches that r came from.
+func (t *Tracker) addAncestors(ctx context.Context, l *Listing, r Record) error {
+	listed := []uint64{0, t.o.Cluster}
+	for range l.Records { // each record leads to one ancestor at most
+		if r.Parent == "" {
+			break
 		}
-		l.Snapshots = slices.Concat(l.Snapshots, more)
-	}
-	i := slices.IndexFunc(l.Snapshots, func(s backup.Stored) bool { return s.Incarnation == own.Parent })
-	if i < 0 {
-		return nil
-	}
-	end, known := t.parentEnd[own.Parent]
-	if !known {
-		if end, err = (segment.Series{Cluster: l.Snapshots[i].Cluster, ID: own.Parent}).Tail(ctx, l.Store, own.Fork.Index); err != nil {
-			return err
+		if !slices.Contains(listed, r.Cluster) {
+			more, err := segment.ListSnapshots(ctx, l.Store, r.Cluster, t.o.Now())
+			if err != nil {
+				return err
+			}
+			l.Snapshots, listed = append(l.Snapshots, more...), append(listed, r.Cluster)
 		}
-		t.parentEnd[own.Parent] = end
+		if i := slices.IndexFunc(l.Snapshots, func(s backup.Stored) bool { return s.Incarnation == r.Parent }); i >= 0 {
+			if _, known := t.ends[r.Parent]; !known {
+				end, err := segment.Series{Cluster: l.Snapshots[i].Cluster, ID: r.Parent}.Tail(ctx, l.Store, r.Fork.Index)
+				if err != nil {
+					return err
+				}
+				t.ends[r.Parent] = end
+			}
+			l.Segments = append(l.Segments, t.ends[r.Parent]...)
+		}
+		i := slices.IndexFunc(l.Records, func(o Record) bool { return o.ID == r.Parent })
+		if i < 0 {
+			break
+		}
+		r = l.Records[i]
 	}
-	l.Segments = end
 	return nil
 }
 
-// addRecords reads the listed records, and the claims on all branches that have snapshots.
-func (t *Tracker) addRecords(ctx context.Context, l *Listing, own string) error {
-	if own == "" {
-		own = idOf(backup.Name{Cluster: t.o.Cluster})
-	}
-	if err := l.load(ctx, []string{own}, t.records); err != nil {
-		return err
-	}
+// addClaims adds the claims on the other branches that have snapshots.
+func (t *Tracker) addClaims(ctx context.Context, l *Listing, own string) error {
 	for _, id := range l.parents() {
 		if _, known := t.claims[id]; !known && id != own {
 			other := Listing{Store: l.Store}
