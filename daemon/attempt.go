@@ -75,7 +75,7 @@ type attempt struct {
 	backups  *backups
 }
 
-// A handover is what an attempt passes to the next one.
+// A handover carries state from one attempt to the next.
 type handover struct {
 	// refusal is why the other hosts refused to found or restore the cluster of plan.
 	refusal error

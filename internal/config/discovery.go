@@ -6,7 +6,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 )
 
-// Discovery is what a data directory records about the source of peers, so that conclave recover can
+// Discovery describes the source of peers. The data directory records it, so that conclave recover can
 // repeat the lookup. It has no credentials, and no command.
 type Discovery struct {
 	Flag    string `json:"flag"`

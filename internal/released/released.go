@@ -82,7 +82,7 @@ func (r Release) require(t testing.TB) {
 		if os.Getenv("CI") != "" {
 			t.Fatal(err)
 		}
-		t.Skip(err)
+		t.Skipf("cannot build the release: %v", err)
 	}
 }
 

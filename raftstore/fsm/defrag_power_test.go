@@ -110,7 +110,7 @@ func die(t *testing.T, path string, at int) (synced uint64, point string) {
 // log may have been truncated up to there.
 func TestDefragment_powerCutAnywhere(t *testing.T) {
 	if err := faultdisk.Available(); err != nil {
-		t.Skip(err)
+		t.Skipf("cannot mount a faulty disk: %v", err)
 	}
 	binary, err := faultdisk.Build(t.Context(), filepath.Join("..", ".."), t.TempDir())
 	if err != nil {

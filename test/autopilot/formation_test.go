@@ -3,6 +3,8 @@
 package autopilot_test
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -38,11 +40,18 @@ func TestFormation_surplusHostsAreStandbys(t *testing.T) {
 	g.list("m1 m2 m3 m4 m5")
 	g.start("m5 m4 m3 m2 m1")
 	g.adopt("m1 m2 m3")
-	g.awaitLog("", "automatically added")
+	// The host that asks first is added. No member logs that if the leader changes meanwhile.
 	learner, waiting := "m4", "m5"
-	if len(g.logged("", "automatically added m5")) > 0 { // it has asked first
-		learner, waiting = waiting, learner
-	}
+	g.await("a fourth member", func() error {
+		members, err := g.members(g.host("m1"))
+		if err == nil && len(members) < 4 {
+			return fmt.Errorf("the members are %+v", members)
+		}
+		if _, added := members["m5"]; added {
+			learner, waiting = "m5", "m4"
+		}
+		return err
+	})
 	g.awaitAllMembers("m1 m2 m3 " + learner)
 	g.awaitReport("m1", func(r report) bool { return r.Size == 3 && len(r.Standbys) == 1 && r.Standbys[0] == waiting })
 	g.run(learner, "put", "through", "a standby")

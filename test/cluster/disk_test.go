@@ -13,9 +13,10 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/conclave-kv/conclave/internal/testwait"
 	"github.com/conclave-kv/conclave/test/faultdisk"
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 var (
@@ -44,7 +45,7 @@ func newDiskGroup(t *testing.T, program string, options ...string) *diskGroup {
 	t.Helper()
 	needRoot(t)
 	if err := faultdisk.Available(); err != nil {
-		t.Skip(err)
+		t.Skipf("cannot mount a faulty disk: %v", err)
 	}
 	binary, err := faultfsBinary()
 	if err != nil {

@@ -34,7 +34,7 @@ const (
 // Options configure a Candidate.
 type Options struct {
 	Host *host.Host
-	// Refusal and RefusedID describe the previous attempt, as in start.Evidence. Plan is what it tried to found.
+	// Refusal and RefusedID describe the previous attempt, as in start.Evidence. It tried to found Plan.
 	Refusal   error
 	RefusedID uint64
 	Plan      bootstrap.Plan

@@ -75,7 +75,7 @@ func (e Evidence) addCommand() string {
 	return "conclave member add " + cmp.Or(e.Settings.Name, "NAME") + " --peer-urls=" + cmp.Or(strings.Join(e.Settings.PeerURLs, ","), "URL")
 }
 
-// joinAgain says how a host whose data directory is of no use joins a cluster. command is what adds it
+// joinAgain says how a host whose data directory is of no use joins a cluster. command adds the host
 // without autopilot.
 func (e Evidence) joinAgain(command string) string {
 	const start = "move the directory aside, and start this host with an empty data directory and --initial-cluster-state existing"

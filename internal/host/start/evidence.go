@@ -158,7 +158,7 @@ const (
 	Answers
 )
 
-// Peer is what a host has learned about one peer URL.
+// Peer holds a host's observations of one peer URL.
 type Peer struct {
 	URL   string
 	Reach Reach
@@ -173,7 +173,7 @@ type Peer struct {
 	Mismatch string
 }
 
-// Answer is what a host says about itself on its peer port. It is part of the protocol between hosts.
+// Answer is the status that a host reports on its peer port. It is part of the protocol between hosts.
 // Versions up to 0.3.0 send only Status, the IDs, Members, Removed and Waiting.
 type Answer struct {
 	formation.Status

@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/formation"
 )
 
-// Action is what a host does next.
+// Action identifies the next step of a host.
 type Action int
 
 // The actions.

@@ -9,9 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/conclave-kv/conclave/internal/testwait"
 	"github.com/conclave-kv/conclave/test/faultdisk"
-	"golang.org/x/sys/unix"
 )
 
 func TestRootDelay_everySyncTakesLonger(t *testing.T) {
@@ -216,7 +217,7 @@ func TestRootLock_excludes(t *testing.T) {
 // operations hang.
 func TestRootUnmount_always(t *testing.T) {
 	if err := faultdisk.Available(); err != nil {
-		t.Skip(err)
+		t.Skipf("cannot mount a faulty disk: %v", err)
 	}
 	dir := t.TempDir()
 	mnt := filepath.Join(dir, "mnt")

@@ -41,7 +41,7 @@ func buildAndRun(m *testing.M) int {
 func mounted(t *testing.T, options ...string) *faultdisk.Disk {
 	t.Helper()
 	if err := faultdisk.Available(); err != nil {
-		t.Skip(err)
+		t.Skipf("cannot mount a faulty disk: %v", err)
 	}
 	dir := t.TempDir()
 	d, err := faultdisk.Start(program, filepath.Join(dir, "backing"), filepath.Join(dir, "mnt"), options...)
