@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -18,12 +20,30 @@ func TestCertScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"appears":   cmdAppears,
+			"killed":    cmdKilled,
 			"freeports": cmdFreePorts,
 			"reachable": cmdReachable,
 			"says":      cmdSays,
 			"exitcode":  cmdExitCode,
 		},
 	})
+}
+
+// cmdKilled kills the member with a name, unless it has already exited.
+func cmdKilled(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: killed NAME")
+	}
+	for _, cmd := range ts.BackgroundCmds() {
+		if i := slices.Index(cmd.Args, "--name"); i < 0 || cmd.Args[i+1] != args[0] {
+			continue
+		}
+		if err := cmd.Process.Kill(); !errors.Is(err, os.ErrProcessDone) {
+			ts.Check(err)
+		}
+		return
+	}
+	ts.Fatalf("no background command runs the member %s", args[0])
 }
 
 // cmdAppears waits until a file exists.
