@@ -25,9 +25,10 @@ MODULES ?= . $(foreach module,$(filter-out ./test/kubernetes,$(nested_modules)),
 NESTED = $(filter-out ./test/stepca,$(nested_modules))
 
 # The race detector runs on every package whose code or tests start a goroutine or synchronize.
+# internal/floorplan only parses source files.
 concurrency := '^\s*go [^ ]|\.Go\(|AfterFunc\(|"sync(/atomic)?"'
 concurrent = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -lE $(concurrency) -- '*.go'))))
-RACE ?= $(filter-out $(nested_modules) $(nested_modules:=/%),$(concurrent))
+RACE ?= $(filter-out ./internal/floorplan $(nested_modules) $(nested_modules:=/%),$(concurrent))
 
 # These tests take the longest under the race detector, and mostly repeat one sequential step on
 # many inputs. make test runs them without it, and make full with it.
@@ -37,7 +38,7 @@ slow_under_race := UnreadLeaves_ Open_damage CompressValues_ Pages_read MakePlai
 	Trust_replacedUnderLoad Auth_ Audit_ Secure_ Streams_ Install_continues Cluster_answers \
 	BadInput_commands SavedFiles SnapshotStatus_ Store_everyFlippedBit Convert_random Examine_flipped Examine_sectors \
 	Copies_ofAChecksummedFile Copies_damageDoesNotLeave Merge_seededFaults Keeper_otherHistory Providers_store JWT_knownIsBounded \
-	Plan_week Duplicates_ Decide_simulation Lookup_clock Revert_resumes RestoreFrom_discovery
+	Plan_week Duplicates_ Decide_simulation Lookup_clock Revert_resumes RestoreFrom_discovery Hub_random TreeWriter_
 space := $(subst ,, )
 RACE_SLOW ?= |^Test($(subst $(space),|,$(strip $(slow_under_race))))
 
@@ -116,7 +117,7 @@ check: ## Check a change before you submit it (under three minutes)
 	.ci/check
 
 test: ## Run all tests that need only Go
-	$(GO) test -p $(PACKAGES_AT_ONCE) $(LONGEST) ./...
+	$(GO) test -p $(PACKAGES_AT_ONCE) $(TEST_FLAGS) $(LONGEST) ./...
 
 # TestGoAway and the gateway's tests take most of the time.
 GRPC_GO_SKIP ?= ^Test(GoAway|Gateway|WebSocket|Listener_tenThousand)
@@ -280,7 +281,7 @@ follow: interop-programs ### Migration from a live etcd with 100,000 keys while 
 	$(GO) test -tags interop ./test/cluster -count=1 -timeout 0 -v -run '^TestFollow_' -followkeys 100000 -followrounds 6
 
 trust: ### Certificates, CAs, the secret and a host are replaced under load (an hour)
-	$(GO) test ./test/trust -count=1 -timeout 0 -v -trusttime $(TRUST_TIME)
+	$(GO) test ./test/trust -count=1 -timeout 0 -v -trusttime $(TRUST_TIME) -trustpause 10ms
 
 lifecycle: ### Random sequences of operator actions, checked against a model
 	$(GO) test ./test/lifecycle -count=1 -timeout 0 -v -run '^TestLifecycle$$' -sequences $(SEQUENCES) -min-runs $$(($(SEQUENCES) / 15))

@@ -20,6 +20,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
+var trustPause = flag.Duration("trustpause", 50*time.Millisecond, "the pause of each writer between two writes")
+
 var trustTime = flag.Duration("trusttime", 2*time.Minute, "how long TestTrust_replacedUnderLoad takes; members' certificates are good for a sixth of it")
 
 // holder is a user whose program opens new connections when its certificate was replaced, as
@@ -78,7 +80,7 @@ func (h *holder) write(ctx context.Context, name string, writes *atomic.Int64) {
 			return
 		}
 		writes.Add(1)
-		time.Sleep(10 * time.Millisecond) // others use the processors too
+		time.Sleep(*trustPause)
 	}
 }
 

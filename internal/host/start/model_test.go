@@ -3,6 +3,7 @@ package start_test
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -34,6 +35,8 @@ var scenarios = []scenario{
 // events the hosts do nothing, or run until nothing changes, in either schedule. It checks the properties in
 // invariants_test.go, and that from each state the remedies lead to one serving cluster with the data.
 func TestModel(t *testing.T) {
+	usual := debug.SetGCPercent(400) // most of what Decide allocates is garbage at once
+	t.Cleanup(func() { debug.SetGCPercent(usual) })
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
