@@ -3,7 +3,6 @@
 package autopilot_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
