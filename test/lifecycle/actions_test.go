@@ -21,6 +21,7 @@ type action struct {
 	beside  bool                          // possible while discovery lists another cluster
 	repairs bool                          // helps to regain the quorum
 	enables bool                          // turns on autopilot, which only some seeds may do
+	ships   bool                          // turns on continuous backup, which only some seeds may do
 }
 
 var (
@@ -152,15 +153,29 @@ var actions = []action{
 		when: func(m *model, _ string) bool { return m.mayKeepCAs() && m.backup.recoveryKey != "" }},
 	{name: "restore-with-revocations", weight: 18, do: (*world).restoreWithRevocations,
 		when: func(m *model, _ string) bool { return m.backup != nil && !m.backup.diverged && m.quorum() }},
-	{name: "restore-from", weight: 3, do: func(w *world, _ string) { w.restoreFrom(nil) },
-		when: func(m *model, _ string) bool { return m.mayRestoreFrom() }},
-	{name: "restore-from-with-standby", weight: 18, targets: hostNames, do: onHost((*world).restoreFrom),
-		when: ifHost(func(m *model, h *host) bool { return m.autopilot && !h.member && m.mayRestoreFrom() })},
 	{name: "recover", weight: 15, repairs: true, do: (*world).recoverQuorum,
 		when: func(m *model, _ string) bool { return m.mayRecover() }},
 	{name: "recover-without-flag", weight: 120, repairs: true, targets: []string{"pass", "skip"}, do: (*world).recoverWithoutFlag,
 		when: func(m *model, _ string) bool { return m.autopilot && m.mayRecover() }},
 	{name: "recover-outsider", weight: 35, targets: hostNames, do: onHost((*world).recoverOutsider), when: ifHost((*model).mayRecoverOutsider)},
+
+	// Continuous backup.
+	{name: "enable-backups", weight: 160, ships: true, do: (*world).moveBackups,
+		when: func(m *model, _ string) bool { return m.destination == "" && m.upgraded && m.allUp() }},
+	{name: "move-backups", weight: 10, do: (*world).moveBackups,
+		when: func(m *model, _ string) bool { return m.destination != "" && m.allUp() }},
+	{name: "copy-disks", weight: 20, do: (*world).copyDisks,
+		when: func(m *model, _ string) bool { return m.destination != "" && m.disks == nil && m.allUp() }},
+	{name: "roll-back-disks", weight: 60, do: (*world).rollBackDisks,
+		when: func(m *model, _ string) bool { return m.disks != nil && m.allUp() }},
+	{name: "follow-conflict", weight: 40, do: (*world).followConflict,
+		when: func(m *model, _ string) bool { return m.mayFollowConflict() }},
+	{name: "drill", weight: 12, targets: []string{"declared", "undeclared"}, do: (*world).drill,
+		when: func(m *model, _ string) bool { return m.destination != "" && m.quorum() && m.secret != "" }},
+	{name: "restore-from", weight: 15, do: func(w *world, _ string) { w.restoreFrom(nil) },
+		when: func(m *model, _ string) bool { return m.mayRestoreFrom() }},
+	{name: "restore-from-with-standby", weight: 40, targets: hostNames, do: onHost((*world).restoreFrom),
+		when: ifHost(func(m *model, h *host) bool { return m.autopilot && !h.member && m.mayRestoreFrom() })},
 
 	// Versions.
 	{name: "upgrade", weight: 60, mixed: true, targets: hostNames, do: onHost((*world).switchBinary),

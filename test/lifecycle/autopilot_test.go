@@ -16,9 +16,14 @@ func (w *world) formWithAutopilot(string) {
 
 // enableAutopilot restarts the members one by one with the new flags.
 func (w *world) enableAutopilot(string) {
-	w.halt(syscall.SIGTERM, w.all((*host).outsider)...)
-	w.autopilot, w.clusterSize = true, 3
+	w.autopilot, w.clusterSize, w.disks = true, 3, nil
 	w.seedTarget()
+	w.restartInTurn()
+}
+
+// restartInTurn gives the members new flags.
+func (w *world) restartInTurn() {
+	w.halt(syscall.SIGTERM, w.all((*host).outsider)...)
 	for _, h := range w.all((*host).up) {
 		w.halt(syscall.SIGTERM, h)
 		w.start(h)

@@ -68,7 +68,7 @@ func (w *world) loseFile(target string) {
 	w.start(h)
 	switch part {
 	case "host-key":
-		h.key = w.newID()
+		h.key, w.disks = w.newID(), nil
 		w.settle()
 		w.newAdmin(h) // succeeds once the new key decrypts the CA keys
 	case "identity":

@@ -101,7 +101,10 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 		h.member = false
 	}
 	w.writers.reset(func([]write) []write { return w.backup.writes })
-	w.recoverAdvice, w.backup.diverged = "", true
+	w.recoverAdvice, w.backup.diverged, w.disks = "", true, nil
+	if w.destination != "" {
+		w.rivals, w.mixedUp = nil, append(w.mixedUp, w.source, w.destination)
+	}
 	w.restoredOn(hosts)
 	for _, h := range hosts {
 		out = w.run("", append([]string{"snapshot", "restore", w.backup.file, "--name", h.name, "--data-dir", h.dataDir(),
@@ -199,6 +202,9 @@ func (w *world) recovered(survivor *host, out string) {
 		if h != survivor {
 			w.removed(h)
 		}
+	}
+	if w.shipped != nil && survivor.knows.step < w.shipped.step {
+		w.leaveBranch()
 	}
 	w.rewind(survivor.knows, announcesRevocations.MatchString(out))
 	w.seedTarget()

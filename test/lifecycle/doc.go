@@ -11,6 +11,10 @@
 //  5. Neither doctor nor /readyz reports success while clients cannot work.
 //  6. No host changes its cluster, and status names another cluster or a missing voter in discovery.
 //  7. A clone of a member exits with its remedies, also after it or the original restarts.
+//  8. Continuous backup ships every acknowledged write. --restore-from gives the newest shipped state, with
+//     its revocations. It asks if and only if no branch continues all others, and its remedies work.
+//  9. The cluster reports a conflict if and only if its store has changes that it lacks, as after a
+//     rollback of all disks. Those backups stay untouched.
 //
 // A sequence that violates an invariant is shrunk, and printed both as steps for -replay and as
 // shell commands.
@@ -19,10 +23,12 @@
 //	make soak T=lifecycle                                  long regression sequences and 300 seeds
 //	go test ./test/lifecycle -v -sequences 1 -first 17     one seed
 //	go test ./test/lifecycle -v -sequences 1 -run /wiped   long regression sequences by name
+//	go test ./test/lifecycle -v -sequences 9 -favor drill  some actions more often
 //	go test ./test/lifecycle -v -replay 'form 3; wipe m2; readmit m2'
 //
 // Seeds that are multiples of 3 use --autopilot, from the beginning or after an upgrade. Only they
-// have discovery, so only they omit a voter from it or list another cluster.
+// have discovery, so only they omit a voter from it or list another cluster. Even seeds
+// use continuous backup. Their --restore-from stays at the first --backup-to, wherever that moves.
 //
 // A seed determines the steps, but not the timing of the processes, so a failure that depends on a
 // race can need several runs. CONCLAVE_BINARY selects the binary under test.

@@ -135,6 +135,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	w.await(w.writers.put)
 	forgotten := w.writers.acknowledged()
 	w.checkWrites()
+	w.checkBackups()
 	if paused {
 		w.freeze(keeper)
 	} else {
@@ -143,6 +144,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	keeper.started, keeper.data, keeper.hasCopy = false, stale, false
 	term := w.term()
 	w.halt(syscall.SIGKILL, others...)
+	w.leaveBranch()
 	w.writers.reset(func([]write) []write { return before })
 	for _, h := range others {
 		w.revertDirectory(h)

@@ -15,16 +15,20 @@ import (
 type invariant string
 
 const (
-	durable    invariant = "every acknowledged write is readable"
-	oneCluster invariant = "at most one cluster accepts writes"
-	revocation invariant = "a revoked certificate stays rejected"
-	validWorks invariant = "a valid certificate works"
-	available  invariant = "the documented commands succeed and bring the cluster back"
-	honest     invariant = "doctor and /readyz fail while clients cannot work"
-	ownCluster invariant = "no host changes its cluster"
-	copyStops  invariant = "a copy of a member stops, and says what to do"
-	reported   invariant = "status reports what is wrong with discovery"
-	testError  invariant = "the test itself works"
+	durable      invariant = "every acknowledged write is readable"
+	oneCluster   invariant = "at most one cluster accepts writes"
+	revocation   invariant = "a revoked certificate stays rejected"
+	validWorks   invariant = "a valid certificate works"
+	available    invariant = "the documented commands succeed and bring the cluster back"
+	honest       invariant = "doctor and /readyz fail while clients cannot work"
+	ownCluster   invariant = "no host changes its cluster"
+	copyStops    invariant = "a copy of a member stops, and says what to do"
+	reported     invariant = "status reports what is wrong with discovery"
+	shipping     invariant = "continuous backup ships every acknowledged write"
+	conflicts    invariant = "the cluster reports a conflict if and only if its store has changes that it lacks"
+	backupsKept  invariant = "the backups of a branch that was left behind stay untouched"
+	asksToChoose invariant = "a restore asks if and only if no branch continues all others"
+	testError    invariant = "the test itself works"
 )
 
 type violation struct {
@@ -42,7 +46,8 @@ func (w *world) check() {
 	if w.quorum() {
 		w.settle()
 		w.checkWrites()
-		w.checkCertificates()
+		w.checkCertificates(w.all((*host).up)...)
+		w.checkBackups()
 		for _, h := range w.all((*host).up) {
 			h.knows, h.record = w.cluster.clone(), &record{w.family, w.all((*host).isMember)}
 		}
@@ -152,21 +157,23 @@ func hasCurrentKeys(c *client, h *host, id uint64) error {
 // checkWrites reads on every member what settle and the writers have written through all of them.
 func (w *world) checkWrites() {
 	writes := w.writers.acknowledged()
-	w.await(func(h *host) error {
-		keys, err := w.writers.client.Load().keys(h)
-		for _, wr := range writes {
-			if err == nil && !keys[wr.key] {
-				fail(durable, "%s does not have %s, which %s acknowledged at revision %d", h.name, wr.key, wr.by, wr.revision)
-			}
+	w.await(func(h *host) error { return w.hasWrites(h, writes) })
+}
+
+// hasWrites returns an error if h does not respond. A missing write is a violation.
+func (w *world) hasWrites(h *host, writes []write) error {
+	keys, err := w.writers.client.Load().keys(h)
+	for _, wr := range writes {
+		if err == nil && !keys[wr.key] {
+			fail(durable, "%s does not have %s, which %s acknowledged at revision %d", h.name, wr.key, wr.by, wr.revision)
 		}
-		return err
-	})
+	}
+	return err
 }
 
 // checkCertificates presents each certificate to one member, and to another one in the next step.
 // checkWrites has made every member apply all changes, so a single acceptance is a violation.
-func (w *world) checkCertificates() {
-	up := w.all((*host).up)
+func (w *world) checkCertificates(up ...*host) {
 	for i, c := range w.certs {
 		h, want := up[(i+w.step)%len(up)], w.cluster.certs[c]
 		if want == unspecified || want == orphaned && !w.auth {

@@ -23,6 +23,7 @@ var (
 	steps      = flag.Int("steps", 16, "random steps in a sequence, including the one that forms the cluster")
 	atOnce     = flag.Int("at-once", 10, "sequences that run at the same time")
 	minRuns    = flag.Int("min-runs", 0, "fail if an action ran less often")
+	favor      = flag.String("favor", "", "actions to choose more often, separated by commas")
 	replayText = flag.String("replay", "", "run these steps instead of random ones")
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "time limit for shrinking a failed sequence")
 	timeout    = flag.Duration("step-timeout", time.Minute, "time limit for anything that must happen")
@@ -31,20 +32,28 @@ var (
 
 var fixedSeeds = []uint64{2}
 
+// fixedSteps is the most steps of a fixed seed, which is the longest sequence of the default run.
+const fixedSteps = 12
+
 // regressions are sequences that once failed, or that cover a feature. Unlike seeds, they stay the same
 // when an action is added.
 var regressions = map[string]string{
-	"autopilot":       "form-with-autopilot; rotate-secret; replace-host m1; evict m2; grow m1",
-	"damage":          "form 3; damage keys@m1; damage vote@m2",
-	"evictOneOfTwo":   "form 1; add m2; issue-offline alice@m2; evict m2",
-	"blankHosts":      "form 3; rotate-secret; wipe-all-but m3; start-outsiders",
-	"lateCertificate": "form 3; stop m3; issue-offline alice@m3; revoke-user alice; start m3",
-	"recoverAdvice":   "form 1; add m2; wipe m1; recover; follow-recover-advice m1",
-	"clones":          "form 3; clone-two m1; stop m1; start-clones; accept-copy m1",
+	"autopilot":                "form-with-autopilot; rotate-secret; replace-host m1; evict m2; grow m1",
+	"movedBackups":             "form 1; enable-backups; issue alice; move-backups; revoke alice; drill undeclared; drill undeclared; restore-from",
+	"rolledBack":               "form 1; enable-backups; issue alice; copy-disks; revoke alice; roll-back-disks; follow-conflict; copy-disks; roll-back-disks; drill declared; restore-from",
+	"evictOneOfTwo":            "form 1; add m2; issue-offline alice@m2; evict m2; retire-ca; new-recovery-key",
+	"damageAndBlankHosts":      "form 3; damage keys@m1; damage vote@m2; rotate-secret; wipe-all-but m3; start-outsiders",
+	"recoverAdvice":            "form 1; enable-backups; add m2; wipe m1; recover; follow-recover-advice m1; restore-from",
+	"lateCertificateAndClones": "form 3; stop m3; issue-offline alice@m3; revoke-user alice; start m3; clone-two m1; stop m1; start-clones; accept-copy m1",
 }
 
 // longRegressions run before the random sequences of a run that begins with the first seed.
 var longRegressions = map[string]string{
+	"backupsAfterFile":       "form 1; enable-backups; issue alice; back-up; revoke alice; restore-keep-cas 1; drill undeclared; restore-from; restore 1; restore-from",
+	"backupsAfterLoss":       "form 3; enable-backups; issue alice; stop m3; revoke alice; wipe-all-but m3; recover; follow-conflict",
+	"backupsKeptAfterLoss":   "form 3; enable-backups; stop m3; wipe-all-but m3; recover; restore-from",
+	"backupsRecovered":       "form 1; add m2; enable-backups; copy-disks; roll-back-disks; wipe m1; recover; restore-from",
+	"backupsRolledBack":      "form 3; enable-backups; issue alice; copy-disks; move-backups; revoke alice; roll-back-disks; copy-disks; roll-back-disks; follow-conflict",
 	"clonesWithAutopilot":    "form-with-autopilot; clone-two m1; stop m1; start-clones; start m1; start-clones; separate-clone m1",
 	"forgottenFlag":          "form-with-autopilot; replace-host m3; renumber-all; recover-outsider m3; wipe-all-but m1; recover-without-flag pass; grow m2",
 	"lostFiles":              "form 3; lose-file record@m1; lose-file host-key@m2; lose-file claims@m3; lose-file database@m1; lose-file identity@m2",
@@ -53,7 +62,7 @@ var longRegressions = map[string]string{
 	"omittedVoter":           "form-with-autopilot; omit m3",
 	"otherCluster":           "form-with-autopilot; list-other-cluster; return-wiped m1; wipe-all-but m3; stop m3; start-outsiders; watch-outsiders; unlist-other-cluster; recover-without-flag skip",
 	"renumbered":             "form 3; renumber m1; renumber-all; enable-autopilot; renumber m2; renumber-all",
-	"restoreWithStandby":     "form-with-autopilot; restore-from-with-standby m4",
+	"restoreWithStandby":     "form-with-autopilot; enable-backups; restore-from-with-standby m4",
 	"restoredElsewhere":      "form-with-autopilot; back-up; wipe-host m1; restore 1; grow m2",
 	"survivorReboots":        "form-with-autopilot; grow m4; stop m3; wipe m1; wipe m2; wipe-host m4; start-outsiders; watch-outsiders; start m3; recover",
 	"wipedFounder":           "form 1; add m2; stop m2; wipe m1; start-outsider m1; watch-outsiders; start m2; recover",
@@ -72,13 +81,13 @@ func newSetup(t *testing.T) setup {
 }
 
 func TestLifecycle(t *testing.T) {
-	s, seeds := newSetup(t), fixedSeeds
+	s, seeds, length := newSetup(t), fixedSeeds, min(*steps, fixedSteps)
 	if *replayText != "" {
 		testReplay(t, s, *replayText)
 		return
 	}
 	if *sequences > 0 {
-		seeds = nil
+		seeds, length = nil, *steps
 		for i := range uint64(*sequences) {
 			seeds = append(seeds, *first+i)
 		}
@@ -107,7 +116,7 @@ func TestLifecycle(t *testing.T) {
 		running.Go(func() {
 			defer func() { <-slots }()
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-				results[i] = play(s, random(seed, *steps))
+				results[i] = play(s, random(seed, length, strings.Split(*favor, ",")))
 				report(t, s, results[i])
 			})
 		})

@@ -10,6 +10,8 @@ import (
 // model is what an operator who has read the documentation knows about the cluster.
 type model struct {
 	cluster
+	stores
+	disks         *diskCopy // taken since the last change of the members, their host keys or their target size
 	hosts         []*host
 	certs         []*cert
 	backup        *backup // the newest one
@@ -151,6 +153,7 @@ func (m *model) quorumWithout(h *host) bool {
 // membership change can form a quorum of the old configuration, which no Raft prevents. A clone
 // may no longer find a member that knows of its rejection.
 func (m *model) membershipChanged() {
+	m.disks = nil
 	for _, h := range m.hosts {
 		h.hasCopy, h.clone = false, nil
 	}

@@ -5,89 +5,192 @@ package lifecycle_test
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
+	"strings"
 	"syscall"
 )
 
-// restorable matches the newest revision in the output of a dry run, if continuous backup has begun.
-var restorable = regexp.MustCompile(`(?s)Target: [^\n]*\(revision (\d+)\).*revision is raised`)
+var (
+	// candidate matches a choice in the error of a restore. The first one has the latest backup.
+	candidate = regexp.MustCompile(`(?m)^\s+--restore-incarnation (\S+)$`)
+	// conflictRemedy matches the choice that brings back what a cluster lacks.
+	conflictRemedy = regexp.MustCompile(`restore with --restore-incarnation (([0-9a-f]+)(\.[0-9a-f]+)?)`)
+)
 
-func (m *model) mayRestoreFrom() bool { return m.allUp() && m.upgraded && m.secret != "" }
+const (
+	copyFlag, choiceFlag = "--restore-copy", "--restore-incarnation"
+	// drillStore is --backup-to of all drills.
+	drillStore = "drills"
+)
 
-// restoreFrom turns on continuous backup, destroys all disks, and restores with one command per host.
-// Certificates, revocations and users stay as they are. The standby may be nil.
+func (m *model) mayRestoreFrom() bool { return m.destination != "" && m.allUp() && m.secret != "" }
+
+// restoreFrom destroys all disks, and restores with one command per host. Certificates, revocations
+// and users stay as they are. The standby may be nil.
 func (w *world) restoreFrom(standby *host) {
-	hosts, dir := w.all((*host).up), fmt.Sprint("continuous", w.newID())
-	location := "file://" + w.path(dir) + "?shared=true"
-	w.sh("mkdir %s", dir)
-	w.halt(syscall.SIGTERM, w.hosts...)
-	flags := []string{"--backup-to", location, "--backup-continuous", "--backup-max-loss", "1s"}
-	for _, h := range hosts {
-		w.start(h, flags...)
-	}
-	w.awaitRestorable(dir, 1)
-	voters := len(hosts)
+	hosts := w.all((*host).up)
+	w.clusterSize = len(hosts)
 	if standby != nil {
-		w.startStandby(standby, flags)
+		w.startStandby(standby)
 		hosts = append(hosts, standby)
 	}
+	if w.step%2 == 0 {
+		w.ctl("", "snapshot", "take")
+	}
 	w.await(w.writers.put)
-	w.ctl("", "snapshot", "take")
-	w.await(w.writers.put)
-	var newest int64
-	for _, wr := range w.writers.acknowledged() {
-		newest = max(newest, wr.revision)
-	}
-	shipped := w.awaitRestorable(dir, newest)
-	for _, h := range w.hosts {
-		w.wipe(h)
-	}
-	w.writers.reset(func(writes []write) []write {
-		return slices.DeleteFunc(writes, func(wr write) bool { return wr.revision > shipped })
-	})
-	if w.recoverAdvice = ""; w.backup != nil {
-		w.backup.diverged = true
-	}
-	w.clusterSize = voters
-	w.restoredOn(hosts)
-	w.seedTarget()
-	for _, h := range hosts {
-		w.giveSecret(h, w.secret)
-		h.data, h.knows = intact, cluster{}
-		h.plan(hosts, "new")
-		w.start(h, "--restore-from", location)
-	}
+	w.awaitShipped()
+	w.loseEverything(hosts, w.shipped)
+	w.checkChoice(w.startRestore(hosts, "--restore-from", w.location(w.source)), w.source, w.destination)
+	w.rivals = nil
 	if standby != nil { // any of the hosts can be the standby now, and the model has only voters
 		w.await(w.writers.put)
 		w.resize(w.size())
 	}
 }
 
+// mayFollowConflict reports whether the cluster reports a conflict, and the operator can restore any
+// branch that it may name.
+func (m *model) mayFollowConflict() bool {
+	unusable := func(r *shipment) bool { return r.secret == "" || r.evictions != m.evictions }
+	return m.allUp() && m.rivalIn(m.destination) != nil && !slices.ContainsFunc(m.rivals, unusable) && !slices.Contains(m.mixedUp, m.destination)
+}
+
+// followConflict gets back what the cluster lacks, as its report says.
+func (w *world) followConflict(string) {
+	hosts, conflict := w.all((*host).up), w.awaitConflict()
+	w.record("# advice: %s", conflict)
+	remedy := conflictRemedy.FindStringSubmatch(conflict)
+	i := slices.IndexFunc(w.rivals, func(r *shipment) bool { return remedy != nil && r.branch == remedy[2] })
+	if i < 0 {
+		fail(conflicts, "the remedy names no branch with changes that the cluster lacks: %s", conflict)
+	}
+	w.clusterSize = len(hosts)
+	w.loseEverything(hosts, w.rivals[i])
+	if refusal := w.tryRestore(hosts, "--restore-from", w.location(w.source), choiceFlag, remedy[1]); refusal != "" {
+		fail(available, "the remedy of the conflict is refused: %s", refusal)
+	}
+	w.rivals = nil
+}
+
+// loseEverything destroys all disks, and prepares the hosts for a restore that must give a state.
+func (w *world) loseEverything(hosts []*host, want *shipment) {
+	w.halt(syscall.SIGKILL, w.hosts...)
+	for _, h := range w.hosts {
+		w.wipe(h)
+	}
+	w.writers.reset(func([]write) []write { return want.writes })
+	w.rewind(want.cluster, true)
+	if w.recoverAdvice, w.disks = "", nil; w.backup != nil {
+		w.backup.diverged = true
+	}
+	w.restoredOn(hosts)
+	w.seedTarget()
+	for _, h := range hosts {
+		w.giveSecret(h, w.secret)
+		h.data, h.knows = intact, cluster{}
+		h.plan(hosts, "new")
+	}
+}
+
+// tryRestore starts empty hosts. It returns "" when their cluster serves, or else the error of one that exits.
+func (w *world) tryRestore(hosts []*host, flags ...string) (refusal string) {
+	for _, h := range hosts {
+		w.start(h, flags...)
+	}
+	w.eventually(available, func() error {
+		if i := slices.IndexFunc(hosts, (*host).hasExited); i >= 0 {
+			if _, refusal, _ = strings.Cut("\n"+w.output(hosts[i]), "\nError: "); refusal == "" {
+				fail(available, "%s exited: %s", hosts[i].name, lastLines(w.output(hosts[i]), 2))
+			}
+			w.halt(syscall.SIGTERM, hosts...)
+		} else if !slices.ContainsFunc(hosts, func(h *host) bool { return ready(h, requestTimeout) }) {
+			return errors.New("the hosts neither serve nor exit")
+		}
+		return nil
+	})
+	return refusal
+}
+
+// startRestore adds the flags that the hosts ask for until they serve, and returns all flags. The
+// operator takes the first candidate, and knows only whether this is a drill.
+func (w *world) startRestore(hosts []*host, flags ...string) []string {
+	for {
+		refusal := w.tryRestore(hosts, flags...)
+		if refusal == "" {
+			return flags
+		}
+		w.record("# advice: %s", strings.Join(strings.Fields(refusal), " "))
+		isDrill, choice := slices.Contains(w.extras, hosts[0]), candidate.FindStringSubmatch(refusal)
+		switch {
+		case isDrill && !slices.Contains(flags, copyFlag) && strings.Contains(refusal, copyFlag):
+			flags = append(flags, copyFlag)
+		case choice != nil && !slices.Contains(flags, choiceFlag):
+			flags = append(flags, choiceFlag, choice[1])
+		default:
+			fail(available, "the restore is refused without a remedy that works: %s", refusal)
+		}
+	}
+}
+
+// checkChoice verifies that a restore from some stores has needed a choice only if there was one to make.
+func (w *world) checkChoice(flags []string, stores ...string) {
+	mixedUp := slices.ContainsFunc(stores, func(s string) bool { return slices.Contains(w.mixedUp, s) })
+	switch chosen, rival := slices.Contains(flags, choiceFlag), w.rivalIn(stores...); {
+	case !chosen && rival != nil:
+		fail(asksToChoose, "the restore did not ask, although branch %s in %s has changes and revocations that the newest lacks", rival.branch, rival.store)
+	case chosen && len(w.rivals) == 0 && !mixedUp:
+		fail(asksToChoose, "the restore needed %s, although one branch continues all others", choiceFlag)
+	}
+}
+
+// drill restores the backups on another host, beside the running cluster. Unless the copy is declared,
+// only the first drill may succeed without the flag.
+func (w *world) drill(kind string) {
+	d := w.newExtra("drill")
+	w.sh("mkdir -p %s/etc %s", d.name, drillStore)
+	w.giveSecret(d, w.secret)
+	w.listOnly(d, d)
+	flags := append(w.backupFlags(drillStore), "--restore-from", w.location(w.destination))
+	if w.autopilot {
+		flags = append(flags, "--cluster-size", "1")
+	}
+	if kind == "declared" {
+		flags = append(flags, copyFlag)
+	}
+	earlier := w.drillSnapshots()
+	flags = w.startRestore([]*host{d}, flags...)
+	w.checkChoice(flags, w.destination)
+	if declared := slices.Contains(flags, copyFlag); !declared && earlier > 0 {
+		fail(asksToChoose, "a repeated drill did not ask for %s", copyFlag)
+	}
+	w.eventually(available, func() error { return w.hasWrites(d, w.shipped.writes) })
+	w.checkCertificates(d)
+	w.eventually(shipping, func() error {
+		if w.drillSnapshots() == earlier {
+			return fmt.Errorf("%s has stored no snapshot", d.name)
+		}
+		return nil
+	})
+	w.halt(syscall.SIGKILL, d)
+	w.ctl("", "snapshot", "take") // the cluster examines its store now
+}
+
+func (w *world) drillSnapshots() int {
+	names, err := filepath.Glob(w.path(drillStore + "/conclave-*.db"))
+	must(err)
+	return len(names)
+}
+
 // startStandby starts one host more than the target size, and waits until it serves as a learner.
-func (w *world) startStandby(h *host, flags []string) {
+func (w *world) startStandby(h *host) {
 	w.resize(w.size())
 	w.replaceMachine(h)
 	w.giveSecret(h, w.secret)
 	h.member, h.data = true, intact
-	w.start(h, flags...)
+	w.start(h)
 	w.await(w.writers.put)
 	h.record = &record{w.family, w.all((*host).isMember)}
 	w.await(w.hasRecord)
-}
-
-// awaitRestorable waits until the backups have a revision, and returns their newest.
-func (w *world) awaitRestorable(dir string, revision int64) (newest int64) {
-	w.eventually(available, func() error {
-		out, err := w.try("snapshot", "restore", dir, "--dry-run")
-		if match := restorable.FindStringSubmatch(out); match != nil {
-			newest, err = strconv.ParseInt(match[1], 10, 64)
-		}
-		if newest < revision {
-			err = errors.Join(err, fmt.Errorf("revision %d is not in the backups:\n%s", revision, out))
-		}
-		return err
-	})
-	return newest
 }

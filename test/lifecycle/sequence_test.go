@@ -46,8 +46,9 @@ func parseSequence(text string) (s sequence, err error) {
 type source func(*model) (step, bool)
 
 // random chooses the given number of steps, and then repairs until the cluster has a quorum. Every
-// third seed uses autopilot.
-func random(seed uint64, steps int) source {
+// third seed uses autopilot, and every second one continuous backup. Favored actions have five times
+// their weight, and are open to all seeds.
+func random(seed uint64, steps int, favored []string) source {
 	r := rand.New(rand.NewPCG(seed, 0))
 	return func(m *model) (step, bool) {
 		steps--
@@ -57,9 +58,15 @@ func random(seed uint64, steps int) source {
 			if a.targets != nil {
 				targets = slices.Clone(a.targets)
 			}
-			targets = slices.DeleteFunc(targets, func(target string) bool { return !a.possible(m, target) || a.enables && seed%3 != 0 })
+			weight := a.weight
+			if slices.Contains(favored, a.name) {
+				weight *= 5
+			} else if a.enables && seed%3 != 0 || a.ships && seed%2 != 0 {
+				continue
+			}
+			targets = slices.DeleteFunc(targets, func(target string) bool { return !a.possible(m, target) })
 			if len(targets) > 0 && (steps >= 0 || a.repairs && !m.quorum()) {
-				choices = append(choices, slices.Repeat([]step{{a, targets[r.IntN(len(targets))]}}, a.weight)...)
+				choices = append(choices, slices.Repeat([]step{{a, targets[r.IntN(len(targets))]}}, weight)...)
 			}
 		}
 		if len(choices) == 0 {

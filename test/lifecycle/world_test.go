@@ -28,7 +28,7 @@ type world struct {
 	writers       writers
 	transcript    []string
 	listed        string  // the answer of discovery
-	extras        []*host // clones and neighbors
+	extras        []*host // clones, neighbors and drills
 	neighborAdmin *cert
 }
 
@@ -218,6 +218,9 @@ func (w *world) serverFlags(h *host) []string {
 		// The strict check would delay most membership changes by five seconds. The preconditions
 		// of the actions protect the quorum instead.
 		"--election-timeout", "500", "--strict-reconfig-check=false",
+	}
+	if w.destination != "" && slices.Contains(w.hosts, h) {
+		flags = append(flags, w.backupFlags(w.destination)...)
 	}
 	return slices.Concat(flags, w.secretFlag(h), w.peerFlags(h))
 }
