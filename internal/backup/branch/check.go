@@ -29,13 +29,18 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 			f.Conflict = t.claimed(b, o)
 			return f
 		case !o.restorable():
-		case head && (b.replaces(o) || !b.Copy && o.sameClusterID(b) && o.began().Before(b.began()) && o.End.Revision > b.First):
+		case head && (t.succeeds(b, o) || !b.Copy && o.sameClusterID(b) && o.began().Before(b.began()) && o.End.Revision > b.First):
 			f.Conflict = t.behind(b, o)
 		default:
 			f.Note = foreignNote
 		}
 	}
 	return f
+}
+
+// succeeds reports whether b has taken the place of o, directly or through its ancestors.
+func (t *Tree) succeeds(b, o *Branch) bool {
+	return slices.ContainsFunc(t.Lineage(b), func(a *Branch) bool { return a.Copy == b.Copy && a.replaces(o) })
 }
 
 // claimed describes a branch o that claims to succeed the running cluster's.
@@ -53,8 +58,8 @@ func (t *Tree) behind(b, o *Branch) string {
 	why := "from an earlier cluster with the same ID"
 	if b.Cause == Rollback {
 		why = "because its disks were rolled back"
-	} else if b.replaces(o) {
-		why = "from its predecessor"
+	} else if t.succeeds(b, o) {
+		why = "from a predecessor"
 	}
 	return fmt.Sprintf("the backups have changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
 		"To get them back and lose this cluster's later changes, restore with --restore-incarnation %s. "+

@@ -35,7 +35,7 @@ func TestTracker_claimedWhileIdle(t *testing.T) {
 	if original.minute(); original.last != last {
 		t.Error("it takes another snapshot")
 	}
-	wantConflict(t, drill, "from its predecessor", "--restore-incarnation "+original.ID+".")
+	wantConflict(t, drill, "from a predecessor", "--restore-incarnation "+original.ID+".")
 
 	w.memory[0].remove(drill.ID)
 	w.memory[0].remove(claimName(original.ID))
@@ -85,6 +85,17 @@ func TestTracker_recovery(t *testing.T) {
 			t.Errorf("survivor behind: %t; %v; %+v", behind, err, next.finding)
 		}
 	}
+}
+
+// A recovery makes no choice between the branches, so the conflict stays.
+func TestTracker_recoveryAfterRollback(t *testing.T) {
+	w := newWorld(t, true)
+	c := w.found(0)
+	saved := c.disks
+	c.change(true)
+	back := w.start(saved, 0)
+	back.minute()
+	wantConflict(t, w.start(w.recovered(back.disks), 0), "from a predecessor", "--restore-incarnation "+c.ID+".")
 }
 
 // A damaged record makes a restore ask, and the running cluster stores it again.
