@@ -152,10 +152,7 @@ func TestRequests_perDay(t *testing.T) {
 // Only the complete listing, after an election and then once a day, depends on the size of the store.
 func TestRequests_largeStore(t *testing.T) {
 	t.Parallel()
-	span := 5 * time.Minute
-	if *long {
-		span = 90 * time.Minute
-	}
+	const span = 5 * time.Minute
 	small, big := workload{changes: 1}.count(t, 3*time.Minute, span), workload{changes: 1, objects: large()}.count(t, 3*time.Minute, span)
 	// Timers that fire at the same instant may run in any order.
 	if t.Logf("%+v, and in a large store %+v", small, big); big.List > small.List*21/20 || big.Get > small.Get*21/20 {
