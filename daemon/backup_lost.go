@@ -23,7 +23,7 @@ func (b *backups) lostValues() (n int, known bool) {
 }
 
 // backUpLosses requests a backup when a value is lost, and when the last lost value is gone. The first cannot
-// wait, because a loss that all members agreed on while they were halted is not in the log, so no replay gets
+// wait, because a loss that all members accepted while they were halted is not in the log, so no replay gets
 // past it. The second ends the time without a complete backup.
 func backUpLosses(ctx context.Context, lost func() (n int, known bool), take func()) {
 	for before := 0; wait.For(ctx, lossPoll); {

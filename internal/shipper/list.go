@@ -16,7 +16,7 @@ import (
 // relistEvery is how often all segments of the branch are listed.
 const relistEvery = day
 
-// listed is what this member knows about the segments in the store. Only it changes them during its
+// listed caches the segments in the store. Only this member changes them during its
 // turn, so it lists all of them once, and from then on only those that the newest state depends on.
 type listed struct {
 	mu       sync.Mutex // not held during requests

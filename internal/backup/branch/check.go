@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A Finding says why a restore would not choose a running cluster's backups by itself.
+// A Finding says why a restore would not choose a running cluster's backups automatically.
 type Finding struct {
 	// Conflict is set if another branch competes with the cluster's, and Note if the store only has
 	// backups of something else. Each is a sentence with its remedy.

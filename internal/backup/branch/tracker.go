@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/segment"
 )
 
-// State is what a member knows about its own branch.
+// State describes a member's own branch.
 type State struct {
 	// ID is that of the branch, empty while the cluster has no incarnation ID.
 	ID string
