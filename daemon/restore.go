@@ -154,7 +154,7 @@ func (r *restorer) build(ctx context.Context) (err error) {
 	id := r.host.ID
 	id.Restore = &datadir.Restoration{Agreed: new(r.self)}
 	if r.built, err = r.host.Dir.Stage(ctx, r.plan, id, r.log); err != nil {
-		return err
+		return adviseKey(err)
 	}
 	facts, warnings := r.built.Backup.Describe(time.Local)
 	r.log.Info().Strs("summary", facts).Int64("revision", r.built.Revision).Int("keys", r.built.Keys).Msg("restored the backup")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/config"
 	"github.com/conclave-kv/conclave/internal/host"
@@ -44,6 +45,14 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 	return r, err
 }
 
+// adviseKey adds the flag to an error about a missing key.
+func adviseKey(err error) error {
+	if errors.Is(err, backup.ErrNoKey) {
+		return fmt.Errorf("%w\nSpecify the private keys with --restore-key-file FILE; the file may have several", err)
+	}
+	return err
+}
+
 // keepCAs keeps the built-in CAs of a backup, unless that could undo revocations without the
 // operator's choice.
 func keepCAs(h *host.Host, built restore.Result) (bool, error) {
@@ -53,6 +62,9 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 		if h.HasOtherSecretOf(built.Trust) {
 			return false, errors.New("--cluster-secret-file is not the secret that the cluster had at the end of the backup, so it may have been withdrawn by an eviction or a rotation; " + newSecret + "start again")
 		}
+		return false, nil
+	}
+	if h.Config.RestoreCopy && h.Config.RestoreCAs == "" { // its certificates would be valid in the original
 		return false, nil
 	}
 	if err := h.CheckSecretOpens(built.Trust); err != nil {
@@ -88,7 +100,7 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	built, err := plan.Build(ctx, filepath.Join(dir, "db"))
 	if err != nil && built.Trust == nil {
-		return nil, nil, err
+		return nil, nil, adviseKey(err)
 	}
 	if err != nil { // only the choice of CAs is missing
 		built.Trust = nil

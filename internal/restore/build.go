@@ -9,7 +9,6 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/durable"
 	"github.com/conclave-kv/conclave/internal/moment"
 	"github.com/conclave-kv/conclave/internal/segment"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -91,41 +90,6 @@ func (p Plan) explain(err error) error {
 	return fmt.Errorf("%w; there is no earlier restorable point", err)
 }
 
-// keepRevocations builds the newest state that can be read, and applies its revocations to the state at path.
-func (r *Result) keepRevocations(ctx context.Context, path string) (err error) {
-	later := path + ".newest"
-	defer func() { err = errors.Join(err, durable.Remove(later)) }()
-	inParent := r.Source != r.Choice.Head
-	for i := len(r.Windows) - 1; i >= 0 && (inParent || r.Windows[i].Last.Revision >= r.At.Revision); i-- {
-		c, err := Open(ctx, r.From, r.Windows[i], segment.Target{}, later)
-		if err == nil {
-			err = c.Advance(ctx, segment.Target{})
-			if failed := c.Close(); failed != nil {
-				return failed
-			}
-		}
-		if err != nil && !permanent(err) {
-			return err
-		}
-		if broken, ok := errors.AsType[*segment.BrokenError](err); ok {
-			err = broken.Err
-		}
-		if err != nil {
-			r.Unknown = err.Error()
-		}
-		if c == nil {
-			continue
-		}
-		if !inParent && (c.At.Revision < r.At.Revision || c.At.Revision == r.At.Revision && c.At.Index <= r.At.Index) {
-			return nil
-		}
-		r.End = c.At
-		r.Revoked, err = fsm.KeepRevocations(path, later)
-		return err
-	}
-	return nil
-}
-
 // Origin returns the claim and the record of this restore. first is the revision of the imported state.
 func (r Result) Origin(first int64, now time.Time) (branch.Claim, branch.Record) {
 	record := r.Choice.Record(r.Source, r.At, first, now)
@@ -180,6 +144,9 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	}
 	for _, err := range r.Skipped {
 		warnings = append(warnings, "skipped a snapshot: "+err.Error())
+	}
+	if r.Copy && r.KeptCAs {
+		warnings = append(warnings, "the copy has the CAs of the original, so the certificates that it issues are valid there too")
 	}
 	if r.Unknown != "" {
 		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; repeat them after the start", point(r.End), r.Unknown))

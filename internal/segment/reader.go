@@ -30,6 +30,9 @@ type BrokenError struct {
 }
 
 func (e *BrokenError) Error() string {
+	if errors.Is(e.Err, backup.ErrNoKey) {
+		return fmt.Sprintf("%v; only if that key is lost, the last restorable point is %s", e.Err, e.Last)
+	}
 	return fmt.Sprintf("%v; the last restorable point is %s", e.Err, e.Last)
 }
 

@@ -14,12 +14,22 @@ import (
 // cluster, and removes the access that users have lost there; see auth.Store.Restrict. It returns a
 // description of each change. Call it before Import.
 func KeepRevocations(path, later string) (changes []string, err error) {
+	return keepRevocations(path, later, false)
+}
+
+// KeepSuccessorRevocations is KeepRevocations for the state of a cluster that has replaced the
+// snapshot's. That one may have other CAs.
+func KeepSuccessorRevocations(path, later string) (changes []string, err error) {
+	return keepRevocations(path, later, true)
+}
+
+func keepRevocations(path, later string, successor bool) (changes []string, err error) {
 	err = viewSnapshot(later, func(from *bbolt.Tx) error {
 		return editLedger(path, func(tx *bbolt.Tx) error {
 			if changes, err = restrictUsers(tx, from); err != nil {
 				return err
 			}
-			revoked, err := replaceLedger(tx, from)
+			revoked, err := replaceLedger(tx, from, successor)
 			if revoked > 0 {
 				changes = append(changes, fmt.Sprintf("certificates that stay revoked: %d", revoked))
 			}
@@ -44,7 +54,7 @@ func restrictUsers(tx, from *bbolt.Tx) ([]string, error) {
 }
 
 // replaceLedger returns how many revocations it has added.
-func replaceLedger(tx, from *bbolt.Tx) (added int, err error) {
+func replaceLedger(tx, from *bbolt.Tx, successor bool) (added int, err error) {
 	old, err := ledger.Open(tx)
 	if err != nil {
 		return 0, err
@@ -56,6 +66,11 @@ func replaceLedger(tx, from *bbolt.Tx) (added int, err error) {
 	for _, r := range later.View().Revoked() {
 		if later.View().Status(r.GetSerial(), "") != old.View().Status(r.GetSerial(), "") {
 			added++
+		}
+	}
+	if successor {
+		if _, err := ledger.Forget(tx); err != nil {
+			return 0, err
 		}
 	}
 	return added, ledger.Replace(tx, from, math.MaxInt64) // whatever the later one lacks has expired

@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/restore"
 	"github.com/conclave-kv/conclave/internal/testwait"
 )
 
@@ -93,4 +94,47 @@ func TestRestoreFrom_rollback(t *testing.T) {
 	s.awaitBackup(s.put(c, "c"))
 	s.destroy(m)
 	s.wantRefusal("out of date", m)
+}
+
+// The first restore goes too far back, and replaces the CAs. The second keeps the new CAs, and does not
+// take a role that the first never had for a deleted one.
+func TestRestoreFrom_secondAttempt(t *testing.T) {
+	t.Parallel()
+	s := startSiteOf(t, 1, true)
+	m := s.Members[0]
+	root := s.client(m, "root")
+	mark := func(key string) string {
+		s.awaitBackup(s.put(root, key))
+		at := time.Now()
+		testwait.Until(t, "a later second", func() bool { return time.Now().Unix() > at.Unix() })
+		return at.Format(time.RFC3339)
+	}
+	early, beforeRole := mark("a"), mark("b")
+	_, err := root.RoleAdd(t.Context(), "app")
+	must(t, err)
+	late := mark("c")
+	mark("d")
+	s.destroy(m)
+	preview := func(to, cas string, asCopy bool) (string, error) {
+		cfg := m.Config()
+		if cfg.RestoreFrom, cfg.RestoreTo, cfg.RestoreCAs, cfg.RestoreCopy = s.store, to, cas, asCopy; asCopy {
+			cfg.BackupTo = t.TempDir()
+		}
+		facts, _, err := daemon.PreviewRestore(t.Context(), cfg)
+		return strings.Join(facts, "\n"), err
+	}
+	if facts, err := preview("", "", true); err != nil || !strings.Contains(facts, "CAs are replaced") {
+		t.Errorf("a copy: %s, %v", facts, err)
+	}
+
+	s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreTo, c.RestoreCAs = s.store, early, "new" }
+	start(m)
+	s.awaitBackup(restore.Margin)
+	s.destroy(m)
+	if facts, err := preview(beforeRole, "", false); err != nil || !strings.Contains(facts, "CAs are kept") {
+		t.Errorf("before the role: %s, %v", facts, err)
+	}
+	if _, err := preview(late, "", false); err == nil || !strings.Contains(err.Error(), "pass --restore-incarnation") || !strings.Contains(err.Error(), `role "app"`) {
+		t.Errorf("after the role: %v", err)
+	}
 }

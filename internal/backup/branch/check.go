@@ -31,6 +31,8 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 		case !o.restorable():
 		case head && (t.succeeds(b, o) || !b.Copy && o.sameClusterID(b) && o.began().Before(b.began()) && o.End.Revision > b.First):
 			f.Conflict = t.behind(b, o)
+		case head && b.Copy != o.Copy && t.related(b, o):
+			f.Conflict = t.shared(o)
 		default:
 			f.Note = foreignNote
 		}
@@ -53,6 +55,12 @@ func (t *Tree) claimed(b, o *Branch) string {
 		"If it is only a copy, give it its own --backup-to, and move %s out of %s", t.Describe(o), objects, t.where(o))
 }
 
+// shared describes a branch o that is a copy of the running cluster, or the reverse.
+func (t *Tree) shared(o *Branch) string {
+	return fmt.Sprintf("a copy shares its destination with a cluster that is not one (incarnation %s: %s), so a restore must ask which to use. "+
+		"Give the copy a --backup-to of its own, and move the backups of all drills out of the original's destination", o.ID, t.Describe(o))
+}
+
 // behind describes a branch o with changes that the running cluster lacks.
 func (t *Tree) behind(b, o *Branch) string {
 	why := "from an earlier cluster with the same ID"
@@ -62,7 +70,8 @@ func (t *Tree) behind(b, o *Branch) string {
 		why = "from a predecessor"
 	}
 	return fmt.Sprintf("the backups have changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
+		"These may include revocations, so revoked certificates and deleted users may work again. "+
 		"To get them back and lose this cluster's later changes, restore with --restore-incarnation %s. "+
-		"To keep this cluster's state, move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to to a new place",
+		"To keep this cluster's state, repeat those revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to to a new place",
 		why, o.ID, t.Describe(o), t.Selector(o))
 }

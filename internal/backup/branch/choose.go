@@ -210,6 +210,16 @@ func (c Choice) Window(target segment.Target) (*Branch, segment.Window, error) {
 	return b, w, err
 }
 
+// Inherits reports whether the chosen branch is known to have come from a point of an ancestor, or a later one.
+func (c Choice) Inherits(ancestor *Branch, p segment.Point) bool {
+	return slices.ContainsFunc(c.tree.Lineage(c.Head), func(b *Branch) bool {
+		return b.Parent == ancestor.ID && b.Cause != Rollback && b.Fork.Revision >= p.Revision && b.Fork.Index >= p.Index
+	})
+}
+
+// SelectorOf returns the selector of any branch.
+func (c Choice) SelectorOf(b *Branch) string { return c.tree.Selector(b) }
+
 // Record returns the record of a cluster that is restored now from a state of parent. It has no ID yet.
 func (c Choice) Record(parent *Branch, fork segment.Point, first int64, now time.Time) Record {
 	r := c.next

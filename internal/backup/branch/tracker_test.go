@@ -157,3 +157,23 @@ func TestTracker_lockedDamage(t *testing.T) {
 	w.memory[0].locked, w.memory[0].objects[recordName(c.ID, c.Record)] = true, nil
 	wantConflict(t, c, "cannot tell", recordName(c.ID, c.Record))
 }
+
+// A copy that was restarted with the original's destination is a conflict for both.
+func TestTracker_copyInOriginalsStore(t *testing.T) {
+	w := newWorld(t, true)
+	original := w.found(0)
+	moved := w.start(w.restore(0, staging, Request{Copy: true}).disks, 0)
+	wantConflict(t, moved, "a copy shares", original.ID)
+	wantConflict(t, original, "a copy shares", moved.ID)
+}
+
+// Only a restore settles a conflict. Later recoveries, each with another cluster ID, do not hide it.
+func TestTracker_conflictWithGrandparent(t *testing.T) {
+	w := newWorld(t, true)
+	c := w.found(0)
+	behind := c.disks
+	c.change(false)
+	first := w.start(w.recovered(behind), 0)
+	first.minute()
+	wantConflict(t, w.start(w.recovered(first.disks), 0), "--restore-incarnation "+c.ID+".")
+}
