@@ -89,10 +89,11 @@ func (m *Member) proposeLevel(level uint32) error {
 	return err
 }
 
-// newIncarnation returns 128 random bits as 32 hexadecimal digits.
+// newIncarnation returns 32 random hexadecimal digits.
 func newIncarnation() string {
 	var id [16]byte
 	rand.Read(id[:]) // never fails
+	id[0] |= 0x80    // in a backup store, the names of segments then sort after those of snapshots
 	return hex.EncodeToString(id[:])
 }
 

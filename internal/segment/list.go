@@ -53,14 +53,14 @@ func ListNamed(ctx context.Context, s Store, prefix string) (Catalog, error) {
 }
 
 // ListSnapshots lists the snapshots with a cluster ID, oldest first. After the cluster ID, their
-// names have the year, where those of segments have a random ID.
+// names have the year, where those of segments have a random ID. New IDs never begin like a year.
 func ListSnapshots(ctx context.Context, s Store, cluster uint64, now time.Time) (all []backup.Stored, err error) {
 	for _, century := range slices.Compact([]int{min(now.Year()/100, 20), max(now.Year()/100, 20)}) {
 		prefix := fmt.Sprintf("conclave-%016x-%d", cluster, century)
 		for after, again := "", true; again && err == nil; {
 			again = false
 			err = s.ListFrom(ctx, prefix, after, func(text string, size int64) bool {
-				if name, ok := ParseName(text); ok { // the ID begins like a year
+				if name, ok := ParseName(text); ok { // an ID of version 0.3.0
 					after, again = Series{cluster, name.Incarnation}.prefix()+"~", true
 				} else if name, ok := backup.ParseName(text); ok && size > 0 {
 					all = append(all, backup.Stored{Name: name, Size: size})

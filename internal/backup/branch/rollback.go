@@ -129,6 +129,7 @@ func (t *Tracker) Fork(ctx context.Context, id string) error {
 	r := parent.Child(Rollback, t.o.Cluster, Mark{s.Index, s.Revision, t.o.Now().UTC().Truncate(time.Second)}, s.Revision)
 	var random [16]byte
 	rand.Read(random[:]) // never fails
+	random[0] |= 0x80    // see segment.ListSnapshots
 	r.ID = hex.EncodeToString(random[:])
 	if err := t.o.Member.Start(ctx, r, s); err != nil {
 		return fmt.Errorf("start a new branch of backups after a rollback: %w", err)
