@@ -87,7 +87,8 @@ func (r *restorer) restoreBackup(ctx context.Context) (err error) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if r.status.setMissing(next.Reason); next.Reason != logged && next.Action == restore.Wait && r.self.Phase != restore.Failed {
+		waits := next.Action == restore.Wait || next.Action == restore.List && next.Reason != ""
+		if r.status.setMissing(next.Reason); waits && next.Reason != logged && r.self.Phase != restore.Failed {
 			logged = next.Reason
 			r.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
 		}

@@ -29,7 +29,7 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 			f.Conflict = t.claimed(b, o)
 			return f
 		case !o.restorable():
-		case head && (t.succeeds(b, o) || !b.Copy && o.sameClusterID(b) && o.began().Before(b.began()) && o.End.Revision > b.First):
+		case head && t.lacks(b, o):
 			f.Conflict = t.behind(b, o)
 		case head && b.Copy != o.Copy && t.related(b, o):
 			f.Conflict = t.shared(o)
@@ -38,6 +38,13 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 		}
 	}
 	return f
+}
+
+// lacks reports whether the cluster of b has lost the changes in o, as opposed to never having had them.
+func (t *Tree) lacks(b, o *Branch) bool {
+	rolledBack := (b.Cause == Rollback || o.Cause == Rollback) && b.Copy == o.Copy && t.root(b) == t.root(o)
+	createdAgain := !b.Copy && o.sameClusterID(b) && o.began().Before(b.began()) && o.End.Revision > b.First
+	return t.succeeds(b, o) || rolledBack || createdAgain
 }
 
 // succeeds reports whether b has taken the place of o, directly or through its ancestors.
@@ -66,7 +73,7 @@ func (t *Tree) behind(b, o *Branch) string {
 	why := "from an earlier cluster with the same ID"
 	if b.Cause == Rollback {
 		why = "because its disks were rolled back"
-	} else if t.succeeds(b, o) {
+	} else if t.root(b) == t.root(o) {
 		why = "from a predecessor"
 	}
 	return fmt.Sprintf("the backups have changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+

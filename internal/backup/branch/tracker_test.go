@@ -57,6 +57,10 @@ func TestTracker_rollback(t *testing.T) {
 		}
 		w.memory[0].remove(c.ID)
 		wantConflict(t, back)
+
+		back.change(false)
+		again := w.start(saved, 0)
+		wantConflict(t, again, "rolled back", back.ID)
 	}
 }
 

@@ -112,13 +112,15 @@ func (t *Tree) Lineage(b *Branch) (line []*Branch) {
 	return line
 }
 
+// root returns the ID of the oldest known ancestor of b, which need not be in the tree.
+func (t *Tree) root(b *Branch) string {
+	line := t.Lineage(b)
+	return cmp.Or(line[len(line)-1].Parent, line[len(line)-1].ID)
+}
+
 // related reports whether two branches may have had the same clients.
 func (t *Tree) related(a, b *Branch) bool {
-	root := func(b *Branch) string {
-		line := t.Lineage(b)
-		return cmp.Or(line[len(line)-1].Parent, line[len(line)-1].ID)
-	}
-	return root(a) == root(b) || a.replaces(b) || b.replaces(a) || a.sameClusterID(b)
+	return t.root(a) == t.root(b) || a.replaces(b) || b.replaces(a) || a.sameClusterID(b)
 }
 
 func (b *Branch) sameClusterID(o *Branch) bool {
