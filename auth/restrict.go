@@ -2,7 +2,9 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -60,23 +62,51 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	return changes
 }
 
+// RestrictBeside is Restrict for a later state that came from fork, an earlier state than this one. What
+// was granted after the fork stays, because the later state never had it.
+func (s *Store) RestrictBeside(later, fork *View) (changes []string) {
+	now, both := s.Current(), *later
+	both.users, both.roles = maps.Clone(later.users), maps.Clone(later.roles)
+	for name, r := range now.roles {
+		had, has := fork.roles[name], later.roles[name]
+		if had != nil && has == nil {
+			continue
+		}
+		had, next := cmp.Or(had, &Role{}), *cmp.Or(has, &Role{name: name, changed: r.changed})
+		granted := slices.DeleteFunc(slices.Clone(r.perms), func(p *authpb.Permission) bool { return had.grant.allows(p) })
+		next.perms, next.privileges = slices.Concat(next.perms, granted), withNew(next.privileges, r.privileges, had.privileges)
+		next.grant, both.roles[name] = grantOf(next.perms), &next
+	}
+	for name, u := range now.users {
+		had, has := fork.users[name], later.users[name]
+		if had != nil && has == nil {
+			continue
+		}
+		next := *cmp.Or(has, u)
+		next.roles, both.users[name] = withNew(next.roles, u.roles, cmp.Or(had, &User{}).roles), &next
+	}
+	return s.Restrict(&both)
+}
+
+// withNew returns list with the items of now that were not there before, sorted.
+func withNew(list, now, before []string) []string {
+	added := slices.DeleteFunc(slices.Clone(now), func(item string) bool { return slices.Contains(before, item) })
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(list, added))))
+}
+
 // within returns r without the permissions and privileges that a later version of it lacks. Where
 // one was narrowed, the narrower one takes its place.
 func (r *Role) within(later *Role, note func(string, ...any)) *Role {
-	allows := func(g grant, p *authpb.Permission) bool {
-		needs := grantOf([]*authpb.Permission{p})
-		return g.read.include(needs.read) && g.write.include(needs.write)
-	}
 	next := &Role{name: r.name, changed: later.changed}
 	for _, p := range r.perms {
-		if allows(later.grant, p) {
+		if later.grant.allows(p) {
 			next.perms = append(next.perms, p)
 		} else {
 			note("permission %s on %q stays revoked from role %q", p.GetPermType(), p.GetKey(), r.name)
 		}
 	}
 	for _, p := range later.perms {
-		if allows(r.grant, p) && !allows(grantOf(next.perms), p) {
+		if r.grant.allows(p) && !grantOf(next.perms).allows(p) {
 			next.perms = append(slices.DeleteFunc(next.perms, func(o *authpb.Permission) bool { return sameRange(o, p.GetKey(), p.GetRangeEnd()) }), p)
 		}
 	}
@@ -93,4 +123,10 @@ func (r *Role) within(later *Role, note func(string, ...any)) *Role {
 		}
 	}
 	return next
+}
+
+// allows reports whether g includes all of a permission.
+func (g grant) allows(p *authpb.Permission) bool {
+	needs := grantOf([]*authpb.Permission{p})
+	return g.read.include(needs.read) && g.write.include(needs.write)
 }

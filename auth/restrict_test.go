@@ -86,3 +86,20 @@ func TestRestrict(t *testing.T) {
 		}
 	}
 }
+
+func TestRestrictBeside(t *testing.T) {
+	const fork = "role r READ:a:c; role s; user u p r s; user gone p"
+	const target = "role r READ:a:c WRITE:x:z backup; role s; role app READ:k:l; user u p app r s; user gone p; user app p app"
+	for name, c := range map[string]struct{ later, want string }{
+		"no change":      {fork, target},
+		"removals":       {"role r; user u q", "role r WRITE:x:z backup; role app READ:k:l; user u q app; user app p app"},
+		"the same names": {fork + "; role app WRITE:a:z; user app q r", strings.Replace(target, "user app p", "user app q", 1)},
+	} {
+		s := storeFrom(t, target)
+		changes := s.RestrictBeside(storeFrom(t, c.later).View(), storeFrom(t, fork).View())
+		got, _ := s.Freeze()
+		if want := summaryOf(storeFrom(t, c.want).View()); summaryOf(got) != want {
+			t.Errorf("%s: got %s, want %s; changes %q", name, summaryOf(got), want, changes)
+		}
+	}
+}

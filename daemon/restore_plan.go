@@ -68,7 +68,7 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 		return false, nil
 	}
 	if err := h.CheckSecretOpens(built.Trust); err != nil {
-		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s; if it is lost, or an eviction has left none, %s",
+		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s; if it is lost or was replaced since, or an eviction has left none, %s",
 			err, built.End, newSecret+replace)
 	}
 	if built.Unknown != "" && h.Config.RestoreCAs != config.RestoreCAsKeep {

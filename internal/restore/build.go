@@ -152,7 +152,7 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; repeat them after the start", point(r.End), r.Unknown))
 	}
 	for _, lost := range r.Choice.Abandoned {
-		warnings = append(warnings, "the writes and revocations of another incarnation are lost: "+lost)
+		warnings = append(warnings, "the writes, revocations and evictions of another incarnation are lost; if it evicted a host or replaced the cluster secret, restore with new CAs and a new secret: "+lost)
 	}
 	return facts, warnings
 }

@@ -50,7 +50,20 @@ func Choose(ctx context.Context, r Request) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	return ChooseIn(tree, r)
+	p, err := ChooseIn(tree, r)
+	if err == nil && len(r.Stores) > 1 && r.Stores[1].Own {
+		// Each host has other snapshots in its own directory. Unless they are newer, all use those of the source.
+		if same, err := ChooseIn(tree.Source(), r); err == nil && same.reaches(p) {
+			return same, nil
+		}
+	}
+	return p, err
+}
+
+// reaches reports whether both plans continue one branch, and p has all the entries that other has.
+func (p Plan) reaches(other Plan) bool {
+	last, end := p.Windows[len(p.Windows)-1].Last, other.Choice.Head.End
+	return p.Choice.Selector == other.Choice.Selector && p.Choice.Newest == other.Choice.Newest && last.Index > 0 && last.Index >= end.Index && last.Revision >= end.Revision
 }
 
 // ChooseIn is Choose for stores that were already read.

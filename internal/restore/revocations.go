@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/durable"
@@ -15,41 +13,35 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// removesAccess matches the changes of fsm.KeepRevocations that take something from a user or a role.
-var removesAccess = regexp.MustCompile(`stays (deleted|revoked)`).MatchString
-
 // keepRevocations applies the revocations of the newest state to the state at path.
-func (r *Result) keepRevocations(ctx context.Context, path string) error {
+func (r *Result) keepRevocations(ctx context.Context, path string) (err error) {
 	if r.Source == r.Choice.Head {
-		return r.keepFrom(ctx, path, r.Source)
+		return r.keepFrom(ctx, path, r.Source, "")
 	}
-	if r.Choice.Inherits(r.Source, r.At) {
-		return r.keepFrom(ctx, path, r.Choice.Head)
+	// If the newest cluster came from before the target, it may lack users only because it never had them.
+	fork, at := "", segment.Target{Time: r.Choice.ForkFrom(r.Source).Time}
+	if w, outside := segment.Find(r.Source.Windows(), at); outside == nil && !at.Time.IsZero() && at.Time.Unix() < r.At.Time.Unix() {
+		fork = path + ".fork"
+		defer func() { err = errors.Join(err, durable.Remove(fork)) }()
+		c, err := Open(ctx, r.From, w, at, fork)
+		if err == nil {
+			err = errors.Join(c.Advance(ctx, at), c.Close())
+		}
+		if err == nil {
+			err = r.keepFrom(ctx, path, r.Source, "")
+		}
+		if err != nil {
+			return fmt.Errorf("read the state that incarnation %s came from: %w", r.Choice.Head.ID, err)
+		}
 	}
-	// The newest cluster may never have had some users of the target, so their absence is no deletion.
-	if err := r.keepFrom(ctx, path, r.Source); err != nil {
-		return err
-	}
-	certain := len(r.Revoked)
-	if err := r.keepFrom(ctx, path, r.Choice.Head); err != nil {
-		return err
-	}
-	if doubtful := r.Revoked[certain:]; slices.ContainsFunc(doubtful, removesAccess) {
-		return fmt.Errorf("the newest cluster began with an earlier state, and lacks users, roles or permissions of the target that it may never have had. "+
-			"To restore them, pass --restore-incarnation %s, and then repeat those of these changes that were intended:\n  %s",
-			r.Choice.SelectorOf(r.Source), strings.Join(doubtful, "\n  "))
-	}
-	return nil
+	return r.keepFrom(ctx, path, r.Choice.Head, fork)
 }
 
-// keepFrom builds the newest state of a branch that can be read, and applies its revocations.
-func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch) (err error) {
-	later := path + ".newest"
+// keepFrom builds the newest state of a branch that can be read, and applies its revocations. fork is as
+// for fsm.KeepSuccessorRevocations.
+func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, fork string) (err error) {
+	later, successor := path+".newest", b != r.Source
 	defer func() { err = errors.Join(err, durable.Remove(later)) }()
-	keep, successor := fsm.KeepRevocations, b != r.Source
-	if successor {
-		keep = fsm.KeepSuccessorRevocations
-	}
 	for _, w := range slices.Backward(b.Windows()) {
 		if !successor && w.Last.Revision < r.At.Revision {
 			break
@@ -76,7 +68,12 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch) (e
 		if newer := cmp.Or(cmp.Compare(c.At.Revision, r.At.Revision), cmp.Compare(c.At.Index, r.At.Index)) > 0; !newer && !successor {
 			return nil
 		}
-		changes, err := keep(path, later)
+		var changes []string
+		if successor {
+			changes, err = fsm.KeepSuccessorRevocations(path, later, fork)
+		} else {
+			changes, err = fsm.KeepRevocations(path, later)
+		}
 		r.End, r.Revoked = c.At, append(r.Revoked, changes...)
 		return err
 	}

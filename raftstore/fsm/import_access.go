@@ -14,19 +14,33 @@ import (
 // cluster, and removes the access that users have lost there; see auth.Store.Restrict. It returns a
 // description of each change. Call it before Import.
 func KeepRevocations(path, later string) (changes []string, err error) {
-	return keepRevocations(path, later, false)
+	return keepRevocations(path, later, false, nil)
 }
 
 // KeepSuccessorRevocations is KeepRevocations for the state of a cluster that has replaced the
-// snapshot's. That one may have other CAs.
-func KeepSuccessorRevocations(path, later string) (changes []string, err error) {
-	return keepRevocations(path, later, true)
+// snapshot's, and may have other CAs. If it came from an earlier state than the snapshot, fork is the
+// path of that state, and otherwise empty.
+func KeepSuccessorRevocations(path, later, fork string) (changes []string, err error) {
+	var earlier *auth.View
+	if fork != "" {
+		err = viewSnapshot(fork, func(tx *bbolt.Tx) error {
+			users, err := auth.Open(tx)
+			if err == nil {
+				earlier = users.View()
+			}
+			return err
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return keepRevocations(path, later, true, earlier)
 }
 
-func keepRevocations(path, later string, successor bool) (changes []string, err error) {
+func keepRevocations(path, later string, successor bool, fork *auth.View) (changes []string, err error) {
 	err = viewSnapshot(later, func(from *bbolt.Tx) error {
 		return editLedger(path, func(tx *bbolt.Tx) error {
-			if changes, err = restrictUsers(tx, from); err != nil {
+			if changes, err = restrictUsers(tx, from, fork); err != nil {
 				return err
 			}
 			revoked, err := replaceLedger(tx, from, successor)
@@ -39,7 +53,7 @@ func keepRevocations(path, later string, successor bool) (changes []string, err 
 	return changes, err
 }
 
-func restrictUsers(tx, from *bbolt.Tx) ([]string, error) {
+func restrictUsers(tx, from *bbolt.Tx, fork *auth.View) (changes []string, err error) {
 	users, err := auth.Open(tx)
 	if err != nil {
 		return nil, err
@@ -48,7 +62,11 @@ func restrictUsers(tx, from *bbolt.Tx) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	changes := users.Restrict(later.View())
+	if fork == nil {
+		changes = users.Restrict(later.View())
+	} else {
+		changes = users.RestrictBeside(later.View(), fork)
+	}
 	_, records := users.Freeze()
 	return changes, records.Write(tx)
 }

@@ -109,7 +109,7 @@ func TestRestoreFrom_secondAttempt(t *testing.T) {
 		testwait.Until(t, "a later second", func() bool { return time.Now().Unix() > at.Unix() })
 		return at.Format(time.RFC3339)
 	}
-	early, beforeRole := mark("a"), mark("b")
+	early := mark("a")
 	_, err := root.RoleAdd(t.Context(), "app")
 	must(t, err)
 	late := mark("c")
@@ -131,10 +131,7 @@ func TestRestoreFrom_secondAttempt(t *testing.T) {
 	start(m)
 	s.awaitBackup(restore.Margin)
 	s.destroy(m)
-	if facts, err := preview(beforeRole, "", false); err != nil || !strings.Contains(facts, "CAs are kept") {
-		t.Errorf("before the role: %s, %v", facts, err)
-	}
-	if _, err := preview(late, "", false); err == nil || !strings.Contains(err.Error(), "pass --restore-incarnation") || !strings.Contains(err.Error(), `role "app"`) {
-		t.Errorf("after the role: %v", err)
+	if facts, err := preview(late, "", false); err != nil || !strings.Contains(facts, "CAs are kept") || strings.Contains(facts, "stays deleted") {
+		t.Errorf("the second restore: %s, %v", facts, err)
 	}
 }

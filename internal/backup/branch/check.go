@@ -79,6 +79,6 @@ func (t *Tree) behind(b, o *Branch) string {
 	return fmt.Sprintf("the backups have changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
 		"These may include revocations, so revoked certificates and deleted users may work again. "+
 		"To get them back and lose this cluster's later changes, restore with --restore-incarnation %s. "+
-		"To keep this cluster's state, repeat those revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to to a new place",
+		"To keep this cluster's state, repeat those revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to, and any --restore-from, to a new place",
 		why, o.ID, t.Describe(o), t.Selector(o))
 }

@@ -54,7 +54,7 @@ func (e *AmbiguousError) Error() string { return e.text }
 // Choose returns the branch to restore. Error: *AmbiguousError.
 func (t *Tree) Choose(r Request) (c Choice, err error) {
 	if c.tree = t; r.Copy { // earlier copies are at the destination
-		c.tree = New(t.listings[0])
+		c.tree = t.Source()
 	} else if !r.Manual && r.To != "" && slices.Contains(t.targets(), r.To) {
 		return c, fmt.Errorf("--restore-to %q is left over from an earlier restore, as recorded in %s; remove the flag to restore the newest state, or specify a new time with its date", r.To, t.names())
 	}
@@ -134,7 +134,7 @@ func (t *Tree) head(r Request) (*Branch, error) {
 	b, heads := t.Find(id), t.Heads()
 	switch {
 	case t.find((*Branch).restorable) == nil:
-		return nil, errors.New("no backups found in " + t.names() + "; to create a new, empty cluster instead, start without --restore-from")
+		return nil, errors.New("no backups found in " + t.names() + "; if other hosts have them, copy them there; only to create a new, empty cluster, start without --restore-from")
 	case r.Selector == "" && len(heads) == 1 && heads[0].restorable():
 		return heads[0], nil
 	case r.Selector == "" && len(heads) == 1:
@@ -210,15 +210,15 @@ func (c Choice) Window(target segment.Target) (*Branch, segment.Window, error) {
 	return b, w, err
 }
 
-// Inherits reports whether the chosen branch is known to have come from a point of an ancestor, or a later one.
-func (c Choice) Inherits(ancestor *Branch, p segment.Point) bool {
-	return slices.ContainsFunc(c.tree.Lineage(c.Head), func(b *Branch) bool {
-		return b.Parent == ancestor.ID && b.Cause != Rollback && b.Fork.Revision >= p.Revision && b.Fork.Index >= p.Index
-	})
+// ForkFrom returns the point of an ancestor that the chosen branch came from. It is zero if unknown.
+func (c Choice) ForkFrom(ancestor *Branch) Mark {
+	for _, b := range c.tree.Lineage(c.Head) {
+		if b.Parent == ancestor.ID {
+			return b.Fork
+		}
+	}
+	return Mark{}
 }
-
-// SelectorOf returns the selector of any branch.
-func (c Choice) SelectorOf(b *Branch) string { return c.tree.Selector(b) }
 
 // Record returns the record of a cluster that is restored now from a state of parent. It has no ID yet.
 func (c Choice) Record(parent *Branch, fork segment.Point, first int64, now time.Time) Record {

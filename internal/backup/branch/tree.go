@@ -55,6 +55,9 @@ func New(listings ...Listing) *Tree {
 	return t
 }
 
+// Source returns the tree of the first listing alone.
+func (t *Tree) Source() *Tree { return New(t.listings[0]) }
+
 // Find returns the branch with an ID, or nil.
 func (t *Tree) Find(id string) *Branch {
 	return t.find(func(b *Branch) bool { return b.ID == id && id != "" })
