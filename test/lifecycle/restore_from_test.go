@@ -152,7 +152,8 @@ func (w *world) drill(kind string) {
 	w.sh("mkdir -p %s/etc %s", d.name, drillStore)
 	w.giveSecret(d, w.secret)
 	w.listOnly(d, d)
-	flags := append(w.backupFlags(drillStore), "--restore-from", w.location(w.destination))
+	// With the original's CAs, the drill also tests the certificates and the revocations.
+	flags := append(w.backupFlags(drillStore), "--restore-from", w.location(w.destination), "--restore-cas", "keep")
 	if w.autopilot {
 		flags = append(flags, "--cluster-size", "1")
 	}
