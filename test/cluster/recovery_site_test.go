@@ -31,10 +31,10 @@ func newSite(t *testing.T, n int) *site {
 		s.giveSecret(m, s.secret)
 		s.boot(m, "--cluster-secret-file", secretOf(m))
 	}
+	s.awaitHostKeys() // until the feature level is raised, a certificate does not record its host
 	s.issue("root", "--cluster-secret-file", s.secret)
 	s.retry("root", "put", "k", "v")
 	s.retry("root", "recovery-key", "new", "--out", "recovery.key")
-	s.awaitHostKeys()
 	key, err := vault.LoadRecoveryKey(s.path("recovery.key"))
 	s.check(err)
 	for _, m := range s.members {
