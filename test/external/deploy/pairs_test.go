@@ -45,7 +45,7 @@ var factors = [][]values{
 		"extraVolumes":      []any{values{"name": "store", "secret": values{"secretName": "store-ca"}}},
 		"extraVolumeMounts": []any{values{"name": "store", "mountPath": "/etc/store", "readOnly": true}},
 	}},
-	{nil, {"restore": values{"from": "/var/lib/conclave/backups", "to": "10:42", "incarnation": strings.Repeat("1", 32), "cas": "keep", "keySecret": "109"}}},
+	{nil, {"restore": values{"from": "/var/lib/conclave/backups", "to": "10:42", "incarnation": strings.Repeat("1", 32), "cas": "keep", "copy": true, "keySecret": "109"}}},
 	{nil, {releaseName: strings.Repeat("long", 13)}},
 	{nil, {"replicas": 1}},
 	{nil, {"autopilot": true}},
