@@ -45,11 +45,11 @@ func (n *Node) answerConfirm(uint64, []byte) ([]byte, bool) { return confirmatio
 // answerReadIndex answers a follower's read with a confirmed index. The term in the question
 // counts as the follower's confirmation.
 func (n *Node) answerReadIndex(ctx context.Context, asker uint64, payload []byte) ([]byte, error) {
-	lead, by, ok := n.askedToRead(asker, payload)
+	lead, ok := n.askedToRead(payload)
 	if !ok {
 		return nil, ErrNotLeader
 	}
-	index, err := n.confirmLead(ctx, lead.Term, by)
+	index, err := n.confirmLead(ctx, lead.Term, asker)
 	if err != nil {
 		return nil, err
 	}
@@ -59,11 +59,11 @@ func (n *Node) answerReadIndex(ctx context.Context, asker uint64, payload []byte
 // answerReadIndexAtOnce answers a follower's read if that needs no confirmation by other
 // members, as in a cluster of three.
 func (n *Node) answerReadIndexAtOnce(asker uint64, payload []byte) ([]byte, bool) {
-	lead, by, ok := n.askedToRead(asker, payload)
+	lead, ok := n.askedToRead(payload)
 	if !ok {
 		return nil, false
 	}
-	index, _, need, err := n.beginConfirm(lead.Term, by)
+	index, _, need, err := n.beginConfirm(lead.Term, asker)
 	if err != nil || need > 0 || n.stillTerm(lead.Term) != nil {
 		return nil, false
 	}
@@ -78,12 +78,9 @@ func (n *Node) readIndexFor(asker, index uint64) ([]byte, error) {
 	return proto.Marshal(&conclavepb.ReadIndex{Index: index})
 }
 
-// askedToRead returns this member's leadership, and ok if it leads. by is the asker if its
-// question confirms the term, otherwise 0.
-func (n *Node) askedToRead(asker uint64, payload []byte) (lead Leadership, by uint64, ok bool) {
+// askedToRead returns this member's leadership, and ok if it leads in the term of the question. An
+// asker in an earlier term could not check that its log matches the leader's.
+func (n *Node) askedToRead(payload []byte) (lead Leadership, ok bool) {
 	lead = n.leadership()
-	if confirms(payload, lead.Term) {
-		by = asker
-	}
-	return lead, by, lead.Leader == n.cfg.Self
+	return lead, lead.Leader == n.cfg.Self && confirms(payload, lead.Term)
 }

@@ -211,15 +211,15 @@ func (r *readRounds) run(round *readRound) {
 func (r *readRounds) confirmRound(ctx context.Context) error {
 	for {
 		lead, changed := r.node.Leadership()
-		known := r.node.guard.index()
-		index, err := r.confirmedIndex(ctx, lead)
+		known, term := r.node.guard.index(), r.node.Term()
+		index, err := r.confirmedIndex(ctx, lead, term)
 		if err == nil {
 			if err := r.awaitApplied(ctx, index); err != nil {
 				return err
 			}
 			// A leader's commit index is never behind this member's, and is at an entry of its term.
 			// Otherwise the logs have diverged, and the leader's next append stops this member.
-			if index >= known && r.node.guard.newest().Term >= lead.Term {
+			if index >= known && r.node.guard.newest().Term >= term {
 				return nil
 			}
 			err = errUnmatched
@@ -236,8 +236,8 @@ func (r *readRounds) confirmRound(ctx context.Context) error {
 }
 
 // confirmedIndex returns an index that covers everything acknowledged before the call. If this
-// member does not lead, it asks the leader.
-func (r *readRounds) confirmedIndex(ctx context.Context, lead Leadership) (uint64, error) {
+// member does not lead, it asks the leader, who must be in its term.
+func (r *readRounds) confirmedIndex(ctx context.Context, lead Leadership, term uint64) (uint64, error) {
 	switch lead.Leader {
 	case 0:
 		return 0, errNoLeader
@@ -247,7 +247,7 @@ func (r *readRounds) confirmedIndex(ctx context.Context, lead Leadership) (uint6
 	ctx, cancel := context.WithTimeout(ctx, r.node.cfg.ElectionTimeout)
 	defer cancel()
 	defer context.AfterFunc(r.node.ctx, cancel)()
-	answer, err := r.node.cfg.Mesh.Call(ctx, lead.Leader, KindReadIndex, confirmation(r.node.Term()))
+	answer, err := r.node.cfg.Mesh.Call(ctx, lead.Leader, KindReadIndex, confirmation(term))
 	if err != nil {
 		return 0, err
 	}

@@ -188,3 +188,17 @@ func TestNode_asksWhoAnswers(t *testing.T) {
 		}
 	})
 }
+
+// A follower in an earlier term gets no read index. It could not tell whether its entries up to that
+// index are the leader's, which they are not if the others were rolled back.
+func TestNode_readIndexOnlyInTheSameTerm(t *testing.T) {
+	directed(t, 3, func(t *testing.T, s *simulation) {
+		lead, term := s.level(t)
+		for claim, want := range map[uint64]bool{term: true, term - 1: false} {
+			_, err := s.others(lead)[0].node.cfg.Mesh.Call(context.Background(), lead.id, KindReadIndex, confirmation(claim))
+			if (err == nil) != want {
+				t.Errorf("asked in term %d of %d: %v", claim, term, err)
+			}
+		}
+	})
+}
