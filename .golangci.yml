@@ -1,9 +1,9 @@
 # Run by `make lint`, at the version pinned in the Makefile. The import rules
-# are in internal/floorplan, as tests.
+# are in test/floorplan, as tests.
 version: "2"
 
 run:
-  # Every file is in such a build: internal/floorplan tests it.
+  # Every file is in such a build: test/floorplan tests it.
   build-tags: [interop]
 
 linters:

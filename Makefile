@@ -25,10 +25,10 @@ MODULES ?= . $(foreach module,$(filter-out ./test/kubernetes,$(nested_modules)),
 NESTED = $(filter-out ./test/stepca,$(nested_modules))
 
 # The race detector runs on every package whose code or tests start a goroutine or synchronize.
-# internal/floorplan only parses source files.
+# test/floorplan only parses source files.
 concurrency := '^\s*go [^ ]|\.Go\(|AfterFunc\(|"sync(/atomic)?"'
 concurrent = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -lE $(concurrency) -- '*.go'))))
-RACE ?= $(filter-out ./internal/floorplan $(nested_modules) $(nested_modules:=/%),$(concurrent))
+RACE ?= $(filter-out ./test/floorplan $(nested_modules) $(nested_modules:=/%),$(concurrent))
 
 # These tests take the longest under the race detector, and mostly repeat one sequential step on
 # many inputs. make test runs them without it, and make full with it.
@@ -171,7 +171,7 @@ $(PLUGINS)/protoc-gen-go:
 	$(call install,google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO))
 
 # The packages with .proto files, and the modules that those files import.
-PB_DIRS := internal/conclavepb internal/lockpb
+PB_DIRS := internal/pb/conclavepb internal/pb/lockpb
 GOOGLEAPIS := github.com/grpc-ecosystem/grpc-gateway@v1.16.0
 module = $$($(GO) mod download -json $(1) | sed -n 's/^\t"Dir": "\(.*\)",/\1/p')
 
@@ -196,7 +196,7 @@ generate-check: $(PLUGINS)/protoc-gen-go ## Check that *.pb.go are up to date
 	done; done
 
 reference: ## Generate docs/reference/ and the architecture diagram
-	$(GO) test ./cmd/conclave ./daemon ./internal/floorplan -count=1 -run '^TestReference_' -reference
+	$(GO) test ./cmd/conclave ./daemon ./test/floorplan -count=1 -run '^TestReference_' -reference
 
 manifests: $(HELM) ## Generate deploy/kubernetes/manifests from the Helm chart
 	cd test/external/deploy && KUBERNETES=$(abspath $(<D)) $(GO) test -count=1 -run '^TestManifests_current$$' . -write
@@ -299,15 +299,15 @@ mutations: ### Tests catch every planted bug; BUGS=NAME selects patches of test/
 
 backups: $(TOOLS)/seaweedfs/bin/weed ### Weeks of backups in fake time, a real S3 server, and as root a full disk
 	$(GO) test ./backup -count=1 -timeout 30m -v -weeks $(WEEKS) -seaweedfs $(abspath $<)
-	$(GO) test ./internal/shipper -count=1 -timeout 30m -long
+	$(GO) test ./internal/backup/shipper -count=1 -timeout 30m -long
 	$(GO) test ./internal/backup/branch -count=1 -v -run '^TestModel$$' -sequences 10000
 
 restores: $(TOOLS)/seaweedfs/bin/weed ### --restore-from with a real S3 server: lost writes, 100 target times, 1 GiB (needs 30 GiB of disk)
-	$(GO) test ./internal/restore -count=1 -timeout 0 -run '^TestDecide_simulation$$' -schedules $(SCHEDULES)
+	$(GO) test ./internal/backup/restore -count=1 -timeout 0 -run '^TestDecide_simulation$$' -schedules $(SCHEDULES)
 	$(GO) test ./test/restores -count=1 -timeout 0 -v -seaweedfs $(abspath $<)
 
 reverts: ### A revert of a million keys is interrupted and resumed
-	$(GO) test ./internal/undo -count=1 -timeout 0 -v -run '^TestRevert_resumes$$' -keys 1000000
+	$(GO) test ./internal/client/revert -count=1 -timeout 0 -v -run '^TestRevert_resumes$$' -keys 1000000
 
 formats: interop-programs ### Every etcdctl command in every output format, and its load checks
 	$(GO) test -tags interop ./cmd/conclave -count=1 -run '^(TestCommands_sameInEveryFormat|TestCheck_asEtcdctl)$$' -everyformat

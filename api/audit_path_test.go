@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/logging"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
 // Anybody can send a request that is refused before it becomes a call. Its path and method are

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // auditService is conclave's own Audit service.

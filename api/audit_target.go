@@ -10,8 +10,8 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/lockpb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 )
 
 // readOnlyMethods are the methods that change nothing. All others are recorded as writes: if a new method is

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/logging"
+	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // auditLog returns a log that fails closed. Once it is closed, it accepts no records.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // An element of a request, which is a nested message or an item of a list, may take two bytes on

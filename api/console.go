@@ -3,7 +3,7 @@ package api
 import (
 	"net/http"
 
-	"github.com/conclave-kv/conclave/internal/gateway"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 )
 
 // consolePath is the path of the console. Its files contain this path too.
@@ -36,6 +36,6 @@ func (h *handlers) console() http.Handler {
 			http.Error(w, consoleDisabled, http.StatusForbidden)
 			return
 		}
-		mux.ServeHTTP(w, gateway.RequireUser(r))
+		mux.ServeHTTP(w, jsongateway.RequireUser(r))
 	})
 }

@@ -26,7 +26,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/http2"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // testPKI is one CA with a server and a client certificate.
@@ -126,7 +126,7 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	before := runtime.NumGoroutine()
 	f := &fixture{backend: newFakeBackend(), log: &lockedBuffer{}}
 	cfg := ListenConfig{MetricsURLs: parseURLs(t, "http://127.0.0.1:0")}
-	addr := testports.Addr(t) // tests bind it again after Close
+	addr := testkit.Addr(t) // tests bind it again after Close
 	for _, s := range strings.Fields(schemes) {
 		cfg.ClientURLs = append(cfg.ClientURLs, parseURLs(t, s+"://"+addr)...)
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/relay"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 // followService is conclave's own Follow service.

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // ticketKey is the metadata by which the gateway identifies the caller of a call.
@@ -81,7 +81,7 @@ func TestGateway_putAndRange(t *testing.T) {
 				if code, out := f.post(t, c, "/v3beta/kv/range", `{"key":"Zm9v"}`); code != http.StatusOK || !strings.Contains(out, `"kvs":[{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}],"count":"1"}`) {
 					t.Errorf("range: %d %s", code, out)
 				}
-				testwait.Until(t, "it to be counted as gRPC calls", func() bool {
+				testkit.Until(t, "it to be counted as gRPC calls", func() bool {
 					_, out, _ := get(t, http.MethodGet, f.metrics[0].Host, "/metrics")
 					return strings.Contains(out, `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`) &&
 						strings.Contains(out, `etcd_server_client_requests_total{client_api_version="unknown",type="unary"} 2`)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // page is a client of a WebSocket.
@@ -115,9 +115,9 @@ func TestWebSocket_closedWhileWaiting(t *testing.T) {
 	l.lease(t, 2)
 	p, _ := l.open(t, "/v3/lock/lock", nil)
 	p.say(`{"name":"YQ==","lease":2}`)
-	testwait.Until(t, "its key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
+	testkit.Until(t, "its key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
 	must(t, p.conn.Close(websocket.StatusNormalClosure, ""))
-	testwait.Until(t, "its key to go", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1"}) })
+	testkit.Until(t, "its key to go", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1"}) })
 }
 
 // The caller is the client that opened the connection. A page sends its token in the
@@ -209,7 +209,7 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 	l.lease(t, 2)
 	waiting, _ := l.open(t, "/v3/lock/lock", nil)
 	waiting.say(`{"name":"YQ==","lease":2}`)
-	testwait.Until(t, "its key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
+	testkit.Until(t, "its key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
 	silent, _ := l.open(t, "/v3/watch", nil)
 	watch, _ := l.open(t, "/v3/watch", nil)
 	watch.say(`{"create_request":{"key":"YQ=="}}`)

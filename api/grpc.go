@@ -18,11 +18,11 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/grpcloop"
-	"github.com/conclave-kv/conclave/internal/listener"
-	"github.com/conclave-kv/conclave/internal/locks"
-	"github.com/conclave-kv/conclave/internal/repeats"
+	"github.com/conclave-kv/conclave/internal/base/loglimit"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/internal/server/locks"
 )
 
 // streamWorkers is how many goroutines wait for calls. A new goroutine for each call has to
@@ -57,7 +57,7 @@ func (s registrars) RegisterService(d *grpc.ServiceDesc, service any) {
 // newGRPC creates the gRPC servers with all services.
 func (s *Server) newGRPC() {
 	o := s.opts
-	unknown := &unknownUsers{log: repeats.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
+	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
 	s.authn = authenticator{backend: o.Backend, certificateUser: o.CertificateUser, unknownUsers: unknown}
 	s.audit = newAuditor(o, s.authn)
 	i := &interceptor{
@@ -133,8 +133,8 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	}
 }
 
-func newLoop(o Options, i *interceptor, enc *accountingCodec, closed func(net.Addr, error)) *grpcloop.Server {
-	return grpcloop.New(grpcloop.Options{
+func newLoop(o Options, i *interceptor, enc *accountingCodec, closed func(net.Addr, error)) *grpcserver.Server {
+	return grpcserver.New(grpcserver.Options{
 		Unary: i.unary, Stream: i.stream,
 		Codec: enc, Append: enc.appendShort, Decode: decodeRequest,
 		MaxMessage: o.MaxRequestBytes + grpcOverhead, MaxCalls: o.MaxStreams, MaxHeaders: listener.MaxHeaderList,

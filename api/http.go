@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc"
 
-	"github.com/conclave-kv/conclave/internal/listener"
-	"github.com/conclave-kv/conclave/internal/relay"
+	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 const (

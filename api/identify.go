@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/gateway"
-	"github.com/conclave-kv/conclave/internal/repeats"
+	"github.com/conclave-kv/conclave/internal/base/loglimit"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 )
 
 // authenticator authenticates the caller of a call: by its token, or else by the certificate of
@@ -24,8 +24,8 @@ type authenticator struct {
 
 // unknownUsers limits the warnings of logDenial: one per name in ten minutes, and a bounded rate.
 type unknownUsers struct {
-	warned repeats.Keys
-	log    *repeats.Burst
+	warned loglimit.Keys
+	log    *loglimit.Burst
 }
 
 // logDenial is called for each rejected request. It logs callers whose certificate names no
@@ -75,7 +75,7 @@ func (i authenticator) authenticateCall(ctx context.Context, method string) (con
 // that port has no other access control. handlers.console refuses everything while
 // authentication is off, but that may change just after it has checked.
 func requireUser(ctx context.Context, method string) error {
-	if c := gateway.CallerOf(ctx); c == nil || !c.UserRequired || auth.FromContext(ctx) != nil || auth.OpenToAll(method) {
+	if c := jsongateway.CallerOf(ctx); c == nil || !c.UserRequired || auth.FromContext(ctx) != nil || auth.OpenToAll(method) {
 		return nil
 	}
 	return auth.ErrUserEmpty

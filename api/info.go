@@ -7,7 +7,7 @@ import (
 	"net/http/pprof"
 	"syscall"
 
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
 // notDecided is the cluster version before the cluster has committed one.

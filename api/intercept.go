@@ -17,10 +17,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/gateway"
-	"github.com/conclave-kv/conclave/internal/lockpb"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/lockpb"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 )
 
 // unknownAPIVersion is counted for clients that name no API version.
@@ -56,7 +56,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	weight, decodeErr := i.bulk.finishDecoding(ctx, req)
 	defer i.bulk.release(weight)
 	record := i.audit.startRecord(info.FullMethod, req, start)
-	ctx, identifyErr := gateway.Identify(ctx)
+	ctx, identifyErr := jsongateway.Identify(ctx)
 	needsLeader, err := i.metadata(ctx, "unary")
 	switch {
 	case identifyErr != nil:
@@ -106,7 +106,7 @@ func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 }
 
 func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-	caller, err := gateway.Identify(ss.Context())
+	caller, err := jsongateway.Identify(ss.Context())
 	if err != nil {
 		return err
 	}

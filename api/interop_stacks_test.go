@@ -19,8 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/conclave-kv/conclave/internal/testports"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // cCoreClient uses gRPC's C core, as the libraries for Python, C++, Ruby and PHP do. It encodes its
@@ -104,7 +103,7 @@ listen members
 // HAProxy sends the requests of all its clients on the same connections.
 func TestHAProxy_sharesConnections(t *testing.T) {
 	f := start(t, "https", func(o *Options) { o.GRPCServer = false })
-	calls, requests, dir := testports.Addr(t), testports.Addr(t), f.pki.dir
+	calls, requests, dir := testkit.Addr(t), testkit.Addr(t), f.pki.dir
 	var pair []byte
 	for _, name := range []string{"cert.pem", "key.pem"} {
 		b, err := os.ReadFile(filepath.Join(dir, name))
@@ -120,7 +119,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 		t.Fatalf("%v (Debian: haproxy)", err)
 	}
 	t.Cleanup(func() { _ = proxy.Wait() })
-	testwait.Until(t, "HAProxy", func() bool {
+	testkit.Until(t, "HAProxy", func() bool {
 		c, err := net.Dial("tcp", requests)
 		return err == nil && c.Close() == nil
 	})

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // CreateJoinToken creates a single-use token with which a client obtains its first certificate.

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/relay"
+	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 // kvService is etcdserverpb.KV. Errors are translated by the interceptor.

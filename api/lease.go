@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/relay"
+	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 // leaseService is etcdserverpb.Lease.

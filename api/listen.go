@@ -3,8 +3,8 @@ package api
 import (
 	"net"
 
-	"github.com/conclave-kv/conclave/internal/gateway"
-	"github.com/conclave-kv/conclave/internal/listener"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 )
 
 type (
@@ -26,4 +26,4 @@ func Bind(listen func(network, addr string) (net.Listener, error), network, addr
 }
 
 // CheckOrigins returns an error if an origin in --cors is not valid.
-func CheckOrigins(origins []string) error { return gateway.CheckOrigins(origins) }
+func CheckOrigins(origins []string) error { return jsongateway.CheckOrigins(origins) }

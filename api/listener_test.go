@@ -25,7 +25,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // curl runs the real curl. It returns the protocol of the connection, the status and the body.
@@ -99,14 +99,14 @@ func TestListener_wrongProtocolOnlyFails(t *testing.T) {
 	if _, _, out, err := plain.curl(t, "-k", "https://"+plain.addr()+"/version"); err == nil {
 		t.Errorf("a TLS client got an answer from a plaintext port: %s", out)
 	}
-	testwait.Until(t, "the warning", func() bool {
+	testkit.Until(t, "the warning", func() bool {
 		return plain.log.has(`"level":"warn"`, "rejected connection on client endpoint", "remote-addr", "its URL is http")
 	})
 	secure := start(t, "https", nil)
 	if _, code, out, err := secure.curl(t, "http://"+secure.addr()+"/version"); err == nil {
 		t.Errorf("a plaintext client got %s from a TLS port: %s", code, out)
 	}
-	testwait.Until(t, "the warning", func() bool {
+	testkit.Until(t, "the warning", func() bool {
 		return secure.log.has(`"level":"warn"`, "rejected connection on client endpoint", "does not look like a TLS handshake")
 	})
 }
@@ -123,7 +123,7 @@ func TestListener_clientWithoutCertificate(t *testing.T) {
 	if err == nil {
 		t.Error("a client without a certificate was let in")
 	}
-	testwait.Until(t, "the warning", func() bool {
+	testkit.Until(t, "the warning", func() bool {
 		return f.log.has("rejected connection on client endpoint", `"server-name":"localhost"`, "certificate")
 	})
 }
@@ -137,7 +137,7 @@ func TestListener_tellsWhyBesideTalk(t *testing.T) {
 	c, err := tls.Dial("tcp", f.addr(), cfg)
 	must(t, err)
 	defer c.Close()
-	testwait.Until(t, "the refusal", func() bool { return f.log.has("rejected connection on client endpoint", "certificate") })
+	testkit.Until(t, "the refusal", func() bool { return f.log.has("rejected connection on client endpoint", "certificate") })
 	for range 8 {
 		if _, err := c.Write(make([]byte, 1<<10)); err != nil {
 			t.Fatalf("a write before the refusal was read: %v", err)
@@ -293,7 +293,7 @@ func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
 	cfg := f.pki.client.Clone()
 	cfg.NextProtos, cfg.ServerName = []string{"h2"}, "localhost"
 	var c *tls.Conn
-	testwait.Until(t, "a connection before the certificate ends", func() (ok bool) {
+	testkit.Until(t, "a connection before the certificate ends", func() (ok bool) {
 		cfg.Certificates = []tls.Certificate{f.pki.issue(t, "short", time.Now().Add(3*time.Second))}
 		var err error
 		c, err = tls.Dial("tcp", f.addr(), cfg)

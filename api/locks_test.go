@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/conclave-kv/conclave/internal/lockpb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/lockpb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -56,7 +56,7 @@ func (l *line) lock(ctx context.Context, t *testing.T, lease int64) <-chan error
 		_, err := l.locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("a"), Lease: lease})
 		out <- err
 	}()
-	testwait.Until(t, "the caller to be in the queue", func() bool { return len(l.keys.keys(t, "a/")) > before })
+	testkit.Until(t, "the caller to be in the queue", func() bool { return len(l.keys.keys(t, "a/")) > before })
 	return out
 }
 
@@ -84,7 +84,7 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 		}
 	}
 	for i := range callers - 1 {
-		testwait.Until(t, "all to wait", func() bool { return l.keys.reads.Load() >= int64(callers-1-i) })
+		testkit.Until(t, "all to wait", func() bool { return l.keys.reads.Load() >= int64(callers-1-i) })
 		l.keys.reads.Store(0)
 		_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: fmt.Appendf(nil, "a/%x", i+1)})
 		must(t, err)
@@ -114,7 +114,7 @@ func TestQueue_giveUp(t *testing.T) {
 		behind := l.lock(t.Context(), t, l.lease(t, 3))
 		cancel()
 		want(t, name, soon(t, name, waiting), codes.Canceled, "context canceled")
-		testwait.Until(t, "its key to go", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1", "a/3"}) })
+		testkit.Until(t, "its key to go", func() bool { return slices.Equal(l.keys.keys(t, "a/"), []string{"a/1", "a/3"}) })
 		select {
 		case err := <-behind:
 			t.Errorf("%s: the one behind has got the lock by it: %v", name, err)
@@ -143,7 +143,7 @@ func TestQueue_placeLost(t *testing.T) {
 		_, err := l.elections.Campaign(t.Context(), &lockpb.CampaignRequest{Name: []byte("a"), Lease: 3})
 		candidate <- err
 	}()
-	testwait.Until(t, "all to wait", func() bool { return len(l.keys.keys(t, "a/")) == 3 })
+	testkit.Until(t, "all to wait", func() bool { return len(l.keys.keys(t, "a/")) == 3 })
 	for id := int64(2); id <= 3; id++ {
 		_, err := l.keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: id})
 		must(t, err)
@@ -211,7 +211,7 @@ func TestQueue_notLoggedAsSlow(t *testing.T) {
 	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: []byte("a/1")})
 	must(t, err)
-	testwait.Until(t, "the log", func() bool { return l.log.has("/v3lockpb.Lock/Unlock") })
+	testkit.Until(t, "the log", func() bool { return l.log.has("/v3lockpb.Lock/Unlock") })
 	if l.log.has("/v3lockpb.Lock/Lock") {
 		t.Error("a call of Lock is logged as slow")
 	}

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -187,7 +187,7 @@ func TestRelay_processThatLeaves(t *testing.T) {
 // A client of a member without a follow process is served by another member.
 func TestRelay_absent(t *testing.T) {
 	alone := start(t, "http", nil)
-	testwait.Until(t, "the first member", func() bool { // or it would start goroutines beside the second
+	testkit.Until(t, "the first member", func() bool { // or it would start goroutines beside the second
 		code, _, _ := get(t, http.MethodGet, alone.metrics[0].Host, "/health")
 		return code == http.StatusOK
 	})
@@ -260,7 +260,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 	for range many - 1 {
 		go read()
 	}
-	testwait.Until(t, "all reads", func() bool {
+	testkit.Until(t, "all reads", func() bool {
 		return value(t, f.opts.Registry, "grpc_server_started_total", "unary", "etcdserverpb.KV", "Range") == many
 	})
 	p.answer(first, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}})

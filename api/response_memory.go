@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/gateway"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -47,7 +47,7 @@ func withResponseMemory[Q any, T proto.Message](ctx context.Context, s *accounti
 	}
 	ctx, a := member.WithResponseMemory(ctx)
 	a.To(request)
-	c := gateway.CallerOf(ctx)
+	c := jsongateway.CallerOf(ctx)
 	if c != nil {
 		a.Weigh(jsonWeight)
 	}

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -243,7 +243,7 @@ func TestMetrics_countCallsAndBytes(t *testing.T) {
 	if v := value(t, reg, "etcd_network_client_grpc_received_bytes_total"); v < 1000 {
 		t.Errorf("received %v bytes", v)
 	}
-	testwait.Until(t, "sent bytes", func() bool { return value(t, reg, "etcd_network_client_grpc_sent_bytes_total") > 50 })
+	testkit.Until(t, "sent bytes", func() bool { return value(t, reg, "etcd_network_client_grpc_sent_bytes_total") > 50 })
 	if code, body, _ := get(t, http.MethodGet, f.metrics[0].Host, "/metrics"); code != 200 || !strings.Contains(body, `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`) {
 		t.Errorf("%d: %.500s", code, body)
 	}
@@ -270,7 +270,7 @@ func TestPR20941AndPR21993_contentInLogs(t *testing.T) {
 	c := pb.NewKVClient(f.dialPlain(t))
 	_, err := c.Put(call(t), &pb.PutRequest{Key: []byte("topsecretkey"), Value: bytes.Repeat([]byte("topsecretvalue"), 10)})
 	want(t, "put", err, codes.Unavailable, "request timed out")
-	testwait.Until(t, "the log line", func() bool {
+	testkit.Until(t, "the log line", func() bool {
 		return f.log.has(`"level":"warn"`, "request stats", "/etcdserverpb.KV/Put", `"request size":157`, "request timed out", "127.0.0.1")
 	})
 	if f.log.has("topsecret") {

@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health"
 
-	"github.com/conclave-kv/conclave/internal/gateway"
-	"github.com/conclave-kv/conclave/internal/grpcloop"
-	"github.com/conclave-kv/conclave/internal/listener"
-	"github.com/conclave-kv/conclave/internal/relay"
+	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 // hardStopTimeout is how long handlers may take to notice that their call was canceled.
@@ -32,9 +32,9 @@ type Server struct {
 	opts    Options
 	mux     *listener.Mux
 	grpc    *grpc.Server
-	loop    *grpcloop.Server // serves clients, and grpc only the gateway; nil: grpc serves both
+	loop    *grpcserver.Server // serves clients, and grpc only the gateway; nil: grpc serves both
 	http    map[listener.Role]*http.Server
-	gateway *gateway.Gateway // nil if disabled
+	gateway *jsongateway.Gateway // nil if disabled
 	relay   *relay.Relay
 
 	authn    authenticator
@@ -91,9 +91,9 @@ func (s *Server) newHTTPServers() error {
 	}
 	if !o.NoGateway {
 		b := newBulk(o) // not the interceptor's: a call would wait for the memory that its own request holds
-		if s.gateway, err = gateway.New(gateway.Options{
+		if s.gateway, err = jsongateway.New(jsongateway.Options{
 			Connect: s.mux.Connect, MaxMessageBytes: o.MaxRequestBytes + grpcOverhead, MaxHeaderBytes: listener.MaxHeaderList,
-			Bulk:        gateway.BulkOptions{Elements: bulkElements, MaxTxnOps: o.MaxTxnOps, Admit: b.admit, Release: b.release},
+			Bulk:        jsongateway.BulkOptions{Elements: bulkElements, MaxTxnOps: o.MaxTxnOps, Admit: b.admit, Release: b.release},
 			BodyTimeout: o.BodyTimeout, ResponseTimeout: o.AnswerTimeout, PingInterval: o.IdleTimeout / 2,
 		}); err != nil {
 			return fmt.Errorf("api: create the JSON gateway: %w", err)
@@ -101,12 +101,12 @@ func (s *Server) newHTTPServers() error {
 		h.gateway = s.gateway
 	}
 	s.http = map[listener.Role]*http.Server{listener.RoleMetrics: s.newHTTP(h.common()), listener.RoleDiscovery: s.newHTTP(h.discovery())}
-	guard := gateway.GuardOptions{
+	guard := jsongateway.GuardOptions{
 		Origins: o.Origins, Hosts: o.Hosts, Names: o.Names, BodyTimeout: o.BodyTimeout,
 		Log: o.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}), Rejected: s.audit.rejectedHTTP,
 	}
 	for role, next := range map[listener.Role]http.Handler{listener.RoleClient: h.client(), listener.RoleConsole: h.console()} {
-		guarded, err := gateway.Guard(guard, next)
+		guarded, err := jsongateway.Guard(guard, next)
 		if err != nil {
 			return fmt.Errorf("--cors: %w", err)
 		}
@@ -141,7 +141,7 @@ func (s *Server) start() {
 	s.mux.Start()
 }
 
-// serveLoop passes a client's connection to grpcloop's server.
+// serveLoop passes a client's connection to grpcserver's server.
 func (s *Server) serveLoop(c net.Conn, info credentials.AuthInfo, mixed bool) {
 	var plain http.Handler
 	if mixed {

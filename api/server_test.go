@@ -14,9 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testports"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestNew_httpsNeedsCertificate(t *testing.T) {
@@ -45,13 +44,13 @@ func TestServer_clientsWaitUntilReady(t *testing.T) {
 	close(ready)
 	_, err = pb.NewKVClient(cc).Put(call(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	must(t, err)
-	testwait.Until(t, "it to say so", func() bool {
+	testkit.Until(t, "it to say so", func() bool {
 		return f.log.has("ready to serve client requests", f.addr()) && f.log.has("serving client traffic insecurely", f.addr())
 	})
 }
 
 func TestServer_closeWithoutServe(t *testing.T) {
-	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "http://"+testports.Addr(t))})
+	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "http://"+testkit.Addr(t))})
 	must(t, err)
 	s, err := New(Options{Backend: newFakeBackend(), Listeners: ls, Registry: prometheus.NewRegistry()})
 	must(t, err)
@@ -94,7 +93,7 @@ func TestClose_letsRunningCallsEnd(t *testing.T) {
 	<-started
 	closed := make(chan error, 1)
 	go func() { closed <- f.Close() }()
-	testwait.Until(t, "the address to be given back", func() bool {
+	testkit.Until(t, "the address to be given back", func() bool {
 		ln, err := net.Listen("tcp", f.addr())
 		if err == nil {
 			_ = ln.Close()

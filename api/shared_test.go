@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // bothServers runs a test with each value of --client-server.
@@ -156,11 +156,11 @@ func TestCloseLog_namesTheReason(t *testing.T) {
 		for range 4 {
 			must(t, h.WritePing(false, [8]byte{}))
 		}
-		testwait.Until(t, "a line about pings", func() bool { return f.log.has(message, pinging.LocalAddr().String(), "pings", "ENHANCE_YOUR_CALM") })
+		testkit.Until(t, "a line about pings", func() bool { return f.log.has(message, pinging.LocalAddr().String(), "pings", "ENHANCE_YOUR_CALM") })
 		broken, h := framer(t, f)
 		must(t, h.WritePing(false, [8]byte{}))
 		must(t, h.WriteRawFrame(http2.FrameData, 0, 0, nil))
-		testwait.Until(t, "a line about a frame", func() bool { return f.log.has(message, broken.LocalAddr().String(), `"warn"`) })
+		testkit.Until(t, "a line about a frame", func() bool { return f.log.has(message, broken.LocalAddr().String(), `"warn"`) })
 		if f.log.has(message, polite.LocalAddr().String()) {
 			t.Error("a connection that its client closed was logged")
 		}

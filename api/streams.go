@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // leaderlessTimeouts is how many election timeouts a stream with `hasleader` survives without a leader.

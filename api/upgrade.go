@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // upgradeService is conclave's own Upgrade service.

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/gateway"
-	"github.com/conclave-kv/conclave/internal/listener"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -146,7 +146,7 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 	tick := time.NewTicker(w.notify + rand.N(max(w.notify/10, 1)))
 	defer tick.Stop()
 	feed := watchFeed{updates: w.updates, progress: tick.C}
-	isJSON := gateway.CallerOf(w.Context()) != nil
+	isJSON := jsongateway.CallerOf(w.Context()) != nil
 	var halfClosed <-chan struct{} // nil once it has been seen closed
 	if isJSON {
 		halfClosed = w.allReceived

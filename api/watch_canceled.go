@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/repeats"
+	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -60,14 +60,14 @@ func newCanceledVec() *prometheus.CounterVec {
 // watches that fall behind or catch up.
 type watchLog struct {
 	canceled *prometheus.CounterVec
-	ended    *repeats.Burst
-	changed  *repeats.Burst // nil: not logged
+	ended    *loglimit.Burst
+	changed  *loglimit.Burst // nil: not logged
 }
 
 func newWatchLog(log zerolog.Logger, canceled *prometheus.CounterVec) *watchLog {
-	l := &watchLog{canceled: canceled, ended: repeats.NewBurst(log, zerolog.InfoLevel, "canceled more watches")}
+	l := &watchLog{canceled: canceled, ended: loglimit.NewBurst(log, zerolog.InfoLevel, "canceled more watches")}
 	if log.GetLevel() <= zerolog.DebugLevel {
-		l.changed = repeats.NewBurst(log, zerolog.DebugLevel, "more watches fell behind or caught up")
+		l.changed = loglimit.NewBurst(log, zerolog.DebugLevel, "more watches fell behind or caught up")
 	}
 	return l
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // numbered is the record of a put, a second after the one before.
@@ -43,10 +43,10 @@ func TestFind_newestFirst(t *testing.T) {
 	for i := range n {
 		l.Add(numbered(i))
 		if i%1000 == 999 {
-			testwait.Until(t, "written", func() bool { return l.Stats().Waiting == 0 })
+			testkit.Until(t, "written", func() bool { return l.Stats().Waiting == 0 })
 		}
 	}
-	testwait.Until(t, "written", func() bool { return l.Stats().Written == n+1 })
+	testkit.Until(t, "written", func() bool { return l.Stats().Written == n+1 })
 	for name, c := range map[string]struct {
 		q    Query
 		want []int

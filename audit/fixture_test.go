@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/logging"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
 // memory is a cluster that remembers anchors.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // held is an output that takes nothing while it is held, or fails.
@@ -76,7 +76,7 @@ func TestLog_dropsAndSaysSo(t *testing.T) {
 	h := &held{gate: gate}
 	l := on(t, h, false, func(q *queue) { q.records = 4 })
 	l.Add(put("a"))
-	testwait.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
+	testkit.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
 	for range 10 {
 		if err := ask(l, "b"); err != nil {
 			t.Fatal(err)
@@ -121,7 +121,7 @@ func TestLog_failsClosed(t *testing.T) {
 			if err := ask(l, "a"); err != nil {
 				t.Fatal(err)
 			}
-			testwait.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
+			testkit.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
 			var under []*Record // way, without a record yet
 			for range 4 {
 				r := put("b")
@@ -144,7 +144,7 @@ func TestLog_failsClosed(t *testing.T) {
 			}
 			h.set(nil, false)
 			close(gate)
-			testwait.Until(t, "room", func() bool { return ask(l, "d") == nil })
+			testkit.Until(t, "room", func() bool { return ask(l, "d") == nil })
 			closeLog(t, l)
 			if n := strings.Count(h.string(), `"rpc"`); n != 6 || l.Stats().Dropped != 0 {
 				t.Errorf("%d records, %+v", n, l.Stats())
@@ -164,9 +164,9 @@ func TestLog_brokenOutput(t *testing.T) {
 	if err := ask(l, "a"); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "a refusal", func() bool { return errors.Is(ask(l, "b"), ErrUnavailable) })
+	testkit.Until(t, "a refusal", func() bool { return errors.Is(ask(l, "b"), ErrUnavailable) })
 	h.set(nil, false)
-	testwait.Until(t, "a yes", func() bool { return ask(l, "c") == nil })
+	testkit.Until(t, "a yes", func() bool { return ask(l, "c") == nil })
 	closeLog(t, l)
 	v, sum := verify(t, nil, h.string())
 	if s := l.Stats(); len(v.Problems) > 0 || s.Dropped > 0 || s.Failures == 0 || s.Written != sum.Records {
@@ -181,7 +181,7 @@ func TestLog_anchors(t *testing.T) {
 	o.AnchorEvery = time.Millisecond
 	l := open(t, o)
 	l.Add(put("a"))
-	testwait.Until(t, "an anchor of record 2", func() bool { return l.Stats().Anchored == 2 })
+	testkit.Until(t, "an anchor of record 2", func() bool { return l.Stats().Anchored == 2 })
 	closeLog(t, l)
 	heads, _ := m.of("")
 	if n := len(heads); n > 3 || heads[n-1].Seq != 3 {
@@ -203,7 +203,7 @@ func TestLog_anchorFails(t *testing.T) {
 		return errBroken
 	}
 	l := open(t, o)
-	testwait.Until(t, "another try", func() bool { mu.Lock(); defer mu.Unlock(); return tries > 2 })
+	testkit.Until(t, "another try", func() bool { mu.Lock(); defer mu.Unlock(); return tries > 2 })
 	closeLog(t, l)
 	if s := l.Stats(); s.Anchored != 0 {
 		t.Errorf("anchored %d", s.Anchored)

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // ErrUnavailable means that a request was not executed, because it cannot be recorded at

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/logging"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A restart goes on where the file ends, and over a line that a crash has cut.
@@ -120,7 +120,7 @@ func TestLog_rotates(t *testing.T) {
 	for range 4000 { // some 600 bytes each
 		l.Add(put(key))
 	}
-	testwait.Until(t, "two more files, and the first anchored", func() bool {
+	testkit.Until(t, "two more files, and the first anchored", func() bool {
 		old, err := filepath.Glob(filepath.Join(filepath.Dir(name), "audit-*"))
 		return err == nil && len(old) >= 2 && m.newest().Seq > 0
 	})

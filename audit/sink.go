@@ -9,7 +9,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/logging"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
 // The values of Options.Output that are not files.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // An output that takes nothing is one that cannot be written: requests that need a
@@ -28,15 +28,15 @@ func TestLog_stalledOutput(t *testing.T) {
 	if err := ask(l, "a"); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "requests are refused", func() bool { return errors.Is(ask(l, "b"), ErrUnavailable) })
+	testkit.Until(t, "requests are refused", func() bool { return errors.Is(ask(l, "b"), ErrUnavailable) })
 	h.set(nil, false)
 	close(gate)
-	testwait.Until(t, "requests are taken again", func() bool { return ask(l, "c") == nil })
-	testwait.Until(t, "the records are written", func() bool { return strings.Contains(h.string(), "Yw==") })
+	testkit.Until(t, "requests are taken again", func() bool { return ask(l, "c") == nil })
+	testkit.Until(t, "the records are written", func() bool { return strings.Contains(h.string(), "Yw==") })
 
 	h.set(make(chan struct{}), false) // for ever
 	// On a busy machine the last write may have timed out, too.
-	testwait.Until(t, "another request is taken", func() bool { return ask(l, "d") == nil })
+	testkit.Until(t, "another request is taken", func() bool { return ask(l, "d") == nil })
 	ended := make(chan error, 1)
 	go func() { ended <- l.Close(context.Background()) }()
 	select {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 // Every way of changing a log is found, and said where it is.

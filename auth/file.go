@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // The buckets. All but the last are etcd's. etcd keeps unknown keys in the first one.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // issue is the prefix of the privileges to issue certificates for others, such as "issue client app-*

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Open loads a Store from the state file. Missing buckets count as empty. The Store keeps nothing

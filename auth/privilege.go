@@ -3,7 +3,7 @@ package auth
 import (
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Backup is the privilege to save snapshots. A snapshot contains all keys and the hashes of all

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 // reader takes permissions and ranges out of bytes made by chance.

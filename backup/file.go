@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 const (

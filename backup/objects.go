@@ -17,7 +17,7 @@ import (
 )
 
 // The methods in this file give access to objects other than snapshots. Store cannot gain methods,
-// so internal/segment declares and documents them as its own interface.
+// so internal/backup/segment declares and documents them as its own interface.
 
 // objectStall is how long a bucket may make no progress with such an object.
 const objectStall = 15 * time.Second

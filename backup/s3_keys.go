@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // s3Keys are credentials. They are never printed.

@@ -24,8 +24,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/conclave-kv/conclave/internal/testports"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var seaweed = flag.String("seaweedfs", "", "SeaweedFS' program weed, for tests against a real S3 server; make soak T=backups gives it")
@@ -81,7 +80,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	command := []string{"server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + dir, "-s3.config=" + file, "-s3.port.iceberg=0", "-master.volumeSizeLimitMB=64"}
 	var addr string
 	for _, port := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"} {
-		addr = testports.Addr(t)
+		addr = testkit.Addr(t)
 		command = append(command, "-"+port+"="+addr[strings.LastIndex(addr, ":")+1:])
 	}
 	command = append(command, "-filer.localSocket="+filepath.Join(dir, "filer.sock"), "-s3.localSocket="+filepath.Join(dir, "s3.sock"))
@@ -103,10 +102,10 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testwait.NoError(t, 2*time.Minute, "the bucket", func() error { return admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) })
+	testkit.UntilNoError(t, 2*time.Minute, "the bucket", func() error { return admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) })
 	// A new server accepts one upload, and then can block for 15 seconds while it creates volumes.
 	for _, size := range []int64{1000, 1000, 2 * leastPart} {
-		testwait.NoError(t, 2*time.Minute, "the volumes", func() error {
+		testkit.UntilNoError(t, 2*time.Minute, "the volumes", func() error {
 			_, err := admin.PutObject(t.Context(), "backups", "probe", bytes.NewReader(make([]byte, size)), size, minio.PutObjectOptions{})
 			return errors.Join(err, admin.RemoveObject(t.Context(), "backups", "probe", minio.RemoveObjectOptions{}))
 		})

@@ -16,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/net/http/httpproxy"
 
-	"github.com/conclave-kv/conclave/internal/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 )
 
 // proxyFromEnvironment is the value of Access.Proxy that selects the proxy variables.

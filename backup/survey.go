@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // listing is the content of the store.

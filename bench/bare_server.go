@@ -15,7 +15,7 @@ import (
 	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/conclave-kv/conclave/internal/grpcloop"
+	"github.com/conclave-kv/conclave/internal/server/grpcserver"
 )
 
 // bareArguments returns the command line of a member of the bare system. Member m1 leads.
@@ -88,7 +88,7 @@ func leadBare(ctx context.Context, listener net.Listener, log *bareLog, addresse
 	for _, follower := range followers {
 		running.Go(func() { leader.readAcks(ctx, follower) })
 	}
-	server := grpcloop.New(grpcloop.Options{
+	server := grpcserver.New(grpcserver.Options{
 		Unary: func(ctx context.Context, r any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 			return handle(ctx, r)
 		},

@@ -14,7 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )
 
@@ -135,7 +135,7 @@ func (b *bench) giveDisk(k *cluster, m *member) (err error) {
 
 // freePorts reserves n loopback addresses.
 func freePorts(n int) ([]string, error) {
-	addresses, err := testports.Find(n)
+	addresses, err := testkit.FindPorts(n)
 	for i, port := range addresses {
 		addresses[i] = "127.0.0.1:" + port
 	}

@@ -35,16 +35,10 @@
 // The bench starts its subcommands empty-server, bare-server, load and flood itself.
 //
 // The command must not know how conclave works: it only uses command lines, ports and the etcd
-// API. Only system bare shares code with conclave: its gRPC server, internal/grpcloop.
+// API. Only system bare shares code with conclave: its gRPC server, internal/server/grpcserver.
 //
 // The command owns one goroutine for each server process, which waits for its end. It also owns one
 // or two for each client of a load, one for each watch, one for each failover attempt, and one
 // for each thing that happens in a cluster of Kubernetes. All of them end before the command
 // does, and so does every process that it started, even on SIGINT.
-//
-// # Size
-//
-// The package has more than 5,000 lines, because all commands start the same clusters and
-// processes, wait for them and kill them in the same ways, and share clients and statistics. Each
-// command is a file or two on top of that, and only report knows other ones.
 package main

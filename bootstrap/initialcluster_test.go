@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 func TestParseInitialCluster_accepts(t *testing.T) {

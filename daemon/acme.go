@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki/acme"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )

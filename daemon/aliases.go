@@ -6,14 +6,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/examine"
-	"github.com/conclave-kv/conclave/internal/recovery"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/host/probe"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// The configuration of a member. See package internal/config for the fields.
+// The configuration of a member. See package internal/host/config for the fields.
 type (
 	// Config is the configuration of one process. Start from NewConfig.
 	Config = config.Config
@@ -59,7 +59,7 @@ type (
 	// Recovery is the result of Recover.
 	Recovery = recovery.Result
 	// Examination is the result of Examine.
-	Examination = examine.Examination
+	Examination = probe.Result
 )
 
 // NewConfig returns the default configuration.
@@ -98,5 +98,5 @@ func Recover(ctx context.Context, cfg Config, o RecoverOptions, log zerolog.Logg
 
 // Examine inspects this host for the doctor. Set elsewhere if the host is not a member.
 func Examine(ctx context.Context, cfg Config, elsewhere bool) *Examination {
-	return examine.Examine(ctx, cfg, elsewhere)
+	return probe.Run(ctx, cfg, elsewhere)
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/rebuild"
+	"github.com/conclave-kv/conclave/internal/repair/rebuild"
 	"github.com/conclave-kv/conclave/member"
 )
 

@@ -17,13 +17,13 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
-	"github.com/conclave-kv/conclave/internal/addresses"
-	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/join"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/wait"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -52,7 +52,7 @@ type attempt struct {
 	first     firstState
 
 	// Opened by the steps of start, in this order.
-	discovered *addresses.Watcher // nil unless config.UsesConsent
+	discovered *peerlist.Watcher // nil unless config.UsesConsent
 	peers      []net.Listener
 	clients    *api.Listeners
 	dns        *dnssrv.Server // nil: DNS is not served

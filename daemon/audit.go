@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/base/version"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // finalAnchorTimeout bounds how long a stopping member waits until the others have recorded the end of

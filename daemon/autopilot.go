@@ -11,9 +11,9 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/addresses"
 	"github.com/conclave-kv/conclave/internal/autopilot"
-	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -37,7 +37,7 @@ func (a *attempt) autopilotOptions() *autopilot.Options {
 	}
 	return &autopilot.Options{Seed: int(a.host.Config.ClusterSize), Discover: func() ([]string, error) {
 		urls, err := a.discovered.URLs()
-		if errors.Is(err, addresses.ErrNoAnswer) {
+		if errors.Is(err, peerlist.ErrNoAnswer) {
 			err = autopilot.ErrLooking
 		}
 		return urls, err

@@ -8,10 +8,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/restorable"
-	"github.com/conclave-kv/conclave/internal/shipper"
+	"github.com/conclave-kv/conclave/internal/backup/restorable"
+	"github.com/conclave-kv/conclave/internal/backup/shipper"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // reportBackups publishes the state of the backups in the member's status and metrics.

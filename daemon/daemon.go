@@ -12,9 +12,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/repairlog"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 )
 
 // Daemon is one conclave process, from New to the return of Run. It makes attempts to run a member, one

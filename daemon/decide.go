@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/conclave-kv/conclave/internal/host/join"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/recovery"
 )
 
 // openDirectory locks the data directory and reads its identity.

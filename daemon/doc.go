@@ -2,7 +2,7 @@
 //
 // It must not know how flags are parsed or output is printed (cmd/conclave), nor what a request
 // means (member and below). It also exports the configuration and the offline operations, which are
-// implemented in internal/config, internal/datadir, internal/recovery and internal/examine.
+// implemented in internal/host/config, internal/host/datadir, internal/host/recovery and internal/host/probe.
 //
 // The engines start most goroutines of a process. Run waits for all of them before it returns.
 //
@@ -27,8 +27,4 @@
 //	restorer   restore.go restore_plan.go                         an empty host with --restore-from
 //	repairer   rebuild.go salvage.go repairlog.go                 the repair stage for damaged data
 //	backups    backup*.go                                         scheduled and continuous backups
-//
-// # Size
-//
-// The package has more than 5,000 lines, because it wires every part of a member to the others.
 package daemon

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
 // firstState has the users and roles with which a new cluster begins. The zero value means none.

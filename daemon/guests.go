@@ -10,7 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore/mesh"

@@ -7,17 +7,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/history"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/loadhistory"
 )
 
 // sampleLoad reads the counters that the history is made of.
-func (rep *reporter) sampleLoad() (s history.Sample) {
+func (rep *reporter) sampleLoad() (s loadhistory.Sample) {
 	reads, took := rep.server.Reads()
-	s.Reads = history.Requests{Count: float64(reads), Seconds: took.Seconds()}
+	s.Reads = loadhistory.Requests{Count: float64(reads), Seconds: took.Seconds()}
 	writes, took := rep.server.Writes()
-	s.Writes = history.Requests{Count: float64(writes), Seconds: took.Seconds()}
+	s.Writes = loadhistory.Requests{Count: float64(writes), Seconds: took.Seconds()}
 	if status, err := rep.member.Status(rep.ctx); err == nil {
 		s.Size, s.InUse = status.GetDbSize(), status.GetDbSizeInUse()
 	}
@@ -28,13 +28,13 @@ func (rep *reporter) sampleLoad() (s history.Sample) {
 func (rep *reporter) clusterHistory(ctx context.Context) *conclavepb.History {
 	entries := rep.running.Load().View().Members.All()
 	steps := queryMembers(ctx, rep, entries, rep.history.Steps, fetchHistory)
-	return history.Merge(time.Now(), slices.Concat(steps...))
+	return loadhistory.Merge(time.Now(), slices.Concat(steps...))
 }
 
 // fetchHistory returns a member's history, nil if it does not respond or runs an older version.
-func fetchHistory(ctx context.Context, client *host.Client, urls []string) []history.Step {
+func fetchHistory(ctx context.Context, client *host.Client, urls []string) []loadhistory.Step {
 	for _, u := range urls {
-		var steps []history.Step
+		var steps []loadhistory.Step
 		reply, err := client.Get(ctx, u, host.HistoryPath)
 		if err == nil && reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &steps) == nil {
 			return steps

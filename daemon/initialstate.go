@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/datadir"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
 // An empty initial member that yields to a newer state can start again with its directory,

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 // removalGrace is how long a removed member continues, so that it can answer its last requests,

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/conclave-kv/conclave/api"
-	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // bind opens all ports before anything is written. So if a port is in use, the start ends

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/raftstore"
 )
 

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )

@@ -10,11 +10,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/formation"
-	"github.com/conclave-kv/conclave/internal/history"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/server/loadhistory"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -25,7 +25,7 @@ var openPaths = []string{"/members", host.RestorePath, host.StatusPath}
 type reporter struct {
 	*attempt
 	consent formation.Status // this member's part in founding the cluster
-	history history.Recorder
+	history loadhistory.Recorder
 }
 
 // peerHTTP answers HTTP on the peer port, as etcd's peers do: with the version and the list of

@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
 // checkQuota logs a warning if the disk cannot hold a state as large as the quota. used is the

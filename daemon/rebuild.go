@@ -12,13 +12,13 @@ import (
 	"sync/atomic"
 
 	"github.com/conclave-kv/conclave/api"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/rebuild"
-	"github.com/conclave-kv/conclave/internal/repairlog"
-	"github.com/conclave-kv/conclave/internal/salvage"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/repair/merge"
+	"github.com/conclave-kv/conclave/internal/repair/rebuild"
+	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -26,7 +26,7 @@ import (
 // A repairer finds out that the member's files are damaged, and runs the repair stage in the next attempt.
 type repairer struct {
 	*attempt
-	remains *salvage.Reader // reads what is intact in the state file, without opening it
+	remains *merge.Reader // reads what is intact in the state file, without opening it
 	note    rebuild.Note
 	// unseen is an index from which on this member had never applied an entry when this attempt began; 0: unknown.
 	unseen uint64

@@ -3,8 +3,8 @@ package daemon
 import (
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 

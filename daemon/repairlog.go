@@ -2,8 +2,8 @@ package daemon
 
 import (
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/repairlog"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 )
 
 // repairs returns the history of repairs, and opens it on first use. The data directory must be

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/join"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
-	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/moment"
-	"github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -27,7 +27,7 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 	r = restore.Request{Request: branch.Request{Selector: c.RestoreIncarnation, To: c.RestoreTo, Copy: c.RestoreCopy}, Margin: restore.Margin, KeyFile: c.RestoreKeyFile}
 	r.KeepCAs = func(built restore.Result) (bool, error) { return keepCAs(h, built) }
 	if c.RestoreTo != "" {
-		r.Time, r.BadTime = moment.Parse(c.RestoreTo, h.Now())
+		r.Time, r.BadTime = timeline.Parse(c.RestoreTo, h.Now())
 	}
 	if c.RestoreKeyFile != "" {
 		if _, err := os.Stat(c.RestoreKeyFile); err != nil {

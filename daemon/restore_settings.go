@@ -3,8 +3,8 @@ package daemon
 import (
 	"fmt"
 
-	"github.com/conclave-kv/conclave/internal/moment"
-	"github.com/conclave-kv/conclave/internal/restore"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
 // emptyStatus returns the first status of a host that restores, with the settings that all hosts must share.
@@ -13,7 +13,7 @@ import (
 // the time is relative or in RFC 3339, so it never restores with this version if the readings could differ.
 func (r *restorer) emptyStatus() *restore.Status {
 	c := r.host.Config
-	_, relative := moment.Ago(c.RestoreTo)
+	_, relative := timeline.Ago(c.RestoreTo)
 	settings := fmt.Sprintf("cluster ID %x, --restore-incarnation %q, --restore-cas %q and --restore-to %q", r.host.ID.ClusterID, c.RestoreIncarnation, c.RestoreCAs, c.RestoreTo)
 	if c.RestoreCopy {
 		settings += ", with --restore-copy"

@@ -6,15 +6,15 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/conclave-kv/conclave/internal/rebuild"
-	"github.com/conclave-kv/conclave/internal/salvage"
+	"github.com/conclave-kv/conclave/internal/repair/merge"
+	"github.com/conclave-kv/conclave/internal/repair/rebuild"
 	"github.com/conclave-kv/conclave/kv"
 )
 
 // openRemains prepares to read the intact parts of this member's files. Peers get them once this member
 // runs or is in the repair stage. Before that, the mesh does not know which members were removed.
 func (rp *repairer) openRemains() {
-	rp.remains = salvage.NewReader(rp.host.Dir.StatePath(), rp.asidePath())
+	rp.remains = merge.NewReader(rp.host.Dir.StatePath(), rp.asidePath())
 	rp.remains.Withhold = rp.corrupt
 	rp.onClose("salvage", rp.remains.Close)
 }
@@ -41,7 +41,7 @@ func (rp *repairer) asidePath() string { return rp.host.Dir.StatePath() + ".dama
 
 // salvage is rebuild.Options.Salvage.
 func (rp *repairer) salvage(ctx context.Context, s *rebuild.Stage, out string) error {
-	o := salvage.Options{State: s.State, Aside: rp.asidePath(), Out: out, MinIndex: s.Needs(), GaveUp: s.GaveUp, Mesh: s.Mesh}
+	o := merge.Options{State: s.State, Aside: rp.asidePath(), Out: out, MinIndex: s.Needs(), GaveUp: s.GaveUp, Mesh: s.Mesh}
 	if found, ok := errors.AsType[*kv.Damage](s.Cause); ok && found.Kind != kv.DamagedFile {
 		o.Needed = found.ID // with a placeholder the member would halt again
 	}
@@ -50,8 +50,8 @@ func (rp *repairer) salvage(ctx context.Context, s *rebuild.Stage, out string) e
 			o.Peers = append(o.Peers, server.GetId())
 		}
 	}
-	err := salvage.Merge(ctx, o)
-	if errors.Is(err, salvage.ErrNoDigests) {
+	err := merge.Run(ctx, o)
+	if errors.Is(err, merge.ErrNoDigests) {
 		return fmt.Errorf("%w: %w", rebuild.ErrHopeless, err)
 	}
 	return err

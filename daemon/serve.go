@@ -10,7 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
-	"github.com/conclave-kv/conclave/internal/config"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/web"
 )

@@ -13,10 +13,10 @@ import (
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/rebuild"
+	"github.com/conclave-kv/conclave/internal/repair/rebuild"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -24,7 +24,7 @@ import (
 )
 
 // Calls between the daemons of members. The numbers are part of the protocol between members.
-// Other packages have the other numbers, and a test in internal/floorplan checks them all.
+// Other packages have the other numbers, and a test in test/floorplan checks them all.
 const (
 	// kindBackup tells a member the newest backup, and asks for the one that it knows.
 	kindBackup mesh.Kind = 13

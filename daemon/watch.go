@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/addresses"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -107,7 +107,7 @@ func (w *watcher) watch() {
 // lookUp reports whether discovery has a new answer. If not, it is being asked.
 func (w *watcher) lookUp() bool {
 	answer, err := w.discovered.Latest()
-	if errors.Is(err, addresses.ErrNoAnswer) {
+	if errors.Is(err, peerlist.ErrNoAnswer) {
 		return false
 	}
 	if w.discovery = host.Listed(w.host.Config, answer, err); w.host.LostAddress() && slices.ContainsFunc(w.discovery.URLs, host.IsLocal) {

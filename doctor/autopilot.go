@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // maxStandbys is how many standbys a status names.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/restorable"
+	"github.com/conclave-kv/conclave/internal/backup/restorable"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // longUnsaved is after how long without a snapshot a nightly backup must have failed.

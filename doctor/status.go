@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // The health of a cluster, besides Unknown.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/restorable"
+	"github.com/conclave-kv/conclave/internal/backup/restorable"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // The states of a detail, besides OK and Unknown. They do not change the cluster's health.

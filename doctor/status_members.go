@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // The roles of members in a status.

@@ -19,8 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/inprocess"
-	"github.com/conclave-kv/conclave/internal/logging"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
 // Config describes a cluster. The zero value is one member with temporary data and no log.
@@ -40,7 +39,7 @@ type Config struct {
 
 // Cluster is a running cluster. Its methods are safe for concurrent use.
 type Cluster struct {
-	members   []*inprocess.Member
+	members   []*process
 	names     []string
 	endpoints []string
 	client    *clientv3.Client
@@ -50,6 +49,13 @@ type Cluster struct {
 	done     chan struct{}
 	exited   func() // closes done
 	close    func() error
+}
+
+// process is a daemon that was started.
+type process struct {
+	*daemon.Daemon
+	cancel context.CancelFunc
+	exit   func() error // waits until the daemon has exited
 }
 
 // Start starts a cluster, and waits until every member serves clients. ctx bounds only the start.
@@ -84,17 +90,20 @@ func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	for i, d := range daemons {
-		m := inprocess.Start(d)
+		running, stop := context.WithCancel(context.Background())
+		m := &process{d, stop, sync.OnceValue(func() error { return d.Run(running) })}
 		c.members = append(c.members, m)
 		c.watching.Go(func() {
-			<-m.Done()
+			_ = m.exit() // Close reports the error
 			cancel(fmt.Errorf("member %s exited", c.names[i]))
 			c.exited()
 		})
 	}
 	for i, m := range c.members {
-		if err := m.AwaitReady(ctx); err != nil {
-			return fmt.Errorf("member %s is not ready: %w", c.names[i], err)
+		select {
+		case <-m.Ready():
+		case <-ctx.Done():
+			return fmt.Errorf("member %s is not ready: %w", c.names[i], context.Cause(ctx))
 		}
 	}
 	c.client, err = clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithNoProxy()}})
@@ -183,10 +192,11 @@ func (c *Cluster) stop() error {
 	// The leader stops last, so that no election is held on the way.
 	for _, leaderToo := range []bool{false, true} {
 		for i, m := range c.members {
-			if !leaderToo && c.client != nil && m.Daemon.Leader() == m.Daemon.ID() {
+			if !leaderToo && c.client != nil && m.Leader() == m.ID() {
 				continue
 			}
-			if err := m.Stop(); err != nil && leaderToo {
+			m.cancel()
+			if err := m.exit(); err != nil && leaderToo {
 				errs = append(errs, fmt.Errorf("member %s: %w", c.names[i], err))
 			}
 		}

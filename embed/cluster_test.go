@@ -17,7 +17,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/embed"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func must(t *testing.T, err error) {
@@ -61,7 +61,7 @@ func TestStart_restart(t *testing.T) {
 			if must(t, err); len(got.Kvs) != 1 || len(c.Endpoints()) != n {
 				t.Fatalf("%v from %q", got.Kvs, c.Endpoints())
 			}
-			testwait.NoError(t, time.Minute, "the expected state", func() error {
+			testkit.UntilNoError(t, time.Minute, "the expected state", func() error {
 				list, err := c.Client().MemberList(ctx)
 				if err != nil {
 					return err
@@ -116,7 +116,7 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 
 func awaitGoroutines(t *testing.T, most int) {
 	t.Helper()
-	testwait.NoError(t, time.Minute, "the expected state", func() error {
+	testkit.UntilNoError(t, time.Minute, "the expected state", func() error {
 		if n := runtime.NumGoroutine(); n > most {
 			return fmt.Errorf("%d goroutines, want at most %d", n, most)
 		}

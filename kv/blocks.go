@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // A checksummed file has a digest for each block of main revisions that has records. The digest covers

@@ -83,11 +83,4 @@
 //
 // The index always lists exactly the records that the key bucket holds once all changes
 // are written.
-//
-// # Size
-//
-// The package has more than 5,000 lines, because its parts share the encoding of entries and
-// records, which nobody outside may know. Watches could seem a package of their own. But they
-// read the same entries and changes, and a View answers them from history: the two packages
-// would import each other.
 package kv

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 	"unsafe"
 
-	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // In a checksummed file, each record of the key bucket has an envelope:

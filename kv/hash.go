@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/readahead"
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // A Hash is the checksum of a history. It equals etcd's HashKV of the same history.

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // The lease bucket is etcd's: it has a leasepb.Lease under the eight bytes of each ID. Our own

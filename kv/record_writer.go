@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/digest"
-	"github.com/conclave-kv/conclave/internal/readahead"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // slabBytes is how much memory the sealed records of one RecordWriter share at most.

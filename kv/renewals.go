@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // The records of leases are not rewritten at each renewal. Leases have random IDs, so each record

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/readahead"
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // ReadRecord returns the verified record with an ID in its plain form, from memory if it is there. So it may

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/readahead"
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // replayLimits bound one step of reading history.

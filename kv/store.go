@@ -11,8 +11,8 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/bolttx"
-	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/internal/storage/bolttx"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // Options configure a Store. The zero value means the defaults.

@@ -6,8 +6,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -15,7 +15,7 @@ import (
 func TestMember_anchorsAudit(t *testing.T) {
 	all := startCluster(t, 3)
 	for _, f := range all {
-		testwait.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindAuditAnchor) })
+		testkit.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindAuditAnchor) })
 	}
 	revision := func() int64 {
 		r, err := all[0].Range(limited(t), &pb.RangeRequest{Key: []byte("k")})
@@ -59,7 +59,7 @@ func TestMember_anchorsWhenAllUnderstand(t *testing.T) {
 	for _, f := range all {
 		f.begin(t)
 	}
-	testwait.Until(t, "both have told their level", func() bool { return all[1].View().Members.Capable() == 1 })
+	testkit.Until(t, "both have told their level", func() bool { return all[1].View().Members.Capable() == 1 })
 	if err := all[1].AnchorAudit(limited(t), 1, [32]byte{}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("anchored: %v", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/conclave-kv/conclave/internal/autopilot"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 

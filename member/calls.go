@@ -3,7 +3,7 @@ package member
 import "github.com/conclave-kv/conclave/raftstore/mesh"
 
 // These are calls between members. The numbers are part of the protocol between members. Other
-// packages define further ones, and a test in internal/floorplan lists all.
+// packages define further ones, and a test in test/floorplan lists all.
 const (
 	// kindForward carries a batch of requests to the leader of a term.
 	kindForward mesh.Kind = 4

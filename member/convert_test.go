@@ -12,14 +12,14 @@ import (
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 func awaitChecksums(t testing.TB, all ...*fixture) {
 	t.Helper()
 	for _, f := range all {
-		testwait.Until(t, "checksums", f.machine.Checksummed)
+		testkit.Until(t, "checksums", f.machine.Checksummed)
 	}
 }
 
@@ -38,7 +38,7 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 		f.begin(t)
 	}
 	awaitChecksums(t, all[:2]...)
-	testwait.Until(t, "the reason", func() bool { return strings.Contains(log.String(), "not enough free disk space") })
+	testkit.Until(t, "the reason", func() bool { return strings.Contains(log.String(), "not enough free disk space") })
 	if full.machine.Checksummed() {
 		t.Fatal("converted without room")
 	}
@@ -53,7 +53,7 @@ func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
 	if anyChecksummed(all) {
 		t.Fatal("a member converted")
 	}
-	testwait.Until(t, "the removal", func() bool {
+	testkit.Until(t, "the removal", func() bool {
 		_, err := all[0].MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
 	})
@@ -71,7 +71,7 @@ func TestConvert_mismatchWithoutMajority(t *testing.T) {
 		})
 		f.begin(t)
 	}
-	testwait.Until(t, "the alarm", func() bool { _, raised := all[0].View().Alarms.Get(pb.AlarmType_CORRUPT, 0); return raised })
+	testkit.Until(t, "the alarm", func() bool { _, raised := all[0].View().Alarms.Get(pb.AlarmType_CORRUPT, 0); return raised })
 	if anyChecksummed(all) || all[0].Corrupt() || all[1].Corrupt() || !strings.Contains(log.String(), `"buckets":["lease"]`) {
 		t.Errorf("checksummed: %v; alarms: %v\n%s", anyChecksummed(all), all[0].View().Alarms.All(), &log)
 	}
@@ -113,7 +113,7 @@ func TestCorruption_evidenceBeatsMajority(t *testing.T) {
 		f.cfg.Level, f.cfg.CorruptCheckTime = fsm.ChecksumLevel-1, 20*time.Millisecond
 		f.begin(t)
 	}
-	testwait.Until(t, "the alarms", func() bool { return good.Damaged() || all[1].Damaged() && all[2].Damaged() })
+	testkit.Until(t, "the alarms", func() bool { return good.Damaged() || all[1].Damaged() && all[2].Damaged() })
 	if good.Damaged() {
 		t.Error("the intact member was condemned")
 	}

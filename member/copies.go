@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/copies"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/copies"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -17,7 +17,7 @@ func startAtLevel(t *testing.T, level uint32) []*fixture {
 	t.Helper()
 	all := startClusterWith(t, 3, func(c *Config) { c.Level = level })
 	for _, f := range all {
-		testwait.Until(t, "the members are ready", func() bool {
+		testkit.Until(t, "the members are ready", func() bool {
 			return f.View().Level == level && f.startOf(1) != "" && f.startOf(2) != "" && f.startOf(3) != ""
 		})
 	}
@@ -30,7 +30,7 @@ func TestCopy_rejectedAndAccepted(t *testing.T) {
 	var want []copies.Rejection
 	for _, id := range []uint64{2, 1} { // another member's copy, then its own
 		want = append(want, copies.Rejection{Member: id, Copy: "c", Original: fmt.Sprint("o", id)})
-		testwait.Until(t, "the copy is rejected", func() bool {
+		testkit.Until(t, "the copy is rejected", func() bool {
 			witness.SawCopy(id, fmt.Sprintf("a,o%d,c", id))
 			return slices.Equal(all[2].View().Members.Copies(), want)
 		})

@@ -18,8 +18,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/digest"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/corruption"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -126,7 +126,7 @@ func prefill(t *testing.T, f *fixture, checksummed bool) {
 func onlyAlarm(t *testing.T, all []*fixture, bad *fixture) {
 	t.Helper()
 	for _, f := range all {
-		testwait.Until(t, "the alarm is known", func() bool { return len(f.View().Alarms.All()) > 0 })
+		testkit.Until(t, "the alarm is known", func() bool { return len(f.View().Alarms.All()) > 0 })
 		resp, err := f.Alarm(limited(t), &pb.AlarmRequest{})
 		if err != nil || len(resp.Alarms) != 1 || resp.Alarms[0].MemberID != bad.ID() || resp.Alarms[0].Alarm != pb.AlarmType_CORRUPT {
 			t.Fatalf("member %d knows the alarms %v, %v", f.ID(), resp, err)
@@ -148,18 +148,18 @@ func TestCorruption_foundAfterCompaction(t *testing.T) {
 	if !bad.Damaged() || !bad.Corrupt() || good.Damaged() || good.Corrupt() {
 		t.Error("another member is damaged")
 	}
-	testwait.Until(t, "another member leads", func() bool { l := good.Leader(); return l != 0 && l != bad.ID() })
+	testkit.Until(t, "another member leads", func() bool { l := good.Leader(); return l != 0 && l != bad.ID() })
 	if _, err := bad.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, ErrCorruptCluster) {
 		t.Errorf("put to the damaged member: %v", err)
 	}
 	if _, err := good.Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 		t.Errorf("put to another one: %v", err)
 	}
-	testwait.Until(t, "the damaged member is removed", func() bool {
+	testkit.Until(t, "the damaged member is removed", func() bool {
 		_, err := good.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
 	})
-	testwait.Until(t, "its alarm is gone", func() bool { return len(good.View().Alarms.All()) == 0 })
+	testkit.Until(t, "its alarm is gone", func() bool { return len(good.View().Alarms.All()) == 0 })
 }
 
 // The same with --corrupt-check-time, which needs no compaction.
@@ -172,11 +172,11 @@ func TestCorruption_foundPeriodically(t *testing.T) {
 			t.Errorf("copy the state of member %d: %v", source.ID(), err)
 		}
 	}
-	testwait.Until(t, "the damaged member is removed", func() bool {
+	testkit.Until(t, "the damaged member is removed", func() bool {
 		_, err := all[0].MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: bad.ID()})
 		return err == nil
 	})
-	testwait.NoError(t, corruption.DefaultCompactedEvery/3, "the end of its alarm", func() error {
+	testkit.UntilNoError(t, corruption.DefaultCompactedEvery/3, "the end of its alarm", func() error {
 		if alarms := all[0].View().Alarms.All(); len(alarms) > 0 {
 			return fmt.Errorf("alarms: %v", alarms)
 		}
@@ -191,7 +191,7 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, f := range all {
-		testwait.Until(t, "all are level", func() bool { return f.linearizeInTime(limited(t)) == nil })
+		testkit.Until(t, "all are level", func() bool { return f.linearizeInTime(limited(t)) == nil })
 	}
 	err := bad.CheckAtStart(limited(t))
 	want := fmt.Sprintf("%016x found data inconsistency with peers", bad.ID())
@@ -214,7 +214,7 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.InitialCorruptCheck = true })
 	for _, f := range all {
-		testwait.Until(t, "all are level", func() bool { return f.linearizeInTime(limited(t)) == nil })
+		testkit.Until(t, "all are level", func() bool { return f.linearizeInTime(limited(t)) == nil })
 	}
 	sink{bad.Member}.Installed(bad.View())
 	if err := bad.CheckAtStart(limited(t)); err != nil {

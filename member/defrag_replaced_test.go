@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -49,7 +49,7 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 	if !takesSpace(t, dir) { // it is kept for a second at least
 		t.Error("the old file is gone while it is read")
 	}
-	testwait.Until(t, "the old file is gone", func() bool { return !takesSpace(t, dir) })
+	testkit.Until(t, "the old file is gone", func() bool { return !takesSpace(t, dir) })
 	if _, err := s.Read(make([]byte, 1)); !errors.Is(err, fsm.ErrBackupEnded) || !strings.Contains(err.Error(), "was defragmented 100ms ago") {
 		t.Errorf("the snapshot: %v", err)
 	}

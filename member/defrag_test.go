@@ -13,7 +13,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member/defrag"
 )
 
@@ -30,7 +30,7 @@ func waste(t *testing.T, all []*fixture) {
 		revision = resp.Header.Revision
 	}
 	for _, f := range all { // otherwise values compacted in the same commit never get into the file
-		testwait.Until(t, "everything is in the file", func() bool {
+		testkit.Until(t, "everything is in the file", func() bool {
 			total, _, err := f.machine.Size()
 			return err == nil && total > 4<<20
 		})
@@ -39,7 +39,7 @@ func waste(t *testing.T, all []*fixture) {
 		t.Fatal(err)
 	}
 	for _, f := range all {
-		testwait.Until(t, "the space is free", func() bool {
+		testkit.Until(t, "the space is free", func() bool {
 			if _, err := all[0].Put(ctx, &pb.PutRequest{Key: []byte("small")}); err != nil { // causes another commit
 				t.Fatal(err)
 			}
@@ -100,7 +100,7 @@ func sameHistory(t *testing.T, all []*fixture) {
 	}
 	rev := all[0].View().KV.Rev()
 	for _, f := range all {
-		testwait.Until(t, "all members are level", func() bool { return f.View().KV.Rev() >= rev })
+		testkit.Until(t, "all members are level", func() bool { return f.View().KV.Rev() >= rev })
 		want, err := all[0].machine.HashKV(rev)
 		got, err2 := f.machine.HashKV(rev)
 		if err != nil || err2 != nil || got.Sum != want.Sum {
@@ -182,7 +182,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 		}
 	}
 	for _, f := range all {
-		testwait.Until(t, fmt.Sprintf("member %d is small", f.ID()), func() bool {
+		testkit.Until(t, fmt.Sprintf("member %d is small", f.ID()), func() bool {
 			if _, err := all[0].Put(ctx, &pb.PutRequest{Key: []byte("small")}); err != nil {
 				t.Fatal(err)
 			}

@@ -34,9 +34,4 @@
 //   - feature-level: raises the feature level of a new cluster
 //   - reconciler: makes the membership changes and leadership transfers that package autopilot decides
 //   - copy-check: asks the members about a second process under one ID, and proposes its rejection
-//
-// # Size
-//
-// The package has about 5,000 lines, because each kind of request has its method on Member. What
-// such a method does beyond a few checks is in the packages below.
 package member

@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member/lease"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -24,7 +24,7 @@ func startEmpty(t *testing.T) []*fixture {
 		f.begin(t)
 	}
 	for _, f := range all {
-		testwait.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindFollow) })
+		testkit.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindFollow) })
 	}
 	return all
 }
@@ -113,7 +113,7 @@ func TestFollow_leasesKeepTheirTime(t *testing.T) {
 		t.Error("the leader looks after leases that another cluster ends")
 	}
 	followSteps(t, all, &conclavepb.FollowSwitch{}, &conclavepb.FollowEnd{Revision: 5})
-	testwait.Until(t, "the leader looks after leases", looksAfterLeases)
+	testkit.Until(t, "the leader looks after leases", looksAfterLeases)
 	if r, err := leader.LeaseTimeToLive(limited(t), &pb.LeaseTimeToLiveRequest{ID: id, Keys: true}); err != nil || r.TTL < ttl || r.GrantedTTL != ttl || len(r.Keys) != 1 {
 		t.Errorf("the lease is %v (%v) after the switch", r, err)
 	}

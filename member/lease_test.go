@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/lease"
 )
@@ -64,7 +64,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 	}
 	// If a leader is replaced while it ends a lease, it does not count that lease as ended.
 	leader, _ := leaderAndOther(t, members)
-	testwait.Until(t, "the leader counts one ended lease", func() bool {
+	testkit.Until(t, "the leader counts one ended lease", func() bool {
 		after, _ := leader.node.Leadership()
 		return after.Term != before.Term || leader.lessor.Expired() == 1
 	})

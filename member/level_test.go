@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -43,13 +43,13 @@ func TestMember_levelOfTheOldest(t *testing.T) {
 		f.begin(t)
 	}
 	old, newer := all[0], all[1:]
-	testwait.Until(t, "all have told their level", func() bool {
+	testkit.Until(t, "all have told their level", func() bool {
 		return newer[0].View().Members.Capable() == fsm.NewestLevel
 	})
 	if _, err := newer[0].Put(limited(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "the level of all", func() bool { return newer[0].View().Level == fsm.NewestLevel })
+	testkit.Until(t, "the level of all", func() bool { return newer[0].View().Level == fsm.NewestLevel })
 	if _, err := newer[0].proposer.Propose(limited(t), fsm.ByMember, fsm.KindReserved, &pb.PutRequest{}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("a kind of a higher level: %v", err)
 	}
@@ -59,7 +59,7 @@ func TestMember_levelOfTheOldest(t *testing.T) {
 	if _, err := newer[0].MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: old.ID()}); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "all that are left understand more", func() bool {
+	testkit.Until(t, "all that are left understand more", func() bool {
 		return newer[0].View().Members.Capable() == fsm.NewestLevel+1
 	})
 	if status, err := newer[0].UpgradeStatus(limited(t)); err != nil || status.Level != fsm.NewestLevel || status.Capable != fsm.NewestLevel+1 || len(status.Members) != 2 {
@@ -69,6 +69,6 @@ func TestMember_levelOfTheOldest(t *testing.T) {
 		t.Errorf("finished: %v, %v", status, err)
 	}
 	for _, f := range newer {
-		testwait.Until(t, "the higher level", func() bool { return f.View().Level == fsm.NewestLevel+1 })
+		testkit.Until(t, "the higher level", func() bool { return f.View().Level == fsm.NewestLevel+1 })
 	}
 }

@@ -14,8 +14,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore"
 )
 
@@ -99,7 +99,7 @@ func TestMembership_growAndShrink(t *testing.T) {
 	if !three.IsLearner() || two.IsLearner() {
 		t.Fatal("who is a learner?")
 	}
-	testwait.Until(t, "the learner has caught up", func() bool {
+	testkit.Until(t, "the learner has caught up", func() bool {
 		_, err := two.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: three.ID()})
 		if err != nil && !errors.Is(err, ErrLearnerNotReady) {
 			t.Fatal(err)
@@ -284,7 +284,7 @@ func TestMembership_refusals(t *testing.T) {
 	first := f.View().Members.All()[0].PeerURLs[0]
 	_, free := reserve(t)
 	var promoteVoter error
-	testwait.Until(t, "the voter has caught up", func() bool { // which is checked first, as in etcd
+	testkit.Until(t, "the voter has caught up", func() bool { // which is checked first, as in etcd
 		promoteVoter = second(f.MemberPromote(limited(t), &pb.MemberPromoteRequest{ID: 2}))
 		return !errors.Is(promoteVoter, ErrLearnerNotReady)
 	})
@@ -398,7 +398,7 @@ func TestMoveLeader_rules(t *testing.T) {
 		t.Errorf("to itself: %v", err)
 	}
 	moveLeader(t, leader, other)
-	testwait.Until(t, "the other member leads", func() bool { return other.Leader() == other.ID() })
+	testkit.Until(t, "the other member leads", func() bool { return other.Leader() == other.ID() })
 }
 
 // The change operations have these numbers in messages.

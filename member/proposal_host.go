@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/proposal"
 	"github.com/conclave-kv/conclave/member/shares"

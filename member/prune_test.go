@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -59,7 +59,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 	}
 	const name = "etcd_debugging_mvcc_db_compaction_"
 	var got map[string]float64
-	testwait.Until(t, "the end is counted", func() bool {
+	testkit.Until(t, "the end is counted", func() bool {
 		got = f.figures(t)
 		return got[name+"total_duration_milliseconds_count"] == 1
 	})

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // RaftReport describes this member and its view of the others. It calls no other member.

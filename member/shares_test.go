@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Limits are refused while a member may not understand them.
@@ -19,7 +19,7 @@ func TestMember_limitsWhenAllUnderstand(t *testing.T) {
 	for _, f := range all {
 		f.begin(t)
 	}
-	testwait.Until(t, "the level of both", func() bool { return all[1].View().Level == 3 })
+	testkit.Until(t, "the level of both", func() bool { return all[1].View().Level == 3 })
 	subject := &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{}}
 	if _, err := all[1].SetLimit(limited(t), &conclavepb.Limit{Subject: subject, Reads: 1}); !errors.Is(err, ErrNotCapable) {
 		t.Errorf("set: %v", err)

@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -39,14 +39,14 @@ func TestMember_awaitsCommits(t *testing.T) {
 		t.Errorf("a watch does not count: %v", err)
 	}
 	stream.Close()
-	testwait.Until(t, "nothing waits", func() bool { return !f.AwaitsCommits() })
+	testkit.Until(t, "nothing waits", func() bool { return !f.AwaitsCommits() })
 
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	writer.Go(func() { _, _ = f.Put(ctx, &pb.PutRequest{Key: []byte("k")}) })
-	testwait.Until(t, "the write counts", f.AwaitsCommits)
+	testkit.Until(t, "the write counts", f.AwaitsCommits)
 }
 
 // Watches on all members see each write once and in order, no matter which member accepted it.

@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"go.etcd.io/bbolt"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 	"github.com/conclave-kv/conclave/pki/vault"

@@ -22,9 +22,4 @@
 //
 // Goroutines: none of its own. Renewer.Run works in its caller's until its context ends. TLS
 // callbacks run in those of their connections.
-//
-// # Size
-//
-// The package has more than 5,000 lines, because issuing, renewal, revocation, joining and eviction
-// all need the Renewer's decrypted CA keys. A split would have to export access to those keys.
 package pki

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 

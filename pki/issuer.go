@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )

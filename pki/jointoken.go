@@ -20,10 +20,10 @@ import (
 
 	"golang.org/x/text/unicode/rangetable"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/pemfile"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/ledger"

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/ledger"

@@ -5,12 +5,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // These are the calls that a Node or a Claims answers. The numbers are part of the protocol
-// between members. Other packages define further ones, and a test in internal/floorplan lists
+// between members. Other packages define further ones, and a test in test/floorplan lists
 // all.
 const (
 	// KindConfirm asks a voter for its current term.

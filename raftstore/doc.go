@@ -28,13 +28,6 @@
 //
 // The log on disk is package wal, the sessions between members are package mesh.
 //
-// # Size
-//
-// The package has more than 5,000 lines, because the transport, a quarter of it, stays in it.
-// Sending and receiving a state are two halves of one protocol, and elections, reads and
-// installs need node and transport at the same time. A package of its own would export some
-// twenty names to this one alone.
-//
 // # What the library leaves to its user
 //
 // hashicorp/raft leaves a good part of safety and latency to its user. This package does

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // askVotersEvery is how often beginLeading asks whether enough voters of a new cluster would

@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -119,11 +119,11 @@ func (b *installBed) follow(t testing.TB, term, prev, prevTerm, commit uint64, d
 func (b *installBed) begin(t testing.TB) {
 	t.Helper()
 	b.follow(t, 2, 1, 1, 5, "2", "3", "4", "5")
-	testwait.Until(t, "entry 5 is applied", func() bool { return b.machine.Applied() == 5 })
+	testkit.Until(t, "entry 5 is applied", func() bool { return b.machine.Applied() == 5 })
 	b.machine.sync()
 	b.follow(t, 2, 5, 2, 5, "6", "7", "8")
 	b.follow(t, 2, 8, 2, 8, "9", "10")
-	testwait.Until(t, "entry 8 is applied", func() bool { return b.machine.Applied() == 8 })
+	testkit.Until(t, "entry 8 is applied", func() bool { return b.machine.Applied() == 8 })
 }
 
 // leaderState returns the leader's state file at an index. It has the commands named by the

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // shortLogs are three nodes with very short logs. A node that is disconnected for a moment needs
@@ -138,7 +138,7 @@ func (c *shortLogs) samePrefix(t *testing.T) {
 // leader returns the index of the member that most members consider the leader.
 func (c *shortLogs) leader(t *testing.T) (at int) {
 	t.Helper()
-	testwait.Until(t, "a leader", func() bool {
+	testkit.Until(t, "a leader", func() bool {
 		for i, n := range c.nodes {
 			if now, _ := n.Leadership(); now.Leader == n.cfg.Self && n.openTerm.Load() == now.Term {
 				at = i
@@ -181,7 +181,7 @@ func installsAgainAndAgain(t *testing.T) {
 	}
 	stop()
 	work.Wait()
-	testwait.Until(t, "equal machines", func() bool {
+	testkit.Until(t, "equal machines", func() bool {
 		all := c.machines[0].all()
 		return slices.Equal(all, c.machines[1].all()) && slices.Equal(all, c.machines[2].all())
 	})
@@ -196,7 +196,7 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 	c.net.isolate(id, 1, 2, 3)
 	last := c.nodes[away].LastIndex()
 	other := c.nodes[(away+1)%3]
-	testwait.Until(t, "the others' logs begin after the end of its own", func() bool {
+	testkit.Until(t, "the others' logs begin after the end of its own", func() bool {
 		first, _, _ := other.logs.Span()
 		return first > last+1
 	})
@@ -209,8 +209,8 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 		c.net.heal()
 	}
 	before, target := len(c.known()), other.CommitIndex()
-	testwait.Until(t, "progress after the links are healed", func() bool { return len(c.known()) > before })
-	testwait.Until(t, "the member that was away is level", func() bool { return c.machines[away].Applied() >= target })
+	testkit.Until(t, "progress after the links are healed", func() bool { return len(c.known()) > before })
+	testkit.Until(t, "the member that was away is level", func() bool { return c.machines[away].Applied() >= target })
 }
 
 func (c *shortLogs) check(t *testing.T) {
@@ -255,7 +255,7 @@ func TestNode_stopsWhileSending(t *testing.T) {
 		}
 		c.net.isolate(uint64(away+1), 1, 2, 3)
 		last := c.nodes[away].LastIndex()
-		testwait.Until(t, "the logs are too short", func() bool {
+		testkit.Until(t, "the logs are too short", func() bool {
 			for i, n := range c.nodes {
 				if first, _, _ := n.logs.Span(); i != away && first <= last+1 {
 					return false

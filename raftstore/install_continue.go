@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 

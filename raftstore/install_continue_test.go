@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -60,7 +60,7 @@ func TestInstall_continues(t *testing.T) {
 			b.begin(t)
 			args, content := largeState(50, 3, 1)
 			b.breakOff(t, args, content, 30*chunkBytes)
-			testwait.Until(t, "the chunks under way are written", func() bool {
+			testkit.Until(t, "the chunks under way are written", func() bool {
 				part, err := os.Stat(statePath(b.dir) + stagedSuffix)
 				return err == nil && part.Size() >= 30*chunkBytes
 			})

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -213,7 +213,7 @@ func checkCrash(t *testing.T, p crashPoint) {
 	b.mustInstall(t, args, content) // continues with whatever is there
 	nothingStaged(t, p.dir)
 	b.follow(t, 3, 50, 3, 52, "51", "52")
-	testwait.Until(t, "the member catches up", func() bool { return b.machine.Applied() == 52 })
+	testkit.Until(t, "the member catches up", func() bool { return b.machine.Applied() == 52 })
 	if !slices.Equal(b.machine.all(), numbers(52)) {
 		t.Fatalf("the state is %v", b.machine.all())
 	}

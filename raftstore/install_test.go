@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -30,7 +30,7 @@ func TestInstall_becomesTheState(t *testing.T) {
 	}
 	nothingStaged(t, b.dir)
 	b.follow(t, 3, 50, 3, 51, "51", "52")
-	testwait.Until(t, "the entry after the installed state", func() bool { return b.machine.Applied() == 51 })
+	testkit.Until(t, "the entry after the installed state", func() bool { return b.machine.Applied() == 51 })
 	b.holds(t, numbers(51))
 	b.close()
 	if b.machine.drained != 1 {
@@ -39,7 +39,7 @@ func TestInstall_becomesTheState(t *testing.T) {
 	b = openBed(t, b.dir, nil)
 	b.holds(t, numbers(51)[:50]) // 51 is in the log, but no entry records it as committed
 	b.follow(t, 3, 52, 3, 52)
-	testwait.Until(t, "the log after a restart", func() bool { return b.machine.Applied() == 52 })
+	testkit.Until(t, "the log after a restart", func() bool { return b.machine.Applied() == 52 })
 	b.holds(t, numbers(52))
 }
 
@@ -80,10 +80,10 @@ func TestInstall_again(t *testing.T) {
 	b.mustInstall(t, args, content)
 	b.mustInstall(t, args, content)
 	b.follow(t, 3, 50, 3, 51, "51")
-	testwait.Until(t, "the entry after the state", func() bool { return b.machine.Applied() == 51 })
+	testkit.Until(t, "the entry after the state", func() bool { return b.machine.Applied() == 51 })
 	b.mustInstall(t, args, content)
 	b.follow(t, 3, 50, 3, 52, "51", "52")
-	testwait.Until(t, "the entry after those that came again", func() bool { return b.machine.Applied() == 52 })
+	testkit.Until(t, "the entry after those that came again", func() bool { return b.machine.Applied() == 52 })
 	b.holds(t, numbers(52))
 	b.machine.sync()
 	if err := b.node.logs.DeleteRange(51, 51); err != nil {
@@ -91,7 +91,7 @@ func TestInstall_again(t *testing.T) {
 	}
 	b.mustInstall(t, args, content)
 	b.follow(t, 3, 50, 3, 53, "51", "52", "53")
-	testwait.Until(t, "the entry after those that were cut off", func() bool { return b.machine.Applied() == 53 })
+	testkit.Until(t, "the entry after those that were cut off", func() bool { return b.machine.Applied() == 53 })
 	b.holds(t, numbers(53))
 	if b.machine.installed != 1 {
 		t.Errorf("installed %d times", b.machine.installed)
@@ -167,7 +167,7 @@ func TestInstall_oldTermMeanwhile(t *testing.T) {
 	b.holds(t, numbers(8))
 	nothingStaged(t, b.dir)
 	b.follow(t, 7, 10, 2, 10)
-	testwait.Until(t, "raft goes on", func() bool { return b.machine.Applied() == 10 })
+	testkit.Until(t, "raft goes on", func() bool { return b.machine.Applied() == 10 })
 }
 
 // A file that is not the announced state changes nothing, and the next install succeeds.

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/prom"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 )
 
 // progressEvery is how often a transfer in progress is logged.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 	"github.com/conclave-kv/conclave/test/faultdisk/faultdisktest"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -58,7 +58,7 @@ func openCluster(t *testing.T, n int, election time.Duration) []*Node {
 func leaderAmong(t *testing.T, nodes []*Node, other uint64) *Node {
 	t.Helper()
 	var found *Node
-	testwait.Until(t, "a leader", func() bool {
+	testkit.Until(t, "a leader", func() bool {
 		for _, n := range nodes {
 			now := n.leadership()
 			if now.Leader == n.cfg.Self && now.Leader != other && n.openTerm.Load() == now.Term {

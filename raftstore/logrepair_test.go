@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/conclave-kv/conclave/internal/repairlog"
+	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 

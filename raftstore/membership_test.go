@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // growing is a cluster to which members are added. Tests with several voters run in fake time,
@@ -88,7 +88,7 @@ func (g *growing) leader(except ...uint64) *Node {
 // change makes a change through the current leader, based on the newest membership.
 func (g *growing) change(c Change) {
 	g.t.Helper()
-	testwait.Until(g.t, fmt.Sprintf("change %+v", c), func() bool {
+	testkit.Until(g.t, fmt.Sprintf("change %+v", c), func() bool {
 		leader := g.leader()
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
@@ -131,11 +131,11 @@ func addedVoterWaitsForItsVote(t *testing.T) {
 	}
 	_, conf := g.nodes[1].Membership()
 	g.start(2, nil, conf)
-	testwait.Until(t, "a vote for the added member", func() bool {
+	testkit.Until(t, "a vote for the added member", func() bool {
 		s := server(g.nodes[1], 2)
 		return !s.Pending && !s.Learner
 	})
-	testwait.Until(t, "everything on the added member", func() bool {
+	testkit.Until(t, "everything on the added member", func() bool {
 		return len(g.nodes[2].cfg.Machine.(*toyMachine).all()) == 21
 	})
 	g.propose("by two")
@@ -171,7 +171,7 @@ func learnerPromotedOnRequest(t *testing.T) {
 	_, conf := g.nodes[1].Membership()
 	g.start(2, nil, conf)
 	g.propose("x")
-	testwait.Until(t, "a level learner", func() bool {
+	testkit.Until(t, "a level learner", func() bool {
 		return g.nodes[1].level(context.Background(), 2, g.nodes[1].CommitIndex())
 	})
 	if s := server(g.nodes[1], 2); !s.Learner {
@@ -281,7 +281,7 @@ func moveLeader(t *testing.T) {
 	if err := leader.MoveLeader(context.Background(), 77); !errors.Is(err, ErrBadTransferee) {
 		t.Fatalf("to a stranger: %v", err)
 	}
-	testwait.Until(t, "a level voter", func() bool {
+	testkit.Until(t, "a level voter", func() bool {
 		return leader.level(context.Background(), to.cfg.Self, leader.CommitIndex())
 	})
 	if err := leader.MoveLeader(context.Background(), to.cfg.Self); err != nil {
@@ -325,7 +325,7 @@ func restartKeepsState(t *testing.T) {
 	}
 	g.propose("last")
 	for _, n := range g.nodes {
-		testwait.Until(t, "everything, once", func() bool {
+		testkit.Until(t, "everything, once", func() bool {
 			return fmt.Sprint(n.cfg.Machine.(*toyMachine).all()) == "[0 1 2 last]"
 		})
 	}
@@ -395,7 +395,7 @@ func endlessTransferStartsRaftAnew(t *testing.T) {
 	g := newGrowing(t, 3)
 	leader := g.leader()
 	before := leader.raft()
-	testwait.Until(t, "raft started anew", func() bool {
+	testkit.Until(t, "raft started anew", func() bool {
 		leader.noteTransfer(raft.ErrLeadershipTransferInProgress)
 		return leader.raft() != before
 	})

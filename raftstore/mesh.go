@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/conclave-kv/conclave/internal/prom"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 

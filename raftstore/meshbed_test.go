@@ -9,7 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -51,7 +51,7 @@ func statusOf(m *Mesh, peer uint64) mesh.PeerStatus {
 
 func awaitBoth(t testing.TB, m *Mesh, peer uint64) {
 	t.Helper()
-	testwait.Until(t, "both connections are up", func() bool {
+	testkit.Until(t, "both connections are up", func() bool {
 		p := statusOf(m, peer)
 		return p.Inbound && p.Outbound
 	})

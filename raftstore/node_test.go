@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
@@ -368,7 +368,7 @@ func TestNode_proposalsOfAFullQueue(t *testing.T) {
 	}
 	m.mu.Lock() // nothing is applied
 	defer m.mu.Unlock()
-	testwait.Until(t, "the queue is full", func() bool { return errors.Is(propose(), ErrNotLeader) })
+	testkit.Until(t, "the queue is full", func() bool { return errors.Is(propose(), ErrNotLeader) })
 	const times = 20
 	began := time.Now()
 	for range times {

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/prom"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 )
 
 // nodeMetrics count slow and failed operations of a Node, under etcd's names.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/repeats"
+	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -24,11 +24,11 @@ type raftLogger struct {
 	log     zerolog.Logger
 	name    string
 	args    []any
-	repeats *repeats.Lines
+	repeats *loglimit.Lines
 }
 
 func newRaftLogger(log zerolog.Logger, name string) hclog.Logger {
-	return &raftLogger{log: log, name: name, repeats: &repeats.Lines{}}
+	return &raftLogger{log: log, name: name, repeats: &loglimit.Lines{}}
 }
 
 // logBurst is how many lines with the same text are logged before further ones are only counted.

@@ -9,9 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/gather"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 var (
@@ -62,7 +61,7 @@ type readRounds struct {
 	ended  bool                       // no round starts any more
 	waits  map[uint64][]chan struct{} // waits for the Machine, by index
 
-	sizes gather.Rounds // of the goroutine that runs rounds
+	sizes wait.Rounds // of the goroutine that runs rounds
 }
 
 var closedChan = func() chan struct{} {
@@ -113,7 +112,7 @@ func (r *readRounds) gather(reads int, took time.Duration) {
 		first = gatherFirst
 	}
 	if wanted := r.sizes.Begin(reads); r.awaitJoined(1, first) {
-		r.awaitJoined(wanted, gather.Limit(reads, took))
+		r.awaitJoined(wanted, wait.RoundLimit(reads, took))
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Reads that begin while the node closes, or later, end with ErrStopped or an answer. Close
@@ -103,7 +103,7 @@ func TestNode_readWaitsForTheLastCommit(t *testing.T) {
 	m.gate.Lock()
 	defer m.gate.Unlock()
 	proposer.Go(func() { _ = n.Propose(t.Context(), term, []byte("committed")) })
-	testwait.Until(t, "the entry is committed", func() bool { return n.CommitIndex() > m.Applied() })
+	testkit.Until(t, "the entry is committed", func() bool { return n.CommitIndex() > m.Applied() })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if err := n.ReadIndex(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -20,7 +20,7 @@ func TestNode_report(t *testing.T) {
 	leader := leaderAmong(t, nodes, 0)
 	term := leader.Term()
 	propose(t, leader, term, "x")
-	testwait.Until(t, "a report of a cluster that works", func() bool {
+	testkit.Until(t, "a report of a cluster that works", func() bool {
 		r := leader.Report(nameless)
 		acked := 0
 		for _, p := range r.Peers {
@@ -53,7 +53,7 @@ func TestNode_report(t *testing.T) {
 		n.cfg.Mesh.Close() // as the kernel does for a process that ended
 	}
 	want := "no leader for "
-	testwait.Until(t, "the last one to say why there is no leader", func() bool {
+	testkit.Until(t, "the last one to say why there is no leader", func() bool {
 		r = left.Report(func(id uint64) string { return fmt.Sprintf("m%d", id) })
 		return len(r.Troubles) > 0 && strings.HasPrefix(r.Troubles[0], want) && strings.Count(r.Troubles[0], "connection refused") == 2
 	})

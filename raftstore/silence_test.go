@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A silent leader is replaced when the first follower notices, after 0.87 election timeouts in
@@ -22,7 +22,7 @@ func TestNode_silentLeaderIsReplacedByTheFirstToNotice(t *testing.T) {
 			s.successor(t, old, term)
 			total += time.Since(began)
 			s.net.heal()
-			testwait.Until(t, "the old leader follows", func() bool {
+			testkit.Until(t, "the old leader follows", func() bool {
 				now, _ := old.node.Leadership()
 				return now.Leader != 0 && now.Leader != old.id && old.node.Term() == now.Term
 			})

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // directed runs a cluster without clients in a bubble. Tests use it for steps that random
@@ -162,4 +162,4 @@ func TestNode_cutOffLeaderConfirmsNothing(t *testing.T) {
 }
 
 // eventually waits for a condition in the simulation's fake time.
-var eventually = testwait.Until
+var eventually = testkit.Until

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // toyFSM keeps the committed entries.
@@ -114,7 +114,7 @@ func stopAll(t *testing.T, members []*toyMember) {
 func leaderOf(t *testing.T, members []*toyMember) *toyMember {
 	t.Helper()
 	var lead *toyMember
-	testwait.Until(t, "a leader", func() bool {
+	testkit.Until(t, "a leader", func() bool {
 		lead = nil
 		for _, m := range members {
 			if m.raft.State() == raft.Leader && m.raft.VerifyLeader().Error() == nil {
@@ -160,7 +160,7 @@ func clusterSurvivesCut(t *testing.T) {
 	lost := lead.raft.Apply([]byte("lost"), time.Second)
 	net.heal()
 	for _, m := range members {
-		testwait.Until(t, "all have the same", func() bool { return slices.Equal(m.fsm.all(), want) })
+		testkit.Until(t, "all have the same", func() bool { return slices.Equal(m.fsm.all(), want) })
 	}
 	if lost.Error() == nil {
 		t.Error("a leader cut off agreed with itself")
@@ -249,11 +249,11 @@ func deposedLeader(t *testing.T) {
 		net.set(m.id, lead.id, linkFault{})
 	}
 	want := []string{"before", "agreed", "agreed", "agreed"}
-	testwait.Until(t, "the deposed leader follows", func() bool { return slices.Equal(lead.fsm.all(), want) })
+	testkit.Until(t, "the deposed leader follows", func() bool { return slices.Equal(lead.fsm.all(), want) })
 	synctest.Wait()
 	if got := left.fsm.all(); !slices.Equal(got, want[:1]) {
 		t.Errorf("the follower left behind applied %q", got)
 	}
 	net.heal()
-	testwait.Until(t, "it catches up", func() bool { return slices.Equal(left.fsm.all(), want) })
+	testkit.Until(t, "it catches up", func() bool { return slices.Equal(left.fsm.all(), want) })
 }

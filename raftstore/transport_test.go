@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -137,7 +137,7 @@ func TestPipeline_failureYieldsNothing(t *testing.T) {
 	if err := f.Error(); err == nil || err.Error() != "disk on fire" {
 		t.Errorf("future: %v", err)
 	}
-	testwait.Until(t, "the pipeline refuses more", func() bool {
+	testkit.Until(t, "the pipeline refuses more", func() bool {
 		_, err := p.AppendEntries(entry(2), &raft.AppendEntriesResponse{})
 		return err != nil
 	})
@@ -247,7 +247,7 @@ func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 	for range few {
 		exchange(1)
 	}
-	testwait.Until(t, "all but the last are collected", func() bool {
+	testkit.Until(t, "all but the last are collected", func() bool {
 		runtime.GC()
 		return gone.Load() >= many+few-1
 	})
@@ -371,7 +371,7 @@ func TestTransport_inboxIsBounded(t *testing.T) {
 		}
 		waits = append(waits, answers)
 	}
-	testwait.Until(t, "the rest is refused", func() bool {
+	testkit.Until(t, "the rest is refused", func() bool {
 		for _, answers := range waits {
 			select {
 			case answer := <-answers:

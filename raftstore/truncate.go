@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // A log of more than truncateBytes is truncated, regardless of the number of entries. Afterwards

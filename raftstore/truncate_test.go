@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // fakeLog has entries of one size.
@@ -90,20 +90,20 @@ func TestTruncate_behindTheState(t *testing.T) {
 		b.follow(t, 1, prev, 1, prev+uint64(n), data[:n]...)
 		prev, data = prev+uint64(n), data[n:]
 	}
-	testwait.Until(t, "all is applied", func() bool { return b.machine.Applied() == 200 })
+	testkit.Until(t, "all is applied", func() bool { return b.machine.Applied() == 200 })
 	first := func() uint64 { first, _, _ := b.node.logs.Span(); return first }
 	look := &truncation{node: b.node, holds: b.node.holds}
 	if err := look.truncateIfDue(); err != nil || first() != 1 {
 		t.Fatalf("the log begins at %d, and the state file has nothing", first())
 	}
 	b.machine.sync()
-	testwait.Until(t, "a truncation", func() bool { return first() == 181 })
+	testkit.Until(t, "a truncation", func() bool { return first() == 181 })
 	b.follow(t, 1, 200, 1, 200, "201")
 	b.close()
 	b = openBed(t, dir, nil)
 	b.holds(t, numbers(200))
 	b.follow(t, 1, 201, 1, 202, "202")
-	testwait.Until(t, "the log goes on", func() bool { return b.machine.Applied() == 202 })
+	testkit.Until(t, "the log goes on", func() bool { return b.machine.Applied() == 202 })
 	b.holds(t, numbers(202))
 }
 
@@ -124,7 +124,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 		b.follow(t, 1, prev, 1, min(prev+uint64(n), 95), data[:n]...)
 		prev, data = prev+uint64(n), data[n:]
 	}
-	testwait.Until(t, "95 entries are applied", func() bool { return b.machine.Applied() == 95 })
+	testkit.Until(t, "95 entries are applied", func() bool { return b.machine.Applied() == 95 })
 	b.machine.sync()
 	c.record(true)
 	c.at("the beginning")
@@ -133,7 +133,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.at("the truncation")
-	testwait.Until(t, "the files of segments are gone", func() bool {
+	testkit.Until(t, "the files of segments are gone", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return strings.Contains(fmt.Sprint(c.points), "segment deleted")
@@ -155,7 +155,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 				}
 			}
 			b.follow(t, 1, 100, 1, 101, "101"+pad)
-			testwait.Until(t, "the member goes on", func() bool { return b.machine.Applied() == 101 })
+			testkit.Until(t, "the member goes on", func() bool { return b.machine.Applied() == 101 })
 			for i, got := range b.machine.all() {
 				if want := fmt.Sprint(i+2) + pad; got != want {
 					t.Fatalf("command %d is %.10s", i+2, got)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -61,7 +61,7 @@ func TestNode_halfWrittenVoteIsNotRepeated(t *testing.T) {
 			Term:      term + 1, LastLogIndex: 1, LastLogTerm: 1, LeadershipTransfer: true,
 		}
 		var resp raft.RequestVoteResponse
-		testwait.Until(t, "a response", func() bool {
+		testkit.Until(t, "a response", func() bool {
 			return candidate.node.raft().transport.RequestVote(serverID(voter.id), "", req, &resp) == nil
 		})
 		if resp.Granted || resp.Term != term+1 {

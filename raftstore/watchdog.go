@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/duration"
+	"github.com/conclave-kv/conclave/internal/base/duration"
 )
 
 // ErrOptions is wrapped when a value of --auth-token is invalid. The text says why.

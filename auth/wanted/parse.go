@@ -14,7 +14,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/token"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // MaxFile bounds the size of a file, in bytes. A new cluster has the whole file in one entry of

@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // State is the content of a file.

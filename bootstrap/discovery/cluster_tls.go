@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/conclave-kv/conclave/internal/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 )
 
 // tlsConfig reads the files of the options, in more forms than etcd's client does. It returns nil

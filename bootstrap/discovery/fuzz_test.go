@@ -18,7 +18,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 // inMemory is a Keeper without a file.

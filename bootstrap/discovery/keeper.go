@@ -13,7 +13,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
 // Keeper stores the registry of a Service. Its methods are safe for concurrent use.

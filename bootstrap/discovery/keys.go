@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // message is an answer of etcd's v2 API.

@@ -15,7 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 const tlsService, plainService = "_etcd-server-ssl._tcp", "_etcd-server._tcp"
@@ -147,7 +147,7 @@ func silent(dns.ResponseWriter, *dns.Msg) {}
 // deadServer is an address where nobody listens.
 func deadServer(t *testing.T) string {
 	t.Helper()
-	return testports.Addr(t)
+	return testkit.Addr(t)
 }
 
 func addrs(texts ...string) []netip.Addr {

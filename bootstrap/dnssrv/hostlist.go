@@ -14,7 +14,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // hostLine tells the user the form of a line in a list of hosts.

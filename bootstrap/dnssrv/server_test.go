@@ -13,8 +13,8 @@ import (
 	"github.com/miekg/dns"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 // query asks a server one question, over udp or tcp, and gives its reply.
@@ -213,7 +213,7 @@ func TestServer_closes(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := runtime.NumGoroutine()
-	addr := testports.Addr(t)
+	addr := testkit.Addr(t)
 	for range 3 {
 		if err := server.Start(addr); err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // leaseSuffix is the lease's part of the keys of locks and elections.
@@ -83,7 +83,7 @@ func TestLock_sharedWithEtcdctl(t *testing.T) {
 		holder := startCall(t, pair[0], endpoint, nil, "lock", "L")
 		holder.says("L/")
 		waiter := startCall(t, pair[1], endpoint, nil, "lock", "L", "--", "echo", "got it")
-		testwait.Until(t, "the expected output", func() bool {
+		testkit.Until(t, "the expected output", func() bool {
 			return strings.Count(call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", "L/").stdout, "L/") == 2
 		})
 		if waiter.stdout.String() != "" {
@@ -119,7 +119,7 @@ func TestLock_stoppedWaiter(t *testing.T) {
 	keys := func() int {
 		return strings.Count(call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", "L/").stdout, "L/")
 	}
-	testwait.Until(t, "the expected output", func() bool { return keys() == 2 })
+	testkit.Until(t, "the expected output", func() bool { return keys() == 2 })
 	if got := waiter.end(syscall.SIGINT); got.code != exit.Failed || got.errors != "Error: context canceled" {
 		t.Errorf("waiter: %+v", got)
 	}

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Of the same source, conclave and etcdctl make the same mirror, from the first keys on and
@@ -42,7 +42,7 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 		}
 		const all = "get --from-key 0"
 		for _, to := range mirrors {
-			testwait.Until(t, "the expected output", func() bool { return strings.Contains(do(to, all), "last") })
+			testkit.Until(t, "the expected output", func() bool { return strings.Contains(do(to, all), "last") })
 		}
 		if want, got := do(mirrors[0], all), do(mirrors[1], all); got != want {
 			t.Errorf("%q: conclave has mirrored\n%s\netcdctl\n%s", flags, got, want)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestRegister_whileCommandRuns(t *testing.T) {
@@ -67,20 +67,20 @@ func TestRegister_keyGoneOrTaken(t *testing.T) {
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "60")
 	r.says("registered under lease ")
 	call(t, etcdctl, endpoint, "", "del", "/s/a")
-	testwait.Until(t, "the expected output", func() bool { return value() == "addr\n" })
-	testwait.Until(t, "the expected output", func() bool {
+	testkit.Until(t, "the expected output", func() bool { return value() == "addr\n" })
+	testkit.Until(t, "the expected output", func() bool {
 		return strings.Contains(r.stderr.String(), "Warning: the registration of /s/a was lost (lease ")
 	})
 	call(t, etcdctl, endpoint, "", "put", "/s/a", "other")
-	testwait.Until(t, "the expected output", func() bool { return strings.Contains(r.stderr.String(), "was taken over (lease ") })
-	testwait.Until(t, "the expected output", func() bool {
+	testkit.Until(t, "the expected output", func() bool { return strings.Contains(r.stderr.String(), "was taken over (lease ") })
+	testkit.Until(t, "the expected output", func() bool {
 		return strings.Contains(r.stderr.String(), `cannot register /s/a yet: key "/s/a" already exists`)
 	})
 	if got := value(); got != "other\n" {
 		t.Errorf("somebody else's is now %q", got)
 	}
 	call(t, etcdctl, endpoint, "", "del", "/s/a")
-	testwait.Until(t, "the expected output", func() bool { return value() == "addr\n" })
+	testkit.Until(t, "the expected output", func() bool { return value() == "addr\n" })
 	if got := r.end(syscall.SIGINT); got.code != 0 {
 		t.Errorf("got %+v", got)
 	}
@@ -100,8 +100,8 @@ func TestRegister_againAfterLoss(t *testing.T) {
 	if got := call(t, etcdctl, endpoint, "", "lease", "revoke", id); got.code != 0 {
 		t.Fatalf("%+v", got)
 	}
-	testwait.Until(t, "the expected output", func() bool { return call(t, etcdctl, endpoint, "", "get", "/s/a").stdout == "/s/a\naddr\n" })
-	testwait.Until(t, "the expected output", func() bool { return strings.Contains(r.stderr.String(), "\n/s/a registered under lease ") })
+	testkit.Until(t, "the expected output", func() bool { return call(t, etcdctl, endpoint, "", "get", "/s/a").stdout == "/s/a\naddr\n" })
+	testkit.Until(t, "the expected output", func() bool { return strings.Contains(r.stderr.String(), "\n/s/a registered under lease ") })
 	if want := "Warning: the registration of /s/a was lost (lease " + id + "); registering it again\n"; !strings.HasPrefix(r.stderr.String(), want) {
 		t.Errorf("said %q, want %q", r.stderr.String(), want)
 	}

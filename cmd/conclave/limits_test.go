@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // An operator sets limits, and sees who uses the cluster.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 func TestUntilQuit_restoresTheTerminal(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/commands"
 	"github.com/conclave-kv/conclave/cmd/conclave/dev"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // run executes one command line, without the program's name, and returns the

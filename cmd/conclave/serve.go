@@ -18,8 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/commands"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/logging"
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
 // serve runs one member until it receives a signal or fails. It does not return after a signal: the process is

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
-	"github.com/conclave-kv/conclave/internal/term"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // awaitStatus runs conclave status on a terminal of 80 columns until it has the exit code and all
@@ -20,7 +20,7 @@ import (
 func awaitStatus(t *testing.T, flags string, code int, texts ...string) string {
 	t.Helper()
 	var out bytes.Buffer
-	testwait.NoError(t, time.Minute, "status "+flags, func() error {
+	testkit.UntilNoError(t, time.Minute, "status "+flags, func() error {
 		out.Reset()
 		got := run(strings.Fields("status "+flags), cmdline.Streams{In: strings.NewReader(""), Out: term.NewScreen(&out, 80, false), Err: &out})
 		for _, text := range texts {

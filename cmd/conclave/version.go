@@ -11,7 +11,7 @@ import (
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
 func versionCommand() *cli.Command {

@@ -68,7 +68,7 @@ func TestRelease_refusals(t *testing.T) {
 		t.Errorf("a key that is none: %v", err)
 	}
 	run(t, root, "git", "tag", "v1.3.0")
-	if err := release(root, out, []string{"linux/amd64"}, ""); err == nil || !strings.Contains(err.Error(), "the tag v1.3.0, but internal/version says 1.2.3") {
+	if err := release(root, out, []string{"linux/amd64"}, ""); err == nil || !strings.Contains(err.Error(), "the tag v1.3.0, but internal/base/version says 1.2.3") {
 		t.Errorf("a tag of another version: %v", err)
 	}
 }
@@ -102,11 +102,11 @@ func smallTree(t *testing.T) string {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "tree")
 	for name, text := range map[string]string{
-		"go.mod":                    "module github.com/conclave-kv/conclave\n\ngo 1.26\n",
-		"cmd/conclave/main.go":      "package main\n\nfunc main() {}\n",
-		"internal/version/doc.go":   "package version\n\nconst Conclave = \"1.2.3\"\n",
-		"LICENSE":                   "as you like\n",
-		"docs/reference/conclave.1": ".TH CONCLAVE 1\n",
+		"go.mod":                       "module github.com/conclave-kv/conclave\n\ngo 1.26\n",
+		"cmd/conclave/main.go":         "package main\n\nfunc main() {}\n",
+		"internal/base/version/doc.go": "package version\n\nconst Conclave = \"1.2.3\"\n",
+		"LICENSE":                      "as you like\n",
+		"docs/reference/conclave.1":    ".TH CONCLAVE 1\n",
 	} {
 		path := filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -44,7 +44,7 @@ func TestRPM_installedUpgradedRemoved(t *testing.T) {
 	root := smallTree(t)
 	outs := []string{filepath.Join(t.TempDir(), "dist"), filepath.Join(t.TempDir(), "dist")}
 	for i, version := range []string{"1.2.3", "1.2.4"} {
-		file := filepath.Join(root, "internal", "version", "doc.go")
+		file := filepath.Join(root, "internal", "base", "version", "doc.go")
 		if err := os.WriteFile(file, []byte(strings.Replace(read(t, file), "1.2.3", version, 1)), 0o644); err != nil {
 			t.Fatal(err)
 		}

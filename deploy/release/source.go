@@ -25,7 +25,7 @@ var versionPattern = regexp.MustCompile(`(?m)^const Conclave = "(\d+\.\d+\.\d+)"
 
 func readSource(root string) (source, error) {
 	s := source{root: root}
-	file := filepath.Join(root, "internal", "version", "doc.go")
+	file := filepath.Join(root, "internal", "base", "version", "doc.go")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return s, err
@@ -94,7 +94,7 @@ var taggedPattern = regexp.MustCompile(`^v\d+\.\d+\.\d+$`)
 // check compares the version that the build took from git with the one in the program.
 func (s source) check(built string) error {
 	if taggedPattern.MatchString(built) && built != "v"+s.version {
-		return fmt.Errorf("the commit has the tag %s, but internal/version says %s: correct one of them", built, s.version)
+		return fmt.Errorf("the commit has the tag %s, but internal/base/version says %s: correct one of them", built, s.version)
 	}
 	return nil
 }

@@ -5,6 +5,9 @@
 // periodic observations into the durations that Decide needs. Package member/membership observes
 // and acts.
 //
+// Its subpackages answer the other questions about who is a member: which hosts found a cluster
+// (formation), and which addresses discovery lists (peerlist).
+//
 // Every change keeps two rules:
 //
 //   - It does not lower the number of tolerated failures below that of the target size. A dead

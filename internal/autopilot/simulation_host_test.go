@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/autopilot"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
 const (

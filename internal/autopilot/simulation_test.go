@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/autopilot"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
 var (

@@ -5,6 +5,9 @@
 // cause and a hint. The package also tells clusters apart ([Identity]), and forwards messages
 // without decoding them ([RawMessage]).
 //
+// Its subpackages are the tools that reach a cluster only through its client port, such as follow,
+// mirror, proxy and revert, and the saved connection settings (contexts).
+//
 // It must not read flags or choose exit codes, although its hints name the global flags.
 //
 // Goroutines: HealthyEndpoint and CheckOneCluster start one for each endpoint. Both bound them

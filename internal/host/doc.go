@@ -4,5 +4,9 @@
 //
 // A start, a recovery and the doctor share this description, so the doctor checks what a start does.
 //
+// Its subpackages hold everything else that happens before a member runs: the settings (config), the
+// data directory (datadir), the choice of a cluster (start), waiting to found or join one (join), recovery
+// after quorum loss (recovery), and the doctor's view of a host (probe).
+//
 // The package must not know the running member. Its only goroutines are those of Survey, which waits for them.
 package host

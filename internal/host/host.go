@@ -11,9 +11,9 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
-	"github.com/conclave-kv/conclave/internal/addresses"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/pki/acme"
 )
 
@@ -100,9 +100,9 @@ func (h *Host) Source(joining bool) (bootstrap.Source, error) {
 }
 
 // Watcher returns a Watcher for the source of peers.
-func (h *Host) Watcher(self bootstrap.Self) (*addresses.Watcher, error) {
+func (h *Host) Watcher(self bootstrap.Self) (*peerlist.Watcher, error) {
 	source, err := h.Source(true)
-	return addresses.NewWatcher(source, self, config.PeerSourceOf(h.Config).Interval()), err
+	return peerlist.NewWatcher(source, self, config.PeerSourceOf(h.Config).Interval()), err
 }
 
 func hex(id uint64) string { return strconv.FormatUint(id, 16) }

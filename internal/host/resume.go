@@ -12,9 +12,9 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/addresses"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
@@ -208,7 +208,7 @@ func (h *Host) followAddress(ctx context.Context, waiting func(string)) error {
 		if err != nil {
 			return err
 		}
-		if h.ID.Name == addresses.DefaultName(old.Hostname(), old.Port()) {
+		if h.ID.Name == peerlist.DefaultName(old.Hostname(), old.Port()) {
 			h.ID.Name = plan.Name
 		}
 		h.ID.PeerURLs = plan.PeerURLs

@@ -17,7 +17,8 @@
 // for a value; repairer.go is the loop around it; scrub.go paces the scrub.
 //
 // The package must not know how records are stored. Damage to anything but a value halts the
-// member, and package daemon repairs that.
+// member. The subpackages handle that: rebuild replaces the whole database, and as a last resort
+// merge combines the damaged files of all members.
 //
 // Goroutines: the caller runs Repairer.Run and Scrubber.Run. Ask starts one for each peer, which
 // ends with its call.

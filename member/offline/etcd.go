@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/etcdlog"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/etcdwal"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -24,7 +24,7 @@ type Etcd struct {
 }
 
 // OpenEtcd reads the state file and the log of a member of etcd. Errors: ErrEtcdBehind,
-// fsm.ErrInUse, fsm.ErrNotSnapshot, etcdlog.ErrDamaged.
+// fsm.ErrInUse, fsm.ErrNotSnapshot, etcdwal.ErrDamaged.
 func OpenEtcd(state, log string) (*Etcd, error) {
 	file, err := fsm.OpenEtcdFile(state)
 	if err != nil {
@@ -44,7 +44,7 @@ func (e *Etcd) Index() uint64 { return e.file.Index }
 func (e *Etcd) Close() error { return e.file.Close() }
 
 func (e *Etcd) read(dir string) error {
-	log, err := etcdlog.Read(dir, e.file.Index)
+	log, err := etcdwal.Read(dir, e.file.Index)
 	if err != nil {
 		return err
 	}
@@ -72,31 +72,31 @@ func (e *Etcd) read(dir string) error {
 // change applies a change of the membership from the log, because etcd 3.4 does not write all
 // changes to the state file at once. Some may be in the file already. Applying them twice does
 // no harm, because the log has all changes up to the last one.
-func (e *Etcd) change(c etcdlog.Change) error {
+func (e *Etcd) change(c etcdwal.Change) error {
 	known, there := e.file.Members[c.Member]
 	switch c.Kind {
-	case etcdlog.Remove:
+	case etcdwal.Remove:
 		delete(e.file.Members, c.Member)
 		return nil
-	case etcdlog.AddVoter, etcdlog.AddLearner, etcdlog.Update:
+	case etcdwal.AddVoter, etcdwal.AddLearner, etcdwal.Update:
 	default:
-		return fmt.Errorf("%w: the membership change in entry %d has unknown type %d", etcdlog.ErrDamaged, c.Index, c.Kind)
+		return fmt.Errorf("%w: the membership change in entry %d has unknown type %d", etcdwal.ErrDamaged, c.Index, c.Kind)
 	}
 	if e.file.Removed[c.Member] {
 		return nil
 	}
 	m, err := fsm.ParseMember(c.Context)
 	if err != nil {
-		return fmt.Errorf("%w: the membership change in entry %d: %w", etcdlog.ErrDamaged, c.Index, err)
+		return fmt.Errorf("%w: the membership change in entry %d: %w", etcdwal.ErrDamaged, c.Index, err)
 	}
 	switch {
 	case !there:
-		m.ID, m.Learner = c.Member, c.Kind == etcdlog.AddLearner
+		m.ID, m.Learner = c.Member, c.Kind == etcdwal.AddLearner
 		e.file.Members[c.Member] = m
-	case c.Kind == etcdlog.AddVoter: // perhaps a learner before
+	case c.Kind == etcdwal.AddVoter: // perhaps a learner before
 		known.Learner = false
 		e.file.Members[c.Member] = known
-	case c.Kind == etcdlog.Update:
+	case c.Kind == etcdwal.Update:
 		known.PeerURLs = m.PeerURLs
 		e.file.Members[c.Member] = known
 	}

@@ -3,7 +3,7 @@ package proposal
 import (
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/gather"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // batchPause is how long after the last batch was sent the next one waits at most.
@@ -18,7 +18,7 @@ const batchPause = 40 * time.Millisecond
 type linger struct {
 	active   bool      // the next batch waits
 	lastSent time.Time // when the newest batch left the queue
-	sizes    gather.Rounds
+	sizes    wait.Rounds
 	wanted   int       // requests that the next batch waits for
 	returned time.Time // by when the clients of the last responses should be back
 }
@@ -39,11 +39,11 @@ func (h *linger) until(batchesInFlight int) time.Time {
 
 func (h *linger) sent(requests int, now time.Time) {
 	h.active, h.lastSent = false, now
-	if h.wanted = h.sizes.Begin(requests); requests < gather.Many {
+	if h.wanted = h.sizes.Begin(requests); requests < wait.LargeRound {
 		h.wanted = 0
 	}
 }
 
 func (h *linger) answered(requests int, now time.Time) {
-	h.returned = now.Add(gather.Limit(requests, now.Sub(h.lastSent)))
+	h.returned = now.Add(wait.RoundLimit(requests, now.Sub(h.lastSent)))
 }

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/gather"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // After many writes, the next batch waits for their clients to come back, for a bounded time. After few it
@@ -15,7 +15,7 @@ func TestProposer_waitsForClientsOfALargeBatch(t *testing.T) {
 		last, next  int
 		took, waits time.Duration
 	}{
-		"few":               {gather.Many - 1, 1, time.Millisecond, 0},
+		"few":               {wait.LargeRound - 1, 1, time.Millisecond, 0},
 		"many":              {20, 29, time.Millisecond, 3 * time.Millisecond},
 		"half as many more": {20, 30, time.Millisecond, 0},
 		"slow":              {20, 1, 30 * time.Millisecond, batchPause - 30*time.Millisecond},

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // Pauses after failed attempts double from the first to the longest. Let's Encrypt allows five

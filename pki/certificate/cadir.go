@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 

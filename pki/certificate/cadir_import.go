@@ -14,7 +14,7 @@ import (
 
 	"github.com/cloudflare/cfssl/csr"
 
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 )
 
 // Root returns the root of this CA's chain: the CA itself, unless another one has certified it.

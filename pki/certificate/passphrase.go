@@ -11,8 +11,8 @@ import (
 	"github.com/cloudflare/cfssl/helpers/derhelpers"
 	"github.com/youmark/pkcs8"
 
-	"github.com/conclave-kv/conclave/internal/pemfile"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 

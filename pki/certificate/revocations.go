@@ -9,7 +9,7 @@ import (
 	"math/big"
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 )
 
 // Expiry returns when this member's own certificates expire, the zero time for one that it does not

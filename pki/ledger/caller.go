@@ -1,6 +1,6 @@
 package ledger
 
-import pb "github.com/conclave-kv/conclave/internal/conclavepb"
+import pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 
 // Caller is the client that requests a certificate over the client port.
 type Caller struct {

@@ -4,7 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Bounds of commands, which also bound the size of the ledger.

@@ -7,8 +7,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/digest"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // bucketPrefix begins the name of every bucket of the ledger.

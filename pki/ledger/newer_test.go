@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // A restore takes over later revocations, and never undoes one that the snapshot has.

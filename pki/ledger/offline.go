@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // The cluster learns of a certificate that was issued offline at any later time, and clocks cannot

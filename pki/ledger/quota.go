@@ -1,6 +1,6 @@
 package ledger
 
-import pb "github.com/conclave-kv/conclave/internal/conclavepb"
+import pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 
 const maxQuotas = 64
 

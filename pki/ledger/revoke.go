@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Status is the revocation status of a certificate that has not expired.

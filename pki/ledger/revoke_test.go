@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // of is a client certificate of the user.

@@ -3,7 +3,7 @@ package ledger
 import (
 	"google.golang.org/protobuf/proto"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // MaxSightings bounds how many certificates one command of See can contain.

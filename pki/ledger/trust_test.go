@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // vaultOf is a vault that one member can open.

@@ -10,8 +10,8 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 	"github.com/conclave-kv/conclave/pki/vault"
 )

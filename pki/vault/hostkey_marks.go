@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // A host key file records which CAs and cluster secrets its cluster stopped trusting, because a

@@ -9,8 +9,8 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )

@@ -11,7 +11,7 @@ import (
 	"filippo.io/age"
 	"google.golang.org/protobuf/proto"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // ErrLocked means that no available key opens the private keys of the CAs.

@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/bolttx"
+	"github.com/conclave-kv/conclave/internal/storage/bolttx"
 	"github.com/conclave-kv/conclave/kv"
 )
 

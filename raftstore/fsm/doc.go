@@ -21,9 +21,4 @@
 // The package must be deterministic. It uses no clock, no random numbers and no network, and owns
 // no goroutine. It must not know raft or gRPC. An entry that it cannot read stops the process,
 // because members would differ if each guessed. Damage in its own file halts the Machine (halt.go).
-//
-// # Size
-//
-// The package has more than 5,000 lines, because a command changes state in memory and the state
-// file by the same change set. The parts that only read a file (snapshots, pages) share its layout.
 package fsm

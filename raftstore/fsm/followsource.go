@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/readahead"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/released"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 // releasedDriver deletes a key and its history with the released package.

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/readahead"
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
 

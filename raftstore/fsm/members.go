@@ -10,9 +10,9 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/copies"
-	"github.com/conclave-kv/conclave/internal/digest"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // Member is one member of the cluster, as the replicated state has it.

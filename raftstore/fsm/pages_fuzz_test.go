@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 // smallPages returns a file with a branch, an overflow page, an inline bucket and a freelist.

@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // publishPut applies and publishes one put.
@@ -49,7 +49,7 @@ func TestMachine_applyWaitsForTheDisk(t *testing.T) {
 	m.Configure(1, 1, members(1))
 	m.Publish()
 	done := applyInBackground(t, m, 30, size)
-	testwait.Until(t, "the backlog is full", func() bool { return m.Backlog() >= limit })
+	testkit.Until(t, "the backlog is full", func() bool { return m.Backlog() >= limit })
 	expectWaiting(t, done)
 	f := m.file.Load()
 	tx, err := f.db.Load().Begin(true) // a disk that takes its time
@@ -59,7 +59,7 @@ func TestMachine_applyWaitsForTheDisk(t *testing.T) {
 	defer func() { _ = tx.Rollback() }() // when the test ends early
 	committed := make(chan error, 1)
 	go func() { committed <- m.Commit() }()
-	testwait.Until(t, "the commit took its sets", func() bool { n, _ := f.queue.size(); return n == 0 })
+	testkit.Until(t, "the commit took its sets", func() bool { n, _ := f.queue.size(); return n == 0 })
 	if b := m.Backlog(); b < limit {
 		t.Fatalf("%d bytes wait while they are committed", b)
 	}
@@ -96,7 +96,7 @@ func TestMachine_applyDoesNotWaitForAFailedDisk(t *testing.T) {
 	commit(t, m)
 	m.file.Load().db.Load().MaxSize = 1 // full
 	done := applyInBackground(t, m, 100, 100<<10)
-	testwait.Until(t, "the backlog is full", func() bool { return m.Backlog() >= m.maxBacklog })
+	testkit.Until(t, "the backlog is full", func() bool { return m.Backlog() >= m.maxBacklog })
 	if err := m.Commit(); err == nil {
 		t.Fatal("the disk was not full")
 	}

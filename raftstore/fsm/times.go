@@ -6,9 +6,9 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/digest"
-	"github.com/conclave-kv/conclave/internal/timeline"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
 // TimesLevel is the lowest feature level at which the times of revisions are recorded.

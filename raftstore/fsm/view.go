@@ -3,7 +3,7 @@ package fsm
 import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
-	"github.com/conclave-kv/conclave/internal/timeline"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )

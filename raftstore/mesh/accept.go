@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // acceptLoop owns ln. A failing accept (no file descriptors) is tried again.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 func (h handshake) hello() Hello {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func withStarts(starts string) func(*Config) {
@@ -24,7 +24,7 @@ func rejectC(h Hello) error {
 // awaitRefusal waits until the last error with a peer is a refusal, and returns it.
 func awaitRefusal(t *testing.T, m *Mesh, peer uint64) (refused *RefusedError) {
 	t.Helper()
-	testwait.Until(t, "a refusal", func() bool { return errors.As(statusOf(m, peer).LastError, &refused) })
+	testkit.Until(t, "a refusal", func() bool { return errors.As(statusOf(m, peer).LastError, &refused) })
 	return refused
 }
 
@@ -33,7 +33,7 @@ func TestMesh_copyIsReported(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, func(c *Config) { withStarts("a")(c); c.Copy = func(h Hello) { seen.Store(&h) } })
 	original, _ := tcpMesh(t, 2, withStarts("o"))
 	original.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "both know the other's starts", func() bool { return statusOf(a, 2).Starts == "o" && statusOf(original, 1).Starts == "a" })
+	testkit.Until(t, "both know the other's starts", func() bool { return statusOf(a, 2).Starts == "o" && statusOf(original, 1).Starts == "a" })
 
 	a.SetPeers(map[uint64][]string{3: {urlA}})
 	if awaitRefusal(t, a, 3); seen.Load() != nil {
@@ -42,7 +42,7 @@ func TestMesh_copyIsReported(t *testing.T) {
 	for id, peer := range map[uint64]uint64{2: 1, 1: 3} {
 		copied, _ := tcpMesh(t, id, withStarts("o,c"))
 		copied.SetPeers(map[uint64][]string{peer: {urlA}})
-		testwait.Until(t, "the copy is reported", func() bool {
+		testkit.Until(t, "the copy is reported", func() bool {
 			h := seen.Load()
 			return h != nil && h.From == id && h.Starts == "o,c"
 		})
@@ -69,7 +69,7 @@ func TestMesh_rejectedLosesItsSessions(t *testing.T) {
 	if r := awaitRefusal(t, copied, 1); !r.ByPeer || !r.Passing() || !errors.Is(r, ErrDuplicate) || r.Text != "a known copy" {
 		t.Errorf("the copy is told %+v", r)
 	}
-	testwait.Until(t, "no session is left", func() bool { return !a.Peer(2).Connected() })
+	testkit.Until(t, "no session is left", func() bool { return !a.Peer(2).Connected() })
 }
 
 func TestMesh_rejectedIsNotBelieved(t *testing.T) {
@@ -114,7 +114,7 @@ func TestMesh_duplicateAtAddedAddress(t *testing.T) {
 
 	m := adding(refusing)
 	m.SetPeers(map[uint64][]string{2: nil})
-	testwait.Until(t, "several refusals", func() bool { return refusals.Load() >= 3 })
+	testkit.Until(t, "several refusals", func() bool { return refusals.Load() >= 3 })
 	if len(m.Duplicate()) > 0 {
 		t.Error("refusals at an added address count")
 	}
@@ -124,7 +124,7 @@ func TestMesh_duplicateAtAddedAddress(t *testing.T) {
 	m.SetPeers(map[uint64][]string{2: {refusing}})
 	var since [2]time.Time
 	for i := range since {
-		testwait.Until(t, "Duplicate yields", func() bool { return len(m.Duplicate()) > 0 })
+		testkit.Until(t, "Duplicate yields", func() bool { return len(m.Duplicate()) > 0 })
 		p := m.Peer(2)
 		p.mu.Lock()
 		since[i] = p.duplicate

@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/conclave-kv/conclave/internal/tcpconn"
+	"github.com/conclave-kv/conclave/internal/base/tcpconn"
 )
 
 // directConn is a TCP connection, below TLS where there is any, that can write without

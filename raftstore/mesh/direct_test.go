@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // tcpEnds is a connection on loopback; ours is a directConn.
@@ -118,7 +118,7 @@ func TestDirectConn_errors(t *testing.T) {
 	theirs.(*net.TCPConn).SetLinger(0)
 	theirs.Close()
 	ours.setNonblocking(true)
-	testwait.Until(t, "a write says that the connection is gone", func() bool {
+	testkit.Until(t, "a write says that the connection is gone", func() bool {
 		_, err := ours.Write([]byte("x"))
 		return err != nil
 	})

@@ -7,8 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/stall"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // brief has a process believe after little time that it is a duplicate.
@@ -99,10 +98,10 @@ func TestMesh_copyIsNotDialled(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, patient)
 	original, _ := tcpMesh(t, 2, patient)
 	original.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "the original is connected", func() bool { return statusOf(a, 2).Inbound })
+	testkit.Until(t, "the original is connected", func() bool { return statusOf(a, 2).Inbound })
 	_, urlCopy := tcpMesh(t, 2, patient)
 	a.SetPeers(map[uint64][]string{2: {urlCopy}})
-	testwait.Until(t, "the dial is given up", func() bool {
+	testkit.Until(t, "the dial is given up", func() bool {
 		p := statusOf(a, 2)
 		return p.Inbound && !p.Outbound && errors.Is(p.LastError, ErrDuplicate)
 	})
@@ -116,14 +115,14 @@ func TestMesh_copyIsNotDialled(t *testing.T) {
 func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, brief)
 	stuckPeer(t, urlA, 2)
-	testwait.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
+	testkit.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
 	old, _ := sessionsWith(a, 2)
 	since := statusOf(a, 2).Since
-	stalls := stall.Start(t)
+	stalls := testkit.MeasureStalls(t)
 	start := time.Now()
 	next, _ := tcpMesh(t, 2, func(c *Config) { brief(c); c.Instance = "stuck" })
 	next.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "the second is connected", func() bool { return statusOf(next, 1).Outbound })
+	testkit.Until(t, "the second is connected", func() bool { return statusOf(next, 1).Outbound })
 	took := time.Since(start)
 	if took > 2*time.Second {
 		stalls.SkipAfter(t, 100*time.Millisecond)
@@ -152,11 +151,11 @@ func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 		c.Intercept = func(uint64, []byte, func([]byte)) bool { return !stopped.Load() }
 	})
 	first.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
+	testkit.Until(t, "the first is connected", func() bool { return statusOf(a, 2).Inbound })
 	stopped.Store(true)
 	second, _ := tcpMesh(t, 2, brief)
 	second.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "the second is connected", func() bool { return statusOf(second, 1).Outbound })
+	testkit.Until(t, "the second is connected", func() bool { return statusOf(second, 1).Outbound })
 	stopped.Store(false)
 	select {
 	case err := <-first.Duplicate():
@@ -180,14 +179,14 @@ func TestMesh_supersededProcessLearnsIt(t *testing.T) {
 // duplicate of itself.
 func TestMesh_quickRestarts(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, brief)
-	stalls := stall.Start(t)
+	stalls := testkit.MeasureStalls(t)
 	var slowest time.Duration
 	for range 20 {
 		b, urlB := tcpMesh(t, 2, brief)
 		a.SetPeers(map[uint64][]string{2: {urlB}})
 		start := time.Now()
 		b.SetPeers(map[uint64][]string{1: {urlA}})
-		testwait.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
+		testkit.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
 		slowest = max(slowest, time.Since(start))
 		if err := call(t, b, 1, "works", patience); err != nil {
 			t.Fatal(err)

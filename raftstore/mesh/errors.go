@@ -6,7 +6,7 @@ import (
 	"io"
 	"net"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // The texts name raftstore, which this package belongs to: users search their logs for

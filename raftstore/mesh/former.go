@@ -3,9 +3,9 @@ package mesh
 import (
 	"context"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // KnowRemoved sets the function that knows which ids were removed from the cluster for

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A removed member learns of its removal, and tries again rarely.
@@ -33,13 +33,13 @@ func TestMesh_removedIsTold(t *testing.T) {
 	a.KnowRemoved(func(id uint64) bool { return id == 3 })
 	start := time.Now()
 	b2.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "told", func() bool { return errors.Is(statusOf(b2, 1).LastError, ErrRemoved) })
+	testkit.Until(t, "told", func() bool { return errors.Is(statusOf(b2, 1).LastError, ErrRemoved) })
 	err := statusOf(b2, 1).LastError
 	var refused *RefusedError
 	if !errors.As(err, &refused) || !refused.ByPeer || !strings.Contains(err.Error(), "member 3 was removed from the cluster") {
 		t.Errorf("told %v", err)
 	}
-	testwait.Until(t, "three dials", func() bool { return dials.Load() >= 3 })
+	testkit.Until(t, "three dials", func() bool { return dials.Load() >= 3 })
 	if took := time.Unix(0, last.Load()).Sub(start); took < 400*time.Millisecond {
 		t.Errorf("three dials within %v", took)
 	}
@@ -63,9 +63,9 @@ func tcpPeer(t *testing.T, id uint64, other string) (*Mesh, string) {
 func TestMesh_removedAfterConnecting(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Times = Times{Grace: 50 * time.Millisecond} })
 	b, _ := tcpPeer(t, 2, urlA)
-	testwait.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
+	testkit.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
 	a.KnowRemoved(func(id uint64) bool { return id == 2 })
-	testwait.Until(t, "told", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
+	testkit.Until(t, "told", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
 }
 
 // A removed member keeps its connections for a grace, so that the last it has to know can
@@ -84,11 +84,11 @@ func TestMesh_removedPeerHasAGrace(t *testing.T) {
 	if err := call(t, a, 2, "you are removed", patience); err != nil && time.Since(start) < grace {
 		t.Errorf("the last message: %v", err)
 	}
-	testwait.Until(t, "forgotten", func() bool { return len(a.Peers()) == 0 })
+	testkit.Until(t, "forgotten", func() bool { return len(a.Peers()) == 0 })
 	if took := time.Since(start); took < grace {
 		t.Errorf("forgotten after %v", took)
 	}
-	testwait.Until(t, "new hellos are refused", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
+	testkit.Until(t, "new hellos are refused", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrRemoved) })
 	if len(a.Peers()) != 0 {
 		t.Error("it is a peer again")
 	}
@@ -112,7 +112,7 @@ func TestMesh_laterPeerIsLetIn(t *testing.T) {
 	in.close(errors.New("lost"))
 	out.close(errors.New("lost"))
 	<-out.ended
-	testwait.Until(t, "connected again", func() bool {
+	testkit.Until(t, "connected again", func() bool {
 		now, _ := sessionsWith(a, 2)
 		theirs := statusOf(b, 1)
 		return now != nil && now != in && theirs.Outbound && !theirs.Inbound
@@ -134,7 +134,7 @@ func TestMesh_unknownMemberIsHeard(t *testing.T) {
 	a.KnowRemoved(func(uint64) bool { return false })
 	a.SetPeers(nil)
 	b, _ := tcpPeer(t, 2, urlA)
-	testwait.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
+	testkit.Until(t, "connected", func() bool { return statusOf(b, 1).Outbound })
 	if err := call(t, b, 1, "I lead", patience); err != nil {
 		t.Error(err)
 	}
@@ -162,11 +162,11 @@ func TestMesh_notYetAMember(t *testing.T) {
 		c.Times.Removed = time.Hour // it must not wait as a removed member does
 	})
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
-	testwait.Until(t, "refused", func() bool { return errors.Is(statusOf(a, 2).LastError, ErrNotMember) })
+	testkit.Until(t, "refused", func() bool { return errors.Is(statusOf(a, 2).LastError, ErrNotMember) })
 	var refused *RefusedError
 	if errors.As(statusOf(a, 2).LastError, &refused); !refused.Passing() {
 		t.Error("the refusal seems to be for ever")
 	}
 	added.Store(true)
-	testwait.Until(t, "let in", func() bool { return statusOf(a, 2).Outbound })
+	testkit.Until(t, "let in", func() bool { return statusOf(a, 2).Outbound })
 }

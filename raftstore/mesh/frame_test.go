@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 func sealed(t testing.TB, typ frameType, id uint64, kind Kind, wait time.Duration, payload []byte) []byte {

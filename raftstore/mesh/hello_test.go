@@ -13,15 +13,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestMesh_otherClusterIsNamed(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.ClusterID, c.Plan = 0xaaa, "srv example.com" })
 	b, urlB := tcpMesh(t, 2, func(c *Config) { c.ClusterID, c.Plan = 0xbbb, "static list" })
 	a.SetPeers(map[uint64][]string{2: {urlB}})
-	testwait.Until(t, "the dial is refused", func() bool { return statusOf(a, 2).LastError != nil })
+	testkit.Until(t, "the dial is refused", func() bool { return statusOf(a, 2).LastError != nil })
 	want := "the address of member 2 leads to cluster bbb (static list); this is member 1 of cluster aaa (srv example.com)"
 	err := statusOf(a, 2).LastError
 	if !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want) {
@@ -31,7 +31,7 @@ func TestMesh_otherClusterIsNamed(t *testing.T) {
 		t.Errorf("a call says %v", err)
 	}
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "the other side refuses too", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrOtherCluster) })
+	testkit.Until(t, "the other side refuses too", func() bool { return errors.Is(statusOf(b, 1).LastError, ErrOtherCluster) })
 	if statusOf(a, 2).Inbound || statusOf(b, 1).Inbound {
 		t.Error("connected all the same")
 	}
@@ -52,14 +52,14 @@ func TestMesh_duplicateIdentity(t *testing.T) {
 	awaitBoth(t, a, 2)
 	twin, urlTwin := tcpMesh(t, 2, func(c *Config) { c.Instance = "wiped" })
 	twin.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "the twin is refused", func() bool { return statusOf(twin, 1).LastError != nil })
+	testkit.Until(t, "the twin is refused", func() bool { return statusOf(twin, 1).LastError != nil })
 	var refused *RefusedError
 	if err := statusOf(twin, 1).LastError; !errors.As(err, &refused) || !refused.ByPeer || !strings.Contains(err.Error(), text) {
 		t.Errorf("the twin is told %v", err)
 	}
 	b.Close()
 	a.SetPeers(map[uint64][]string{2: {urlTwin}})
-	testwait.Until(t, "dialling the twin is refused", func() bool {
+	testkit.Until(t, "dialling the twin is refused", func() bool {
 		err := statusOf(a, 2).LastError
 		return err != nil && strings.Contains(err.Error(), "refused: "+text)
 	})
@@ -147,7 +147,7 @@ func TestMesh_garbageFromPeer(t *testing.T) {
 		}
 		conns = append(conns, conn)
 	}
-	testwait.Until(t, "all announcements are read", func() bool {
+	testkit.Until(t, "all announcements are read", func() bool {
 		n := 0
 		for _, p := range a.Peers() {
 			if p.Inbound && a.Peer(p.ID).in.conn.heard.Load() > 0 {
@@ -173,7 +173,7 @@ func TestMesh_garbageFromPeer(t *testing.T) {
 	if _, err := conn.Write(bad.b); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "a wrong checksum ends the session", func() bool {
+	testkit.Until(t, "a wrong checksum ends the session", func() bool {
 		err := statusOf(a, 200).LastError
 		return err != nil && errors.Is(err, errBadFrame)
 	})
@@ -205,7 +205,7 @@ func TestMesh_laterIncarnationClosesSessions(t *testing.T) {
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	awaitBoth(t, a, 2)
 	learned.Store("new")
-	testwait.Until(t, "both connections are closed", func() bool {
+	testkit.Until(t, "both connections are closed", func() bool {
 		p := statusOf(a, 2)
 		return !p.Inbound && !p.Outbound
 	})

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // startKeepalive has keepaliveLoop check s until stopKeepalive. The first session starts

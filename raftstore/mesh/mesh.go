@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 
-	"github.com/conclave-kv/conclave/internal/repeats"
+	"github.com/conclave-kv/conclave/internal/base/loglimit"
 )
 
 // ALPN is the protocol of sessions between members, in TLS's negotiation.
@@ -37,7 +37,7 @@ type Mesh struct {
 	start     time.Time
 	nonce     uint64 // of this process
 	lastID    atomic.Uint64
-	strangers repeats.Keys
+	strangers loglimit.Keys
 	http      *httpServer
 	halfOpen  halfOpen
 	removed   atomic.Pointer[func(id uint64) bool] // see KnowRemoved; may be nil

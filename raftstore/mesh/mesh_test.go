@@ -17,7 +17,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 const kindEcho Kind = 77
@@ -73,7 +73,7 @@ func statusOf(m *Mesh, peer uint64) PeerStatus {
 
 func awaitBoth(t testing.TB, m *Mesh, peer uint64) {
 	t.Helper()
-	testwait.Until(t, "both connections are up", func() bool {
+	testkit.Until(t, "both connections are up", func() bool {
 		p := statusOf(m, peer)
 		return p.Inbound && p.Outbound
 	})
@@ -104,7 +104,7 @@ func TestMesh_callBothWays(t *testing.T) {
 	if p := statusOf(a, 2); p.LastError != nil || p.Instance != "instance-2" || p.Since.IsZero() {
 		t.Fatalf("status %+v", p)
 	}
-	testwait.Until(t, "a round trip is measured", func() bool { return statusOf(a, 2).RTT > 0 })
+	testkit.Until(t, "a round trip is measured", func() bool { return statusOf(a, 2).RTT > 0 })
 	if p := statusOf(a, 2); p.Skew.Abs() > time.Second+p.RTT {
 		t.Fatalf("skew %v on one machine, with a round trip of %v", p.Skew, p.RTT)
 	}
@@ -165,7 +165,7 @@ func TestMesh_callsAreBounded(t *testing.T) {
 			}
 		})
 	}
-	testwait.Until(t, "all are handled", func() bool { return handled.Load() == maxCalls })
+	testkit.Until(t, "all are handled", func() bool { return handled.Load() == maxCalls })
 	if _, err := a.Call(ctx, 2, 1, nil); !errors.Is(err, ErrBusy) {
 		t.Errorf("one more: %v", err)
 	}
@@ -179,7 +179,7 @@ func TestMesh_callsAreBounded(t *testing.T) {
 func TestMesh_unreachable(t *testing.T) {
 	a, _ := tcpMesh(t, 1, nil)
 	a.SetPeers(map[uint64][]string{2: {"http://127.0.0.1:1"}})
-	testwait.Until(t, "the dial failed", func() bool { return statusOf(a, 2).LastError != nil })
+	testkit.Until(t, "the dial failed", func() bool { return statusOf(a, 2).LastError != nil })
 	err := call(t, a, 2, "x", 5*time.Second)
 	if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), "127.0.0.1:1") {
 		t.Fatal(err)
@@ -223,7 +223,7 @@ func TestMesh_closeLeavesNothing(t *testing.T) {
 		_, err := a.Call(context.Background(), 2, 1, nil)
 		failed <- err
 	}()
-	testwait.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
+	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
 	a.Close()
 	b.Close()
 	client.CloseIdleConnections()
@@ -231,7 +231,7 @@ func TestMesh_closeLeavesNothing(t *testing.T) {
 		t.Error("a call survived the mesh")
 	}
 	var left string
-	testwait.Until(t, "all goroutines ended", func() bool {
+	testkit.Until(t, "all goroutines ended", func() bool {
 		buf := make([]byte, 1<<20)
 		left = string(buf[:runtime.Stack(buf, true)])
 		return !strings.Contains(left, "mesh.(*session)") && !strings.Contains(left, "mesh.(*Mesh)") && !strings.Contains(left, "mesh.(*Peer)")
@@ -250,7 +250,7 @@ func TestMesh_logsOncePerChange(t *testing.T) {
 		return nil, &net.OpError{Op: "dial", Source: &net.TCPAddr{Port: int(n)}, Err: errors.New("connection refused")}
 	}
 	a.SetPeers(map[uint64][]string{2: {"http://127.0.0.1:1"}})
-	testwait.Until(t, "several dials", func() bool { return dials.Load() > 5 })
+	testkit.Until(t, "several dials", func() bool { return dials.Load() > 5 })
 	a.Close()
 	if n := strings.Count(out.String(), "connection refused"); n != 1 {
 		t.Errorf("logged %d times:\n%s", n, out.String())

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/conclave-kv/conclave/internal/prom"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 )
 
 // metrics has etcd's names, so that its dashboards fit.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // series returns the etcd_network_ metrics of a registry: name{labels} and the value,
@@ -50,7 +50,7 @@ func TestMesh_metrics(t *testing.T) {
 	if err := call(t, a, 0xb2, "hello", patience); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "a round trip is measured", func() bool { return statusOf(a, 0xb2).RTT > 0 })
+	testkit.Until(t, "a round trip is measured", func() bool { return statusOf(a, 0xb2).RTT > 0 })
 	least := map[string]float64{
 		"peer_sent_bytes_total{To=b2}": 10, "peer_received_bytes_total{From=b2}": 10,
 		"peer_sent_failures_total{To=b2}": 0, "peer_received_failures_total{From=b2}": 0,
@@ -69,7 +69,7 @@ func TestMesh_metrics(t *testing.T) {
 		t.Errorf("there are %v", slices.Sorted(maps.Keys(got)))
 	}
 	b.Close()
-	testwait.Until(t, "the peer is counted out", func() bool {
+	testkit.Until(t, "the peer is counted out", func() bool {
 		now := series(t, reg)
 		return now["active_peers{Local=a1,Remote=b2}"] == 0 && now["disconnected_peers_total{Local=a1,Remote=b2}"] == 1
 	})
@@ -82,7 +82,7 @@ func TestMesh_metrics(t *testing.T) {
 		t.Errorf("%v messages failed to leave, want 1", n)
 	}
 	a.SetPeers(nil)
-	testwait.Until(t, "the series of a former peer are gone", func() bool { return len(series(t, reg)) == 1 })
+	testkit.Until(t, "the series of a former peer are gone", func() bool { return len(series(t, reg)) == 1 })
 }
 
 // A frame that makes no sense is counted.
@@ -93,7 +93,7 @@ func TestMesh_metricsReceiveFailures(t *testing.T) {
 	if _, err := conn.Write(make([]byte, 64)); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "the connection ended", func() bool { return !statusOf(a, 3).Inbound })
+	testkit.Until(t, "the connection ended", func() bool { return !statusOf(a, 3).Inbound })
 	if n := series(t, reg)["peer_received_failures_total{From=3}"]; n != 1 {
 		t.Errorf("%v, want 1", n)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/conclave-kv/conclave/internal/repeats"
+	"github.com/conclave-kv/conclave/internal/base/loglimit"
 )
 
 // Peer is another member: the pair of connections with it, and the requests that wait for
@@ -43,9 +43,9 @@ type Peer struct {
 	// one under its id; zero: it does not.
 	duplicate time.Time
 	lastErr   error
-	downs     repeats.Lines // what was logged of this outage
-	ups       repeats.Lines
-	clocks    repeats.Lines
+	downs     loglimit.Lines // what was logged of this outage
+	ups       loglimit.Lines
+	clocks    loglimit.Lines
 	rtt       time.Duration
 	skew      time.Duration
 	pending   map[uint64]*pendingRequest

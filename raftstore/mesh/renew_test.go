@@ -11,10 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/stall"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // traffic is calls in both directions, some answered late, that go on until
@@ -107,26 +106,26 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			stalls := stall.Start(t)
+			stalls := testkit.MeasureStalls(t)
 			ca := newTestCA(t)
 			a, _ := tcpMesh(t, 1, ca.rotating(t, 1, lives[0]))
 			b, urlB := tcpMesh(t, 2, ca.rotating(t, 2, lives[1]))
 			a.SetPeers(map[uint64][]string{2: {https(urlB)}})
-			testwait.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound && statusOf(b, 1).Inbound })
+			testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound && statusOf(b, 1).Inbound })
 			since := statusOf(a, 2).Since
 			stop := traffic(t, a, b)
 			before := outboundTo(a, 2)
 			var failures []error
 			for i := range 3 {
-				testwait.Until(t, "the next connection", func() bool {
+				testkit.Until(t, "the next connection", func() bool {
 					now := outboundTo(a, 2)
 					return now != nil && now != before
 				})
-				testwait.Until(t, "the former one was handed over", func() bool { return before.endCause() != nil })
+				testkit.Until(t, "the former one was handed over", func() bool { return before.endCause() != nil })
 				if cause := before.endCause(); !errors.Is(cause, errRetired) {
 					failures = append(failures, fmt.Errorf("connection %d ended: %w", i, cause))
 				}
-				testwait.Until(t, "it is connected", func() bool {
+				testkit.Until(t, "it is connected", func() bool {
 					before = outboundTo(a, 2)
 					return before != nil
 				})
@@ -153,9 +152,9 @@ func TestMesh_connectionEndsWithItsCertificate(t *testing.T) {
 	a, _ := tcpMesh(t, 1, func(c *Config) { ca.secured(t, 1, time.Hour)(c); quick(c) })
 	_, url := tcpMesh(t, 2, ca.secured(t, 2, 3*time.Second))
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
-	testwait.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
+	testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
 	last := outboundTo(a, 2)
-	testwait.Until(t, "ended at the certificate's end", func() bool {
+	testkit.Until(t, "ended at the certificate's end", func() bool {
 		if s := outboundTo(a, 2); s != nil {
 			last = s
 		}
@@ -223,7 +222,7 @@ func TestSession_brokenHandoverFailsWhatWaits(t *testing.T) {
 		_, err := a.Call(context.Background(), 2, 1, nil)
 		failed <- err
 	}()
-	testwait.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
+	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
 	p := a.Peer(2)
 	p.mu.Lock()
 	old := p.out
@@ -252,11 +251,11 @@ func TestMesh_peersChange(t *testing.T) {
 	stop := traffic(t, a, b)
 	_, elsewhere := tcpMesh(t, 3, nil)
 	a.SetPeers(map[uint64][]string{2: {elsewhere}})
-	testwait.Until(t, "the new address is dialled, and is another member", func() bool {
+	testkit.Until(t, "the new address is dialled, and is another member", func() bool {
 		err := statusOf(a, 2).LastError
 		return err != nil && errors.Is(err, ErrRefused)
 	})
-	testwait.Until(t, "the change is announced", func() bool {
+	testkit.Until(t, "the change is announced", func() bool {
 		select {
 		case <-changed:
 			return true
@@ -274,11 +273,11 @@ func TestMesh_peersChange(t *testing.T) {
 	b.Serve(moved)
 	url := "http://" + moved.Addr().String()
 	a.SetPeers(map[uint64][]string{2: {url}})
-	testwait.Until(t, "connected to the new address", func() bool {
+	testkit.Until(t, "connected to the new address", func() bool {
 		s := outboundTo(a, 2)
 		return s != nil && s.target == url
 	})
-	testwait.Until(t, "the former connection ended", func() bool { return first.endCause() != nil })
+	testkit.Until(t, "the former connection ended", func() bool { return first.endCause() != nil })
 	if cause := first.endCause(); !errors.Is(cause, errRetired) {
 		t.Errorf("it ended for %v", cause)
 	}
@@ -296,10 +295,10 @@ func TestMesh_comesBackElsewhere(t *testing.T) {
 	a, b := tcpPair(t)
 	urlA := statusOf(b, 1).URLs[0]
 	b.Close()
-	testwait.Until(t, "gone", func() bool { p := statusOf(a, 2); return !p.Inbound && !p.Outbound })
+	testkit.Until(t, "gone", func() bool { p := statusOf(a, 2); return !p.Inbound && !p.Outbound })
 	back, _ := tcpMesh(t, 2, nil) // another port
 	back.SetPeers(map[uint64][]string{1: {urlA}})
-	testwait.Until(t, "it is back", func() bool { return statusOf(back, 1).Outbound })
+	testkit.Until(t, "it is back", func() bool { return statusOf(back, 1).Outbound })
 	if err := call(t, a, 2, "over its own connection", patience); err != nil {
 		t.Error(err)
 	}
@@ -331,8 +330,8 @@ func TestMesh_resolvesAtEachTry(t *testing.T) {
 		}
 	})
 	a.SetPeers(map[uint64][]string{2: {"http://b.example.com:" + port}})
-	testwait.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
+	testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
 	in, _ := sessionsWith(b, 1)
 	in.close(errors.New("test"))
-	testwait.Until(t, "connected again", func() bool { return statusOf(a, 2).Outbound && tries.Load() >= 4 })
+	testkit.Until(t, "connected again", func() bool { return statusOf(a, 2).Outbound && tries.Load() >= 4 })
 }

@@ -14,9 +14,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/stall"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // proxy stands in front of a member's advertised address.
@@ -135,11 +134,11 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 		t.Errorf("1 asks 2: %v", err)
 	}
 	// To 1 everything travels on the connection 1 dialled, and to 2 on 2's.
-	testwait.Until(t, "2 hears the request", func() bool { return heard[2].Load() > 0 })
+	testkit.Until(t, "2 hears the request", func() bool { return heard[2].Load() > 0 })
 	if heard[1].Load() != 0 || heard[2].Load() != 1 {
 		t.Errorf("1 heard %d requests, 2 heard %d", heard[1].Load(), heard[2].Load())
 	}
-	testwait.Until(t, "both give the connection up", func() bool {
+	testkit.Until(t, "both give the connection up", func() bool {
 		return !statusOf(a, 2).Outbound && !statusOf(b, 1).Inbound
 	})
 	if took := time.Since(start); took < time.Second {
@@ -148,7 +147,7 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 	for _, m := range []*Mesh{a, b} {
 		peer := 3 - m.cfg.Self
 		// On a machine that stood still that one was given up too, and comes back.
-		testwait.Until(t, "an answer with one connection left", func() bool {
+		testkit.Until(t, "an answer with one connection left", func() bool {
 			return call(t, m, peer, "by the other connection", patience) == nil
 		})
 	}
@@ -187,19 +186,19 @@ func TestMesh_quickAnswerDuringHandover(t *testing.T) {
 func TestMesh_connectedSince(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, nil)
 	a.SetPeers(map[uint64][]string{3: {"http://127.0.0.1:1"}})
-	testwait.Until(t, "the dial failed", func() bool { return statusOf(a, 3).LastError != nil })
+	testkit.Until(t, "the dial failed", func() bool { return statusOf(a, 3).LastError != nil })
 	if p := statusOf(a, 3); !p.Since.IsZero() {
 		t.Errorf("never connected, and since %v", p.Since)
 	}
 	before := time.Now()
 	first := stuckPeer(t, urlA, 3)
-	testwait.Until(t, "connected", func() bool { return statusOf(a, 3).Inbound })
+	testkit.Until(t, "connected", func() bool { return statusOf(a, 3).Inbound })
 	since := statusOf(a, 3).Since
 	if since.Before(before) || since.After(time.Now()) {
 		t.Errorf("since %v, connected after %v", since, before)
 	}
 	second := stuckPeer(t, urlA, 3)
-	testwait.Until(t, "the second replaced the first", func() bool {
+	testkit.Until(t, "the second replaced the first", func() bool {
 		_, err := first.Read(make([]byte, 1<<10))
 		return errors.Is(err, io.EOF)
 	})
@@ -207,7 +206,7 @@ func TestMesh_connectedSince(t *testing.T) {
 		t.Errorf("since %v with another connection, want %v", p.Since, since)
 	}
 	second.Close()
-	testwait.Until(t, "gone", func() bool { return !statusOf(a, 3).Inbound })
+	testkit.Until(t, "gone", func() bool { return !statusOf(a, 3).Inbound })
 	if p := statusOf(a, 3); !p.Since.IsZero() {
 		t.Errorf("not connected, and since %v", p.Since)
 	}
@@ -283,7 +282,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 	for i := 0; i < 20 || answered.Load() < 8 && ctx.Err() == nil; i++ {
 		before := outboundTo(a, 2)
 		p.drop()
-		testwait.Until(t, "reconnected", func() bool {
+		testkit.Until(t, "reconnected", func() bool {
 			now := outboundTo(a, 2)
 			return now != nil && now != before
 		})
@@ -329,13 +328,13 @@ func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
 	b.SetPeers(map[uint64][]string{1: {urlA}})
 	awaitBoth(t, a, 2)
 	stuckPeer(t, urlA, 3)
-	testwait.Until(t, "the stuck member is connected", func() bool { return statusOf(a, 3).Inbound })
+	testkit.Until(t, "the stuck member is connected", func() bool { return statusOf(a, 3).Inbound })
 
 	large := make([]byte, 8<<20)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var stuck sync.WaitGroup
-	stalls := stall.Start(t)
+	stalls := testkit.MeasureStalls(t)
 	start := time.Now()
 	for range 8 { // more than queue and socket buffers hold
 		stuck.Go(func() {

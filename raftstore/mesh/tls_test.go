@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // testCA signs member certificates.
@@ -150,7 +150,7 @@ func TestMesh_tlsRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, _ := tcpMesh(t, 1, c.settings)
 			a.SetPeers(map[uint64][]string{2: {c.url}})
-			testwait.Until(t, "refused", func() bool { return statusOf(a, 2).LastError != nil })
+			testkit.Until(t, "refused", func() bool { return statusOf(a, 2).LastError != nil })
 			if err := statusOf(a, 2).LastError; !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v", err)
 			}
@@ -167,7 +167,7 @@ func TestMesh_refusalNamesTheReason(t *testing.T) {
 	})
 	a, _ := tcpMesh(t, 1, ca.secured(t, 1, time.Hour))
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
-	testwait.Until(t, "the reason arrives", func() bool {
+	testkit.Until(t, "the reason arrives", func() bool {
 		err := statusOf(a, 2).LastError
 		return err != nil && strings.HasSuffix(err.Error(), "refused by the peer: trust domain aaa is not bbb")
 	})

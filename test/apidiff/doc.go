@@ -3,7 +3,7 @@
 //
 //	apidiff [-accepted DIR]
 //
-// It extracts each release of internal/released from the history of the repository in
+// It extracts each release of internal/testkit/released from the history of the repository in
 // the current directory, compiles it and the work tree, and compares their packages by
 // the compiler's export data. Commands and what is below internal/ do not count,
 // because nobody else can import them.

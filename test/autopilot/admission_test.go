@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	peerport "github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 

@@ -21,8 +21,8 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 var (
@@ -245,7 +245,7 @@ func (g *group) neverLogged(text string) {
 // await polls slowly, so that waiting tests leave the processors to the others.
 func (g *group) await(what string, check func() error) {
 	g.t.Helper()
-	testwait.NoError(g.t, *timeout, what, func() error {
+	testkit.UntilNoError(g.t, *timeout, what, func() error {
 		err := check()
 		if err != nil {
 			time.Sleep(election / 5)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // command is one of etcdctl's, with what is typed.
@@ -136,7 +136,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 			to := groupOf(t, tt.to, 1)
 			to.restore(tt.to, file)
 			to.launch()
-			testwait.NoError(t, serveTimeout, "users to be served", func() error {
+			testkit.UntilNoError(t, serveTimeout, "users to be served", func() error {
 				_, err := ctl(to, "--user=root:rootpw get secret")
 				return err
 			})

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // setUpBoss makes root and boss, who both have the role root.
@@ -45,7 +45,7 @@ func afterRevocation(t *testing.T, c *testcluster.Cluster, reader *http.Client, 
 	}
 	done, before := make(chan error, 1), started()
 	go func() { done <- do() }()
-	testwait.Until(t, "the member to take the call", func() bool { return started() > before })
+	testkit.Until(t, "the member to take the call", func() bool { return started() > before })
 	c.Heal()
 	return <-done
 }
@@ -83,7 +83,7 @@ func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 	root, boss := secureClient(t, c, "root"), secureClient(t, c, "boss")
 	for _, m := range c.Members {
 		root.SetEndpoints(m.ClientURL)
-		testwait.Until(t, "the member to know that authentication is on", func() bool {
+		testkit.Until(t, "the member to know that authentication is on", func() bool {
 			_, err := root.Get(within(t), "k") // as nobody while it comes to know
 			return err == nil
 		})

@@ -12,12 +12,12 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/config"
-	replay "github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/segment"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	replay "github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // The leader stops while the store is absent and logs are truncated. The next leader has the changes,
@@ -47,7 +47,7 @@ func TestBackup_continuous(t *testing.T) {
 	must(err)
 	var window segment.Window
 	restorable := func(revision int64) {
-		testwait.Until(t, fmt.Sprint("revision ", revision, " is restorable"), func() bool {
+		testkit.Until(t, fmt.Sprint("revision ", revision, " is restorable"), func() bool {
 			catalog, _ := segment.List(t.Context(), store)
 			window, err = segment.Find(catalog.Windows(), segment.Target{})
 			return err == nil && window.Last.Revision == revision
@@ -75,12 +75,12 @@ func TestBackup_continuous(t *testing.T) {
 	restorable(revision)
 	must(os.Rename(dir, away))
 	write()
-	testwait.Until(t, "the logs are truncated", func() bool {
+	testkit.Until(t, "the logs are truncated", func() bool {
 		return report(survivors[0]).GetLog().GetFirstIndex() >= window.Last.Index && report(survivors[1]).GetLog().GetFirstIndex() >= window.Last.Index
 	})
 	c.Members[leader].Stop()
 	write()
-	testwait.Until(t, "the new leader reports the failure", func() bool {
+	testkit.Until(t, "the new leader reports the failure", func() bool {
 		return report(survivors[0]).GetBackup().GetContinuous().GetFailure()+report(survivors[1]).GetBackup().GetContinuous().GetFailure() != ""
 	})
 	must(os.Rename(away, dir))
@@ -138,7 +138,7 @@ func TestRestoreFrom_discovery(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			testwait.Until(t, "the backup", func() bool {
+			testkit.Until(t, "the backup", func() bool {
 				plan, err := replay.Choose(t.Context(), replay.Request{Stores: []branch.Store{{Store: source}}})
 				return err == nil && plan.Window.Last.Index > 0 && plan.Window.Last.Revision >= put.Header.Revision
 			})

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // The leader makes the backups in a directory that all members see, and the others know
@@ -28,7 +28,7 @@ func TestBackup_sharedAndOwn(t *testing.T) {
 			newest := map[string]int{}
 			for _, m := range c.Members {
 				debug := conclavepb.NewDebugClient(connect(m.ClientURL).ActiveConnection())
-				testwait.Until(t, m.Name+" knows a backup", func() bool {
+				testkit.Until(t, m.Name+" knows a backup", func() bool {
 					r, err := debug.Raft(within(t), &conclavepb.RaftReportRequest{})
 					if err != nil || r.Backup.GetAgeSeconds() < 0 || filepath.IsAbs(r.Backup.GetNewest()) {
 						return false

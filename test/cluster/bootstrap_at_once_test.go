@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var starts = flag.Int("starts", 1, "how often TestForming_atOnce starts a cluster of each size")
@@ -32,7 +32,7 @@ func TestForming_atOnce(t *testing.T) {
 				g.launch()
 				g.serve()
 				for _, m := range g.members {
-					testwait.NoError(t, serveTimeout, m.name+" to know the directories of all", func() error { return m.knowsDirectories(size) })
+					testkit.UntilNoError(t, serveTimeout, m.name+" to know the directories of all", func() error { return m.knowsDirectories(size) })
 				}
 				for _, m := range g.members {
 					for _, line := range m.warnings() {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // With --initial-cluster-state auto one command line forms a cluster and joins one. Two

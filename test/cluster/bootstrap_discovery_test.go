@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // Any running cluster is a registry of etcd's v3 discovery protocol.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 const ownDomain = "conclave.test"
@@ -35,7 +35,7 @@ func resolverFor(t *testing.T, server string) *dnssrv.Resolver {
 // have addresses.
 func awaitPublished(t *testing.T, r *dnssrv.Resolver, service string, count int) {
 	t.Helper()
-	testwait.Until(t, service+" to have other records", func() bool {
+	testkit.Until(t, service+" to have other records", func() bool {
 		found, err := r.LookupSRV(within(t), service, ownDomain)
 		return err == nil && len(found) == count && !slices.ContainsFunc(found, func(s dnssrv.SRV) bool {
 			_, err := r.LookupHost(within(t), s.Target)

@@ -10,17 +10,17 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // incarnationOf waits until the cluster of a member has an incarnation ID, and returns it.
 func incarnationOf(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) (id string) {
 	t.Helper()
 	upgrade := conclavepb.NewUpgradeClient(through(t, c, m).ActiveConnection())
-	testwait.Until(t, "an incarnation ID", func() bool {
+	testkit.Until(t, "an incarnation ID", func() bool {
 		status, _ := upgrade.Status(within(t), &conclavepb.UpgradeStatusRequest{})
 		id = status.GetIncarnation()
 		return len(id) == 32
@@ -250,7 +250,7 @@ func TestFounding_predecessorIsRefused(t *testing.T) {
 	}
 	launchAll(c.Members[:2]...)
 	later.Launch()
-	testwait.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
+	testkit.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
 	putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
 }
 
@@ -259,7 +259,7 @@ func TestRecover_emptyHostsAreNoVoters(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	survivor := c.Members[0]
-	testwait.Until(t, "the survivor's record of the others", func() bool {
+	testkit.Until(t, "the survivor's record of the others", func() bool {
 		claims, _ := os.ReadFile(filepath.Join(survivor.Dir, "member", "claims.json"))
 		return strings.Count(string(claims), ":") == 3
 	})

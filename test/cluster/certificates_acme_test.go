@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // stepCA is a real step-ca that gives certificates for 20 seconds.
@@ -100,7 +100,7 @@ func TestACME_stepCA(t *testing.T) {
 				}
 				return nil
 			}
-			testwait.NoError(t, time.Minute, "a new certificate", renewed)
+			testkit.UntilNoError(t, time.Minute, "a new certificate", renewed)
 			checkTrusted(t, m)
 
 			// The certificate that is there serves a member that starts without step-ca.
@@ -113,7 +113,7 @@ func TestACME_stepCA(t *testing.T) {
 				t.Error("the certificate from before is not shown")
 			}
 			s.launch(t)
-			testwait.NoError(t, 2*time.Minute, "a new certificate", renewed)
+			testkit.UntilNoError(t, 2*time.Minute, "a new certificate", renewed)
 			checkTrusted(t, m)
 		})
 	}

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -123,7 +123,7 @@ func TestTrust_companyRoot(t *testing.T) {
 	config := &tls.Config{RootCAs: trusts, Certificates: []tls.Certificate{pair}}
 	reaches := func(m *testcluster.Member) {
 		t.Helper()
-		testwait.Until(t, m.Name+" serves a client that trusts only the root", func() bool { return serves(m.ClientURL, config) })
+		testkit.Until(t, m.Name+" serves a client that trusts only the root", func() bool { return serves(m.ClientURL, config) })
 	}
 	for _, m := range c.Members {
 		reaches(m)

@@ -25,7 +25,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // The life of the certificates of a cluster, by hand: with etcd and cfssl, and with conclave. docs/ca.md
@@ -249,7 +249,7 @@ func (o *operator) healthy() {
 	}
 	for host := range o.running {
 		client := o.dial(o.admin, "admin", host)
-		testwait.NoError(o.t, serveTimeout, host+" to serve", func() error {
+		testkit.UntilNoError(o.t, serveTimeout, host+" to serve", func() error {
 			ctx, cancel := context.WithTimeout(o.t.Context(), 3*time.Second)
 			defer cancel()
 			_, err := client.Get(ctx, "nothing")
@@ -346,9 +346,9 @@ func (l *certifiedLoad) reload() {
 // await waits until requests are served, or refused, one after the other.
 func (l *certifiedLoad) await(served bool) {
 	l.o.t.Helper()
-	testwait.NoError(l.o.t, serveTimeout, fmt.Sprintf("%s to be served: %t", l.name, served), func() error {
+	testkit.UntilNoError(l.o.t, serveTimeout, fmt.Sprintf("%s to be served: %t", l.name, served), func() error {
 		requests, failed := l.requests.Load(), l.failed.Load()
-		testwait.NoError(l.o.t, serveTimeout, l.name+" to ask", func() error {
+		testkit.UntilNoError(l.o.t, serveTimeout, l.name+" to ask", func() error {
 			if l.requests.Load() < requests+4 {
 				return errors.New("it has not")
 			}

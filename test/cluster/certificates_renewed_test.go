@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // etcdctl copies keys to a cluster with a certificate that ends every few seconds and is
@@ -42,7 +42,7 @@ func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testwait.NoError(t, serveTimeout, "all keys to be copied", func() error {
+	testkit.UntilNoError(t, serveTimeout, "all keys to be copied", func() error {
 		resp, err := client.Get(t.Context(), "to/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err == nil && resp.Count != int64(keys) {
 			err = fmt.Errorf("%d of %d", resp.Count, keys)

@@ -13,9 +13,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // openConnection is a connection that is open, with one answer read from it.
@@ -129,7 +129,7 @@ func TestRevoked_memberComesBack(t *testing.T) {
 	authority := conclavepb.NewPKIClient(admin.ActiveConnection())
 	for i, m := range c.Members[1:] {
 		id, away := m.Daemon.ID(), i == 1
-		testwait.Until(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
+		testkit.Until(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
 			list, err := authority.List(within(t), &conclavepb.ListRequest{})
 			if err != nil {
 				t.Fatal(err)

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -44,7 +44,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 	}
 	ca := conclavepb.NewPKIClient(admin.ActiveConnection())
 	keys := vault.Keychain{}
-	testwait.Until(t, "the host has a key that opens those of the CAs", func() (ok bool) {
+	testkit.Until(t, "the host has a key that opens those of the CAs", func() (ok bool) {
 		if host, err := vault.LoadHostKey(gone.HostKeyFile()); err == nil {
 			keys.Host = host
 			_, err = pki.ClientAuthority(gone.Dir, keys)
@@ -89,7 +89,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 	for _, m := range remaining {
 		for name, config := range stolen {
 			for port, u := range map[string]string{"client": m.ClientURL, "peer": m.PeerURL} {
-				testwait.Until(t, fmt.Sprintf("%s is refused on the %s port of %s", name, port, m.Name), func() bool {
+				testkit.Until(t, fmt.Sprintf("%s is refused on the %s port of %s", name, port, m.Name), func() bool {
 					return !serves(u, config)
 				})
 			}
@@ -111,11 +111,11 @@ func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
 		return err != nil && strings.Contains(err.Error(), want)
 	}
 	down.Stop()
-	testwait.Until(t, "a refusal with one of three members down", func() bool { return evict(false, "would lose the quorum") })
+	testkit.Until(t, "a refusal with one of three members down", func() bool { return evict(false, "would lose the quorum") })
 	if !evict(true, down.Name) {
 		t.Fatal("a confirmed eviction was not refused with the name of the stopped member")
 	}
-	testwait.Until(t, "the removal of the stopped member", func() bool {
+	testkit.Until(t, "the removal of the stopped member", func() bool {
 		_, err := admin.MemberRemove(within(t), downID)
 		return err == nil
 	})
@@ -141,7 +141,7 @@ func TestRecover_takesTheCAsFromTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "a recovery key", func() bool {
+	testkit.Until(t, "a recovery key", func() bool {
 		_, err := ca.SetRecoveryKey(within(t), &conclavepb.SetRecoveryKeyRequest{Recipient: key.Recipient()})
 		return err == nil
 	})

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // databaseTimeout is for PostgreSQL to start, copy or take over on a busy machine.
@@ -110,7 +110,7 @@ func (b *patroniBed) loseMember() {
 func (b *patroniBed) loseQuorum() {
 	b.members[1].proc.kill()
 	b.members[2].proc.kill()
-	testwait.NoError(b.group.t, databaseTimeout, "the primary to step down", func() error {
+	testkit.UntilNoError(b.group.t, databaseTimeout, "the primary to step down", func() error {
 		for _, n := range b.nodes {
 			state, err := n.sql("select pg_is_in_recovery()")
 			if err != nil {

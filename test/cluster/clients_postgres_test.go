@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // postgresBin is where Debian's postgresql-15 has its programs.
@@ -147,7 +147,7 @@ func (n *database) endServer() {
 		return
 	}
 	_ = syscall.Kill(pid, syscall.SIGQUIT) // its processes end without ado
-	testwait.NoError(n.of.t, stopGrace, n.name+" to end", func() error {
+	testkit.UntilNoError(n.of.t, stopGrace, n.name+" to end", func() error {
 		if syscall.Kill(pid, 0) == nil {
 			return fmt.Errorf("process %d runs", pid)
 		}
@@ -179,7 +179,7 @@ func (n *database) sql(statement string) (string, error) {
 func (d *databases) primary(within time.Duration, what string) *database {
 	d.t.Helper()
 	var found *database
-	testwait.NoError(d.t, within, what, func() error {
+	testkit.UntilNoError(d.t, within, what, func() error {
 		var err error
 		for _, n := range d.nodes {
 			if !n.proc.running() {
@@ -205,7 +205,7 @@ func (d *databases) follows(primary *database) *database {
 	if other == primary {
 		other = d.nodes[1]
 	}
-	testwait.NoError(d.t, databaseTimeout, other.name+" to follow", func() error {
+	testkit.UntilNoError(d.t, databaseTimeout, other.name+" to follow", func() error {
 		if err := other.is("replica"); err != nil {
 			return err
 		}

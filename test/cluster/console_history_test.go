@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // The history that one member returns includes the requests that another one served.
@@ -24,7 +24,7 @@ func TestConsole_historyCoversAllMembers(t *testing.T) {
 			t.Fatalf("%s: %d %s", path, code, out)
 		}
 	}
-	testwait.NoError(t, time.Minute, "a read and a write in the history", func() error {
+	testkit.UntilNoError(t, time.Minute, "a read and a write in the history", func() error {
 		_, out := post(t, root, c.Members[0].ClientURL, "/v3/conclave/overview/show", "", `{"history":true}`)
 		var o conclavepb.OverviewResponse
 		if err := protojson.Unmarshal([]byte(out), &o); err != nil {

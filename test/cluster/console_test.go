@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // People can log in with name and password at a separate port, although the client port
@@ -68,7 +68,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 	if len(o.Members) != 3 {
 		t.Fatalf("members: %+v", o.Members)
 	}
-	testwait.NoError(t, time.Minute, "the figures of all members", func() error {
+	testkit.UntilNoError(t, time.Minute, "the figures of all members", func() error {
 		for _, m := range show().Members {
 			if m.Error != "" || m.Figures.Version == "" || m.Figures.Ends == "" {
 				return fmt.Errorf("%+v", m)

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/released"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 // An operator types what the pages of docs/ say, in their order, on three hosts and a fourth: a released cluster is

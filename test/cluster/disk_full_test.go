@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // fullDisk is the size of the test's small disk: room for some segments of the log
@@ -60,7 +60,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	if _, err := client.Delete(ctx, acked[0]); err != nil {
 		t.Errorf("a delete on a full disk: %v", err)
 	}
-	testwait.NoError(t, 20*time.Second, "an alarm that etcd's tools show", func() error {
+	testkit.UntilNoError(t, 20*time.Second, "an alarm that etcd's tools show", func() error {
 		resp, err := client.AlarmList(ctx)
 		if err == nil && (len(resp.Alarms) != 1 || resp.Alarms[0].Alarm != etcdserverpb.AlarmType_NOSPACE) {
 			err = fmt.Errorf("alarms: %v", resp.Alarms)
@@ -71,7 +71,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		t.Errorf("%s does not say which disk is full, and how full", small.name)
 	}
 	g.disk(small, "space", "off")
-	testwait.NoError(t, serveTimeout, "writes on a disk with room again", func() error {
+	testkit.UntilNoError(t, serveTimeout, "writes on a disk with room again", func() error {
 		return put(t, client, "after", "x")
 	})
 	sameOnDisk(t, g.group)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // The leader's disk does not answer any more. Another member leads, writes go
@@ -30,7 +30,7 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 		if leader := g.otherLeader(stuck); leader == nil {
 			t.Error("nobody else leads")
 		}
-		testwait.NoError(t, serveTimeout, stuck.name+" to say that it is not alive", func() error { return notAlive(stuck) })
+		testkit.UntilNoError(t, serveTimeout, stuck.name+" to say that it is not alive", func() error { return notAlive(stuck) })
 		if !stuck.proc.running() {
 			t.Errorf("%s said so only when it ended", stuck.name)
 		}
@@ -85,7 +85,7 @@ func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 // otherLeader waits until a member that is not this one says that it leads.
 func (g *diskGroup) otherLeader(than *member) (leader *member) {
 	g.t.Helper()
-	testwait.NoError(g.t, outageLimit, "another leader", func() error {
+	testkit.UntilNoError(g.t, outageLimit, "another leader", func() error {
 		for i, m := range g.members {
 			if m == than {
 				continue

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -77,7 +77,7 @@ func behind(t *testing.T, g *diskGroup) *laggard {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testwait.NoError(t, 2*time.Minute, "the logs to be truncated", func() error {
+	testkit.UntilNoError(t, 2*time.Minute, "the logs to be truncated", func() error {
 		for _, m := range g.members {
 			if first := firstIndex(m); m != b.m && first <= status.RaftIndex+truncationMargin {
 				return fmt.Errorf("%s has entries from %d, and %s stopped by %d", m.name, first, b.m.name, status.RaftIndex)
@@ -171,7 +171,7 @@ func (b *laggard) put(t *testing.T, key string) {
 // without having come so far.
 func (b *laggard) awaitStop(t *testing.T, disk *faultdisk.Disk) (stopped bool) {
 	t.Helper()
-	testwait.NoError(t, serveTimeout, b.m.name+" to come to a stop", func() error {
+	testkit.UntilNoError(t, serveTimeout, b.m.name+" to come to a stop", func() error {
 		var err error
 		if stopped, err = disk.Stopped(); err != nil || stopped {
 			return err

@@ -13,7 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // leaveFree fills the disk of dir until only that many pages are free, and returns the file that does it.
@@ -46,7 +46,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 	start := func(pages int64) (ready bool) {
 		defer os.Remove(leaveFree(t, dir, pages))
 		p := m.launch("--audit-log", filepath.Join(dir, "audit.log"))
-		testwait.NoError(t, serveTimeout, "the member to be ready or exit", func() error {
+		testkit.UntilNoError(t, serveTimeout, "the member to be ready or exit", func() error {
 			if ready = strings.Contains(p.said(), "ready to serve client requests"); !ready && p.running() {
 				return errors.New("it is still starting")
 			}
@@ -84,7 +84,7 @@ func awaitSettledDisk(t *testing.T, m *member) {
 	t.Helper()
 	converts(m)
 	dir := fmt.Sprintf("/proc/%d/fd", m.proc.cmd.Process.Pid)
-	testwait.NoError(t, serveTimeout, m.name+" to close its deleted files", func() error {
+	testkit.UntilNoError(t, serveTimeout, m.name+" to close its deleted files", func() error {
 		fds, err := os.ReadDir(dir)
 		for _, fd := range fds {
 			path, _ := os.Readlink(filepath.Join(dir, fd.Name())) // it may be closed by now

@@ -15,7 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )
 
@@ -109,7 +109,7 @@ func (g *diskGroup) disk(m *member, command string, args ...any) {
 // awaitLeader waits until a running member says that it leads.
 func (g *diskGroup) awaitLeader() (leader *member) {
 	g.t.Helper()
-	testwait.NoError(g.t, serveTimeout, "a leader", func() error {
+	testkit.UntilNoError(g.t, serveTimeout, "a leader", func() error {
 		if leader = g.leader(g.clients); leader == nil {
 			return errors.New("nobody leads")
 		}

@@ -40,7 +40,7 @@
 // # Harnesses
 //
 // The harness files have the shared helpers. Tests without a build tag run members in the test
-// process, with internal/testcluster, and need only Go. Tests with the tag interop run processes
+// process, with internal/testkit/testcluster, and need only Go. Tests with the tag interop run processes
 // of conclave and of other projects; `make interop` runs them. A test that is written for a
 // `system` runs on either, and on etcd, which shows that it expects the right behavior.
 //

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // The doctor names the cause of faults of a cluster that has run.

@@ -19,7 +19,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
@@ -181,7 +181,7 @@ func (s *stages) defragment(m *member) {
 		_, _ = client.Defragment(ctx, m.clientURL()) // it does not get to an answer
 	}()
 	s.t.Cleanup(func() { cancel(); <-ended })
-	testwait.NoError(s.t, serveTimeout, "a defragmentation to begin", func() error {
+	testkit.UntilNoError(s.t, serveTimeout, "a defragmentation to begin", func() error {
 		select {
 		case <-ended:
 			return nil

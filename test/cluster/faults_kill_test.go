@@ -16,7 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
@@ -61,7 +61,7 @@ func killLeaders(t *testing.T, g *group, l *load, clients []*clientv3.Client) {
 	var outages []time.Duration
 	for range *kills {
 		var leader *member
-		testwait.NoError(t, serveTimeout, "a leader", func() error {
+		testkit.UntilNoError(t, serveTimeout, "a leader", func() error {
 			if leader = g.leader(clients); leader == nil {
 				return context.DeadlineExceeded
 			}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // wire is a cluster on a lan, with what its clients need.
@@ -62,7 +62,7 @@ func (w *wire) ctl(h *host, args ...string) (string, error) {
 func (w *wire) leader() *host {
 	w.t.Helper()
 	var leader *host
-	testwait.NoError(w.t, serveTimeout, "a leader", func() error {
+	testkit.UntilNoError(w.t, serveTimeout, "a leader", func() error {
 		for _, h := range w.hosts {
 			if out, err := w.ctl(h, "endpoint", "status"); err == nil && strings.Contains(out, ", true, false, ") {
 				leader = h
@@ -128,7 +128,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			c.cut(leader, others[0], others[1])
 			cut := time.Now()
 			writer, value := others[1], "after "+c.name
-			testwait.NoError(t, outageLimit, "a write beside the cut link", func() error {
+			testkit.UntilNoError(t, outageLimit, "a write beside the cut link", func() error {
 				_, err := w.ctl(writer, "put", "x", value)
 				return err
 			})
@@ -148,7 +148,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			w.heal()
 			healed := time.Now()
 			for _, h := range w.hosts {
-				testwait.NoError(t, serveTimeout, h.name+" to serve again", func() error {
+				testkit.UntilNoError(t, serveTimeout, h.name+" to serve again", func() error {
 					out, err := w.ctl(h, "get", "x", "--print-value-only")
 					if err == nil && out != value+"\n" {
 						t.Errorf("%s reads %q, and %q was acknowledged", h.name, out, value)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // ownRoutes are those of conclave itself that change nothing when they get an empty

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // conclave is the binary under test.
@@ -105,7 +105,7 @@ func loopback() string {
 // freePort reserves a port for a process that listens on any loopback address.
 func freePort(t *testing.T, _ string) string {
 	t.Helper()
-	return testports.Reserve(t, 1)[0]
+	return testkit.Ports(t, 1)[0]
 }
 
 // writeFile writes a file only its owner may read.

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var fleetTests = flag.Bool("fleet", false, "run the tests that replace whole hosts with the default timeouts (minutes)")
@@ -222,7 +222,7 @@ func (f *fleet) status(h *host) (*pb.StatusResponse, *clientv3.MemberListRespons
 // awaitStatus is status for a host that must respond.
 func (f *fleet) awaitStatus(h *host) (status *pb.StatusResponse, list *clientv3.MemberListResponse) {
 	f.t.Helper()
-	testwait.NoError(f.t, fleetTimeout, "the status of "+h.name, func() (err error) {
+	testkit.UntilNoError(f.t, fleetTimeout, "the status of "+h.name, func() (err error) {
 		status, list, err = f.status(h)
 		return err
 	})
@@ -233,7 +233,7 @@ func (f *fleet) awaitStatus(h *host) (status *pb.StatusResponse, list *clientv3.
 // addresses in the member list, and each completes a linearizable read. It returns their member IDs.
 func (f *fleet) awaitVoters(hosts ...*host) (ids []uint64) {
 	f.t.Helper()
-	testwait.NoError(f.t, fleetTimeout, "the voters", func() error {
+	testkit.UntilNoError(f.t, fleetTimeout, "the voters", func() error {
 		ids = nil
 		for _, h := range slices.Backward(hosts) { // the newest is the last to be ready
 			status, list, err := f.status(h)
@@ -344,7 +344,7 @@ func (w *fleetWriters) report(step string, took time.Duration) {
 	w.f.t.Helper()
 	var slowest [2]time.Duration
 	now := time.Now()
-	testwait.NoError(w.f.t, fleetTimeout, "the writers", func() error {
+	testkit.UntilNoError(w.f.t, fleetTimeout, "the writers", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.last[0].Before(now) || w.last[1].Before(now) {

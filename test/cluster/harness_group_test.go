@@ -17,7 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // serveTimeout bounds how long a member may take from its start, or the start
@@ -170,7 +170,7 @@ func (g *group) serve() {
 func (m *member) serves() {
 	m.g.t.Helper()
 	client := m.dial()
-	testwait.NoError(m.g.t, serveTimeout, m.name+" to serve", func() error {
+	testkit.UntilNoError(m.g.t, serveTimeout, m.name+" to serve", func() error {
 		if !m.proc.running() {
 			m.g.t.Fatalf("%s has ended: %s\n%s", m.name, m.proc.cmd.ProcessState, tail(m.proc.said(), 5))
 		}
@@ -189,7 +189,7 @@ func (g *group) certificate() string {
 		return g.admin
 	}
 	dir := filepath.Join(g.dir, "admin")
-	testwait.NoError(g.t, serveTimeout, "a client certificate", func() error {
+	testkit.UntilNoError(g.t, serveTimeout, "a client certificate", func() error {
 		failure := errors.New("no member was started")
 		for _, m := range g.members {
 			if m.proc == nil {

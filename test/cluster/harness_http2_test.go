@@ -169,7 +169,7 @@ func allStacks() []byte {
 // busyGoroutines counts all goroutines but the gRPC server's idle workers, which start on demand and stay.
 func busyGoroutines() int {
 	stacks := allStacks()
-	return 1 + bytes.Count(stacks, []byte("\n\ngoroutine ")) - bytes.Count(stacks, []byte("grpcloop.(*Server).nextCall("))
+	return 1 + bytes.Count(stacks, []byte("\n\ngoroutine ")) - bytes.Count(stacks, []byte("grpcserver.(*Server).nextCall("))
 }
 
 // goroutinesBack waits until there are no more busy goroutines than before.

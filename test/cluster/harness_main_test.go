@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // atOnce is how many tests run at the same time for each processor: clusters wait more than

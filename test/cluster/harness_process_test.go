@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -80,7 +80,7 @@ func (p *process) exit(within time.Duration) int {
 // says waits until the process has printed all of the parts.
 func (p *process) says(within time.Duration, parts ...string) {
 	p.t.Helper()
-	testwait.NoError(p.t, within, p.name+" to log", func() error {
+	testkit.UntilNoError(p.t, within, p.name+" to log", func() error {
 		text := p.said()
 		for _, part := range parts {
 			if !strings.Contains(text, part) {

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
 	"go.etcd.io/etcd/client/v3/ordering"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // The recipes of etcd's client are built from the same requests. Other programs use them.
@@ -138,7 +138,7 @@ func recipeElection(k *kube) {
 	lead("first, again")
 	elected := make(chan error, 1)
 	go func() { elected <- all[1].Campaign(k.ctx, "second") }()
-	testwait.NoError(k.t, kubeLimit, "a second candidate", func() error {
+	testkit.UntilNoError(k.t, kubeLimit, "a second candidate", func() error {
 		resp, err := k.KV.Get(k.ctx, k.key("office"), clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err == nil && resp.Count != 2 {
 			err = fmt.Errorf("%d candidates", resp.Count)
@@ -178,7 +178,7 @@ func recipeEndpoints(k *kube) {
 	if want := []string{fmt.Sprintf("%d %s", endpoints.Add, name(2)), fmt.Sprintf("%d %s", endpoints.Delete, name(1))}; !slices.Equal(got, want) {
 		k.t.Errorf("the watch saw %v, want %v", got, want)
 	}
-	testwait.NoError(k.t, kubeLimit, "the list", func() error { // of any member's own state
+	testkit.UntilNoError(k.t, kubeLimit, "the list", func() error { // of any member's own state
 		list, err := m.List(k.ctx)
 		if err == nil && (len(list) != 1 || list[name(2)].Addr != "10.0.0.2:80") {
 			err = fmt.Errorf("%v", list)

@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/kubernetes"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A reflector lists, watches, and lists again when the watch has ended, as
@@ -74,7 +74,7 @@ func (r *reflector) stop(k *kube) (lists int) {
 	k.t.Helper()
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
 	k.ok(err)
-	testwait.NoError(k.t, kubeLimit, "the reflector to have everything", func() error {
+	testkit.UntilNoError(k.t, kubeLimit, "the reflector to have everything", func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.cache == nil {

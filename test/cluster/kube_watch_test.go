@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/kubernetes"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // kubeWatch: what happened after a list is seen, each with what was there before
@@ -333,7 +333,7 @@ func kubeNoLeader(k *kube) {
 			k.sys.begin(i)
 		}
 	}
-	testwait.NoError(k.t, kubeLimit, "a write", func() error {
+	testkit.UntilNoError(k.t, kubeLimit, "a write", func() error {
 		_, err := c.Put(k.ctx, k.key("a"), "v")
 		return err
 	})
@@ -345,7 +345,7 @@ func kubeNoLeader(k *kube) {
 // awaitLeader waits until a member leads.
 func awaitLeader(k *kube) (leader int) {
 	k.t.Helper()
-	testwait.NoError(k.t, kubeLimit, "a leader", func() error {
+	testkit.UntilNoError(k.t, kubeLimit, "a leader", func() error {
 		if leader = k.sys.leader(); leader < 0 {
 			return errors.New("nobody leads")
 		}
@@ -375,7 +375,7 @@ func memberDies(k *kube, victim int) {
 	r := startReflector(k)
 	acked := map[string]int64{}
 	write := func(n int) {
-		testwait.NoError(k.t, kubeLimit, "a write", func() error {
+		testkit.UntilNoError(k.t, kubeLimit, "a write", func() error {
 			key := k.key(n)
 			resp, err := k.Kubernetes.OptimisticPut(k.ctx, key, []byte("v"), acked[key], kubernetes.PutOptions{GetOnFailure: true})
 			switch {
@@ -402,7 +402,7 @@ func memberDies(k *kube, victim int) {
 		write(n % 10)
 	}
 	k.sys.begin(victim)
-	testwait.NoError(k.t, kubeLimit, "the member's return", func() error {
+	testkit.UntilNoError(k.t, kubeLimit, "the member's return", func() error {
 		cfg := k.sys.config(victim)
 		_, err := k.Status(k.ctx, cfg.Endpoints[0])
 		return err

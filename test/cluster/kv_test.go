@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // A write through one member can be read through every other one.

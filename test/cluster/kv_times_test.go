@@ -8,10 +8,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
-	"github.com/conclave-kv/conclave/internal/timeline"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // All members report the same times, whether they led, followed, or caught up after a restart.
@@ -23,7 +23,7 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 	}
 	leader := c.Members[c.AwaitLeader()]
 	other := c.Members[(leader.Index+1)%3]
-	testwait.Until(t, "times are recorded", func() bool {
+	testkit.Until(t, "times are recorded", func() bool {
 		r, err := lookup(other, &conclavepb.LookupRequest{})
 		return err == nil && r.GetEarliestTime() != 0
 	})
@@ -39,7 +39,7 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 	write()
 	leader.Stop()
 	c.AwaitLeader()
-	testwait.Until(t, "the next second", func() bool { return time.Now().Unix() > to[0] })
+	testkit.Until(t, "the next second", func() bool { return time.Now().Unix() > to[0] })
 	write()
 	leader.Launch()
 	leader.AwaitReady()

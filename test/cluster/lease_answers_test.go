@@ -18,7 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A leaseTalk is a conversation about leases, as text. Ids that the server chose
@@ -133,7 +133,7 @@ func (l *leaseTalk) play() []string {
 	all := l.count()
 	short := l.grant(0, 2)
 	l.put("e", short)
-	testwait.NoError(l.t, time.Minute, "leases to end", func() error {
+	testkit.UntilNoError(l.t, time.Minute, "leases to end", func() error {
 		if n := l.count(); n > all-6 {
 			return fmt.Errorf("%d leases of %d", n, all)
 		}
@@ -186,7 +186,7 @@ func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 		l.grant(9, 1000)
 		l.revoke(7)
 		l.renew(7)
-		testwait.NoError(t, serveTimeout, "a lease to be over", func() error {
+		testkit.UntilNoError(t, serveTimeout, "a lease to be over", func() error {
 			r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: 8})
 			if err == nil && r.TTL > 0 {
 				err = fmt.Errorf("it has %d s", r.TTL)
@@ -195,7 +195,7 @@ func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 		})
 		l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
 		set(pb.AlarmRequest_DEACTIVATE)
-		testwait.NoError(t, serveTimeout, "the lease to end", func() error {
+		testkit.UntilNoError(t, serveTimeout, "the lease to end", func() error {
 			if n := l.count(); n > 1 {
 				return fmt.Errorf("%d leases", n)
 			}
@@ -237,7 +237,7 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 		g.members[2].proc.kill()
 		// Until it knows that it has no leader, its answers may be of any kind.
 		client := g.members[0].dial()
-		testwait.NoError(t, serveTimeout, "the member to be without leader", func() error {
+		testkit.UntilNoError(t, serveTimeout, "the member to be without leader", func() error {
 			st, err := client.Status(l.ctx, g.members[0].clientURL())
 			if err == nil && st.Leader != 0 {
 				err = errors.New("it has one")

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 const (
@@ -206,7 +206,7 @@ func (b *leaseBed) leaderless() time.Duration {
 // they did; the others must be there.
 func (b *leaseBed) verdict(witness *member) {
 	b.t.Helper()
-	testwait.NoError(b.t, time.Minute, "leases that nobody renews to end", func() error {
+	testkit.UntilNoError(b.t, time.Minute, "leases that nobody renews to end", func() error {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		n := 0
@@ -268,7 +268,7 @@ func (g *group) leaderAndOthers() (leader *member, others []*member) {
 	for _, m := range g.members {
 		clients = append(clients, m.dial())
 	}
-	testwait.NoError(g.t, serveTimeout, "a leader", func() error {
+	testkit.UntilNoError(g.t, serveTimeout, "a leader", func() error {
 		if leader = g.leader(clients); leader == nil {
 			return errors.New("nobody leads")
 		}

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // heavyBatches of 4096 keys are enough for what costs a time per key to be felt.
@@ -89,5 +89,5 @@ func TestCluster_heavyRequests(t *testing.T) {
 		t.Errorf("the longest put took %v", worst)
 	}
 	l.end()
-	testwait.Until(t, "members to be equal", func() bool { equal, _ := c.Equal(); return equal })
+	testkit.Until(t, "members to be equal", func() bool { equal, _ := c.Equal(); return equal })
 }

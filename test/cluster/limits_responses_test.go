@@ -19,9 +19,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/conclave-kv/conclave/internal/lockpb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/lockpb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // stalling is a connection from which nothing is read beyond the first bytes.
@@ -83,7 +83,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	}
 	percent := debug.SetGCPercent(-1) // gRPC gives it back, not the collector
 	readAll()
-	testwait.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
 	// An election's own reads do not count, since they are not sent.
 	if _, err := cli.Put(within(t), "office/1", strings.Repeat("x", longValue)); err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	if _, err := lockpb.NewElectionClient(cli.ActiveConnection()).Leader(within(t), &lockpb.LeaderRequest{Name: []byte("office")}); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "what an election read to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "what an election read to be forgotten", func() bool { return counted() == 0 })
 	debug.SetGCPercent(percent)
 
 	u, err := url.Parse(m.ClientURL)
@@ -118,13 +118,13 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 			}
 		})
 	}
-	testwait.Until(t, "two answers to be counted", func() bool { n := counted(); return n >= 2*longValue*longKeys && n < 2.1*longValue*longKeys })
+	testkit.Until(t, "two answers to be counted", func() bool { n := counted(); return n >= 2*longValue*longKeys && n < 2.1*longValue*longKeys })
 	readAll()
 	if err := conn.Close(); err != nil {
 		t.Fatal(err)
 	}
 	calls.Wait()
-	testwait.Until(t, "answers whose client has gone to be forgotten", func() bool {
+	testkit.Until(t, "answers whose client has gone to be forgotten", func() bool {
 		runtime.GC() // gRPC does not give them back; the collector does
 		return counted() == 0
 	})
@@ -156,11 +156,11 @@ func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 	if err != nil || len(text) < longValue*longKeys {
 		t.Fatalf("%d bytes of JSON: %v", len(text), err)
 	}
-	testwait.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
 	stalled := all()
 	if n := counted(); n < longValue*longKeys {
 		t.Errorf("%v bytes are counted of an answer that nobody reads", n)
 	}
 	stalled.Body.Close()
-	testwait.Until(t, "an answer whose client has gone to be forgotten", func() bool { return counted() == 0 })
+	testkit.Until(t, "an answer whose client has gone to be forgotten", func() bool { return counted() == 0 })
 }

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 func limitOf(user string) *conclavepb.LimitSubject {
@@ -46,7 +46,7 @@ func putAtOnce(t *testing.T, c *clientv3.Client) (refused error) {
 // beyond has a user send puts until one is refused by a limit. It returns the error.
 func beyond(t *testing.T, c *clientv3.Client) (refused error) {
 	t.Helper()
-	testwait.Until(t, "a put beyond the limit to be refused", func() bool {
+	testkit.Until(t, "a put beyond the limit to be refused", func() bool {
 		refused = putAtOnce(t, c)
 		return refused != nil
 	})
@@ -68,7 +68,7 @@ func TestLimits_onACluster(t *testing.T) {
 		}
 	}
 	shares := conclavepb.NewSharesClient(root.ActiveConnection())
-	testwait.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
+	testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
 		_, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
 		if err != nil && !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
 			t.Fatal(err)
@@ -109,8 +109,8 @@ func TestLimits_onACluster(t *testing.T) {
 		}
 		return r.GetLimits()[0]
 	}
-	testwait.Until(t, "the member to have the changed limit", func() bool { return reporting() != nil })
-	testwait.Until(t, "a limit that only reports to count", func() bool {
+	testkit.Until(t, "the member to have the changed limit", func() bool { return reporting() != nil })
+	testkit.Until(t, "a limit that only reports to count", func() bool {
 		if err := putAtOnce(t, ci); err != nil {
 			t.Fatalf("a limit that only reports refused: %v", err)
 		}
@@ -178,7 +178,7 @@ func TestRestore_keepsLimits(t *testing.T) {
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	cl := client(t, c.Endpoints()...)
 	limit := &conclavepb.Limit{Subject: limitOf("ci"), Reads: 7}
-	testwait.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
+	testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
 		_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(within(t), limit)
 		return err == nil
 	})

@@ -19,7 +19,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // limitTests has a test for each row of the table in docs/limits.md. Each runs a member under a memory
@@ -218,7 +218,7 @@ func limitOfAllResponses(c *capped) {
 				calls.Go(func() { load.send(ctx) })
 			}
 		}
-		testwait.NoError(c.t, time.Minute, "responses to use up their memory", func() error {
+		testkit.UntilNoError(c.t, time.Minute, "responses to use up their memory", func() error {
 			if n := c.metric("conclave_answers_bytes"); n < 128*mebibyte {
 				return fmt.Errorf("%v bytes", n)
 			}
@@ -340,7 +340,7 @@ func limitOfSnapshots(c *capped) {
 		defer cancel()
 		download := func() error { return p.prepare(snapshotRoute, &pb.SnapshotRequest{})(ctx)(&pb.SnapshotResponse{}) }
 		for range 4 {
-			testwait.NoError(c.t, time.Minute, "a download to start", download) // earlier ones may still be closing
+			testkit.UntilNoError(c.t, time.Minute, "a download to start", download) // earlier ones may still be closing
 		}
 		if err := download(); err == nil || !strings.Contains(err.Error(), "too many snapshots") {
 			c.t.Errorf("the fifth download, JSON %t: %v", p.json, err)

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/lockpb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/lockpb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // A client that waits for a lock through a follower keeps its place while a new leader is
@@ -53,7 +53,7 @@ func TestLocks_leaderChange(t *testing.T) {
 		resp, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("l"), Lease: second})
 		got <- answer{resp, err}
 	}()
-	testwait.Until(t, "two in the queue", func() bool { return countOf(ctx, cl, "l/") == 2 })
+	testkit.Until(t, "two in the queue", func() bool { return countOf(ctx, cl, "l/") == 2 })
 
 	c.Members[lead].Stop()
 	if _, err := locks.Unlock(within(t), &lockpb.UnlockRequest{Key: first.Key}); err != nil {
@@ -79,7 +79,7 @@ func countOf(ctx context.Context, cl *clientv3.Client, prefix string) int64 {
 // leaderOf is the index of the member that leads.
 func leaderOf(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client) (lead int) {
 	t.Helper()
-	testwait.Until(t, "a leader", func() bool {
+	testkit.Until(t, "a leader", func() bool {
 		for i, m := range c.Members {
 			status, err := clients[i].Status(within(t), m.ClientURL)
 			if err == nil && status.Leader == status.Header.MemberId {
@@ -152,7 +152,7 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 	for _, id := range []int64{0, int64(lease.ID)} {
 		go func() { results <- second(locks.Lock(asAlice, &lockpb.LockRequest{Name: []byte("a"), Lease: id})) }()
 	}
-	testwait.Until(t, "two waiters", func() bool { return queued() == 3 })
+	testkit.Until(t, "two waiters", func() bool { return queued() == 3 })
 	if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
 		t.Fatal(err)
 	}

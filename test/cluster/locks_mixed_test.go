@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
-	"github.com/conclave-kv/conclave/internal/lockpb"
+	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 )
 
 // lockRounds is how often each contender takes the lock.

@@ -20,8 +20,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/lockpb"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/lockpb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A talk is a conversation with one server about locks and elections, as text
@@ -168,7 +168,7 @@ func (k *talk) laterCampaign(ctx context.Context, name string, lease int64, valu
 // await waits until so many keys have a prefix.
 func (k *talk) await(prefix string, keys int64) {
 	k.t.Helper()
-	testwait.NoError(k.t, serveTimeout, fmt.Sprintf("%d keys below %q", keys, prefix), func() error {
+	testkit.UntilNoError(k.t, serveTimeout, fmt.Sprintf("%d keys below %q", keys, prefix), func() error {
 		resp, err := k.client.Get(k.ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err == nil && resp.Count != keys {
 			err = fmt.Errorf("%d keys", resp.Count)
@@ -372,7 +372,7 @@ func playElections(k *talk) {
 
 func (k *talk) awaitValue(key, value string) {
 	k.t.Helper()
-	testwait.NoError(k.t, serveTimeout, "the value "+value, func() error {
+	testkit.UntilNoError(k.t, serveTimeout, "the value "+value, func() error {
 		resp, err := k.client.Get(k.ctx, key)
 		if err == nil && (len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != value) {
 			err = fmt.Errorf("%v", resp.Kvs)

@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var autopilotByDNS = []string{"--discovery-dns", fleetName, "--autopilot"}
@@ -112,7 +112,7 @@ func TestFleetRoot_everyHostReplaced(t *testing.T) {
 	f.resize("3")
 	w.report("the cluster shrinks from 5 to 3", time.Since(began))
 	var list *clientv3.MemberListResponse
-	testwait.NoError(t, fleetTimeout, "a removed host to return as a learner", func() error {
+	testkit.UntilNoError(t, fleetTimeout, "a removed host to return as a learner", func() error {
 		if _, list = f.awaitStatus(f.listed[0]); len(list.Members) != 4 { // the lowest name stays
 			return fmt.Errorf("the members are %v", list.Members)
 		}
@@ -125,7 +125,7 @@ func TestFleetRoot_everyHostReplaced(t *testing.T) {
 			f.unlist(h)
 		}
 	}
-	testwait.NoError(t, fleetTimeout, "the removal of the standby", func() error {
+	testkit.UntilNoError(t, fleetTimeout, "the removal of the standby", func() error {
 		if _, list := f.awaitStatus(f.listed[0]); len(list.Members) != 3 {
 			return fmt.Errorf("the members are %v", list.Members)
 		}

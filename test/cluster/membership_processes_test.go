@@ -15,7 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // pauseLimit is how long writes may pause while members come and go: less than
@@ -90,7 +90,7 @@ func (s *steady) look(what string) {
 func (m *member) retried(args ...string) string {
 	m.g.t.Helper()
 	var out string
-	testwait.NoError(m.g.t, 30*time.Second, strings.Join(args, " "), func() error {
+	testkit.UntilNoError(m.g.t, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
 		out, err = m.ctl(realTool(m.g.t, "etcdctl"), args...)
 		if err != nil && !strings.Contains(out, "etcdserver: unhealthy cluster") && !strings.Contains(out, "in sync with leader") {
@@ -145,7 +145,7 @@ func (m *member) id(through *member) string {
 // as a voter everywhere.
 func (g *group) votes(t *testing.T) {
 	t.Helper()
-	testwait.NoError(t, serveTimeout, "all names everywhere", func() error {
+	testkit.UntilNoError(t, serveTimeout, "all names everywhere", func() error {
 		for _, m := range g.members {
 			out, err := m.ctl(realTool(t, "etcdctl"), "member", "list")
 			if n := strings.Count(out, ", started, "); err != nil || n != len(g.members) || strings.Contains(out, ", true") {
@@ -170,7 +170,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 		s.look("one more, " + m.name)
 	}
 	learner := first.add(t, true)
-	testwait.NoError(t, serveTimeout, "the learner to read by itself", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the learner to read by itself", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		_, err := learner.dial().Get(ctx, "k/", clientv3.WithSerializable(), clientv3.WithCountOnly())
@@ -187,7 +187,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	// own hand; then the last one that came.
 	etcdctl := realTool(t, "etcdctl")
 	gone := g.members[2]
-	testwait.NoError(t, serveTimeout, "leadership to move", func() error {
+	testkit.UntilNoError(t, serveTimeout, "leadership to move", func() error {
 		args := []string{"--endpoints", first.clientURL() + "," + gone.clientURL() + "," + g.members[1].clientURL() + "," + learner.clientURL() + "," + g.members[4].clientURL()}
 		out, err := first.ctl(etcdctl, append(args, "move-leader", gone.id(first))...)
 		if err == nil && !strings.Contains(out, "Leadership transferred from ") {
@@ -285,7 +285,7 @@ func (p *parade) run(t *testing.T, d drill) string {
 		}
 	}
 	var out string
-	testwait.NoError(t, 30*time.Second, strings.Join(args, " "), func() error {
+	testkit.UntilNoError(t, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
 		out, err = p.members[0].ctl(realTool(t, "etcdctl"), args...)
 		if err != nil && d.retry && strings.Contains(out, "unhealthy cluster") {
@@ -422,7 +422,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	// dead one is removed.
 	for _, p := range both {
 		p.members[2].proc.stop()
-		testwait.NoError(t, 10*time.Second, "the stop to be noticed", func() error {
+		testkit.UntilNoError(t, 10*time.Second, "the stop to be noticed", func() error {
 			out, err := p.members[0].ctl(realTool(t, "etcdctl"), "member", "remove", p.ids["m2"])
 			if err == nil || !strings.Contains(out, "unhealthy cluster") {
 				return fmt.Errorf("removal of the second: %s", out)

@@ -16,9 +16,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 func readmit(ctx context.Context, cl *clientv3.Client, name string) (*conclavepb.ReadmitResponse, error) {
@@ -82,7 +82,7 @@ func TestReadmit_lostDisk(t *testing.T) {
 			if list, err := cl.MemberList(within(t)); err != nil || len(list.Members) != 3 {
 				t.Errorf("%v, %v", list, err)
 			}
-			testwait.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+			testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
 		})
 	}
 }
@@ -138,7 +138,7 @@ func TestReadmit_foundPeers(t *testing.T) {
 			if err != nil || len(list.Members) != 3 || lost.Daemon.ID() == old {
 				t.Errorf("%x is %x, and the members are %v, %v", old, lost.Daemon.ID(), list, err)
 			}
-			testwait.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+			testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
 		})
 	}
 }
@@ -146,7 +146,7 @@ func TestReadmit_foundPeers(t *testing.T) {
 // awaitVotes waits until so many members have a vote: an added one serves before.
 func awaitVotes(t *testing.T, cl *clientv3.Client, want int) {
 	t.Helper()
-	testwait.Until(t, fmt.Sprint(want, " members to have a vote"), func() bool {
+	testkit.Until(t, fmt.Sprint(want, " members to have a vote"), func() bool {
 		r, err := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -176,7 +176,7 @@ func TestReadmit_allInTurn(t *testing.T) {
 				lost.AwaitReady()
 				awaitVotes(t, cl, 3)
 			}
-			testwait.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+			testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
 		})
 	}
 }
@@ -216,7 +216,7 @@ func TestReadmit_interrupted(t *testing.T) {
 		t.Helper()
 		var r *conclavepb.ReadmitResponse
 		var err error
-		testwait.Until(t, "the others to notice that m3 is gone", func() bool {
+		testkit.Until(t, "the others to notice that m3 is gone", func() bool {
 			r, err = readmit(within(t), cl, "m3")
 			return err == nil || !strings.Contains(err.Error(), "the member runs")
 		})

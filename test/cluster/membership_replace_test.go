@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // replaceDeadSoon sets the shortest --replace-dead-after that is allowed: ten election timeouts.
@@ -31,7 +31,7 @@ func TestReplaceDead_flag(t *testing.T) {
 	standby.Launch()
 	standby.AwaitReady()
 	dead.Stop()
-	testwait.Until(t, "the learner to have a vote", func() bool {
+	testkit.Until(t, "the learner to have a vote", func() bool {
 		list, err := cl.MemberList(within(t))
 		if err != nil {
 			t.Fatal(err)

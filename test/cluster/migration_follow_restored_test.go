@@ -10,7 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // etcd has no incarnation ID. follow and make-mirror notice its restore by the data, also when the
@@ -43,7 +43,7 @@ func TestFollow_restoredEtcd(t *testing.T) {
 		return err
 	}
 	for g := range copiers {
-		testwait.NoError(t, time.Minute, "the copy", func() error { return kept(g) })
+		testkit.UntilNoError(t, time.Minute, "the copy", func() error { return kept(g) })
 		converts(g.members...)
 	}
 	etcd.proc.kill()
@@ -85,7 +85,7 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	}
 	mirror := launch(t, "mirror", source.dir, append(asRoot, "make-mirror", endpointsOf(mirrored))...)
 	copyOf := mirrored.members[0].dial()
-	testwait.NoError(t, time.Minute, "the copy", func() error {
+	testkit.UntilNoError(t, time.Minute, "the copy", func() error {
 		got, err := copyOf.Get(limited(t), "p")
 		if err == nil && got.Count == 0 {
 			err = fmt.Errorf("no key at revision %d", got.Header.Revision)

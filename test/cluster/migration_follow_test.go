@@ -17,7 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
@@ -74,14 +74,14 @@ func (m *move) level() {
 	there := m.source.dial(m.source.members...)
 	clients := []*clientv3.Client{m.new.members[0].dial(), m.new.members[1].dial(), m.new.members[2].dial()}
 	var want int64
-	testwait.NoError(m.t, time.Minute, "the source's revision", func() error {
+	testkit.UntilNoError(m.t, time.Minute, "the source's revision", func() error {
 		got, err := there.Get(limited(m.t), "x")
 		if err == nil {
 			want = got.Header.Revision
 		}
 		return err
 	})
-	testwait.NoError(m.t, 2*time.Minute, "the new cluster to have it", func() error {
+	testkit.UntilNoError(m.t, 2*time.Minute, "the new cluster to have it", func() error {
 		for i, c := range clients {
 			got, err := c.Get(limited(m.t), "x", clientv3.WithSerializable())
 			if err != nil {
@@ -118,7 +118,7 @@ func (l *followLoad) endShortLeases(t *testing.T) {
 	l.granting.Lock()
 	l.noShortLeases = true
 	l.granting.Unlock()
-	testwait.NoError(t, time.Minute, "the short leases to expire", func() error {
+	testkit.UntilNoError(t, time.Minute, "the short leases to expire", func() error {
 		all, err := l.client.Leases(limited(t))
 		if err != nil {
 			return err
@@ -335,7 +335,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the switch
 	broken.kill()
 	var out string
-	testwait.NoError(t, time.Minute, "the cut-over", func() (err error) { // a gap may have to be closed first
+	testkit.UntilNoError(t, time.Minute, "the cut-over", func() (err error) { // a gap may have to be closed first
 		out, err = output(m.new.dir, "", m.argv("--cut-over", "--force")...)
 		return err
 	})

@@ -18,7 +18,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A relayed is a new cluster whose clients write to an etcd.
@@ -48,7 +48,7 @@ func (r *relayed) follow() {
 	r.process.says(time.Minute, "Caught up with the source")
 	for _, m := range r.here.members {
 		client := m.dial()
-		testwait.NoError(r.t, time.Minute, m.name+" to take writes", func() error {
+		testkit.UntilNoError(r.t, time.Minute, m.name+" to take writes", func() error {
 			ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Second)
 			defer cancel()
 			_, err := client.Delete(ctx, "a/nothing")
@@ -292,7 +292,7 @@ func (w *onceWriters) count() int {
 func (w *onceWriters) more(t *testing.T, n int) {
 	t.Helper()
 	from := w.count()
-	testwait.NoError(t, time.Minute, "writes", func() error {
+	testkit.UntilNoError(t, time.Minute, "writes", func() error {
 		if got := w.count() - from; got < n {
 			return fmt.Errorf("%d of %d", got, n)
 		}

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // A member of etcd goes on alone where the learner beside it has never started.
@@ -19,7 +19,7 @@ func TestTakeOver_beforeTheLearnerStarts(t *testing.T) {
 	for from, to := range map[string]string{
 		"etcd.db.gz": "snap/db", "etcd.wal.gz": "wal/0000000000000000-0000000000000000.wal",
 	} {
-		packed, err := os.Open(filepath.Join("..", "..", "internal", "datadir", "testdata", from))
+		packed, err := os.Open(filepath.Join("..", "..", "internal", "host", "datadir", "testdata", from))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // failedSends is how many messages to peers a member could not send.
@@ -84,7 +84,7 @@ func TestLogs_peerOff(t *testing.T) {
 	if _, err := client.Compact(within(t), 2); err != nil {
 		t.Fatal(err)
 	}
-	testwait.Until(t, "50 failed attempts to reach the peer", func() bool { return failures() >= failed+50 })
+	testkit.Until(t, "50 failed attempts to reach the peer", func() bool { return failures() >= failed+50 })
 	text, named := log.String()[began:], false
 	type message struct {
 		Level, Message string
@@ -110,7 +110,7 @@ func TestLogs_peerOff(t *testing.T) {
 	began = len(log.String())
 	off.Launch()
 	off.AwaitReady()
-	testwait.Until(t, "a line that the peer is back", func() bool {
+	testkit.Until(t, "a line that the peer is back", func() bool {
 		return strings.Contains(log.String()[began:], "established connection with peer")
 	})
 	c.Stop()

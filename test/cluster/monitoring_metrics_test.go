@@ -16,7 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // etcdsNames are metrics of etcd that dashboards and alerts rely on, of what
@@ -132,7 +132,7 @@ func (g *group) used(t *testing.T) map[string]series {
 		clients = append(clients, m.dial())
 	}
 	var leader *member
-	testwait.NoError(t, serveTimeout, "a leader", func() error {
+	testkit.UntilNoError(t, serveTimeout, "a leader", func() error {
 		if leader = g.leader(clients); leader == nil {
 			return fmt.Errorf("none")
 		}
@@ -150,7 +150,7 @@ func (g *group) used(t *testing.T) map[string]series {
 		t.Error("a voter was promoted")
 	}
 	var all map[string]series
-	testwait.NoError(t, serveTimeout, "all metrics of the leader", func() error {
+	testkit.UntilNoError(t, serveTimeout, "all metrics of the leader", func() error {
 		all = scrape(t, leader.clientURL()+"/health", leader.clientURL()+"/metrics")
 		for _, name := range etcdsNames {
 			if _, there := all[name]; !there {

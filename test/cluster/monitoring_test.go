@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // monitoring is the directory of the files that users give Prometheus and Grafana.
@@ -65,7 +65,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 		for _, target := range panel.Targets {
 			queries++
 			query := strings.NewReplacer("$job", "conclave", "$__rate_interval", "10s").Replace(target.Expr)
-			testwait.NoError(t, time.Minute, panel.Title+": "+query, func() error {
+			testkit.UntilNoError(t, time.Minute, panel.Title+": "+query, func() error {
 				if _, err := client.Put(ctx, "k", "v"); err != nil {
 					return err
 				}

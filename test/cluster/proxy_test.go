@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // proxied starts a proxy, by the name by which etcd's users know it, in front of a
@@ -69,7 +69,7 @@ func TestProxy_members(t *testing.T) {
 			away.proc.kill()
 			for i := range 6 { // two in three members are there
 				key := fmt.Sprint("without one/", i)
-				testwait.NoError(t, time.Minute, name+" to write without a member", func() error {
+				testkit.UntilNoError(t, time.Minute, name+" to write without a member", func() error {
 					ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 					defer cancel()
 					_, err := client.Put(ctx, key, "x")

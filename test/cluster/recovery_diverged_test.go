@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // advised returns the command in text that begins with prefix, with its placeholders filled in.
@@ -31,7 +31,7 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	keeper, behind, rolledBack := g.members[0], g.members[1], g.members[2]
 	run := func(m *member, args ...string) (out string) {
 		t.Helper()
-		testwait.NoError(t, serveTimeout, strings.Join(args, " "), func() (err error) {
+		testkit.UntilNoError(t, serveTimeout, strings.Join(args, " "), func() (err error) {
 			out, err = m.ctl(conclave, args...)
 			return err
 		})
@@ -59,7 +59,7 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	run(behind, "put", "later", "value")
 	client := behind.dial()
 	for range 30 { // with the shorter log, the keeper cannot win an election
-		testwait.NoError(t, serveTimeout, "a write", func() error {
+		testkit.UntilNoError(t, serveTimeout, "a write", func() error {
 			_, err := client.Put(t.Context(), "later", "value")
 			return err
 		})

@@ -19,8 +19,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 var recoveries = flag.Int("recoveries", 2, "rounds of the test that destroys two disks of three")
@@ -350,7 +350,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		return r.TTL
 	}
 	kept, renewed := grant("a/kept"), grant("a/renewed")
-	testwait.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
+	testkit.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
 	if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(within(t), renewed); err != nil {
 		t.Fatal(err)
 	}

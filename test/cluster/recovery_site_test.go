@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -38,7 +38,7 @@ func newSite(t *testing.T, n int) *site {
 	key, err := vault.LoadRecoveryKey(s.path("recovery.key"))
 	s.check(err)
 	for _, m := range s.members {
-		testwait.NoError(t, serveTimeout, m.name+" to store the recovery key", func() error {
+		testkit.UntilNoError(t, serveTimeout, m.name+" to store the recovery key", func() error {
 			_, err := pki.ClientAuthority(m.data, vault.Keychain{Recovery: key})
 			return err
 		})
@@ -118,7 +118,7 @@ func (s *site) as(user string, m *member, args ...string) (string, error) {
 // retry runs a client command at the first member until it succeeds.
 func (s *site) retry(user string, args ...string) (out string) {
 	s.t.Helper()
-	testwait.NoError(s.t, serveTimeout, strings.Join(args, " "), func() (err error) {
+	testkit.UntilNoError(s.t, serveTimeout, strings.Join(args, " "), func() (err error) {
 		out, err = s.as(user, s.members[0], args...)
 		return err
 	})
@@ -129,7 +129,7 @@ func (s *site) retry(user string, args ...string) (out string) {
 func (s *site) issue(user string, key ...string) {
 	s.t.Helper()
 	s.check(os.RemoveAll(s.path(user)))
-	testwait.NoError(s.t, serveTimeout, "a certificate for "+user, func() error {
+	testkit.UntilNoError(s.t, serveTimeout, "a certificate for "+user, func() error {
 		_, err := s.try(append([]string{"cert", "issue", "--profile", "client", "--cn", user, "--out", user, "--data-dir", s.members[0].data}, key...)...)
 		return err
 	})
@@ -139,7 +139,7 @@ func (s *site) issue(user string, key ...string) {
 func (s *site) awaitHostKeys() {
 	s.t.Helper()
 	for _, m := range s.members {
-		testwait.NoError(s.t, serveTimeout, "the host key of "+m.name, func() error {
+		testkit.UntilNoError(s.t, serveTimeout, "the host key of "+m.name, func() error {
 			key, err := vault.LoadHostKey(hostKeyOf(m))
 			if err == nil {
 				_, err = pki.ClientAuthority(m.data, vault.Keychain{Host: key})
@@ -153,7 +153,7 @@ func (s *site) awaitHostKeys() {
 func (s *site) works(user string) {
 	s.t.Helper()
 	for _, m := range s.members {
-		testwait.NoError(s.t, serveTimeout, m.name+" to serve "+user, func() error {
+		testkit.UntilNoError(s.t, serveTimeout, m.name+" to serve "+user, func() error {
 			if !m.proc.running() {
 				s.t.Fatalf("%s has exited:\n%s", m.name, tail(m.proc.said(), 5))
 			}
@@ -187,7 +187,7 @@ func (s *site) rotateSecret() string {
 	secret, err := vault.LoadSecret(s.path("new.secret"))
 	s.check(err)
 	for _, m := range s.members {
-		testwait.NoError(s.t, serveTimeout, m.name+" to know the new secret", func() error {
+		testkit.UntilNoError(s.t, serveTimeout, m.name+" to know the new secret", func() error {
 			_, err := pki.OpenClientAuthority(m.data, secret)
 			return err
 		})
@@ -203,7 +203,7 @@ func (s *site) evictLast() {
 	last.proc.kill()
 	s.members = s.members[:len(s.members)-1]
 	for _, m := range s.members {
-		testwait.NoError(s.t, serveTimeout, m.name+" to record the eviction", func() error { return fileHas(hostKeyOf(m), "#distrusted ") })
+		testkit.UntilNoError(s.t, serveTimeout, m.name+" to record the eviction", func() error { return fileHas(hostKeyOf(m), "#distrusted ") })
 	}
 }
 
@@ -258,7 +258,7 @@ func (s *site) refusesToStart(flags []string, parts ...string) {
 // check and has the text.
 func (s *site) diagnoses(flags []string, state, check, text string) {
 	s.t.Helper()
-	testwait.NoError(s.t, serveTimeout, "the doctor to say "+text, func() error {
+	testkit.UntilNoError(s.t, serveTimeout, "the doctor to say "+text, func() error {
 		out, err := s.try(append([]string{"doctor"}, s.serverFlags(s.members[0], flags...)...)...)
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); len(f) > 1 && f[0] == state && f[1] == check && strings.Contains(line, text) && (state == "ok" || err != nil) {

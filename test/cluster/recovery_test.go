@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // recoveryCases has a test for each row of the table in docs/recovery.md, with the sizes of the
@@ -134,7 +134,7 @@ func (s *site) encryptedBackup(keyFile string) {
 	public := regexp.MustCompile(`age1\w+`).FindString(s.run("snapshot", "keygen", "--out", keyFile))
 	s.members[0].proc.stop()
 	s.boot(s.members[0], "--backup-to", s.path("backups"), "--backup-encrypt-to", public)
-	testwait.NoError(s.t, serveTimeout, "a backup for "+keyFile, func() error {
+	testkit.UntilNoError(s.t, serveTimeout, "a backup for "+keyFile, func() error {
 		_, err := s.try("snapshot", "status", "backups", "--decrypt-key-file", keyFile)
 		return err
 	})
@@ -198,7 +198,7 @@ func lostAllDisks(s *site) {
 	old := []string{"--cluster-secret-file", secretOf(m)}
 	s.encryptedBackup("backup.key")
 	s.rotateSecret()
-	testwait.NoError(s.t, serveTimeout, "a record of the rotation", func() error { return fileHas(hostKeyOf(m), "#replaced-key ") })
+	testkit.UntilNoError(s.t, serveTimeout, "a record of the rotation", func() error { return fileHas(hostKeyOf(m), "#replaced-key ") })
 	s.loseDisks(m)
 	s.diagnoses(old, "failed", "service", "docs/recovery.md")
 	contains(s.t, "restore", s.restore("backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
@@ -261,7 +261,7 @@ func lostAllDisksWithCRL(s *site) {
 	s.retry("root", "cert", "revoke", "--user", "bob")
 	writeFile(s.t, s.path("good.crl"), s.retry("root", "cert", "crl"))
 	s.retry("root", "cert", "ca", "rotate")
-	testwait.NoError(s.t, serveTimeout, "a list of the new CA", func() error {
+	testkit.UntilNoError(s.t, serveTimeout, "a list of the new CA", func() error {
 		lists := s.retry("root", "cert", "crl")
 		writeFile(s.t, s.path("rotated.crl"), lists)
 		if n := strings.Count(lists, "BEGIN"); n != 4 {

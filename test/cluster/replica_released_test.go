@@ -6,7 +6,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/released"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 // A replica needs nothing new from the leader.

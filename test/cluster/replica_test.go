@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 func serveAsLearner(_ int, cfg *daemon.Config) { cfg.ServeAsLearner = true }
@@ -289,10 +289,10 @@ func TestReplica_partitionedWithLeader(t *testing.T) {
 		c.Cut(other.Index, m.Index)
 	}
 	readsFail(t, replica, "k") // begins before the leader steps down
-	testwait.NoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(within(t), "k", "unseen")) })
+	testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(within(t), "k", "unseen")) })
 	readsFail(t, replica, "k")
 	c.Heal()
-	testwait.NoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(within(t), "k")) })
+	testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(within(t), "k")) })
 	readsLatest(t, majority, replica, "k")
 }
 

@@ -14,8 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // metricSum adds up the series of a metric that a member shows.
@@ -119,7 +119,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	with, worstWith := l.during(func() {
 		away.Launch()
 		away.AwaitReady()
-		testwait.Until(t, "the install", func() bool { return metricSum(t, away, "etcd_network_snapshot_receive_success") >= 1 })
+		testkit.Until(t, "the install", func() bool { return metricSum(t, away, "etcd_network_snapshot_receive_success") >= 1 })
 	})
 	after, worstAfter := l.during(func() { time.Sleep(3 * time.Second) })
 	t.Logf("puts a second: %.0f before, %.0f during the install, %.0f after it with one member more; longest %v, %v, %v",
@@ -128,7 +128,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 		t.Errorf("the install takes the writes from %.0f to %.0f a second", after, with)
 	}
 	l.end()
-	testwait.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+	testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
 	sent := 0.0
 	for _, m := range c.Members {
 		sent += metricSum(t, m, "etcd_network_snapshot_send_success")

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // copied is another process's member: the same identity, from a copy of the data
@@ -76,7 +76,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			}
 			refusal(t, p, "--data-dir", twin.data, "two processes run under one member id", original.peerURL(), "to make it a separate cluster")
 
-			testwait.Until(t, "the rejection on all members", func() bool {
+			testkit.Until(t, "the rejection on all members", func() bool {
 				return !slices.ContainsFunc(g.members, func(m *member) bool { return !strings.Contains(m.proc.said(), "rejected a process") })
 			})
 			original.proc.kill()
@@ -89,7 +89,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			g.members[0].launch()
 			g.members[1].launch()
 			g.members[1].serves()
-			testwait.NoError(t, time.Minute, "accept-copy", func() error {
+			testkit.UntilNoError(t, time.Minute, "accept-copy", func() error {
 				_, err := g.members[0].ctl(conclave, "member", "accept-copy", original.name)
 				return err
 			})

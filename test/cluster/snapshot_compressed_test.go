@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -25,7 +25,7 @@ func TestSnapshot_compressedValues(t *testing.T) {
 	from.members[2].launch()
 	from.serve()
 	packs := from.members[0]
-	testwait.NoError(t, serveTimeout, "the feature level for compressed values", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the feature level for compressed values", func() error {
 		out, err := packs.ctl(conclave, "upgrade", "status")
 		if err == nil && !strings.Contains(out, fmt.Sprint("Feature level ", fsm.NewestLevel)) {
 			err = errors.New(out)

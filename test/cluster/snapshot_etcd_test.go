@@ -16,7 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // kind is a program and its tools.
@@ -87,7 +87,7 @@ func (g *group) stop() {
 func (m *member) storesVersion() {
 	m.g.t.Helper()
 	client := m.dial()
-	testwait.NoError(m.g.t, serveTimeout, m.name+" to store the version of its data", func() error {
+	testkit.UntilNoError(m.g.t, serveTimeout, m.name+" to store the version of its data", func() error {
 		status, err := client.Status(m.g.t.Context(), client.Endpoints()[0])
 		if err == nil && status.StorageVersion != "3.7.0" {
 			err = fmt.Errorf("it says %q", status.StorageVersion)

@@ -17,9 +17,9 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // inDNS publishes members as m1.conclave.test and so on, and returns the server's
@@ -255,7 +255,7 @@ func TestRestore_otherMembersNamed(t *testing.T) {
 	}
 	first, second := c.Members[0], c.Members[1]
 	first.Launch()
-	testwait.Until(t, "the first member to tell of the others", func() bool {
+	testkit.Until(t, "the first member to tell of the others", func() bool {
 		resp, err := http.Get(first.PeerURL + "/members")
 		if err != nil {
 			return false
@@ -322,7 +322,7 @@ func TestRestore_oneMemberWithoutURLs(t *testing.T) {
 	m.Launch()
 	m.AwaitReady()
 	cl := clientTLS(t, c, c.ClientTLS("alice"))
-	testwait.Until(t, "the new peer URL", func() bool {
+	testkit.Until(t, "the new peer URL", func() bool {
 		list, err := cl.MemberList(within(t))
 		if err != nil {
 			t.Fatal(err)

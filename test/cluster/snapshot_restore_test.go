@@ -17,7 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // save writes a snapshot of a member, in the form of `conclave snapshot save`.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // A member reports how long ago somebody last saved a snapshot of it.
@@ -38,7 +38,7 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = snapshot.Close()
-	testwait.Until(t, "the snapshot to count", func() bool {
+	testkit.Until(t, "the snapshot to count", func() bool {
 		_, latest := saved()
 		return !latest.Before(before)
 	})

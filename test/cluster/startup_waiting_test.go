@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // says waits until all texts were logged.
@@ -17,7 +17,7 @@ func says(t *testing.T, log *lockedBuffer, texts ...string) {
 		}
 	})
 	for _, text := range texts {
-		testwait.Until(t, "a line about "+text, func() bool { return strings.Contains(log.String(), text) })
+		testkit.Until(t, "a line about "+text, func() bool { return strings.Contains(log.String(), text) })
 	}
 }
 

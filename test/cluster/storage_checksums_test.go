@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // Members that replay their logs have checksums again, although a voter is down.
@@ -18,7 +18,7 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 	t.Parallel()
 	log := newRebuildLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Log: log})
-	testwait.Until(t, "checksums", func() bool { return log.count("added checksums") == 3 })
+	testkit.Until(t, "checksums", func() bool { return log.count("added checksums") == 3 })
 	if _, err := client(t, c.Members[0].ClientURL).Put(within(t), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 	cli, id := client(t, m.ClientURL), removed.Daemon.ID()
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 	removed.Stop()
-	testwait.NoError(t, time.Minute, "the removal", func() error {
+	testkit.UntilNoError(t, time.Minute, "the removal", func() error {
 		_, err := cli.MemberRemove(within(t), id)
 		if raw, _ := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json")); !strings.Contains(string(raw), "former_members") {
 			return errors.Join(err, errors.New("it is not recorded"))
@@ -78,9 +78,9 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Launch()
-	testwait.Until(t, "the repair stage", func() bool { return log.count("not serving clients until it is repaired") > 0 })
+	testkit.Until(t, "the repair stage", func() bool { return log.count("not serving clients until it is repaired") > 0 })
 	told := func() int { return log.count(`"log-of":"`+removed.Name, "removed from the cluster") }
 	removed.Launch()
-	testwait.Until(t, "the refusal", func() bool { return told() > 0 })
+	testkit.Until(t, "the refusal", func() bool { return told() > 0 })
 	_ = removed.End() // it may have stopped already
 }

@@ -19,7 +19,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -97,7 +97,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	if _, err := client.Compact(ctx, last); err != nil {
 		t.Fatal(err)
 	}
-	testwait.NoError(t, serveTimeout, "the alarm", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the alarm", func() error {
 		resp, err := client.AlarmList(ctx)
 		if err != nil {
 			return err
@@ -108,7 +108,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		return nil
 	})
 	own := bad.dial()
-	testwait.NoError(t, serveTimeout, "the damaged member to refuse", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the damaged member to refuse", func() error {
 		_, err := own.Get(ctx, "k01")
 		if _, err2 := own.Put(ctx, "k", "v"); !errors.Is(err, rpctypes.ErrCorrupt) || !errors.Is(err2, rpctypes.ErrCorrupt) {
 			return fmt.Errorf("get: %w, put: %w", err, err2)
@@ -120,11 +120,11 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		t.Errorf("put to the others: %v", err)
 	}
 
-	testwait.NoError(t, serveTimeout, "the removal", func() error { // not before the connections are five seconds old
+	testkit.UntilNoError(t, serveTimeout, "the removal", func() error { // not before the connections are five seconds old
 		_, err := client.MemberRemove(ctx, id)
 		return err
 	})
-	testwait.NoError(t, serveTimeout, "the end of the alarm", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the end of the alarm", func() error {
 		resp, err := client.AlarmList(ctx)
 		if err == nil && len(resp.Alarms) > 0 {
 			err = fmt.Errorf("alarms %v", resp.Alarms)

@@ -16,7 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // wasted has a cluster write and compact until most of its state files is free.
@@ -38,7 +38,7 @@ func wasted(t *testing.T, g *group) {
 	}
 	for _, m := range g.members {
 		own := m.dial()
-		testwait.NoError(t, 20*time.Second, m.name+" to free its pages", func() error {
+		testkit.UntilNoError(t, 20*time.Second, m.name+" to free its pages", func() error {
 			if _, err := client.Put(ctx, "small", "x"); err != nil {
 				return err
 			}

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // Every small file of a data directory is restored after a flipped bit. Package durable tests all
@@ -25,7 +25,7 @@ func TestDamage_smallFiles(t *testing.T) {
 			t.Parallel()
 			m := testcluster.Start(t, 1, o).Members[0]
 			// The member records this shortly after it is ready. If it did so after the repair, the file would differ.
-			testwait.NoError(t, time.Minute, "the incarnation ID in the identity", func() error {
+			testkit.UntilNoError(t, time.Minute, "the incarnation ID in the identity", func() error {
 				text, err := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json"))
 				if err == nil && !bytes.Contains(text, []byte(`"incarnation"`)) {
 					err = errors.New("not recorded")

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // flipInLog flips a bit in the first occurrence of a text in the files of a member's log.
@@ -87,7 +87,7 @@ func TestLogRepair_whileRunning(t *testing.T) {
 		{"in memory", "from its intact entries and from memory"}, {"before the restart", "truncated the log"}, {"CurrentTerm", "log-meta"},
 	} {
 		flipInLog(t, m, damage.text)
-		testwait.Until(t, "the repair of "+damage.text, func() bool { return log.count("repaired damaged data", damage.repair) == 1 })
+		testkit.Until(t, "the repair of "+damage.text, func() bool { return log.count("repaired damaged data", damage.repair) == 1 })
 		put("after " + damage.repair)
 	}
 	if n := log.count("stopping this member for a repair"); n > 0 {

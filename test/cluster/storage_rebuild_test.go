@@ -25,9 +25,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // rebuildLog keeps the log of a cluster.
@@ -76,10 +76,10 @@ func shortLog(_ int, cfg *daemon.Config) { cfg.SnapshotCount, cfg.SnapshotCatchU
 // writeUntilTruncated writes until no member's log begins with the first entry.
 func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *rebuildLog, put func(key string) error) {
 	t.Helper()
-	testwait.Until(t, "checksums", func() bool { return log.count("added checksums to the database") >= len(c.Members) })
+	testkit.Until(t, "checksums", func() bool { return log.count("added checksums to the database") >= len(c.Members) })
 	i := 0
 	for _, m := range c.Members {
-		testwait.Until(t, m.Name+" to truncate its log", func() bool {
+		testkit.Until(t, m.Name+" to truncate its log", func() bool {
 			if i++; put(fmt.Sprint("filler", i%20)) != nil {
 				return false
 			}
@@ -102,7 +102,7 @@ func httpStatus(ctx context.Context, url string) (int, string) {
 
 func awaitEqualHistory(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
-	testwait.Until(t, "equal histories", func() bool { equal, _ := c.Equal(); return equal })
+	testkit.Until(t, "equal histories", func() bool { equal, _ := c.Equal(); return equal })
 }
 
 // A member whose database is unusable takes another member's, and keeps its ID.
@@ -122,7 +122,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 	cli := secureClient(t, c, "root")
 	truncations := func() int { return log.count(`"log-of":"`+m.Name, "truncated the log") }
 	before := truncations()
-	testwait.Until(t, "the log to leave the copy behind", func() bool {
+	testkit.Until(t, "the log to leave the copy behind", func() bool {
 		_, err := cli.Put(within(t), "k", "v")
 		return err == nil && truncations() >= before+2 // the first may end where the copy does
 	})
@@ -159,7 +159,7 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Launch()
-	testwait.Until(t, "/readyz to give the reason", func() bool {
+	testkit.Until(t, "/readyz to give the reason", func() bool {
 		code, body := httpStatus(within(t), m.ClientURL+"/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "repairing damaged data")
 	})
@@ -233,7 +233,7 @@ func awaitIdleFiles(t *testing.T, c *testcluster.Cluster, cli *clientv3.Client) 
 		t.Fatal(err)
 	}
 	for _, m := range c.Members {
-		testwait.NoError(t, time.Minute, m.Name+" to commit", func() error {
+		testkit.UntilNoError(t, time.Minute, m.Name+" to commit", func() error {
 			file, err := os.ReadFile(databaseOf(m))
 			if err == nil && !bytes.Contains(file, []byte(marker)) {
 				return errors.New("its database lacks the last write")
@@ -287,7 +287,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 			writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(within(t), key, "v"); return err })
 			awaitIdleFiles(t, c, all)
 			first := -1
-			testwait.Until(t, "a leader", func() bool { first = c.Leader(); return first >= 0 })
+			testkit.Until(t, "a leader", func() bool { first = c.Leader(); return first >= 0 })
 			for i := tt.damaged - 1; i >= 0; i-- { // the leader last, so that it cannot repair the value before
 				flipInPlace(t, c.Members[(first+i)%tt.members], value)
 			}
@@ -301,7 +301,7 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 			for _, m := range c.Members {
 				cli := client(t, m.ClientURL)
 				var got *clientv3.GetResponse
-				testwait.NoError(t, time.Minute, m.Name+" to serve again", func() (err error) {
+				testkit.UntilNoError(t, time.Minute, m.Name+" to serve again", func() (err error) {
 					ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 					defer cancel()
 					got, err = cli.Get(ctx, "result")

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // A member has lost its log, and its database cannot prove that. It needs its vote repaired too.
@@ -43,13 +43,13 @@ func TestRebuild_removedAndDiverged(t *testing.T) {
 	m, removed := c.Members[leader], c.Members[(leader+1)%3]
 	id, cli := removed.Daemon.ID(), client(t, m.ClientURL)
 	removed.Stop()
-	testwait.Until(t, "the removal", func() bool { _, err := cli.MemberRemove(within(t), id); return err == nil })
+	testkit.Until(t, "the removal", func() bool { _, err := cli.MemberRemove(within(t), id); return err == nil })
 	c.Stop()
 	flipInLog(t, m, "CurrentTerm")
 	m.Launch()
-	testwait.Until(t, "the repair stage", func() bool { return log.count("found damaged data") > 0 })
+	testkit.Until(t, "the repair stage", func() bool { return log.count("found damaged data") > 0 })
 	removed.Launch()
-	testwait.Until(t, "the removed member to be refused", func() bool { return log.count(`"log-of":"`+removed.Name, "was removed from the cluster") > 0 })
+	testkit.Until(t, "the removed member to be refused", func() bool { return log.count(`"log-of":"`+removed.Name, "was removed from the cluster") > 0 })
 
 	c.Stop()
 	dir := datadir.At(m.Dir, "")

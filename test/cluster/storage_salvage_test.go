@@ -9,8 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // All members have lost different records, and no log has them any more.
@@ -18,7 +18,7 @@ func TestSalvage_allMembersDamaged(t *testing.T) {
 	t.Parallel()
 	log := newRebuildLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Configure: shortLog, Log: log})
-	testwait.Until(t, "checksums", func() bool { return log.count("added checksums to the database") == 3 })
+	testkit.Until(t, "checksums", func() bool { return log.count("added checksums to the database") == 3 })
 	cli := client(t, c.Members[0].ClientURL)
 	const keys = 30
 	value := func(i int) string { return strings.Repeat(fmt.Sprintf("%02d", i), 100) }

@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // valueOnDisk returns a value that is too large to be kept in memory.
@@ -33,7 +33,7 @@ func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys .
 		shortLog(i, cfg)
 		configure(cfg)
 	}})
-	testwait.Until(t, "checksums", func() bool { return log.count("added checksums") == n })
+	testkit.Until(t, "checksums", func() bool { return log.count("added checksums") == n })
 	cli := client(t, c.Members[0].ClientURL)
 	for _, key := range keys {
 		if _, err := cli.Put(within(t), key, valueOnDisk(key)); err != nil {
@@ -52,7 +52,7 @@ func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys .
 // flipValue changes a bit of a key's value in a member's database.
 func flipValue(t *testing.T, m *testcluster.Member, key string) {
 	t.Helper()
-	testwait.Until(t, "the value on disk", func() bool {
+	testkit.Until(t, "the value on disk", func() bool {
 		raw, _ := os.ReadFile(databaseOf(m))
 		return bytes.Contains(raw, []byte(valueOnDisk(key)))
 	})
@@ -75,7 +75,7 @@ func TestValues_scrubRepairsThreeMembers(t *testing.T) {
 	for i, m := range c.Members {
 		flipValue(t, m, keys[i])
 	}
-	testwait.Until(t, "three repairs", func() bool { return log.count("repaired damaged data", `"kind":"values"`) == 3 })
+	testkit.Until(t, "three repairs", func() bool { return log.count("repaired damaged data", `"kind":"values"`) == 3 })
 	awaitEqualHistory(t, c)
 	for i, m := range c.Members {
 		cli := client(t, m.ClientURL)
@@ -84,7 +84,7 @@ func TestValues_scrubRepairsThreeMembers(t *testing.T) {
 		if got, err := cli.Put(within(t), keys[i], "new", clientv3.WithPrevKV()); err != nil || string(got.PrevKv.Value) != valueOnDisk(keys[i]) {
 			t.Errorf("%s: %.100v, %v", m.Name, got, err)
 		}
-		testwait.Until(t, "a completed scrub", func() bool { r := integrityOf(t, cli); return r.ScrubbedSeconds != nil && r.GetRecentRepairs() == 1 })
+		testkit.Until(t, "a completed scrub", func() bool { r := integrityOf(t, cli); return r.ScrubbedSeconds != nil && r.GetRecentRepairs() == 1 })
 	}
 }
 
@@ -95,7 +95,7 @@ func TestValues_withoutAutoRepair(t *testing.T) {
 	m := c.Members[leader]
 	flipValue(t, m, "a")
 	watch := client(t, m.ClientURL).Watch(t.Context(), "a", clientv3.WithRev(1))
-	testwait.Until(t, "an unready follower", func() bool {
+	testkit.Until(t, "an unready follower", func() bool {
 		code, body := httpStatus(within(t), m.ClientURL+"/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "--auto-repair=false") && c.Leader() != leader
 	})
@@ -164,7 +164,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 	}
 	c.Members[0].AwaitReady()
 	cli := client(t, c.Members[0].ClientURL)
-	testwait.Until(t, "the wait for the third member", func() bool { return log.count("may have a copy") >= 2 })
+	testkit.Until(t, "the wait for the third member", func() bool { return log.count("may have a copy") >= 2 })
 	if r := integrityOf(t, cli); r.GetMissingValues() != 1 || r.GetLostValues() != 0 {
 		t.Fatalf("while a member is down: %v", r)
 	}
@@ -172,7 +172,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 	for _, m := range c.Members {
 		m.AwaitReady()
 		cli := client(t, m.ClientURL)
-		testwait.Until(t, "the loss", func() bool { r := integrityOf(t, cli); return r.GetLostValues() == 1 && r.GetMissingValues() == 0 })
+		testkit.Until(t, "the loss", func() bool { r := integrityOf(t, cli); return r.GetLostValues() == 1 && r.GetMissingValues() == 0 })
 		_, err := cli.Txn(within(t)).If(clientv3.Compare(clientv3.Value("a"), "=", "x")).Then(clientv3.OpPut("b", "x")).Commit()
 		if status.Code(err) != codes.DataLoss || !strings.Contains(err.Error(), `key "a"`) {
 			t.Errorf("a transaction on %s: %v", m.Name, err)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Another TLS implementation must accept our chains and be treated as we treat
@@ -33,7 +33,7 @@ func (g *group) settle() {
 	g.t.Helper()
 	for _, m := range g.members {
 		for _, name := range []string{"peer.pem", "server.pem"} {
-			testwait.NoError(g.t, serveTimeout, m.name+"'s "+name, func() error {
+			testkit.UntilNoError(g.t, serveTimeout, m.name+"'s "+name, func() error {
 				_, err := output(m.home, "", conclave, "cert", "show", m.pki(name))
 				return err
 			})

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // toTLS starts three members that speak http to each other, and returns how one is
@@ -125,5 +125,5 @@ func writeThrough(t *testing.T, m *testcluster.Member, key string) {
 // awaitLog waits until the members have logged a text a number of times.
 func awaitLog(t *testing.T, log *lockedBuffer, text string, times int) {
 	t.Helper()
-	testwait.Until(t, text, func() bool { return strings.Count(log.String(), text) >= times })
+	testkit.Until(t, text, func() bool { return strings.Count(log.String(), text) >= times })
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/released"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 // Version 0.3.0 stores segments, restores them, and records the successor. The current version continues
@@ -42,7 +42,7 @@ func TestReleased_continuousBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		want += key
-		testwait.NoError(t, serveTimeout, "the backup of "+key, func() error {
+		testkit.UntilNoError(t, serveTimeout, "the backup of "+key, func() error {
 			dir := filepath.Join(t.TempDir(), "data")
 			_, err := output(g.dir, "", step.program, "snapshot", "restore", store, "--data-dir", dir)
 			if err != nil {

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/released"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -55,7 +55,7 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 	c.verify("after the rollback")
 
 	c.restart(conclave, c.members...)
-	testwait.NoError(t, serveTimeout, "the newest feature level", func() error {
+	testkit.UntilNoError(t, serveTimeout, "the newest feature level", func() error {
 		out, err := c.members[0].ctl(conclave, "upgrade", "finish")
 		if level := c.level(); level != fsm.NewestLevel {
 			return fmt.Errorf("level %d: %w %s", level, err, out)
@@ -103,13 +103,13 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 	for _, m := range c.members {
 		m.launch(c.flags(m)...)
 	}
-	testwait.NoError(t, serveTimeout, "a client certificate", func() error {
+	testkit.UntilNoError(t, serveTimeout, "a client certificate", func() error {
 		_, err := output(c.dir, "", old, "cert", "issue", "--profile", "client", "--cn", "admin",
 			"--cluster-secret-file", c.secret, "--data-dir", c.members[0].data, "--out", c.admin)
 		return err
 	})
 	c.serve()
-	testwait.NoError(t, serveTimeout, "a key for each host", func() error {
+	testkit.UntilNoError(t, serveTimeout, "a key for each host", func() error {
 		out, err := c.members[0].ctl(old, "cert", "ca", "status")
 		if err == nil && strings.Count(out, "its host has a key of its own")+strings.Count(out, "has a host key") != len(c.members) {
 			err = fmt.Errorf("%s", out)
@@ -221,7 +221,7 @@ func (c *releasedCluster) takeBackup() string {
 	m.proc.stop()
 	m.launch(append(c.flags(m), "--backup-to", dir, "--backup-encrypt-to", recipient)...)
 	m.serves()
-	testwait.NoError(c.t, 2*serveTimeout, "a backup", func() error {
+	testkit.UntilNoError(c.t, 2*serveTimeout, "a backup", func() error {
 		_, err := output(c.dir, "", c.old, "snapshot", "status", dir, "--decrypt-key-file", "backup.key")
 		return err
 	})

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/released"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 // A member that was away too long gets the state from a leader of another version. Members of

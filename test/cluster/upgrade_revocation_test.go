@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/released"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 // Certificates of a released version stay valid through an upgrade and the revocation of another
@@ -26,7 +26,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		first, last := g.members[0], g.members[2]
 		issue := func(program, user, dir string) {
 			t.Helper()
-			testwait.NoError(t, serveTimeout, "a certificate of "+user, func() error {
+			testkit.UntilNoError(t, serveTimeout, "a certificate of "+user, func() error {
 				_, err := output(g.dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.secret, "--data-dir", last.data, "--out", dir)
 				return err
 			})
@@ -38,11 +38,11 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		}
 		works := func(user, dir string) {
 			t.Helper()
-			testwait.NoError(t, serveTimeout, "a write with "+dir, func() error { return put(user, dir) })
+			testkit.UntilNoError(t, serveTimeout, "a write with "+dir, func() error { return put(user, dir) })
 		}
 		says := func(want string, args ...string) {
 			t.Helper()
-			testwait.NoError(t, serveTimeout, want, func() error {
+			testkit.UntilNoError(t, serveTimeout, want, func() error {
 				out, err := first.ctl(conclave, args...)
 				if err == nil && !strings.Contains(out, want) {
 					err = fmt.Errorf("%s", out)

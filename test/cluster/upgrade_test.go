@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/released"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -39,7 +39,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		if out, err := g.members[0].ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
 			t.Errorf("round %d: %v %s", round, err, out)
 		}
-		testwait.NoError(t, serveTimeout, "a healthy status", func() error {
+		testkit.UntilNoError(t, serveTimeout, "a healthy status", func() error {
 			if out, err := g.members[0].ctl(conclave, "status"); err != nil || !strings.Contains(out, "Healthy: 3 of 3 members") {
 				return fmt.Errorf("round %d: %s", round, out)
 			}
@@ -48,7 +48,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	}
 	status := func(want string) {
 		t.Helper()
-		testwait.NoError(t, serveTimeout, want, func() error {
+		testkit.UntilNoError(t, serveTimeout, want, func() error {
 			out, err := g.members[1].ctl(conclave, "upgrade", "status")
 			if err == nil && !strings.Contains(out, want) {
 				err = fmt.Errorf("%s", out)
@@ -93,7 +93,7 @@ func converts(members ...*member) {
 // the released program can be replaced.
 func hostKeysAndNewCAs(t *testing.T, g *group) {
 	t.Helper()
-	testwait.NoError(t, serveTimeout, "a key for each host", func() error {
+	testkit.UntilNoError(t, serveTimeout, "a key for each host", func() error {
 		out, err := g.members[0].ctl(conclave, "cert", "ca", "status")
 		if err == nil && strings.Count(out, "has a host key") != len(g.members) {
 			err = fmt.Errorf("%s", out)
@@ -103,7 +103,7 @@ func hostKeysAndNewCAs(t *testing.T, g *group) {
 	if out, err := g.members[0].ctl(conclave, "cert", "ca", "rotate"); err != nil || !strings.Contains(out, "CA 2: active") {
 		t.Errorf("new CAs: %v %s", err, out)
 	}
-	testwait.NoError(t, serveTimeout, "certificates of the new CA for all members", func() error {
+	testkit.UntilNoError(t, serveTimeout, "certificates of the new CA for all members", func() error {
 		out, err := g.members[1].ctl(conclave, "cert", "ca", "status")
 		if err == nil && strings.Count(out, "certificate from CA 2") != len(g.members) {
 			err = fmt.Errorf("%s", out)
@@ -125,7 +125,7 @@ func recoverReleased(t *testing.T, r released.Release) {
 	g.launch()
 	g.serve()
 	writes := newLoad(t, g)
-	testwait.NoError(t, serveTimeout, "some writes", func() error {
+	testkit.UntilNoError(t, serveTimeout, "some writes", func() error {
 		if acked, _ := writes.soFar(); len(acked) < 100 {
 			return fmt.Errorf("%d writes", len(acked))
 		}

@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // watchStream is a stream of watches that a test reads when it wants to.
@@ -75,7 +75,7 @@ func (w watchStream) canceled() *pb.WatchResponse {
 // the fields.
 func explained(t *testing.T, by *http.Client, m *testcluster.Member, log *lockedBuffer, cause string, count float64, fields map[string]any) {
 	t.Helper()
-	testwait.Until(t, "the log says why: "+cause, func() bool {
+	testkit.Until(t, "the log says why: "+cause, func() bool {
 		for line := range strings.Lines(log.String()) {
 			var got map[string]any
 			if json.Unmarshal([]byte(line), &got) != nil || got["message"] != "canceled a watch" || got["cause"] != cause {
@@ -93,7 +93,7 @@ func explained(t *testing.T, by *http.Client, m *testcluster.Member, log *locked
 		}
 		return false
 	})
-	testwait.Until(t, fmt.Sprintf("%v watches are counted as %s", count, cause), func() bool {
+	testkit.Until(t, fmt.Sprintf("%v watches are counted as %s", count, cause), func() bool {
 		return metricSumBy(t, by, m, fmt.Sprintf("conclave_watches_canceled_total{cause=%q}", cause)) == count
 	})
 }
@@ -120,7 +120,7 @@ func TestWatches_slowClient(t *testing.T) {
 		last = r.Header.Revision
 	}
 	var slow *conclavepb.WatchReport
-	testwait.Until(t, "the watch is listed as slow", func() bool {
+	testkit.Until(t, "the watch is listed as slow", func() bool {
 		r, err := conclavepb.NewDebugClient(conn).Watches(within(t), &conclavepb.WatchesReportRequest{})
 		if err != nil {
 			t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 const (
@@ -83,7 +83,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	defer readers.Wait()
 	defer stop()
 	var err error
-	testwait.NoError(t, time.Minute, "all readers to read", func() error {
+	testkit.UntilNoError(t, time.Minute, "all readers to read", func() error {
 		if begun.Load() < lateReaders {
 			return context.DeadlineExceeded
 		}

@@ -14,7 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var watchSample = regexp.MustCompile(`(?m)^etcd_debugging_mvcc_((?:watch_stream|watcher|slow_watcher|events|pending_events)_total) (\S+)$`)
@@ -49,7 +49,7 @@ func TestMetrics_watchesAsEtcds(t *testing.T) {
 		shows := func(what string, events, streams, watchers int) {
 			t.Helper()
 			want := fmt.Sprintf("events %d, pending_events 0, slow_watcher 0, watch_stream %d, watcher %d", events, streams, watchers)
-			testwait.NoError(t, serveTimeout, what+" on "+m.clientURL(), func() error {
+			testkit.UntilNoError(t, serveTimeout, what+" on "+m.clientURL(), func() error {
 				if got := watchFigures(t, m); got != want {
 					return fmt.Errorf("%s; want %s", got, want)
 				}

@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -72,7 +72,7 @@ type member struct {
 }
 
 func newMembers(v variant, binary, dir string) (members []*member) {
-	ports, err := testports.Find(3 * v.size)
+	ports, err := testkit.FindPorts(3 * v.size)
 	must(err)
 	scheme := map[bool]string{false: "https://", true: "http://"}[v.etcd]
 	var peers []string

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/released"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // world is one sequence's hosts and clients, with the model of them. Commands run in dir, and name
@@ -51,7 +51,7 @@ type runtime struct {
 type addresses struct{ peerURL, clientURL, metricsURL string }
 
 func newAddresses() addresses {
-	p, err := testports.Find(3)
+	p, err := testkit.FindPorts(3)
 	must(err)
 	return addresses{"https://127.0.0.1:" + p[0], "https://127.0.0.1:" + p[1], "http://127.0.0.1:" + p[2]}
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // example finds the documented command for curl.
@@ -44,7 +44,7 @@ func TestDocs_curl(t *testing.T) {
 // startMember starts an empty plaintext member, and returns its client address once it serves.
 func startMember(t *testing.T) string {
 	t.Helper()
-	client, peer := testports.Addr(t), testports.Addr(t)
+	client, peer := testkit.Addr(t), testkit.Addr(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	member := exec.CommandContext(ctx, binary, "--name", "m1", "--data-dir", filepath.Join(t.TempDir(), "data"), "--cluster-secret-file=",

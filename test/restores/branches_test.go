@@ -13,9 +13,9 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A time from before a restore is in the parent's backups. A revocation by the successor stays in effect.
@@ -27,7 +27,7 @@ func TestRestoreFrom_timeInParent(t *testing.T) {
 	s.awaitBackup(s.put(root, "a"))
 	alice := s.client(m[0], "alice")
 	target := time.Now().Truncate(time.Second).Add(time.Second)
-	testwait.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
+	testkit.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
 	s.awaitBackup(s.put(alice, "b"))
 
 	s.destroy(m...)
@@ -75,7 +75,7 @@ func TestRestoreFrom_rollback(t *testing.T) {
 		facts, _, err := daemon.PreviewRestore(t.Context(), cfg)
 		return strings.Join(facts, "\n"), err
 	}
-	testwait.NoError(t, time.Minute, "both branches", func() error {
+	testkit.UntilNoError(t, time.Minute, "both branches", func() error {
 		if _, err := preview(""); !errors.As(err, &ambiguous) || len(ambiguous.Selectors) != 2 {
 			return fmt.Errorf("no choice between two: %w", err)
 		}
@@ -106,7 +106,7 @@ func TestRestoreFrom_secondAttempt(t *testing.T) {
 	mark := func(key string) string {
 		s.awaitBackup(s.put(root, key))
 		at := time.Now()
-		testwait.Until(t, "a later second", func() bool { return time.Now().Unix() > at.Unix() })
+		testkit.Until(t, "a later second", func() bool { return time.Now().Unix() > at.Unix() })
 		return at.Format(time.RFC3339)
 	}
 	early := mark("a")

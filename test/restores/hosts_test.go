@@ -15,11 +15,11 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/testcluster"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 func must(t *testing.T, err error) {
@@ -81,7 +81,7 @@ func (s *site) client(m *testcluster.Member, user string) *clientv3.Client {
 
 func (s *site) put(c *clientv3.Client, key string) (revision int64) {
 	s.t.Helper()
-	testwait.NoError(s.t, time.Minute, "a write", func() error {
+	testkit.UntilNoError(s.t, time.Minute, "a write", func() error {
 		ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
 		defer cancel()
 		resp, err := c.Put(ctx, key, "v")
@@ -100,7 +100,7 @@ func (s *site) awaitBackup(revision int64) (incarnation string) {
 	cfg.RestoreFrom = s.store
 	from, err := config.RestoreSource(cfg)
 	must(s.t, err)
-	testwait.Until(s.t, "the backup", func() bool {
+	testkit.Until(s.t, "the backup", func() bool {
 		plan, err := restore.Choose(s.t.Context(), restore.Request{Stores: []branch.Store{from}})
 		incarnation = plan.Choice.Selector
 		return err == nil && plan.Window.Last.Index > 0 && plan.Window.Last.Revision >= revision
@@ -126,7 +126,7 @@ func start(members ...*testcluster.Member) {
 
 func (s *site) awaitLog(text string) {
 	s.t.Helper()
-	testwait.Until(s.t, text, func() bool { return strings.Contains(s.logged(), text) })
+	testkit.Until(s.t, text, func() bool { return strings.Contains(s.logged(), text) })
 }
 
 func (s *site) wantKeys(c *clientv3.Client, want string, above int64) {
@@ -167,7 +167,7 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 	pki := conclavepb.NewPKIClient(root.ActiveConnection())
 	alice := s.client(m[0], "alice")
 	target := time.Now().Truncate(time.Second).Add(time.Second)
-	testwait.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
+	testkit.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
 	s.put(alice, "b")
 	_, err := pki.Revoke(t.Context(), &conclavepb.RevokeRequest{User: "alice"})
 	must(t, err)
@@ -238,10 +238,10 @@ func TestRestoreFrom_lateStart(t *testing.T) {
 	s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = from, incarnation }
 	m[1].Launch()
 	m[2].Launch()
-	testwait.Until(t, "both to have restored", func() bool { return daemon.IsDataDir(m[1].Dir) && daemon.IsDataDir(m[2].Dir) })
+	testkit.Until(t, "both to have restored", func() bool { return daemon.IsDataDir(m[1].Dir) && daemon.IsDataDir(m[2].Dir) })
 	m[2].Stop()
 	m[0].Launch()
-	testwait.Until(t, "the third to have restored", func() bool { return daemon.IsDataDir(m[0].Dir) })
+	testkit.Until(t, "the third to have restored", func() bool { return daemon.IsDataDir(m[0].Dir) })
 	must(t, os.Mkdir(absent, 0o700))
 	m[0].AwaitReady()
 	s.awaitBackup(s.put(s.client(m[0], ""), "b"))
@@ -275,7 +275,7 @@ func TestRestoreFrom_CAsNeedAChoice(t *testing.T) {
 	configure := func(_ int, c *daemon.Config) { c.BackupTo, c.RestoreFrom, c.RestoreCAs = store, from, cas }
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: configure})
 	s := &site{Cluster: c, t: t}
-	testwait.Until(t, "a backup", func() bool { found, _ := filepath.Glob(store + "/*.db"); return len(found) > 0 })
+	testkit.Until(t, "a backup", func() bool { found, _ := filepath.Glob(store + "/*.db"); return len(found) > 0 })
 	s.destroy(c.Members...)
 	from = store
 	s.wantRefusal("--restore-cas keep", c.Members...)

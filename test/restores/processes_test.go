@@ -20,11 +20,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/internal/backup/branch"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/restore"
-	"github.com/conclave-kv/conclave/internal/segment"
-	"github.com/conclave-kv/conclave/internal/testports"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -63,7 +62,7 @@ func deploy(t *testing.T) *deployment {
 	must(t, err)
 	d.publicKey = regexp.MustCompile(`age1\w+`).FindString(string(key))
 	for range d.members {
-		d.peers, d.urls = append(d.peers, "http://"+testports.Addr(t)), append(d.urls, "http://"+testports.Addr(t))
+		d.peers, d.urls = append(d.peers, "http://"+testkit.Addr(t)), append(d.urls, "http://"+testkit.Addr(t))
 	}
 	d.client, err = clientv3.New(clientv3.Config{Endpoints: d.urls, Logger: zap.NewNop()})
 	must(t, err)
@@ -104,11 +103,11 @@ func (d *deployment) startS3() (addr string) {
 	args := []string{"server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + dir, "-s3.config=" + users, "-s3.port.iceberg=0", "-volume.max=64",
 		"-master.volumeSizeLimitMB=1024", "-filer.localSocket=" + dir + "/filer.sock", "-s3.localSocket=" + dir + "/s3.sock"}
 	for _, port := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"} {
-		addr = testports.Addr(d.t)
+		addr = testkit.Addr(d.t)
 		args = append(args, "-"+port+"="+addr[strings.LastIndex(addr, ":")+1:])
 	}
 	d.spawn("weed", *seaweed, args...)
-	testwait.NoError(d.t, 2*time.Minute, "the bucket", func() error {
+	testkit.UntilNoError(d.t, 2*time.Minute, "the bucket", func() error {
 		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodPut, "http://"+addr+"/backups", nil)
 		must(d.t, err)
 		resp, err := new(http.Transport).RoundTrip(req)
@@ -122,7 +121,7 @@ func (d *deployment) startS3() (addr string) {
 
 // forward returns an address that leads to another one, except during an outage.
 func (d *deployment) forward(to string) string {
-	ln, err := net.Listen("tcp", testports.Addr(d.t))
+	ln, err := net.Listen("tcp", testkit.Addr(d.t))
 	must(d.t, err)
 	d.t.Cleanup(func() { ln.Close() })
 	pump := func(to, from net.Conn) {
@@ -187,7 +186,7 @@ func (d *deployment) startAll(flags ...string) time.Duration {
 		d.start(i, flags...)
 	}
 	for i, url := range d.urls {
-		testwait.NoError(d.t, 30*time.Minute, "the members to serve", func() error {
+		testkit.UntilNoError(d.t, 30*time.Minute, "the members to serve", func() error {
 			if !d.members[i].Running() {
 				d.t.Fatalf("m%d has exited", i)
 			}
@@ -214,7 +213,7 @@ func (d *deployment) restore() time.Duration {
 }
 
 func (d *deployment) leader() (leader int) {
-	testwait.Until(d.t, "a leader", func() bool {
+	testkit.Until(d.t, "a leader", func() bool {
 		for leader = range d.urls {
 			ctx, cancel := context.WithTimeout(d.t.Context(), time.Second)
 			status, err := d.client.Status(ctx, d.urls[leader])
@@ -233,7 +232,7 @@ func (d *deployment) awaitBackup(revision int64) (w segment.Window) {
 	must(d.t, os.WriteFile(keys, []byte("[default]\naws_access_key_id=test\naws_secret_access_key=test\n"), 0o600))
 	from, err := config.RestoreSource(config.Config{RestoreFrom: d.location, BackupCredentialsFile: keys})
 	must(d.t, err)
-	testwait.NoError(d.t, 10*time.Minute, "the backup", func() error {
+	testkit.UntilNoError(d.t, 10*time.Minute, "the backup", func() error {
 		plan, err := restore.Choose(d.t.Context(), restore.Request{Stores: []branch.Store{{Store: from}}})
 		if w = plan.Window; err == nil && (w.Last.Index == 0 || w.Last.Revision < revision) {
 			err = fmt.Errorf("the backups end at %s", w.Last)

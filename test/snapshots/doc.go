@@ -9,5 +9,5 @@
 // and saves. 3.4 cannot be had as a Go module; its programs are Debian's.
 //
 // The package must know the product by its command line, and by what
-// internal/testcluster starts. It owns no goroutine.
+// internal/testkit/testcluster starts. It owns no goroutine.
 package snapshots

@@ -21,7 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 var record = flag.Bool("record", false, "write testdata anew")

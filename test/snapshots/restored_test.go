@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/testcluster"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // minors are the versions there are snapshots of.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Bounds of the registry. A used token has a few hundred bytes.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // View is the registry at one point of its history. It never changes and is safe for concurrent

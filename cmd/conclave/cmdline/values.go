@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/duration"
+	"github.com/conclave-kv/conclave/internal/base/duration"
 )
 
 // CountFlag is a flag whose value is a number of seconds or years. It also accepts a duration.

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/cmd/conclave/typed"
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 func testApp(t *testing.T) (out *bytes.Buffer, arranged func(...string) (cmdline.Line, error)) {

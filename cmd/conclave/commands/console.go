@@ -17,9 +17,9 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/internal/consoleproxy"
-	"github.com/conclave-kv/conclave/internal/contexts"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client/consoleproxy"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 func consoleCommand() *cli.Command {

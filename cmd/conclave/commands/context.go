@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/internal/contexts"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 

@@ -13,8 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/discoveryserver"
-	"github.com/conclave-kv/conclave/internal/logging"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/pki/filetls"
 )
 
@@ -70,7 +69,7 @@ func runDiscoveryServe(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	o := discoveryserver.Options{URLs: urls, TLS: files.ClientServer(), DataFile: c.String("data-file"), TokenTTL: c.Duration("discovery-token-ttl"), Log: out}
+	o := discoveryService{URLs: urls, TLS: files.ClientServer(), DataFile: c.String("data-file"), TokenTTL: c.Duration("discovery-token-ttl"), Log: out}
 	for _, u := range urls {
 		switch {
 		case u.Scheme != "http" && u.Scheme != "https":
@@ -81,5 +80,5 @@ func runDiscoveryServe(c *cli.Context) error {
 	}
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return discoveryserver.Run(ctx, o)
+	return serveDiscovery(ctx, o)
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/logging"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
 const hostsUsage = "file with one host per line: NAME ADDRESS [PEER-PORT [CLIENT-PORT]]"

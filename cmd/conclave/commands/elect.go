@@ -10,7 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/keepalive"
+	"github.com/conclave-kv/conclave/internal/client/keepalive"
 )
 
 // electTTL is the TTL of a candidate's lease in seconds, as in etcdctl.

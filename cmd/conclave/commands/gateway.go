@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/logging"
-	"github.com/conclave-kv/conclave/internal/proxy"
+	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/client/proxy"
 	"github.com/conclave-kv/conclave/pki/filetls"
 )
 

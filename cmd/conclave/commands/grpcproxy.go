@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/duration"
-	"github.com/conclave-kv/conclave/internal/proxy"
+	"github.com/conclave-kv/conclave/internal/base/duration"
+	"github.com/conclave-kv/conclave/internal/client/proxy"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/filetls"
 )

@@ -15,8 +15,8 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/duration"
-	"github.com/conclave-kv/conclave/internal/keepalive"
+	"github.com/conclave-kv/conclave/internal/base/duration"
+	"github.com/conclave-kv/conclave/internal/client/keepalive"
 )
 
 // releaseLease releases the lease of a lock or key after the work returned err. A failed release

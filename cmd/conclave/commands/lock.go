@@ -10,8 +10,8 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/keepalive"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client/keepalive"
 )
 
 const lockDescription = `Waits for the lock and holds it while the command runs or, without a command,

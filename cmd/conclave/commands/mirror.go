@@ -7,7 +7,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/mirror"
+	"github.com/conclave-kv/conclave/internal/client/mirror"
 )
 
 const makeMirrorDescription = `Copies all keys from --endpoints to <destination>, and then each change, until it is

@@ -9,7 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/keepalive"
+	"github.com/conclave-kv/conclave/internal/client/keepalive"
 )
 
 const registerDescription = `Puts the key with a lease, and keeps the lease alive while the command runs or,

@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/replication"
+	"github.com/conclave-kv/conclave/internal/client/source"
 )
 
 // A remote is the second cluster of follow or make-mirror. It has its own connection flags.
@@ -63,7 +63,7 @@ func untilStopped(c *cli.Context, run func(context.Context) error) error {
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	err := run(ctx)
-	if errors.Is(err, replication.ErrStopped) {
+	if errors.Is(err, source.ErrStopped) {
 		return exit.With(exit.Interrupted, err)
 	}
 	return err

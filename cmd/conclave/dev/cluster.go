@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/wait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 const (

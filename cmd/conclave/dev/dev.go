@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/consoleproxy"
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/client/consoleproxy"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 

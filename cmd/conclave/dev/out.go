@@ -11,8 +11,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // devOut writes what dev does, a line each, from any goroutine.

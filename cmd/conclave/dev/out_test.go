@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 func TestDevFlags_withoutContext(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func anyPort(int) bool { return true }
@@ -62,7 +62,7 @@ func TestDevPorts_neverTwice(t *testing.T) {
 }
 
 func TestTaker_thisProcess(t *testing.T) {
-	l, err := net.Listen("tcp", testports.Addr(t))
+	l, err := net.Listen("tcp", testkit.Addr(t))
 	if err != nil {
 		t.Fatal(err)
 	}

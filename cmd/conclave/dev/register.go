@@ -8,10 +8,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/consoleproxy"
-	"github.com/conclave-kv/conclave/internal/contexts"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/client/consoleproxy"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 // register saves a context for the cluster. The cluster is usable without one, so a failure is only reported.

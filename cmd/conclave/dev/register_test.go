@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/contexts"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 func TestRegister_leavesOtherContexts(t *testing.T) {

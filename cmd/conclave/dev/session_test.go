@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/term"
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // checkLines pastes the lines that dev printed, and then uses both clients in that shell.
@@ -113,7 +113,7 @@ func checkInterrupt(t *testing.T, r *devRun, context string) {
 	t.Helper()
 	var leader []string
 	leads := regexp.MustCompile(`(?m)^  member +m(\d) .*, leader$`)
-	testwait.Until(t, "one leader", func() bool {
+	testkit.Until(t, "one leader", func() bool {
 		out, _ := exec.Command("conclave", append(strings.Fields(context), "debug", "raft")...).Output() // a member may be starting
 		all := leads.FindAllStringSubmatch(string(out), -1)
 		if len(all) == 1 {

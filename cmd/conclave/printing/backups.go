@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // Backup is a backup that a cluster has taken. The newest of each branch is marked.

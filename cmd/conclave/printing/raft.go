@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 var raftHeader = []string{"endpoint", "ID", "name", "role", "ready", "term", "leader", "log", "durable", "committed", "applied", "state", "peers", "problems"}

@@ -3,7 +3,7 @@ package printing
 import (
 	"io"
 
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // Report is a result in the forms that it supports. Commands that only conclave has use it, so

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/typed"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // maxConfigFile bounds --config-file, in bytes; etcd's own sample has 6 KiB.

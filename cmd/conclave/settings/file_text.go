@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // wrongKind names a file that is not a configuration file at all. It returns nil if it may be one.

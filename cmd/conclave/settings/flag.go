@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/duration"
+	"github.com/conclave-kv/conclave/internal/base/duration"
 )
 
 // Flag is one flag of the server form. Its value comes as text from the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/duration"
+	"github.com/conclave-kv/conclave/internal/base/duration"
 )
 
 // Flags returns the server flags that have an effect, in the order of the help text.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
 // integrityFlags say how members verify, repair and compare their data. etcd 3.5's names, which

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/version"
+	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
 // refusedFlag is a flag of etcd that conclave does not honour. Given with a

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
 	"github.com/conclave-kv/conclave/cmd/conclave/typed"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/logging"
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // serverPrefixes are the prefixes of environment variables that set server

@@ -1,6 +1,6 @@
 package typed
 
-import "github.com/conclave-kv/conclave/internal/textfile"
+import "github.com/conclave-kv/conclave/internal/base/textfile"
 
 // IsOdd reports whether a character was probably pasted by accident.
 //

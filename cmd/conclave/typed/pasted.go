@@ -3,7 +3,7 @@ package typed
 import (
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/textfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // FindOdd returns the first character of a flag's value that was probably not intended. Names

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
 // Versions up to 0.3.0 stored no records, so their branches are inferred from names and claims.

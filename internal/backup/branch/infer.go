@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
 // Below feature level 7, and until a new cluster has stored its record, the names of the backups and

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
 // A floor is the cluster's state at some time, before the store has responded. A backup from before that

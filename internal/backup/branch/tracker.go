@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
 // State describes a member's own branch.

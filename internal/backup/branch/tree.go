@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
 // A Branch is a series of backups in which each continues the previous one. A branch without

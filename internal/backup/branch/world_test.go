@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/segment"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
 // facts is a set of writes and revocations, one bit for each.

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/addresses"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/datadir"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/wait"
 )
 
 // identify finds this host in discovery.
@@ -77,7 +77,7 @@ func (c *Candidate) awaitListing(ctx context.Context) error {
 		switch {
 		case err == nil:
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: strings.Join(answer.Missing, "; ")})
-		case !errors.Is(err, addresses.ErrNoAnswer):
+		case !errors.Is(err, peerlist.ErrNoAnswer):
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: err.Error()})
 		}
 		if limit := c.h.Config.DiscoveryTimeout; !c.h.Config.Autopilot && time.Since(begun) > limit {

@@ -16,12 +16,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/addresses"
-	"github.com/conclave-kv/conclave/internal/config"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/wait"
 	"github.com/conclave-kv/conclave/pki"
 )
 
@@ -52,7 +52,7 @@ type Candidate struct {
 	h        *host.Host
 	evidence start.Evidence
 	self     bootstrap.Self
-	watcher  *addresses.Watcher // nil with a fixed list of members
+	watcher  *peerlist.Watcher // nil with a fixed list of members
 	record   formation.Record
 	last     start.Step
 	silent   map[string]time.Time // since when each address has been silent

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/copies"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	. "github.com/conclave-kv/conclave/internal/host/start" //nolint:staticcheck,revive // the table consists of its names
+	"github.com/conclave-kv/conclave/internal/storage/copies"
 )
 
 const urlA, urlB, urlC, urlD = "https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380", "https://10.0.0.4:2380"

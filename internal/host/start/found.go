@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
 // silenceGrace is how long hosts without any record wait for listed addresses that are silent.

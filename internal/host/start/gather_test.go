@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/copies"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
 )
 
 // This file builds the Evidence of a host in the model, as packages host, join, daemon and recovery do.

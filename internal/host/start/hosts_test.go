@@ -3,7 +3,7 @@ package start_test
 import (
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/formation"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
 // additionGrace is how long a cluster may deny an addition, which the member that responds may not

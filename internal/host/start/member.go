@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/copies"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
 )
 
 // quorumTimeouts is how many election timeouts a cluster may be without a leader, and still count as

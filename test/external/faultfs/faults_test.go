@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )
 
@@ -77,7 +77,7 @@ func TestRootHang_killedProcess(t *testing.T) {
 		t.Run(command, func(t *testing.T) {
 			d := mounted(t, "-forget")
 			victim, ended := startVictim(t, filepath.Join(d.Path, "f"))
-			testwait.Until(t, "the victim to write", func() bool { return strings.Contains(read(d, "f"), "3\n") })
+			testkit.Until(t, "the victim to write", func() bool { return strings.Contains(read(d, "f"), "3\n") })
 			do(t, d, command, "sync")
 			settle(t, d)
 			must(t, victim.Process.Kill())
@@ -98,7 +98,7 @@ func TestRootHang_killedProcess(t *testing.T) {
 func settle(t *testing.T, d *faultdisk.Disk) {
 	t.Helper()
 	last := int64(-1)
-	testwait.Until(t, "the disk to come to rest", func() bool {
+	testkit.Until(t, "the disk to come to rest", func() bool {
 		now, err := d.Count()
 		must(t, err)
 		before := last
@@ -181,7 +181,7 @@ func TestRootStop_atTheNthChange(t *testing.T) {
 		must(t, err)
 		do(t, d, "stop", n)
 		victim, ended := startVictim(t, filepath.Join(d.Path, "f"))
-		testwait.Until(t, "the disk to stand still", func() bool {
+		testkit.Until(t, "the disk to stand still", func() bool {
 			stopped, err := d.Stopped()
 			must(t, err)
 			return stopped

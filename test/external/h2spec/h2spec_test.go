@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/conclave-kv/conclave/internal/grpcloop"
+	"github.com/conclave-kv/conclave/internal/server/grpcserver"
 )
 
 var compare = flag.Bool("grpc-go", false, "test grpc-go's own server too, and print what it breaks")
@@ -47,7 +47,7 @@ var tolerated = map[string]string{
 const attempts = 3
 
 func TestServer_keepsTheStandards(t *testing.T) {
-	s := grpcloop.New(grpcloop.Options{
+	s := grpcserver.New(grpcserver.Options{
 		Unary: func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 			return handler(ctx, req)
 		},

@@ -17,12 +17,12 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/contexts"
-	"github.com/conclave-kv/conclave/internal/localmember"
-	"github.com/conclave-kv/conclave/internal/pemfile"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/internal/host"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -278,7 +278,7 @@ func (j *certJob) result(got issued) session.Fields {
 func (j *certJob) endpoints() string {
 	list := j.signers
 	if dataDir := j.c.String("data-dir"); dataDir != "" {
-		list, _ = localmember.ClientURLs(dataDir) // only for a hint
+		list, _ = host.ClientURLs(dataDir) // only for a hint
 	}
 	return term.ShellQuote(cmp.Or(strings.Join(list, ","), "https://HOST:2379"))
 }

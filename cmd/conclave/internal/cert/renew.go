@@ -21,8 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/renewal"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -73,9 +72,7 @@ func runCertRenew(c *cli.Context) error {
 		_, err := r.once()
 		return err
 	}
-	return renewal.Run(ctx, renewal.Options{
-		Renew: r.once, Fatal: func(err error) bool { return exit.Code(err) == exit.BadArgs }, Stderr: c.App.ErrWriter,
-	})
+	return keepRenewed(ctx, c.App.ErrWriter, r.once)
 }
 
 // once renews the certificate if that is due, and returns when it next is.

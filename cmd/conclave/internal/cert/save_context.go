@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/contexts"
-	"github.com/conclave-kv/conclave/internal/localmember"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -69,7 +69,7 @@ func (j *certJob) clusterLocation(tokenURLs []string) (at contexts.Context, err 
 		}
 		return session.EffectiveSettings(c)
 	case dataDir != "" && at.Location() == "":
-		at.Endpoints, err = localmember.ClientURLs(dataDir)
+		at.Endpoints, err = host.ClientURLs(dataDir)
 	}
 	return at, err
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/verdict"
 )
 

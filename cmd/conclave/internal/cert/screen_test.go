@@ -3,7 +3,7 @@ package cert
 import (
 	"testing"
 
-	pb "github.com/conclave-kv/conclave/internal/conclavepb"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 func TestCertificateRows_oneFormOfMemberID(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 const scaleHalf = 512 // bytes of a key, and of a value

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // An endpoint that does not respond is left out only if it must be a candidate.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // stateWidth is that of the column of states.

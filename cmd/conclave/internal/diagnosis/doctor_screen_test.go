@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/term"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 func TestShowResults_wraps(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // etcdStatus returns the status of a cluster that has only etcd's API, by querying each member at

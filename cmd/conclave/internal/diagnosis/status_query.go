@@ -16,7 +16,7 @@ import (
 
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // queryStatus returns the status of the cluster. It fails only if the flags are invalid.

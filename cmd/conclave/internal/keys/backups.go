@@ -15,11 +15,11 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/moment"
-	"github.com/conclave-kv/conclave/internal/segment"
-	"github.com/conclave-kv/conclave/internal/term"
-	"github.com/conclave-kv/conclave/internal/undo"
+	"github.com/conclave-kv/conclave/internal/client/revert"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
 // backupFlags let a command read what the cluster has compacted.
@@ -31,7 +31,7 @@ func backupFlags() []cli.Flag {
 }
 
 // backups are those of --backup-from.
-type backups struct{ undo.Backups }
+type backups struct{ revert.Backups }
 
 // findBackups returns nil without --backup-from. It does not access the store.
 func findBackups(s *session.Session, cl *clientv3.Client) (*backups, error) {
@@ -42,7 +42,7 @@ func findBackups(s *session.Session, cl *clientv3.Client) (*backups, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--backup-from: %w", err)
 	}
-	b := &backups{undo.Backups{Named: name, KeyFile: s.CLI.String("decrypt-key-file")}}
+	b := &backups{revert.Backups{Named: name, KeyFile: s.CLI.String("decrypt-key-file")}}
 	if b.Store, err = branch.StoreOf(store, strings.Replace(s.CLI.String("backup-from"), "/"+name.String(), "", 1)); err != nil {
 		return nil, fmt.Errorf("--backup-from: %w", err)
 	}
@@ -68,7 +68,7 @@ func (b *backups) inCluster(ctx context.Context, target segment.Target) (bool, e
 
 // isCompacted reports whether an error means that only a backup can have a time or a revision.
 func isCompacted(err error) bool {
-	return errors.Is(err, moment.ErrTooEarly) || errors.Is(err, rpctypes.ErrCompacted)
+	return errors.Is(err, timeline.ErrTooEarly) || errors.Is(err, rpctypes.ErrCompacted)
 }
 
 // suggestBackups adds a remedy to an error about compacted history.
@@ -97,7 +97,7 @@ func (b *backups) use(read func() error) (err error) {
 }
 
 // withState calls read with a state that can be read at a target.
-func (b *backups) withState(c *cli.Context, target segment.Target, read func(*undo.State) error) error {
+func (b *backups) withState(c *cli.Context, target segment.Target, read func(*revert.State) error) error {
 	return b.use(func() error {
 		state, err := b.At(c.Context, target)
 		if err != nil {

@@ -15,19 +15,19 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/internal/term"
-	"github.com/conclave-kv/conclave/internal/undo"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // keyOrPrefix reads the argument of history and revert.
-func keyOrPrefix(c *cli.Context) (undo.Keys, error) {
+func keyOrPrefix(c *cli.Context) (revert.Keys, error) {
 	switch key := c.Args().First(); {
 	case c.NArg() == 1 && c.Bool("prefix"):
-		return undo.Prefix(key), nil
+		return revert.Prefix(key), nil
 	case c.NArg() == 1 && key != "":
-		return undo.Keys{Key: key}, nil
+		return revert.Keys{Key: key}, nil
 	}
-	return undo.Keys{}, exit.Failf(exit.BadArgs, "%s takes one key, or --prefix and one prefix", c.Command.Name)
+	return revert.Keys{}, exit.Failf(exit.BadArgs, "%s takes one key, or --prefix and one prefix", c.Command.Name)
 }
 
 // Readable returns text unchanged. It quotes bytes that are not text, and text that looks quoted.
@@ -39,7 +39,7 @@ func Readable(b []byte) string {
 }
 
 // changeFields returns a change for JSON.
-func changeFields(verb string, c undo.Change, values bool) session.Fields {
+func changeFields(verb string, c revert.Change, values bool) session.Fields {
 	fields := session.Fields{"change": verb, "key": c.Key}
 	for name, kv := range map[string]*mvccpb.KeyValue{"before": c.Before, "after": c.After} {
 		if kv == nil {
@@ -65,7 +65,7 @@ func leaseText(id int64) string {
 }
 
 // printDiff prints how a change affects the value and the lease of its key.
-func printDiff(w io.Writer, c undo.Change) error {
+func printDiff(w io.Writer, c revert.Change) error {
 	var out []any
 	if from, to := c.Before.GetLease(), c.After.GetLease(); from != to {
 		out = append(out, fmt.Sprintf("    lease: %s -> %s\n", leaseText(from), leaseText(to)))
@@ -76,9 +76,9 @@ func printDiff(w io.Writer, c undo.Change) error {
 	if complete(before) && complete(after) {
 		before, after = before[:max(len(before)-1, 0)], after[:max(len(after)-1, 0)]
 	}
-	for _, line := range undo.Diff(before, after) {
+	for _, line := range revert.Diff(before, after) {
 		text := string(line.Mark) + " " + line.Text
-		if line.Mark == undo.Omitted {
+		if line.Mark == revert.Omitted {
 			text = "..."
 		}
 		out = append(out, "    ", map[byte]term.Color{'-': term.Bad, '+': term.Good}[line.Mark].Text(text), "\n")

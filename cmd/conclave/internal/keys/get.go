@@ -12,9 +12,9 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/segment"
-	"github.com/conclave-kv/conclave/internal/undo"
+	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 func getCommand(sink func(*cli.Context, GetRequest) error) *cli.Command {
@@ -173,7 +173,7 @@ func runGet(c *cli.Context, req GetRequest) error {
 				return err
 			}
 		}
-		return b.withState(c, target, func(state *undo.State) error { return get(c.Context, state.Lookup, state.KV(), false) })
+		return b.withState(c, target, func(state *revert.State) error { return get(c.Context, state.Lookup, state.KV(), false) })
 	})
 }
 

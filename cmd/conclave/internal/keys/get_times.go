@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/moment"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
 // A timedFilter is a filter by revision that was specified as a time.
@@ -51,7 +51,7 @@ func (r *GetRequest) readRevisions(c *cli.Context) (err error) {
 			continue
 		}
 		filter := timedFilter{option: f.option}
-		if filter.at, err = moment.Parse(c.String(f.flag), time.Now()); err != nil {
+		if filter.at, err = timeline.Parse(c.String(f.flag), time.Now()); err != nil {
 			return exit.Failf(exit.Failed, "--%s takes a revision or a time: %w", f.flag, err)
 		}
 		if strings.HasPrefix(f.flag, "min-") {
@@ -69,7 +69,7 @@ func (r *GetRequest) readRevisions(c *cli.Context) (err error) {
 }
 
 // Resolve returns the request with the revisions of its times among the options. Errors: those of
-// moment.Revision.
+// timeline.Revision.
 func (r GetRequest) Resolve(ctx context.Context, s *session.Session, lookup client.Lookup) (GetRequest, error) {
 	filters := r.filters
 	if !r.At.IsZero() {

@@ -15,12 +15,12 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/moment"
-	"github.com/conclave-kv/conclave/internal/segment"
-	"github.com/conclave-kv/conclave/internal/term"
-	"github.com/conclave-kv/conclave/internal/undo"
+	"github.com/conclave-kv/conclave/internal/client/revert"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
 func historyCommand() *cli.Command {
@@ -32,7 +32,7 @@ func historyCommand() *cli.Command {
 			"compaction, or with --backup-from at the start of the backups. With -w json, each change is one line with its values.",
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "show all keys with this prefix"},
-			&cli.StringFlag{Name: "since", Usage: "show the changes after this time, such as " + moment.Examples},
+			&cli.StringFlag{Name: "since", Usage: "show the changes after this time, such as " + timeline.Examples},
 			&cli.Int64Flag{Name: "rev", Usage: "revision to start at"},
 			&cli.StringFlag{Name: "until", Usage: "show the changes up to this time"},
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the values"},
@@ -52,8 +52,8 @@ func optionalTime(c *cli.Context, flag string) (time.Time, error) {
 // historyJob is one run of history.
 type historyJob struct {
 	*session.Session
-	cluster      *undo.Cluster
-	keys         undo.Keys
+	cluster      *revert.Cluster
+	keys         revert.Keys
 	since, until time.Time // may be zero
 	printed      int
 }
@@ -76,7 +76,7 @@ func runHistory(c *cli.Context) (err error) {
 		return exit.Failf(exit.BadArgs, "--until is before --since")
 	}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		j.Session, j.cluster = s, &undo.Cluster{Client: cl, Timeout: s.CommandTimeout}
+		j.Session, j.cluster = s, &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
 		b, err := findBackups(s, cl)
 		if b != nil {
 			err = j.runWithBackups(b)
@@ -92,7 +92,7 @@ func runHistory(c *cli.Context) (err error) {
 
 // runWithBackups prints from the backups what the cluster has compacted or never had, and the rest from the cluster.
 func (j *historyJob) runWithBackups(b *backups) error {
-	after, upTo := undo.Beginning, segment.Target{Time: j.until}
+	after, upTo := revert.Beginning, segment.Target{Time: j.until}
 	if rev := j.CLI.Int64("rev"); rev > 0 {
 		after = segment.Target{Revision: max(rev-1, 1)} // revision 1 is the empty store
 	} else if !j.since.IsZero() {
@@ -124,12 +124,12 @@ func (j *historyJob) runWithBackups(b *backups) error {
 			return err
 		}
 	}
-	var fork undo.Fork
+	var fork revert.Fork
 	err = b.use(func() (err error) {
 		fork, err = b.History(j.CLI.Context, j.keys, after, upTo, j.printEvent)
 		return err
 	})
-	if errors.Is(err, undo.ErrNoChanges) && last > 0 {
+	if errors.Is(err, revert.ErrNoChanges) && last > 0 {
 		fmt.Fprintf(j.Stderr, "Warning: %v\n", err)
 		if compacted > 0 && !timed(j.since) {
 			j.since = time.Time{}
@@ -142,7 +142,7 @@ func (j *historyJob) runWithBackups(b *backups) error {
 }
 
 // runAfter prints the changes of the cluster that it has neither compacted nor inherited.
-func (j *historyJob) runAfter(fork undo.Fork, compacted, last int64) error {
+func (j *historyJob) runAfter(fork revert.Fork, compacted, last int64) error {
 	if !fork.ParentEnd.IsZero() {
 		ctx, cancel := j.Timeout()
 		defer cancel()
@@ -163,7 +163,7 @@ func (j *historyJob) run() error {
 		return err
 	}
 	err = j.cluster.History(j.CLI.Context, j.keys, max(first, 1), last, j.printEvents)
-	compacted, ok := errors.AsType[*undo.CompactedError](err)
+	compacted, ok := errors.AsType[*revert.CompactedError](err)
 	if !ok || first > 0 || j.printed > 0 {
 		return err
 	}
@@ -191,7 +191,7 @@ func (j *historyJob) revisions() (first, last int64, err error) {
 		return first, last, nil
 	}
 	first, err = j.RevisionAt(ctx, lookup, j.since)
-	if errors.Is(err, moment.ErrTooEarly) {
+	if errors.Is(err, timeline.ErrTooEarly) {
 		if resp, err := lookup(ctx, &conclavepb.LookupRequest{}); err == nil && resp.GetCompactRevision() == 0 {
 			return 1, last, nil // nothing is missing: the cluster or its record of times is younger
 		}
@@ -239,7 +239,7 @@ func (j *historyJob) printEvents(events []*mvccpb.Event) error {
 // printEvent prints one change. at is zero if its time is unknown.
 func (j *historyJob) printEvent(at time.Time, e *mvccpb.Event) error {
 	j.printed++
-	change, verb, values := undo.ChangeOf(e), "changed", !j.CLI.Bool("keys-only")
+	change, verb, values := revert.ChangeOf(e), "changed", !j.CLI.Bool("keys-only")
 	if change.After == nil {
 		verb = "deleted"
 	} else if e.Kv.Version == 1 {
@@ -265,7 +265,7 @@ func (j *historyJob) printEvent(at time.Time, e *mvccpb.Event) error {
 	}
 	return j.Print.Report(printing.Report{
 		Text:   func(w io.Writer) error { return text(w, printing.Time(at)) },
-		Screen: func(w io.Writer) error { return text(w, moment.Format(at.Local())) },
+		Screen: func(w io.Writer) error { return text(w, timeline.Format(at.Local())) },
 		Value:  fields,
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/internal/duration"
+	"github.com/conclave-kv/conclave/internal/base/duration"
 )
 
 func leaseCommand() *cli.Command {

@@ -21,11 +21,11 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/moment"
-	"github.com/conclave-kv/conclave/internal/segment"
-	"github.com/conclave-kv/conclave/internal/term"
-	"github.com/conclave-kv/conclave/internal/undo"
+	"github.com/conclave-kv/conclave/internal/client/revert"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
 func revertCommand() *cli.Command {
@@ -38,9 +38,9 @@ func revertCommand() *cli.Command {
 			"The command prints how to undo the revert, and how to resume it if it is interrupted.",
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "revert all keys with this prefix"},
-			&cli.StringFlag{Name: "to", Usage: "time to revert to, such as " + moment.Examples},
+			&cli.StringFlag{Name: "to", Usage: "time to revert to, such as " + timeline.Examples},
 			&cli.Int64Flag{Name: "to-rev", Usage: "revision to revert to"},
-			&cli.StringFlag{Name: "leased-keys", Value: string(undo.SkipLeased), Usage: "for keys that have or had a lease: skip; include, unless the lease has expired; " +
+			&cli.StringFlag{Name: "leased-keys", Value: string(revert.SkipLeased), Usage: "for keys that have or had a lease: skip; include, unless the lease has expired; " +
 				"or detach, which is include but writes the keys of expired leases without a lease"},
 			&cli.Int64Flag{Name: "preview-rev", Usage: "resume or apply an earlier preview: skip keys that changed after this revision (default: the current one)"},
 			&cli.BoolFlag{Name: "values", Usage: "show the values in the preview"},
@@ -55,8 +55,8 @@ func revertCommand() *cli.Command {
 // revertJob is one run of revert.
 type revertJob struct {
 	*session.Session
-	undo.Options
-	cluster *undo.Cluster
+	revert.Options
+	cluster *revert.Cluster
 	to      time.Time // zero with --to-rev
 	toRev   int64
 	byTime  bool      // toRev may mean another state in the cluster, or in another branch of the backups
@@ -67,7 +67,7 @@ type revertJob struct {
 
 func runRevert(c *cli.Context) (err error) {
 	j := &revertJob{toRev: c.Int64("to-rev"), notes: c.App.Writer, limit: c.Int("limit")}
-	j.Leases, j.Preview, j.Report = undo.LeasePolicy(c.String("leased-keys")), c.Int64("preview-rev"), j.list
+	j.Leases, j.Preview, j.Report = revert.LeasePolicy(c.String("leased-keys")), c.Int64("preview-rev"), j.list
 	if j.Keys, err = keyOrPrefix(c); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func runRevert(c *cli.Context) (err error) {
 		return exit.Failf(exit.BadArgs, "specify either --to TIME or --to-rev REVISION; conclave history shows both for each change")
 	case c.IsSet("to-rev") && j.toRev <= 0, c.IsSet("preview-rev") && j.Preview <= 0, j.limit < 0:
 		return exit.Failf(exit.BadArgs, "--to-rev and --preview-rev must be positive, and --limit must not be negative")
-	case !slices.Contains([]undo.LeasePolicy{undo.SkipLeased, undo.IncludeLeased, undo.DetachLeased}, j.Leases):
+	case !slices.Contains([]revert.LeasePolicy{revert.SkipLeased, revert.IncludeLeased, revert.DetachLeased}, j.Leases):
 		return exit.Failf(exit.BadArgs, "invalid --leased-keys %q: use skip, include or detach", j.Leases)
 	}
 	if j.to, err = optionalTime(c, "to"); err != nil {
@@ -88,14 +88,14 @@ func runRevert(c *cli.Context) (err error) {
 		}
 	}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		j.Session, j.cluster = s, &undo.Cluster{Client: cl, Timeout: s.CommandTimeout}
+		j.Session, j.cluster = s, &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
 		plan, err := j.preview(c.Context)
 		if err != nil {
 			return err
 		}
 		defer plan.Close()
 		if plan.Writes() == 0 || c.Bool("dry-run") {
-			return j.finish(undo.Result{Counts: plan.Counts}, nil)
+			return j.finish(revert.Result{Counts: plan.Counts}, nil)
 		}
 		if err := session.Confirm(c, "revert "+printing.Count(plan.Writes(), "key")); err != nil {
 			return err
@@ -105,7 +105,7 @@ func runRevert(c *cli.Context) (err error) {
 }
 
 // plan compares the keys with those of the target, which is in the cluster or else in the backups.
-func (j *revertJob) plan(ctx context.Context) (plan *undo.Plan, err error) {
+func (j *revertJob) plan(ctx context.Context) (plan *revert.Plan, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	b, err := findBackups(j.Session, j.cluster.Client)
@@ -126,7 +126,7 @@ func (j *revertJob) plan(ctx context.Context) (plan *undo.Plan, err error) {
 			return nil, suggestBackups(err)
 		}
 	}
-	err = b.withState(j.CLI, target, func(state *undo.State) (err error) {
+	err = b.withState(j.CLI, target, func(state *revert.State) (err error) {
 		j.byTime = !j.to.IsZero() && b.Branched()
 		if err = j.findTarget(state.Lookup); err == nil {
 			plan, err = j.compare(ctx, state.Scan(j.Keys, j.toRev))
@@ -146,7 +146,7 @@ func (j *revertJob) findTarget(lookup client.Lookup) (err error) {
 	return err
 }
 
-func (j *revertJob) compare(ctx context.Context, target undo.Scan) (plan *undo.Plan, err error) {
+func (j *revertJob) compare(ctx context.Context, target revert.Scan) (plan *revert.Plan, err error) {
 	if j.Current, err = j.cluster.Revision(ctx, j.Keys); err != nil {
 		return nil, err
 	}
@@ -162,7 +162,7 @@ func (j *revertJob) compare(ctx context.Context, target undo.Scan) (plan *undo.P
 	return plan, nil
 }
 
-func (j *revertJob) preview(ctx context.Context) (*undo.Plan, error) {
+func (j *revertJob) preview(ctx context.Context) (*revert.Plan, error) {
 	if _, err := j.cluster.Revision(ctx, j.Keys); err != nil { // checks the permission before any download
 		return nil, err
 	}
@@ -188,14 +188,14 @@ func (j *revertJob) preview(ctx context.Context) (*undo.Plan, error) {
 }
 
 // skipReasons has the text for each reason, and what the user can do.
-var skipReasons = map[undo.Reason]struct{ text, advice string }{
-	undo.Leased:       {"has or had a lease", "Such keys usually belong to a running process, such as the holder of a lock; see --leased-keys."},
-	undo.LeaseExpired: {"its lease has expired", "With --leased-keys detach, such keys are written without a lease and never expire."},
-	undo.Conflict:     {"changed after the preview", "For a new preview, run the command without --preview-rev."},
-	undo.TooLarge:     {"exceeds --max-request-bytes", "Read such keys with conclave get, and write them with conclave put."},
+var skipReasons = map[revert.Reason]struct{ text, advice string }{
+	revert.Leased:       {"has or had a lease", "Such keys usually belong to a running process, such as the holder of a lock; see --leased-keys."},
+	revert.LeaseExpired: {"its lease has expired", "With --leased-keys detach, such keys are written without a lease and never expire."},
+	revert.Conflict:     {"changed after the preview", "For a new preview, run the command without --preview-rev."},
+	revert.TooLarge:     {"exceeds --max-request-bytes", "Read such keys with conclave get, and write them with conclave put."},
 }
 
-func (j *revertJob) describeSkipped(skipped map[undo.Reason]int64) {
+func (j *revertJob) describeSkipped(skipped map[revert.Reason]int64) {
 	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
 		r := skipReasons[reason]
 		fmt.Fprintf(j.notes, "Skipping %s (%s). %s\n", printing.Count(skipped[reason], "key"), r.text, r.advice)
@@ -203,7 +203,7 @@ func (j *revertJob) describeSkipped(skipped map[undo.Reason]int64) {
 }
 
 // list prints one key.
-func (j *revertJob) list(c undo.Change) error {
+func (j *revertJob) list(c revert.Change) error {
 	if j.listed++; j.limit > 0 && j.listed > j.limit {
 		return nil
 	}
@@ -232,11 +232,11 @@ func (j *revertJob) endList() {
 	j.listed = 0
 }
 
-func (j *revertJob) apply(ctx context.Context, plan *undo.Plan) error {
+func (j *revertJob) apply(ctx context.Context, plan *revert.Plan) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	bar := term.NewProgress(io.Discard, "")
-	if plan.Writes() > undo.StepKeys {
+	if plan.Writes() > revert.StepKeys {
 		fmt.Fprintf(j.notes, "If the revert is interrupted, resume it with the same connection flags:\n  %s\n", j.resumeCommand())
 		bar = term.NewProgress(j.Stderr, "Reverting")
 		bar.Unit = func(n int64) string { return printing.Count(n, "key") }
@@ -261,12 +261,12 @@ func (j *revertJob) apply(ctx context.Context, plan *undo.Plan) error {
 }
 
 // finish prints the result as JSON if that is selected, and returns the command's error.
-func (j *revertJob) finish(r undo.Result, failure error) error {
+func (j *revertJob) finish(r revert.Result, failure error) error {
 	dryRun := j.CLI.Bool("dry-run")
 	if dryRun && r.Writes() > 0 {
 		fmt.Fprintf(j.notes, "Nothing has changed. To apply this preview, run with the same connection flags:\n  %s\n", j.resumeCommand())
 	}
-	if n := r.Skipped[undo.Conflict] + r.Skipped[undo.TooLarge]; failure == nil && !dryRun && n > 0 {
+	if n := r.Skipped[revert.Conflict] + r.Skipped[revert.TooLarge]; failure == nil && !dryRun && n > 0 {
 		failure = fmt.Errorf("%s could not be reverted", printing.Count(n, "key"))
 	}
 	return cmp.Or(failure, session.PrintResult(j.CLI, "", session.Fields{
@@ -292,7 +292,7 @@ func (j *revertJob) resumeCommand() string {
 // shows a preview first.
 func (j *revertJob) command(flags ...string) string {
 	words := append([]string{"conclave", "revert"}, flags...)
-	if j.Leases != undo.SkipLeased {
+	if j.Leases != revert.SkipLeased {
 		words = append(words, "--leased-keys", string(j.Leases))
 	}
 	if j.CLI.Bool("prefix") {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/conclave-kv/conclave/internal/testfuzz"
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 // The words of a line stay the same when they are quoted, and a comparison is of the key in the line.

@@ -10,13 +10,13 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/conclavepb"
-	"github.com/conclave-kv/conclave/internal/moment"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
 // AtFlag returns the flag --at, which takes a time in place of a revision.
 func AtFlag(usage string) cli.Flag {
-	return &cli.StringFlag{Name: "at", Usage: usage + ", such as " + moment.Examples}
+	return &cli.StringFlag{Name: "at", Usage: usage + ", such as " + timeline.Examples}
 }
 
 // At parses --at. It returns the zero time if the flag is not set.
@@ -32,7 +32,7 @@ func At(c *cli.Context) (time.Time, error) {
 
 // ParseTime parses a time from the command line, in the local time zone.
 func ParseTime(text string) (time.Time, error) {
-	at, err := moment.Parse(text, time.Now())
+	at, err := timeline.Parse(text, time.Now())
 	return at, exit.With(exit.BadArgs, err)
 }
 
@@ -57,15 +57,15 @@ func (s *Session) Revision() (rev int64, err error) {
 }
 
 // RevisionAt returns the revision that was current at a time. It prints the revision and the time zone to
-// standard error, so that standard output is the same as for --rev. Errors: those of moment.Revision.
+// standard error, so that standard output is the same as for --rev. Errors: those of timeline.Revision.
 func (s *Session) RevisionAt(ctx context.Context, lookup client.Lookup, at time.Time) (int64, error) {
 	resp, err := lookup(ctx, &conclavepb.LookupRequest{Time: at.Unix()})
 	if err != nil {
 		return 0, err
 	}
-	revision, err := moment.Revision(at, resp)
+	revision, err := timeline.Revision(at, resp)
 	if err == nil {
-		fmt.Fprintln(s.CLI.App.ErrWriter, moment.Describe(at, resp))
+		fmt.Fprintln(s.CLI.App.ErrWriter, timeline.Describe(at, resp))
 	}
 	return revision, err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
-	"github.com/conclave-kv/conclave/internal/contexts"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 // variableOf returns the name of the variable that sets a global flag, or "".

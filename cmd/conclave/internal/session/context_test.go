@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
-	"github.com/conclave-kv/conclave/internal/contexts"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 func TestNew_contextPrecedence(t *testing.T) {

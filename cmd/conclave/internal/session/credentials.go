@@ -9,7 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/contexts"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 

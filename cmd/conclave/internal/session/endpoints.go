@@ -8,7 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/addresses"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
 )
 
 // clientPort is the port of a --discovery-dns that has none.
@@ -73,11 +73,11 @@ func (s *Session) hasCertificates() bool {
 // use TLS, so a DNS response cannot turn it off.
 func (s *Session) findAddresses(ctx context.Context, resolver *dnssrv.Resolver) error {
 	name := s.Settings.DiscoveryDNS
-	if err := addresses.CheckName(name, clientPort); err != nil {
+	if err := peerlist.CheckName(name, clientPort); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	host, port := addresses.Split(name)
-	list, err := addresses.DNS(resolver.LookupPublished, net.JoinHostPort(host, cmp.Or(port, clientPort)))(ctx)
+	host, port := peerlist.Split(name)
+	list, err := peerlist.DNS(resolver.LookupPublished, net.JoinHostPort(host, cmp.Or(port, clientPort)))(ctx)
 	if err != nil {
 		return fmt.Errorf("--discovery-dns %s: %w", name, err)
 	}
@@ -85,7 +85,7 @@ func (s *Session) findAddresses(ctx context.Context, resolver *dnssrv.Resolver) 
 	if s.hasCertificates() || !s.TLS.InsecureTransport || s.TLS.InsecureSkipVerify || !s.CLI.Bool("insecure-discovery") {
 		scheme = "https://"
 	}
-	for _, address := range addresses.WithoutUnreachableFamily(ctx, list) {
+	for _, address := range peerlist.WithoutUnreachableFamily(ctx, list) {
 		s.Endpoints = append(s.Endpoints, scheme+address)
 	}
 	s.Dialer = resolver.DialContext

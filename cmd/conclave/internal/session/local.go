@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/localmember"
+	"github.com/conclave-kv/conclave/internal/host"
 )
 
 // Where the distribution packages and the documentation put a member's files.
@@ -41,11 +41,11 @@ func (s *Session) UseLocalMember() error {
 	if !ok || cfg.ClientTLS.Given() {
 		return nil
 	}
-	urls := localmember.Find(cfg.DataDir)
+	urls := host.LocalMember(cfg.DataDir)
 	if len(urls) == 0 {
 		return nil
 	}
-	secure, err := localmember.TLS(cfg)
+	secure, err := host.RootTLS(cfg)
 	if err != nil {
 		return fmt.Errorf("cannot authenticate to the member in %s: %w; run the command as the member's user, or use a context", cfg.DataDir, err)
 	}
@@ -56,7 +56,7 @@ func (s *Session) UseLocalMember() error {
 // LocalWait returns what the conclave process on this host is waiting for, or "".
 func LocalWait(c *cli.Context) string {
 	if cfg, ok := localSettings(c); ok {
-		return localmember.Waiting(cfg.DataDir)
+		return host.WaitingFor(cfg.DataDir)
 	}
 	return ""
 }

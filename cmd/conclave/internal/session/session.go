@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/contexts"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 

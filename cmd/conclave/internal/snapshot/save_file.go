@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
-	"github.com/conclave-kv/conclave/internal/durable"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
 // maxLinks bounds the symbolic links between a name and its file, as Linux does.

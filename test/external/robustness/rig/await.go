@@ -19,7 +19,7 @@ const (
 // errExited ends a wait at once.
 var errExited = errors.New("exited unexpectedly")
 
-// await polls until try succeeds. Unlike testwait, it returns an error, because faults are injected
+// await polls until try succeeds. Unlike testkit.Until, it returns an error, because faults are injected
 // outside the test's goroutine.
 func await(ctx context.Context, what string, try func(context.Context) error) error {
 	deadline := time.Now().Add(awaitTimeout)

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/durable"
-	"github.com/conclave-kv/conclave/internal/released"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )
 

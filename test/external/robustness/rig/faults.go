@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/released"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/test/diskdamage"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )

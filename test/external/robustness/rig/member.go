@@ -20,7 +20,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/conclave-kv/conclave/internal/testports"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -41,7 +41,7 @@ type member struct {
 
 // newMember prepares a host. Its flags lack the list of members.
 func (c *Cluster) newMember() (*member, error) {
-	ports, err := testports.Find(3)
+	ports, err := testkit.FindPorts(3)
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/conclave-kv/conclave/internal/testwait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -111,7 +111,7 @@ func inject(t *testing.T, o Options) {
 	stop()
 	writers.Wait()
 	for _, client := range append(clients, c.Client(t, "root", -1)) {
-		testwait.NoError(t, time.Minute, "a write after the fault", func() error { return put(t.Context(), client, "last") })
+		testkit.UntilNoError(t, time.Minute, "a write after the fault", func() error { return put(t.Context(), client, "last") })
 	}
 	if c.Stop(); o.Etcd != "" {
 		return

@@ -1,0 +1,68 @@
+package peerlist
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+	"unicode"
+
+	"github.com/conclave-kv/conclave/internal/base/textfile"
+)
+
+const (
+	// maxOutput bounds the output of a command, and maxErrorText the part of its errors that is reported.
+	maxOutput    = 64 << 10
+	maxErrorText = 300
+)
+
+// Command lists the words that a shell command prints.
+// Errors do not contain the command, which may have credentials.
+func Command(line string) List {
+	return func(ctx context.Context) ([]string, error) {
+		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", line)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the whole pipeline
+		cmd.WaitDelay = time.Second
+		stdout, stderr := &prefix{limit: maxOutput}, &prefix{limit: maxErrorText}
+		cmd.Stdout, cmd.Stderr = stdout, stderr
+		err := cmd.Run()
+		switch text := strings.TrimSpace(string(stderr.data)); {
+		case ctx.Err() != nil:
+			return nil, fmt.Errorf("the command did not finish: %w", ctx.Err())
+		case err != nil && text != "":
+			return nil, fmt.Errorf("the command failed (%w): %q", err, text)
+		case err != nil:
+			return nil, fmt.Errorf("the command failed: %w", err)
+		case stdout.truncated:
+			return nil, fmt.Errorf("the command printed more than %d KiB", maxOutput>>10)
+		}
+		return words(stdout.data), nil
+	}
+}
+
+// words splits a text file without its comments. Quotes separate words too, so that a JSON array
+// becomes its elements and brackets.
+func words(output []byte) (list []string) {
+	for line := range strings.Lines(textfile.Plain(textfile.Text(output))) {
+		list = append(list, strings.FieldsFunc(textfile.WithoutComment(line), func(r rune) bool {
+			return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r)
+		})...)
+	}
+	return list
+}
+
+// prefix keeps the beginning of what is written to it.
+type prefix struct {
+	limit     int
+	data      []byte
+	truncated bool
+}
+
+func (p *prefix) Write(b []byte) (int, error) {
+	room := p.limit - len(p.data)
+	p.data, p.truncated = append(p.data, b[:min(room, len(b))]...), p.truncated || len(b) > room
+	return len(b), nil
+}

@@ -1,0 +1,160 @@
+package restorable
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+const (
+	// confirmWithin is how long a confirmation is valid. Members repeat it every minute or two.
+	confirmWithin = 5 * time.Minute
+	// takeover is how long an election or a first snapshot may delay the backups.
+	takeover = 10 * time.Second
+)
+
+// Assessment is the state of a cluster's automatic backups.
+type Assessment struct {
+	// Enabled reports whether any member has --backup-to.
+	Enabled bool
+	// Point is the newest one in any store, nil if there is none.
+	Point *Point
+	// Continuous is the report of the member that ships with the least lag. It is nil without
+	// --backup-continuous.
+	Continuous *conclavepb.ContinuousReport
+	// Notes need no action.
+	Notes    []string
+	problems []problem
+}
+
+// Point is the newest state that can be restored from a store.
+type Point struct {
+	// Revision is 0 if the member does not report it.
+	Revision int64
+	// Age is the period whose writes a restore would lose.
+	Age time.Duration
+	// Confirmed is how long ago the store was seen to have the point, negative if it was not.
+	Confirmed    time.Duration
+	Confirmation Confirmation
+}
+
+// Confirmation says whether the store is known to have a point.
+type Confirmation int
+
+// The values of Confirmation.
+const (
+	Recent     Confirmation = iota
+	Pending                 // the leader has just changed
+	Overdue                 // an Unconfirmed problem
+	ByCommand               // an exec: store cannot be listed
+	OldVersion              // the member does not confirm its backups
+)
+
+// TakesBackups reports whether it is a member's turn to store backups and to confirm them.
+func TakesBackups(r *conclavepb.RaftReport) bool {
+	return r.GetBackup() != nil && (r.Backup.Own || r.Leader == r.MemberId)
+}
+
+// Assess is a pure function of the reports of the members that responded, which may run any version.
+func Assess(reports []*conclavepb.RaftReport) (a Assessment) {
+	var sharing []*conclavepb.RaftReport
+	for _, r := range reports {
+		if r.Backup == nil {
+			continue
+		}
+		a.Enabled = true
+		a.addFaults(r)
+		if r.Backup.Own {
+			a.addStore(r)
+		} else {
+			sharing = append(sharing, r)
+		}
+		if c, best := r.Backup.Continuous, a.Continuous; best == nil || c.GetShipping() && (!best.Shipping || c.LagSeconds < best.LagSeconds) {
+			a.Continuous = c
+		}
+	}
+	if len(sharing) > 0 {
+		a.addStore(bestInformed(sharing))
+		a.compareSettings(reports, sharing)
+	}
+	return a
+}
+
+// bestInformed returns the report that counts for a shared store. That is the leader's, since the
+// others still report a backup that it found missing. A new leader may not have asked them yet.
+func bestInformed(sharing []*conclavepb.RaftReport) *conclavepb.RaftReport {
+	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 && (seconds(sharing[i].LeaderSeconds) > takeover || stored(sharing[i]).Name != "") {
+		return sharing[i]
+	}
+	return slices.MinFunc(sharing, func(a, b *conclavepb.RaftReport) int {
+		x, y := stored(a), stored(b)
+		if x.Name == "" || y.Name == "" {
+			return len(y.Name) - len(x.Name)
+		}
+		return cmp.Compare(x.AgeSeconds, y.AgeSeconds)
+	})
+}
+
+// stored returns the newest snapshot that a member knows in the store. Its name is empty if there is none.
+func stored(r *conclavepb.RaftReport) *conclavepb.StoredBackup {
+	switch b := r.Backup; {
+	case b.Stored != nil:
+		return b.Stored
+	case b.AgeSeconds < 0 || filepath.IsAbs(b.Newest): // a path is a file that the store did not accept
+		return &conclavepb.StoredBackup{}
+	default:
+		return &conclavepb.StoredBackup{Name: b.Newest, AgeSeconds: b.AgeSeconds}
+	}
+}
+
+// addStore assesses the store that a report describes.
+func (a *Assessment) addStore(r *conclavepb.RaftReport) {
+	p := pointOf(r)
+	a.addStoreFaults(r, p)
+	if p == nil {
+		return
+	}
+	a.note("newest snapshot: " + stored(r).Name)
+	if a.Point == nil || p.Age < a.Point.Age {
+		a.Point = p
+	}
+}
+
+// pointOf returns the newest snapshot in a member's store, or the end of the segments that continue it.
+func pointOf(r *conclavepb.RaftReport) *Point {
+	s, c := stored(r), r.Backup.Continuous
+	if s.Name == "" {
+		return nil
+	}
+	p := &Point{Revision: s.Revision, Age: seconds(s.AgeSeconds), Confirmed: seconds(s.GetConfirmedSeconds())}
+	if c.GetShipping() && !c.NeedsSnapshot && c.Revision >= max(s.Revision, 1) {
+		p.Revision, p.Age, p.Confirmed = c.Revision, min(p.Age, seconds(c.LagSeconds)), max(p.Confirmed, seconds(c.ConfirmedSeconds))
+	}
+	if s.ConfirmedSeconds == nil || s.Command {
+		p.Confirmed = -1
+	}
+	switch {
+	case r.Backup.Stored == nil:
+		p.Confirmation = OldVersion
+	case s.Command:
+		p.Confirmation = ByCommand
+	case p.Confirmed >= 0 && p.Confirmed <= confirmWithin:
+		p.Confirmation = Recent
+	case !r.Backup.Own && seconds(r.LeaderSeconds) <= confirmWithin:
+		p.Confirmation = Pending
+	default:
+		p.Confirmation = Overdue
+	}
+	return p
+}
+
+func (a *Assessment) note(text string) {
+	if text != "" && !slices.Contains(a.Notes, text) {
+		a.Notes = append(a.Notes, text)
+	}
+}
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

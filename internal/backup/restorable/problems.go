@@ -1,0 +1,134 @@
+package restorable
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// Kind classifies a problem. Its values are metric labels.
+type Kind string
+
+// The kinds of problems.
+const (
+	Failing     Kind = "failing"     // the last attempt to use the store failed
+	Late        Kind = "late"        // the newest snapshot is older than --backup-every
+	Lagging     Kind = "lagging"     // changes take longer than --backup-max-loss to become restorable
+	Missing     Kind = "missing"     // the newest snapshot has disappeared from the store
+	Conflict    Kind = "conflict"    // a restore would not choose this cluster's backups
+	Incomplete  Kind = "incomplete"  // the newest snapshot lacks lost values
+	Damaged     Kind = "damaged"     // a segment is damaged, or a test restore failed
+	Retention   Kind = "retention"   // old backups cannot be deleted
+	Unconfirmed Kind = "unconfirmed" // no fault is known, but the point may be gone
+	settings    Kind = "settings"    // the members' flags differ
+)
+
+// Kinds lists the kinds of problems that one member can find alone.
+var Kinds = []Kind{Failing, Late, Lagging, Missing, Conflict, Incomplete, Damaged, Retention, Unconfirmed}
+
+// problem has a message that ends with the cause or the remedy.
+type problem struct {
+	kind    Kind
+	message string
+}
+
+// Messages returns the problems of one kind.
+func (a Assessment) Messages(kind Kind) []string {
+	return a.filter(func(k Kind) bool { return k == kind })
+}
+
+// Failures returns the problems of all kinds except Unconfirmed.
+func (a Assessment) Failures() []string {
+	return a.filter(func(k Kind) bool { return k != Unconfirmed })
+}
+
+func (a Assessment) filter(keep func(Kind) bool) (messages []string) {
+	for _, p := range a.problems {
+		if keep(p.kind) {
+			messages = append(messages, p.message)
+		}
+	}
+	return messages
+}
+
+func (a *Assessment) add(kind Kind, format string, args ...any) {
+	a.problems = append(a.problems, problem{kind, fmt.Sprintf(format, args...)})
+}
+
+func name(r *conclavepb.RaftReport) string { return cmp.Or(r.Name, r.MemberId) }
+
+func minutes(s float64) time.Duration { return seconds(s).Round(time.Minute) }
+
+// addFaults adds what a member itself reports as wrong.
+func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
+	b, c := r.Backup, r.Backup.Continuous
+	switch {
+	case b.Failure != "" && b.AgeSeconds < 0:
+		a.add(Failing, "backups on %s are failing, and it knows of no verified backup: %s", name(r), b.Failure)
+	case b.Failure != "":
+		a.add(Failing, "backups on %s are failing, and the newest one (%s) is %v old: %s", name(r), b.Newest, minutes(b.AgeSeconds), b.Failure)
+	}
+	if b.RetentionFailure != "" {
+		a.add(Retention, "%s cannot delete old backups: %s; if something else deletes them, set --backup-keep all", name(r), b.RetentionFailure)
+	}
+	if b.Conflict != "" {
+		a.add(Conflict, "%s: %s", name(r), b.Conflict)
+	}
+	switch lag, limit := seconds(c.GetLagSeconds()).Round(time.Second), seconds(c.GetMaxLossSeconds()); {
+	case c.GetFailure() != "":
+		a.add(Failing, "continuous backup on %s is failing, and is %v behind: %s", name(r), lag, c.Failure)
+	case lag > limit+takeover:
+		a.add(Lagging, "continuous backup on %s is %v behind, with --backup-max-loss %v: the destination is slow, or a snapshot is still being stored; search the member's log for \"backup\"", name(r), lag, limit)
+	}
+	if c.GetDamage() != "" {
+		a.add(Damaged, "%s found damage in the backups: %s; check the destination's storage", name(r), c.Damage)
+	}
+	if c.GetUpkeepFailure() != "" { // expected while the bucket locks its objects
+		a.note(name(r) + " cannot merge, delete or check segments: " + c.UpkeepFailure)
+	}
+	a.note(b.Others)
+	a.note(b.RetentionWarning)
+}
+
+// addStoreFaults adds what is wrong with the content of a member's store. p may be nil.
+func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
+	b, s := r.Backup, stored(r)
+	age := s.AgeSeconds
+	if p == nil {
+		age = r.UnsavedSeconds
+	}
+	switch {
+	case p == nil && s.ConfirmedSeconds != nil:
+		a.add(Missing, "the newest backup has disappeared from the destination of %s, which is taking a new one: find out what deleted it, such as a lifecycle rule or a cleanup job", name(r))
+	case b.Failure == "" && age > b.EverySeconds:
+		a.add(Late, "the newest backup known to %s (%s) is %v old, with --backup-every %v: search the leader's log for \"backup\"", name(r), b.Newest, minutes(age), seconds(b.EverySeconds))
+	}
+	if s.Incomplete {
+		a.add(Incomplete, "the newest backup of %s (%s) is incomplete, because the cluster has lost values: follow \"Lost values\" in docs/damage.md", name(r), s.Name)
+	}
+	if p != nil && p.Confirmation == Overdue {
+		a.add(Unconfirmed, "%s has not confirmed in the last %.0f minutes that the backups are still at their destination: check them with \"conclave snapshot list\", and search the log for \"backup\"", name(r), confirmWithin.Minutes())
+	}
+}
+
+// compareSettings finds the members that would not continue a shared store's backups as leader.
+func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
+	first := sharing[0]
+	keys := first.Backup.EncryptedTo
+	continuous := slices.IndexFunc(all, func(r *conclavepb.RaftReport) bool { return r.Backup.GetContinuous() != nil })
+	for _, r := range all {
+		switch b := r.Backup; {
+		case b == nil:
+			a.add(settings, "%s has no --backup-to, so no backups are taken while it is the leader: start it with the same --backup-to as %s", name(r), name(first))
+		case b.Own:
+		case keys != "" && b.EncryptedTo != "" && b.EncryptedTo != keys:
+			a.add(settings, "%s and %s have different keys in --backup-encrypt-to (%s; %s), so the key that decrypts a backup depends on the leader: set the same keys on all members",
+				name(first), name(r), keys, b.EncryptedTo)
+		case continuous >= 0 && b.Continuous == nil:
+			a.add(settings, "%s has no --backup-continuous, so no changes are shipped while it is the leader: start it with the same backup flags as %s", name(r), name(all[continuous]))
+		}
+	}
+}

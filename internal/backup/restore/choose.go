@@ -1,0 +1,95 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+)
+
+// Margin is how far the first revision of a restored cluster is above the newest one in the backups.
+const Margin = branch.Margin
+
+// Request says what to restore.
+type Request struct {
+	branch.Request
+	// Stores are the source and, if there is one, the destination of the restored cluster's backups.
+	Stores []branch.Store
+	// KeyFile has the private keys of encrypted backups.
+	KeyFile string
+	// BadTime is why To could not be parsed. Choose returns it together with the last restorable point.
+	BadTime error
+	// Margin is usually the constant. With 0, the revision is not raised.
+	Margin uint64
+	// KeepCAs decides whether the built-in CAs are kept. It is only called if there are any.
+	KeepCAs func(Result) (bool, error)
+}
+
+// Plan is a Request that was resolved against a listing of the stores.
+type Plan struct {
+	Request
+	From segment.Reader
+	// Choice has the branch that the restore continues, and Windows are those of that branch. Its
+	// revocations stay in effect.
+	Choice  branch.Choice
+	Windows []segment.Window
+	// Source is the branch with the target: the chosen one, or an ancestor. Window has the target.
+	Source *branch.Branch
+	Window segment.Window
+}
+
+// Choose lists the stores and resolves a request. Errors: *branch.AmbiguousError, segment.ErrOutside.
+func Choose(ctx context.Context, r Request) (Plan, error) {
+	tree, err := branch.Read(ctx, r.Stores...)
+	if errors.Is(err, fs.ErrNotExist) && r.Selector != "" && len(r.Stores) > 1 { // the destination is not mounted yet
+		tree, err = branch.Read(ctx, r.Stores[0])
+	}
+	if err != nil {
+		return Plan{}, err
+	}
+	p, err := ChooseIn(tree, r)
+	if err == nil && len(r.Stores) > 1 && r.Stores[1].Own {
+		// Each host has other snapshots in its own directory. Unless they are newer, all use those of the source.
+		if same, err := ChooseIn(tree.Source(), r); err == nil && same.reaches(p) {
+			return same, nil
+		}
+	}
+	return p, err
+}
+
+// reaches reports whether both plans continue one branch, and p has all the entries that other has.
+func (p Plan) reaches(other Plan) bool {
+	last, end := p.Windows[len(p.Windows)-1].Last, other.Choice.Head.End
+	return p.Choice.Selector == other.Choice.Selector && p.Choice.Newest == other.Choice.Newest && last.Index > 0 && last.Index >= end.Index && last.Revision >= end.Revision
+}
+
+// ChooseIn is Choose for stores that were already read.
+func ChooseIn(tree *branch.Tree, r Request) (p Plan, err error) {
+	p = Plan{Request: r, From: segment.Reader{Store: tree.Objects(), KeyFile: r.KeyFile}}
+	if p.Choice, err = tree.Choose(r.Request); err != nil {
+		return p, err
+	}
+	if p.Windows = p.Choice.Head.Windows(); r.BadTime != nil {
+		return p, fmt.Errorf("--restore-to: %w; the last restorable point is %s", r.BadTime, p.Windows[len(p.Windows)-1].Last)
+	}
+	p.Source, p.Window, err = p.Choice.Window(p.target())
+	return p, err
+}
+
+func (p Plan) target() segment.Target { return segment.Target{Time: p.Time} }
+
+// Offer returns what the hosts compare before they build the plan.
+func (p Plan) Offer() Offer {
+	last := p.Windows[len(p.Windows)-1]
+	text := fmt.Sprintf("incarnation %s with %s and changes up to %s, entry %d", p.Choice.Selector, last.Bases[len(last.Bases)-1].Name, last.Last, last.Last.Index)
+	if last.Broken() {
+		text += ", and a gap before " + last.Beyond.String()
+	}
+	if bases := p.Window.BasesFor(p.target()); !p.Time.IsZero() && len(bases) > 0 {
+		text += fmt.Sprintf(", at %s from %s", p.target(), bases[0].Name)
+	}
+	return Offer{Text: text, Revision: p.Choice.Newest, Index: last.Last.Index}
+}

@@ -1,0 +1,97 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/kv"
+)
+
+// Finish is the last Advance. It then makes the values that the cluster had lost readable, if windows have
+// an intact copy of the same revision. They must be of one history. It may need space for a second file.
+//
+// Until the target, a lost value has to stay lost: requests that needed it have failed in the cluster,
+// and must fail in the replay too.
+func (c *Cursor) Finish(ctx context.Context, target segment.Target, windows []segment.Window) error {
+	if err := c.Advance(ctx, target); err != nil || len(c.Lost()) == 0 {
+		return err
+	}
+	if err := c.RestoreLost(nil); err != nil { // the file may still have them
+		return err
+	}
+	s := search{from: c.from, path: c.path + ".earlier", wanted: c.Lost(), copies: map[string][]byte{}}
+	for _, w := range windows {
+		for i := range w.Bases {
+			err := s.read(ctx, w, i)
+			if err == nil {
+				continue
+			}
+			if broken, ok := errors.AsType[*segment.BrokenError](err); ok {
+				err = broken.Err // its last restorable point is not that of the store
+			}
+			if err = fmt.Errorf("search for lost values: %w", err); !permanent(err) {
+				return err // another host may not get this error, and would build another state
+			}
+			c.Skipped = append(c.Skipped, err)
+		}
+	}
+	if len(s.copies) == 0 {
+		return nil
+	}
+	return c.RestoreLost(s.copies)
+}
+
+// A search reads lost values from the earliest state that has their revision. If a value is lost there
+// already, no later state has it. So it reads only the snapshots that can help.
+type search struct {
+	from   segment.Reader
+	path   string
+	wanted []*kv.Damage      // in order of revision
+	copies map[string][]byte // by ID
+}
+
+// read searches a base of a window, and the segments up to the next one.
+func (s *search) read(ctx context.Context, w segment.Window, base int) (err error) {
+	end := w.Last.Revision
+	if base+1 < len(w.Bases) {
+		end = w.Bases[base+1].Revision
+	}
+	due := func() bool { return len(s.wanted) > 0 && s.wanted[0].Revision <= end }
+	if !due() {
+		return nil
+	}
+	w.Bases = w.Bases[:base+1]
+	c, err := Open(ctx, s.from, w, segment.Target{}, s.path)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.Close(), durable.Remove(s.path)) }()
+	for ; due(); s.wanted = s.wanted[1:] {
+		d := s.wanted[0]
+		if err := c.Advance(ctx, segment.Target{Revision: d.Revision}); err != nil {
+			return err
+		}
+		if record, err := c.ReadRecord(d.ID, d.Key); err == nil {
+			s.copies[string(d.ID)] = bytes.Clone(record)
+		} else if !kv.IsRequestError(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// lostInRestore returns the lost values that a restored cluster would have. Without history, that leaves out
+// those whose keys were overwritten or deleted since.
+func (c *Cursor) lostInRestore(history bool) []*kv.Damage {
+	return slices.DeleteFunc(c.Lost(), func(d *kv.Damage) bool {
+		now, err := c.Range(&pb.RangeRequest{Key: d.Key, KeysOnly: true})
+		return !history && err == nil && (len(now.GetKvs()) == 0 || now.GetKvs()[0].GetModRevision() > d.Revision)
+	})
+}

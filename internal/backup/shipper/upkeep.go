@@ -1,0 +1,320 @@
+package shipper
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+)
+
+const (
+	// The newest segments are listed every upkeepEvery while segments are shipped, and otherwise every idleEvery.
+	upkeepEvery = time.Minute
+	idleEvery   = 2 * time.Minute
+	// checkEvery is how often the new segments are read back.
+	checkEvery = day
+	// expireEvery is how often the snapshots are listed, to find the segments that have expired.
+	expireEvery = time.Hour
+)
+
+// upkeep merges, deletes and checks the segments in the store.
+type upkeep struct {
+	*Shipper
+	// These two are shared with watch, under mu.
+	damaged map[segment.Name]bool // they count as missing
+	broken  time.Time             // since when the listings show no chain from the newest snapshot to the tip
+	// compared is the tip of the last pass, 0 if this turn has had none.
+	compared uint64
+	// checked is the index up to which the last check has read.
+	checked              uint64
+	checkedAt, expiredAt time.Time
+}
+
+// keepUp runs the upkeep during this member's turns, until ctx is canceled.
+func (s *Shipper) keepUp(ctx context.Context) {
+	u := upkeep{Shipper: s, damaged: map[segment.Name]bool{}}
+	var tip uint64
+	var last time.Time
+	for range wait.Every(ctx, upkeepEvery) {
+		p, t := s.state()
+		if !t.resumed {
+			u.broken, u.compared, last = time.Time{}, 0, time.Time{}
+			continue
+		}
+		if p.Tip.Index == tip && time.Since(last) < idleEvery-upkeepEvery/2 && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
+			continue
+		}
+		tip, last = p.Tip.Index, time.Now()
+		during, passed := context.WithCancel(ctx)
+		var watcher sync.WaitGroup
+		watcher.Go(func() { u.watch(during) })
+		err := u.pass(ctx, tip)
+		passed()
+		watcher.Wait()
+		if errors.Is(err, fs.ErrNotExist) {
+			s.listed.forget()
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		s.locked(func() {
+			if err != nil && s.stats.Upkeep == "" {
+				s.o.Log.Warn().Err(err).Msg("cannot merge, delete or check backup segments; retrying")
+			}
+			if s.stats.Upkeep = ""; err != nil {
+				s.stats.Upkeep, last = err.Error(), time.Time{}
+			}
+		})
+	}
+}
+
+// pass does all that is due. Deletions come before merges, because the store may be full. If they
+// fail, nothing is merged: that would only add objects. The parts of a merge stay until the next
+// pass, so that a listing in progress cannot miss both them and the result.
+func (u *upkeep) pass(ctx context.Context, tip uint64) error {
+	unfinished, err := u.list(ctx)
+	if err != nil {
+		return err
+	}
+	if forked, err := u.compare(ctx, tip); err != nil || forked {
+		return err
+	}
+	defer func() { u.pruneCopies(u.intact()) }()
+	u.audit(u.intact(), tip)
+	checkErr := u.check(ctx)
+	if err := u.removeExpired(ctx); err != nil {
+		return errors.Join(checkErr, err)
+	}
+	u.removeUnfinished(ctx, unfinished, tip)
+	if err := u.removeDuplicates(ctx); err != nil {
+		return errors.Join(checkErr, err)
+	}
+	for groups, level := merges(u.intact()); groups != nil; groups, level = merges(u.intact()) {
+		for _, group := range groups {
+			if _, t := u.state(); !t.resumed {
+				return checkErr
+			}
+			if err := u.merge(ctx, group, level); err != nil {
+				return errors.Join(checkErr, err)
+			}
+		}
+	}
+	return checkErr
+}
+
+// compare starts a new branch if new segments that this member has not stored have entries that the
+// cluster never committed. That happens if the members were rolled back together with their memory.
+func (u *upkeep) compare(ctx context.Context, tip uint64) (forked bool, err error) {
+	for _, stored := range u.intact() {
+		if stored.Last <= cmp.Or(u.compared, tip) || u.storedRecently(stored.Name) {
+			continue
+		}
+		sum, err := u.verify(ctx, stored.Name)
+		if u.noteDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err == nil {
+			forked, err = u.forkUnlessCommitted(ctx, segment.Series{Cluster: stored.Cluster, ID: stored.Incarnation}, sum.End)
+		}
+		if err != nil {
+			return false, err
+		} else if forked {
+			applied, _ := u.o.Member.Applied()
+			u.advance(Progress{Since: applied.Index})
+			return true, nil
+		}
+	}
+	u.compared = tip
+	return false, nil
+}
+
+// intact returns the segments that are not known to be damaged.
+func (u *upkeep) intact() []segment.Stored {
+	list, _ := u.known(u.series())
+	return slices.DeleteFunc(list, func(s segment.Stored) bool { return u.damaged[s.Name] })
+}
+
+// noteDamage remembers a segment if err says that it is damaged in the store.
+func (u *upkeep) noteDamage(name segment.Name, err error) bool {
+	if !errors.Is(err, segment.ErrDamaged) {
+		return false
+	}
+	u.o.Log.Error().Err(err).Int64("revision", name.After).Msg("a backup segment is damaged; revisions after this one may not be restorable up to the next snapshot")
+	u.locked(func() { u.damaged[name], u.stats.Damage = true, err.Error(); u.stats.Failures++ })
+	return true
+}
+
+// audit requests a snapshot if no chain leads from the newest one to the tip, and a stale listing
+// cannot be the reason any more.
+func (u *upkeep) audit(list []segment.Stored, tip uint64) {
+	from, base, gap := reach(list, tip), u.o.Member.Base(), false
+	u.locked(func() {
+		switch {
+		case from <= max(base, u.progress.Since):
+			u.broken, u.stats.Confirmed = time.Time{}, time.Now()
+		case u.broken.IsZero():
+			u.broken = time.Now()
+		case time.Since(u.broken) >= staleFor:
+			u.broken, gap = time.Time{}, true
+			u.stats.Gaps++
+		}
+	})
+	if gap {
+		u.o.Log.Warn().Uint64("index", from).Msg("continuous backup has a gap, because a segment is missing or damaged; taking a snapshot")
+		u.listed.forget()
+		u.advance(Progress{Since: from})
+	}
+}
+
+// watch keeps auditing during a slow pass, with listings of its own.
+func (u *upkeep) watch(ctx context.Context) {
+	usable := func(n segment.Name) (ok bool) {
+		u.locked(func() { ok = !u.damaged[n] && (!u.o.Own || n.Member == u.o.ID) })
+		return ok
+	}
+	for pause := 5 * time.Second; wait.For(ctx, pause); pause = upkeepEvery {
+		p, t := u.state()
+		series, next := u.series(), max(u.o.Member.Base(), p.Since)+1
+		c, err := series.From(ctx, u.o.Store, next+1)
+		var first []segment.Stored
+		if err == nil && next <= p.Tip.Index {
+			first, err = series.Containing(ctx, u.o.Store, next, usable)
+		}
+		if err == nil && t.resumed { // otherwise Stats.Confirmed ages
+			list := u.corrected(series, append(first, c.Segments...))
+			u.audit(slices.DeleteFunc(list, func(s segment.Stored) bool { return !usable(s.Name) }), p.Tip.Index)
+		}
+	}
+}
+
+// check reads back the segments since the last check, or at first those of the last day,
+// if that is due. It verifies their checksums, and that each continues the previous one.
+func (u *upkeep) check(ctx context.Context) error {
+	if !u.checkedAt.IsZero() && time.Since(u.checkedAt) < checkEvery {
+		return nil
+	}
+	list := u.intact()
+	if len(list) == 0 && len(u.damaged) == 0 {
+		return nil
+	}
+	if recent := slices.IndexFunc(list, func(s segment.Stored) bool { return time.Since(s.To) < checkEvery }); u.checkedAt.IsZero() {
+		if u.checked = u.o.Member.Base(); recent >= 0 {
+			u.checked = min(u.checked, list[recent].First-1)
+		}
+	}
+	u.locked(func() { u.stats.Damage = "" })
+	for _, run := range segment.Runs(list) {
+		chain := segment.NewSummary(run[0].Name)
+		for _, stored := range run {
+			if stored.Last <= u.checked {
+				continue
+			}
+			err := u.read(ctx, stored.Name, func(r io.Reader) error { return chain.Append(io.Discard, r, stored.Name) })
+			if u.noteDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) { // audit finds a gap
+				chain = segment.NewSummary(run[0].Name)
+			} else if err != nil {
+				return err
+			}
+			u.checked = stored.Last
+		}
+	}
+	u.checkedAt = time.Now()
+	return nil
+}
+
+// removeExpired deletes the segments that retention no longer keeps, if that is due.
+func (u *upkeep) removeExpired(ctx context.Context) error {
+	if time.Since(u.expiredAt) < expireEvery {
+		return nil
+	}
+	c, complete, err := u.catalog(ctx, u.series())
+	if err != nil || !complete {
+		return err
+	}
+	for _, stored := range expired(c, u.o.Keep, time.Now()) {
+		if err := u.remove(ctx, stored.Name); err != nil {
+			return err
+		}
+	}
+	u.expiredAt = time.Now()
+	return nil
+}
+
+// removeDuplicates deletes the segments that a verified one contains.
+func (u *upkeep) removeDuplicates(ctx context.Context) error {
+	var verified segment.Name
+	for _, d := range duplicates(u.intact()) {
+		if d.in.Name != verified && !u.storedRecently(d.in.Name) {
+			if _, err := u.verify(ctx, d.in.Name); u.noteDamage(d.in.Name, err) {
+				return u.removeDuplicates(ctx)
+			} else if err != nil {
+				return err
+			}
+		}
+		verified = d.in.Name
+		if err := u.remove(ctx, d.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeUnfinished deletes the files that interrupted uploads have left in a directory. One that is
+// still being written is not needed any more either.
+func (u *upkeep) removeUnfinished(ctx context.Context, names []string, tip uint64) {
+	_, incarnation := u.o.Member.Applied()
+	for _, text := range names {
+		before, _, _ := strings.Cut(text, ".seg.")
+		name, ok := segment.ParseName(before + ".seg")
+		if ok && strings.HasSuffix(text, ".part") && name.Incarnation == incarnation && name.Last <= tip && (!u.o.Own || name.Member == u.o.ID) {
+			_ = u.o.Store.DeleteObject(ctx, text) // the next pass tries again
+		}
+	}
+}
+
+// merge stores the concatenation of a group. Its parts are then duplicates.
+func (u *upkeep) merge(ctx context.Context, group []segment.Stored, level int) error {
+	name := group[0].Name
+	name.Member, name.Level = u.o.ID, level
+	merged := segment.NewSummary(name)
+	err := u.create(mergedFile, func(w io.Writer) error {
+		for _, part := range group {
+			if err := u.appendPart(ctx, &merged, w, part.Name); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		defer os.Remove(u.path(mergedFile))
+		err = u.put(ctx, mergedFile, merged.Stored)
+	}
+	if err != nil {
+		return fmt.Errorf("merge segments: %w", err)
+	}
+	return nil
+}
+
+// appendPart reads a part from its local copy, and from the store if there is none.
+func (u *upkeep) appendPart(ctx context.Context, merged *segment.Summary, w io.Writer, part segment.Name) error {
+	f, err := os.Open(u.path(part.String()))
+	if err != nil {
+		err = u.read(ctx, part, func(r io.Reader) error { return merged.Append(w, r, part) })
+		u.noteDamage(part, err)
+		return err
+	}
+	defer f.Close()
+	if err := merged.Append(w, f, part); err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", f.Name(), err), os.Remove(f.Name()))
+	}
+	return nil
+}

@@ -1,0 +1,363 @@
+package shipper
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+)
+
+var (
+	incarnation = strings.Repeat("ab", 16)
+	forked      = strings.Repeat("cd", 16)
+	errDown     = errors.New("the store is down")
+	errFull     = errors.New("the bucket is full")
+)
+
+// faults are those of the store and the network.
+type faults struct {
+	down, full bool
+	lose       bool             // responses to uploads
+	delay      time.Duration    // of uploads, which complete even if their sender gives up
+	stale      map[string]int64 // the listing, if it is frozen
+	apart      bool             // members cannot reach each other
+	hang       bool             // requests to dead members time out
+}
+
+// world is a cluster of three members with one log, and their store, in fake time.
+type world struct {
+	t       *testing.T
+	dir     string
+	maxLoss time.Duration
+	retain  uint64  // how many entries the log keeps at most for shipping
+	bucket  *bucket // if set, it replaces objects and their faults
+	kept    bool    // a Keeper takes the snapshots
+
+	mu        sync.Mutex
+	log       []segment.Entry // by index; Revision is always set
+	first     uint64
+	leader    int
+	changed   chan struct{}
+	members   [3]*simMember
+	objects   map[string][]byte
+	puts      int
+	base      uint64
+	snapshots int
+	replayed  []int // the number of changes in each trial
+	diverge   bool
+	branch    string
+	lowLevel  bool // the cluster cannot start a branch
+	faults
+}
+
+func newWorld(t *testing.T, maxLoss time.Duration, prepare ...func(*world)) *world {
+	w := &world{t: t, dir: t.TempDir(), maxLoss: maxLoss, retain: 1 << 30, first: 1, branch: incarnation, changed: make(chan struct{}), objects: map[string][]byte{}}
+	w.log = []segment.Entry{{}, {Index: 1, Term: 1, Revision: 1}}
+	for _, f := range prepare {
+		f(w)
+	}
+	for i := range w.members {
+		w.start(i)
+	}
+	t.Cleanup(func() {
+		for _, m := range w.members {
+			m.stop()
+		}
+	})
+	w.pass(time.Second, 0)
+	return w
+}
+
+func (w *world) do(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f()
+}
+
+func (w *world) set(f faults) { w.do(func() { w.faults = f }) }
+
+func (w *world) start(i int) {
+	m := &simMember{world: w, id: i}
+	m.Shipper = New(Options{
+		Store: m.store(), Member: m, MaxLoss: w.maxLoss, TrialSpan: 10 * time.Minute, Keep: backup.Keep{Days: 7}, Dir: filepath.Join(w.dir, fmt.Sprint(i)),
+		Cluster: 1, ID: uint64(i + 1), Log: zerolog.Nop(),
+	})
+	ctx, cancel := context.WithCancel(w.t.Context())
+	var running sync.WaitGroup
+	m.stop = func() { w.do(func() { m.dead = true }); cancel(); running.Wait() }
+	w.do(func() { w.members[i] = m })
+	running.Go(func() { m.Run(ctx) })
+}
+
+// kill restarts a member without its last attempt.
+func (w *world) kill(i int) { w.members[i].stop(); w.start(i) }
+
+func (w *world) elect(i int) {
+	w.do(func() {
+		close(w.changed)
+		w.leader, w.changed = i, make(chan struct{})
+		last := w.last()
+		w.log = append(w.log, segment.Entry{Index: last.Index + 1, Term: last.Term + 1, Time: time.Now(), Revision: last.Revision})
+	})
+}
+
+func (w *world) last() segment.Entry { return w.log[len(w.log)-1] }
+
+// pass lets time pass. Each second has a quiet entry and some changes. The log is truncated, and a
+// snapshot is stored if the leader needs one.
+func (w *world) pass(d time.Duration, changes int) {
+	for range d / time.Second {
+		time.Sleep(time.Second)
+		leader, keep := w.members[w.leader], uint64(1<<62)
+		for _, m := range w.members {
+			keep = min(keep, m.Retain())
+		}
+		needed, _ := leader.MinIndex()
+		w.do(func() {
+			for i := range changes + 1 {
+				e := w.last()
+				e.Index, e.Time, e.Data = e.Index+1, time.Now(), nil
+				if i > 0 {
+					e.Revision++
+					e.Data = fmt.Append(nil, "change ", e.Revision)
+				}
+				w.log = append(w.log, e)
+			}
+			last := w.last()
+			w.first = max(w.first, min(last.Index, max(keep, last.Index-min(last.Index, w.retain))))
+			if needed > w.base && !w.down && !w.full && !w.kept {
+				w.snapshot()
+			}
+		})
+	}
+}
+
+// snapshot stores one of the current state.
+func (w *world) snapshot() {
+	last := w.last()
+	w.base, w.snapshots = last.Index, w.snapshots+1
+	name := backup.Name{Cluster: 1, Incarnation: w.branch, Index: last.Index, Revision: last.Revision, Time: time.Now()}.String()
+	if w.bucket != nil {
+		w.bucket.set(name, []byte("db"))
+	} else {
+		w.objects[name] = []byte("db")
+	}
+}
+
+// catalog returns what the store really has.
+func (w *world) catalog() segment.Catalog {
+	c, _ := segment.List(w.t.Context(), (&simMember{world: w, direct: true}).store())
+	return c
+}
+
+// restore replays the newest window from its first snapshot, and compares it with the log.
+func (w *world) restore() (segment.Window, error) {
+	window, err := segment.Find(w.catalog().Windows(), segment.Target{})
+	if err != nil {
+		return window, err
+	}
+	return window, w.replay(segment.Reader{Store: (&simMember{world: w, direct: true}).store()}, window)
+}
+
+// replay compares a window with the log.
+func (w *world) replay(from segment.Reader, window segment.Window) error {
+	at := w.log[window.First.Index]
+	for e, err := range from.Entries(w.t.Context(), window, segment.Position{ID: at.ID(), Revision: at.Revision}) {
+		if err != nil {
+			return err
+		}
+		if at = w.log[at.Index+1]; e.ID() != at.ID() || !bytes.Equal(e.Data, at.Data) || e.Revision != 0 && e.Revision != at.Revision {
+			return fmt.Errorf("read %+v, want %+v", e, at)
+		}
+	}
+	if at.Revision != w.last().Revision {
+		return fmt.Errorf("restored revision %d of %d", at.Revision, w.last().Revision)
+	}
+	return nil
+}
+
+func (w *world) sizes() map[string]int64 {
+	sizes := map[string]int64{}
+	for name, data := range w.objects {
+		sizes[name] = int64(len(data))
+	}
+	return sizes
+}
+
+// simMember is a Member, and its connection to the store.
+type simMember struct {
+	*Shipper
+	world        *world
+	id           int
+	stop         func()
+	dead, direct bool // direct: no fault applies
+}
+
+func (m *simMember) store() segment.Store {
+	if m.world.bucket != nil {
+		return m.world.bucket
+	}
+	return m
+}
+
+func (m *simMember) Leads() (leads bool, changed <-chan struct{}) {
+	m.world.do(func() { leads, changed = m.world.leader == m.id, m.world.changed })
+	return leads, changed
+}
+
+func (m *simMember) Applied() (at segment.Position, id string) {
+	m.world.do(func() {
+		at, id = segment.Position{ID: m.world.last().ID(), Revision: m.world.last().Revision}, m.world.branch
+	})
+	return at, id
+}
+
+func (m *simMember) Fork(_ context.Context, id string) (err error) {
+	m.world.do(func() {
+		if m.world.lowLevel {
+			err = branch.ErrRolledBack
+		} else if id == m.world.branch {
+			m.world.branch, m.world.base = forked, 0
+		}
+	})
+	return err
+}
+
+func (*simMember) Sync(context.Context) error { return nil }
+func (*simMember) Quiet(e segment.Entry) bool { return e.Data == nil }
+
+func (m *simMember) Base() (index uint64) {
+	m.world.do(func() { index = m.world.base })
+	return index
+}
+
+func (m *simMember) Save(_ context.Context, path string) (int64, error) {
+	at, _ := m.Applied()
+	return at.Revision, os.WriteFile(path, fmt.Append(nil, at.Index), 0o600)
+}
+
+func (m *simMember) Replay(ctx context.Context, path string, from segment.Reader, segments segment.Run) error {
+	var at segment.Position
+	saved, err := os.ReadFile(path)
+	if err == nil {
+		_, err = fmt.Sscan(string(saved), &at.Index)
+	}
+	changes := 0
+	for e, failed := range from.Entries(ctx, segment.Window{Segments: segments}, at) {
+		if err = errors.Join(err, failed); len(e.Data) > 0 {
+			changes++
+		}
+	}
+	m.world.do(func() {
+		if m.world.replayed = append(m.world.replayed, changes); m.world.diverge {
+			err = backup.ErrDiffers
+		}
+	})
+	return err
+}
+
+func (m *simMember) Entry(index uint64) (e segment.Entry, err error) {
+	m.world.do(func() {
+		if err = ErrTruncated; index >= m.world.first && index <= m.world.last().Index {
+			e, err = m.world.log[index], nil
+		}
+	})
+	return e, err
+}
+
+func (m *simMember) Exchange(ctx context.Context, p Progress) (all []Progress) {
+	var peers []*simMember
+	hangs := false
+	m.world.do(func() {
+		for _, peer := range m.world.members {
+			if peer != nil && peer != m && !peer.dead && !m.dead && !m.world.apart {
+				peers = append(peers, peer)
+			}
+			hangs = hangs || m.world.hang && peer != nil && peer.dead
+		}
+	})
+	for _, peer := range peers {
+		all = append(all, peer.Heard(p))
+	}
+	if hangs {
+		wait.For(ctx, 5*time.Second)
+	}
+	return all
+}
+
+// request calls f unless the store is down.
+func (m *simMember) request(f func(*world) error) error {
+	m.world.mu.Lock()
+	defer m.world.mu.Unlock()
+	if !m.direct && (m.world.down || m.dead) {
+		return errDown
+	}
+	return f(m.world)
+}
+
+func (m *simMember) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
+	return m.request(func(w *world) error {
+		sizes := w.stale
+		if sizes == nil || m.direct {
+			sizes = w.sizes()
+		}
+		for _, name := range slices.Sorted(maps.Keys(sizes)) {
+			if strings.HasPrefix(name, prefix) && name > after && !each(name, sizes[name]) {
+				break
+			}
+		}
+		return nil
+	})
+}
+
+func (m *simMember) PutObject(ctx context.Context, name string, from io.ReadSeeker, _ int64) error {
+	data, err := io.ReadAll(from)
+	var f faults
+	if err := errors.Join(err, m.request(func(w *world) error { f = w.faults; return nil })); err != nil {
+		return err
+	}
+	if f.full {
+		return errFull
+	}
+	store := func() { m.world.do(func() { m.world.objects[name] = data; m.world.puts++ }) }
+	if f.delay > 0 && !wait.For(ctx, f.delay) {
+		time.AfterFunc(f.delay, store)
+		return ctx.Err()
+	}
+	if store(); f.lose {
+		return errDown
+	}
+	return nil
+}
+
+func (m *simMember) OpenObject(_ context.Context, name string) (r io.ReadCloser, err error) {
+	err = m.request(func(w *world) error {
+		data, ok := w.objects[name]
+		if r = io.NopCloser(bytes.NewReader(data)); !ok {
+			return fs.ErrNotExist
+		}
+		return nil
+	})
+	return r, err
+}
+
+func (m *simMember) DeleteObject(_ context.Context, name string) error {
+	return m.request(func(w *world) error { delete(w.objects, name); return nil })
+}

@@ -1,0 +1,112 @@
+package logging
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+
+	"github.com/conclave-kv/conclave/internal/base/durable"
+)
+
+// ErrInUse: another process, or another part of this one, writes to a file.
+var ErrInUse = errors.New("the file is in use; use a separate file for each process")
+
+// File is a rotated file of lines that nothing else writes to. One goroutine at a time may call
+// Write and Append, and another one Sync. Call Close when both are done.
+type File struct {
+	f         *rotated
+	rotations int
+
+	mu  sync.Mutex
+	now *os.File
+	old []*os.File // rotated away since the last Sync, still open
+}
+
+// OpenFile opens a file to append to it, with mode 0600 if it is new. Errors:
+// ErrInUse, those of the file system.
+func OpenFile(name string, r Rotation) (*File, error) {
+	f := &File{}
+	var err error
+	f.f, err = openRotatedBy(name, r, f.open, f.retire)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *File) open(name string) (*os.File, error) {
+	file, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, durable.Explain(err, filepath.Dir(name))
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("%w (%w)", ErrInUse, err), file.Close())
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.now = file
+	return file, nil
+}
+
+func (f *File) retire(file *os.File) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.rotations++
+	f.old = append(f.old, file)
+	return nil
+}
+
+// Write writes lines, to a new file if this one has no room for them. If it cannot create the
+// new file, it writes to the old one and returns an error. It returns the number of bytes
+// written.
+func (f *File) Write(lines []byte) (int, error) { return f.f.Write(lines) }
+
+// Append continues a line that was written in part.
+func (f *File) Append(rest []byte) (int, error) {
+	n, err := f.f.file.Write(rest)
+	f.f.size += int64(n)
+	return n, err
+}
+
+// Rotations returns how often a new file was started. Only the goroutine that writes may call
+// it.
+func (f *File) Rotations() int { return f.rotations }
+
+// Sync returns when everything that was written before is on the disk.
+func (f *File) Sync() error {
+	f.mu.Lock()
+	old, now := f.old, f.now
+	f.old = nil
+	f.mu.Unlock()
+	var errs []error
+	for _, file := range old {
+		errs = append(errs, file.Sync(), file.Close())
+	}
+	return errors.Join(append(errs, now.Sync())...)
+}
+
+// Old lists the rotated files that still exist, newest first.
+func (f *File) Old() ([]string, error) {
+	old, err := f.f.old()
+	names := make([]string, len(old))
+	for i, o := range old {
+		names[i] = o.name
+	}
+	return names, err
+}
+
+// Close waits until old files are compressed or removed.
+func (f *File) Close() error {
+	f.mu.Lock()
+	old := f.old
+	f.old = nil
+	f.mu.Unlock()
+	var errs []error
+	for _, file := range old {
+		errs = append(errs, file.Close())
+	}
+	return errors.Join(append(errs, f.f.Close())...)
+}

@@ -1,0 +1,215 @@
+package logging
+
+import (
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/textfile"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+)
+
+// backupLayout is the time in the name of an old file, which is that of its
+// renaming. The form is that of the files that etcd leaves.
+const backupLayout = "2006-01-02T15-04-05.000"
+
+// rotated is a log file that gets another name when it has become large. Write is
+// called by one goroutine at a time.
+type rotated struct {
+	Rotation
+	name string
+	most int64 // bytes
+	now  func() time.Time
+	file *os.File
+	size int64
+	// open opens a file to append to, retire takes the one before it.
+	open   func(name string) (*os.File, error)
+	retire func(*os.File) error
+
+	tidy   chan struct{} // holds one: there may be old files to look at
+	tidier sync.WaitGroup
+	failed error // the tidier's last error; its own until it ended
+}
+
+func openRotated(name string, r Rotation) (*rotated, error) {
+	return openRotatedBy(name, r, openLog, (*os.File).Close)
+}
+
+// checkAppendable rejects an existing file that log lines would damage, such as a snapshot or a key.
+func checkAppendable(name string) error {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return nil //nolint:nilerr // opening the file reports it
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil //nolint:nilerr // a log may be write-only
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	head, _ := io.ReadAll(io.LimitReader(f, textfile.HeadSize))
+	// A start script may have logged its environment first.
+	if err := textfile.WrongKind(head, textfile.Settings); err != nil {
+		return fmt.Errorf("cannot append a log to %q (%w): specify another file", name, err)
+	}
+	return nil
+}
+
+func openRotatedBy(name string, r Rotation, open func(string) (*os.File, error), retire func(*os.File) error) (*rotated, error) {
+	if err := checkAppendable(name); err != nil {
+		return nil, err
+	}
+	file, err := open(name)
+	if err != nil {
+		return nil, err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	f := &rotated{
+		Rotation: r, name: name, most: int64(r.MaxSize) << 20, now: time.Now,
+		file: file, size: info.Size(), open: open, retire: retire, tidy: make(chan struct{}, 1),
+	}
+	f.tidy <- struct{}{}
+	f.tidier.Go(func() {
+		for range f.tidy {
+			f.failed = f.tidyUp()
+		}
+	})
+	return f, nil
+}
+
+// Write writes a line, to a new file if the old one has no room for it. If it cannot create a
+// new file, it writes to the old one: the line matters more than the limit.
+func (f *rotated) Write(line []byte) (int, error) {
+	var failed error
+	if f.size > 0 && f.size+int64(len(line)) > f.most {
+		failed = f.rotate()
+	}
+	n, err := f.file.Write(line)
+	f.size += int64(n)
+	return n, errors.Join(err, failed)
+}
+
+func (f *rotated) rotate() error {
+	f.size = 0 // after a failure it is tried again when as much was written
+	backup := f.backup()
+	if err := os.Rename(f.name, backup); err != nil {
+		return fmt.Errorf("rotate the log file: %w", err)
+	}
+	next, err := f.open(f.name)
+	if err != nil {
+		return errors.Join(err, os.Rename(backup, f.name))
+	}
+	old := f.file
+	f.file = next
+	wait.Signal(f.tidy)
+	return f.retire(old)
+}
+
+// parts returns what is before and after the time in the name of an old file.
+func (f *rotated) parts() (prefix, ext string) {
+	ext = filepath.Ext(f.name)
+	return strings.TrimSuffix(f.name, ext) + "-", ext
+}
+
+// backup is a name that no file has.
+func (f *rotated) backup() string {
+	prefix, ext := f.parts()
+	at := f.now().UTC()
+	if f.LocalTime {
+		at = at.Local()
+	}
+	for ; ; at = at.Add(time.Millisecond) {
+		name := prefix + at.Format(backupLayout) + ext
+		if _, err := os.Lstat(name); err == nil {
+			continue
+		}
+		if _, err := os.Lstat(name + ".gz"); err != nil {
+			return name
+		}
+	}
+}
+
+// oldFile is a file that was rotated away.
+type oldFile struct {
+	name string
+	at   time.Time
+}
+
+// tidyUp removes old files beyond the bounds, and compresses the others if that is
+// wanted.
+func (f *rotated) tidyUp() error {
+	old, err := f.old()
+	errs := []error{err}
+	for i, o := range old {
+		switch {
+		case f.MaxBackups > 0 && i >= f.MaxBackups,
+			f.MaxAge > 0 && f.now().Sub(o.at) > time.Duration(f.MaxAge)*24*time.Hour:
+			errs = append(errs, os.Remove(o.name))
+		case f.Compress && !strings.HasSuffix(o.name, ".gz"):
+			errs = append(errs, pack(o.name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// old lists the old files, the newest first.
+func (f *rotated) old() ([]oldFile, error) {
+	prefix, ext := f.parts()
+	entries, err := os.ReadDir(filepath.Dir(f.name))
+	if err != nil {
+		return nil, err
+	}
+	zone := time.UTC
+	if f.LocalTime {
+		zone = time.Local
+	}
+	var out []oldFile
+	for _, e := range entries {
+		text, ok := strings.CutPrefix(e.Name(), filepath.Base(prefix))
+		if !ok || !e.Type().IsRegular() {
+			continue
+		}
+		text = strings.TrimSuffix(strings.TrimSuffix(text, ".gz"), ext)
+		if at, err := time.ParseInLocation(backupLayout, text, zone); err == nil {
+			out = append(out, oldFile{filepath.Join(filepath.Dir(f.name), e.Name()), at})
+		}
+	}
+	slices.SortFunc(out, func(a, b oldFile) int { return b.at.Compare(a.at) })
+	return out, nil
+}
+
+// pack puts a compressed file in the place of another. A crash leaves one of them
+// whole.
+func pack(name string) (err error) {
+	in, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, in.Close()) }()
+	part := name + ".part"
+	out, err := os.OpenFile(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	zip := gzip.NewWriter(out)
+	_, err = io.Copy(zip, in)
+	if err = errors.Join(err, zip.Close(), out.Sync(), out.Close()); err != nil {
+		return errors.Join(err, os.Remove(part))
+	}
+	return errors.Join(os.Rename(part, name+".gz"), os.Remove(name))
+}
+
+// Close waits until old files are compressed or removed.
+func (f *rotated) Close() error {
+	close(f.tidy)
+	f.tidier.Wait()
+	return errors.Join(f.failed, f.file.Close())
+}

@@ -1,0 +1,34 @@
+package loglimit
+
+import (
+	"testing"
+	"time"
+)
+
+// A line that comes each second for a day is logged some thirty times, with all
+// others counted; after a quiet minute it is news.
+func TestLines_everMoreRarely(t *testing.T) {
+	for _, burst := range []int{1, 10} {
+		var r Lines
+		now := time.Now()
+		const day = 24 * 60 * 60
+		told, counted := 0, 0
+		for range day {
+			now = now.Add(time.Second)
+			if missed, ok := r.Due("peer", burst, now); ok {
+				told++
+				counted += missed
+			}
+		}
+		if told < 20+burst || told > 40+burst || told+counted < day-3600 {
+			t.Errorf("burst %d: logged %d times, with %d counted", burst, told, counted)
+		}
+		if _, ok := r.Due("other", burst, now); !ok {
+			t.Error("another line was held back")
+		}
+		now = now.Add(firstPause)
+		if missed, ok := r.Due("peer", burst, now); !ok || missed == 0 {
+			t.Errorf("burst %d: after a quiet minute: %d, %v", burst, missed, ok)
+		}
+	}
+}

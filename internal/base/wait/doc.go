@@ -1,0 +1,5 @@
+// Package wait has helpers for loops and requests that wait: a sleep that a context can cancel,
+// exponential backoff, a wake-up signal, a timer that many requests share, and the size of a batch.
+//
+// It imports no other package of conclave, and owns no goroutine.
+package wait

@@ -1,0 +1,98 @@
+package follow
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/term"
+)
+
+// logInterval is how often progress is printed if the output is not a terminal.
+const logInterval = 30 * time.Second
+
+// reporter prints the replication lag: on one status line of a terminal, or else as periodic lines.
+// It is safe for concurrent use.
+type reporter struct {
+	out        io.Writer
+	terminal   bool
+	json       bool
+	newest     atomic.Int64 // revision of the source
+	replicated atomic.Int64 // revision of the new cluster
+
+	mu       sync.Mutex
+	drawn    bool // the status line is on the screen
+	caughtUp bool // "Caught up" was printed
+	last     time.Time
+}
+
+func (p *reporter) observeSource(revision int64) { raise(&p.newest, revision) }
+
+// observeCopy records a revision that the new cluster has.
+func (p *reporter) observeCopy(revision int64) { raise(&p.replicated, revision) }
+
+func raise(to *atomic.Int64, revision int64) {
+	for now := to.Load(); revision > now && !to.CompareAndSwap(now, revision); now = to.Load() {
+	}
+}
+
+// printf prints a line below the status line.
+func (p *reporter) printf(format string, args ...any) {
+	p.fprintf(p.out, "%s", p.line(fmt.Sprintf(format, args...)))
+}
+
+// line returns a message in the format of the output.
+func (p *reporter) line(message string) string {
+	if !p.json {
+		return message
+	}
+	text, _ := json.Marshal(map[string]any{ // cannot fail for strings and numbers
+		"time": time.Now().UTC().Format(time.RFC3339), "message": message, "revision": p.replicated.Load(), "source_revision": p.newest.Load(),
+	})
+	return string(text)
+}
+
+// fprintf is printf for another stream.
+func (p *reporter) fprintf(to io.Writer, format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.drawn {
+		fmt.Fprintln(p.out)
+		p.drawn = false
+	}
+	fmt.Fprintf(to, format+"\n", args...)
+}
+
+func (p *reporter) showCopy(revision, total int64) {
+	p.update(fmt.Sprintf("Copying: revision %d of %d", revision, total))
+}
+
+func (p *reporter) show() {
+	replicated, newest := p.replicated.Load(), p.newest.Load()
+	lag := max(newest-replicated, 0)
+	p.mu.Lock()
+	first := lag == 0 && !p.caughtUp
+	p.caughtUp = p.caughtUp || first
+	p.mu.Unlock()
+	if first {
+		p.printf("Caught up with the source at revision %d: clients can move to the new cluster", replicated)
+		return
+	}
+	p.update(fmt.Sprintf("Revision %d, lag %d", replicated, lag))
+}
+
+func (p *reporter) update(text string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch now := time.Now(); {
+	case p.terminal && now.Sub(p.last) >= term.RedrawInterval:
+		term.Redraw(p.out, text)
+		p.drawn, p.last = true, now
+	case !p.terminal && now.Sub(p.last) >= logInterval:
+		fmt.Fprintln(p.out, p.line(text))
+		p.last = now
+	}
+}

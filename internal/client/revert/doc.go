@@ -1,0 +1,16 @@
+// Package revert reads the history of keys, and reverts keys to an earlier revision. It is an
+// ordinary client, so it needs only the permissions of its caller.
+//
+// A revert has two phases. [Cluster.Plan] compares the target revision with the preview revision,
+// and keeps the differences in a temporary file, so that a compaction cannot affect what was
+// confirmed. [Plan.Apply] writes them in transactions, each of which requires that its keys are as
+// they were at the preview revision. So a transaction can be repeated safely, and the two revisions
+// are all that is needed to resume.
+//
+// [Backups] supplies what the cluster has compacted or has lost in a restore, by replaying a backup in a
+// temporary directory.
+//
+// It must not know the command line, or how a member stores keys.
+//
+// Goroutines: [Cluster.History] has one that requests progress reports, and waits for it.
+package revert

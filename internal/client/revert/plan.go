@@ -1,0 +1,254 @@
+package revert
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/encoding/protodelim"
+)
+
+// LeasePolicy says what happens to a key that has a lease, or had one at the target revision.
+type LeasePolicy string
+
+const (
+	// SkipLeased leaves the key alone. It belongs to a running process: deleting it could give a lock
+	// two holders, and creating it could give a lock to a process that has released it.
+	SkipLeased LeasePolicy = "skip"
+	// IncludeLeased reverts the key and its lease. It skips the key if that lease has expired.
+	IncludeLeased LeasePolicy = "include"
+	// DetachLeased is IncludeLeased, but writes the key without a lease if its lease has expired.
+	DetachLeased LeasePolicy = "detach"
+)
+
+// A Reason says why a key is not reverted.
+type Reason string
+
+// The reasons.
+const (
+	Leased       Reason = "leased"
+	LeaseExpired Reason = "lease_expired"
+	Conflict     Reason = "changed_after_preview"
+	TooLarge     Reason = "too_large"
+)
+
+// A Change takes one key from Before to After. nil means that the key does not exist.
+type Change struct {
+	Key           []byte
+	Before, After *mvccpb.KeyValue
+	Skipped       Reason // empty if the change is to be written
+}
+
+// Counts are numbers of keys.
+type Counts struct {
+	Created, Changed, Deleted int64
+	Already                   int64 // were reverted after the preview, as by an earlier attempt
+	Skipped                   map[Reason]int64
+}
+
+// Writes returns the number of keys that are created, changed or deleted.
+func (n *Counts) Writes() int64 { return n.Created + n.Changed + n.Deleted }
+
+func (n *Counts) add(c Change) {
+	switch {
+	case c.Skipped != "":
+		n.Skipped[c.Skipped]++
+	case c.Before == nil:
+		n.Created++
+	case c.After == nil:
+		n.Deleted++
+	default:
+		n.Changed++
+	}
+}
+
+// Options describe a revert.
+type Options struct {
+	Keys   Keys
+	Target Scan // the keys as they should be
+	// Preview is the revision after which a change of a key protects it. Current is the cluster's
+	// revision, which is later if the revert is resumed.
+	Preview, Current int64
+	Leases           LeasePolicy
+	// Report is called for each key that differs, and again if Apply skips it.
+	Report func(Change) error
+}
+
+// A Plan has the writes of a revert. The caller closes it.
+type Plan struct {
+	Counts
+
+	cluster *Cluster
+	opts    Options
+	file    *os.File       // of events, whose PrevKv has no value
+	alive   map[int64]bool // leases that were looked up
+}
+
+// Plan finds what a revert has to write. It changes nothing.
+func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
+	file, err := os.CreateTemp("", "conclave-revert-")
+	if err != nil {
+		return nil, spoolError(err)
+	}
+	p := &Plan{Counts: Counts{Skipped: map[Reason]int64{}}, cluster: c, opts: opts, file: file, alive: map[int64]bool{}}
+	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind
+		err = p.fill(ctx)
+	}
+	if err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// Close frees the temporary file.
+func (p *Plan) Close() { _ = p.file.Close() } // it has no name, so nothing can be lost
+
+func spoolError(err error) error {
+	return fmt.Errorf("cannot store the planned changes: %w; set TMPDIR to a directory with enough free space", err)
+}
+
+// cursor is a Scan with its next key.
+type cursor struct {
+	scan Scan
+	next *mvccpb.KeyValue
+	err  error
+}
+
+func newCursor(scan Scan) *cursor {
+	c := &cursor{scan: scan}
+	c.next, c.err = scan()
+	return c
+}
+
+// take advances beyond key, and returns its record or nil.
+func (c *cursor) take(key []byte) (found *mvccpb.KeyValue) {
+	for c.next != nil && bytes.Compare(c.next.Key, key) <= 0 {
+		if bytes.Equal(c.next.Key, key) {
+			found = c.next
+		}
+		c.next, c.err = c.scan()
+	}
+	return found
+}
+
+func (p *Plan) fill(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	target, preview, current := newCursor(p.opts.Target), newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Preview)), &cursor{}
+	resumed := p.opts.Current > p.opts.Preview
+	if resumed {
+		current = newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Current))
+	}
+	out := bufio.NewWriter(p.file)
+	for {
+		if err := cmp.Or(target.err, preview.err, current.err); err != nil {
+			return err // a scan that failed must not be mistaken for one without further keys
+		}
+		first := target.next
+		if first == nil || preview.next != nil && bytes.Compare(preview.next.Key, first.Key) < 0 {
+			first = preview.next
+		}
+		if first == nil {
+			break
+		}
+		c := Change{Key: first.Key, Before: preview.take(first.Key), After: target.take(first.Key)}
+		now := c.Before
+		if resumed {
+			now = current.take(c.Key)
+		}
+		if current.err != nil {
+			return current.err
+		}
+		if err := p.consider(ctx, out, c, now); err != nil {
+			return err
+		}
+	}
+	if err := out.Flush(); err != nil {
+		return spoolError(err)
+	}
+	return nil
+}
+
+// consider decides about one key, whose current record is now.
+func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, now *mvccpb.KeyValue) error {
+	if same(c.Before, c.After) {
+		return nil
+	}
+	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {
+		return err
+	}
+	if same(now, c.After) {
+		p.Already++
+		return nil
+	}
+	if c.Skipped == "" && now.GetModRevision() != c.Before.GetModRevision() {
+		c.Skipped = Conflict
+	}
+	p.add(c)
+	if c.Skipped == "" {
+		if _, err := protodelim.MarshalTo(out, c.event()); err != nil {
+			return spoolError(err)
+		}
+	}
+	return p.opts.Report(c)
+}
+
+// same reports whether a revert has nothing to write between two records.
+func same(a, b *mvccpb.KeyValue) bool {
+	return (a == nil) == (b == nil) && bytes.Equal(a.GetValue(), b.GetValue()) && a.GetLease() == b.GetLease()
+}
+
+func (p *Plan) applyLeasePolicy(ctx context.Context, c *Change) error {
+	lease := c.After.GetLease()
+	if p.opts.Leases == SkipLeased && (lease != 0 || c.Before.GetLease() != 0) {
+		c.Skipped = Leased
+	}
+	if lease == 0 || c.Skipped != "" {
+		return nil
+	}
+	if _, known := p.alive[lease]; !known {
+		err := p.cluster.retry(ctx, func(ctx context.Context) error {
+			resp, err := p.cluster.Client.TimeToLive(ctx, clientv3.LeaseID(lease))
+			p.alive[lease] = err == nil && resp.TTL >= 0
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("look up lease %x: %w", lease, err)
+		}
+	}
+	switch {
+	case p.alive[lease]:
+	case p.opts.Leases == DetachLeased:
+		c.After = &mvccpb.KeyValue{Key: c.Key, Value: c.After.Value}
+	default:
+		c.Skipped = LeaseExpired
+	}
+	return nil
+}
+
+// event returns what Apply needs of a change.
+func (c Change) event() *mvccpb.Event {
+	e := &mvccpb.Event{Kv: c.After}
+	if c.After == nil {
+		e.Type, e.Kv = mvccpb.DELETE, &mvccpb.KeyValue{Key: c.Key}
+	}
+	if c.Before != nil {
+		e.PrevKv = &mvccpb.KeyValue{ModRevision: c.Before.ModRevision}
+	}
+	return e
+}
+
+// ChangeOf returns the change that an event made.
+func ChangeOf(e *mvccpb.Event) Change {
+	c := Change{Key: e.Kv.Key, Before: e.PrevKv}
+	if e.Type == mvccpb.PUT {
+		c.After = e.Kv
+	}
+	return c
+}

@@ -1,0 +1,134 @@
+package datadir
+
+import (
+	"slices"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
+)
+
+// Format is the version of the data directory's layout.
+const Format = 1
+
+// ChecksumFormat is the version of a data directory whose state file may be checksummed. Earlier
+// versions would report such a file as damaged, and advise rebuilding the member. This makes them
+// refuse the directory before they open the file.
+const ChecksumFormat = 2
+
+// Identity says which member a data directory belongs to. It is in member/identity.json. The
+// member writes it once a majority has accepted the plan. From then on the directory belongs
+// to that member.
+type Identity struct {
+	Format     int                `json:"format"`
+	Instance   string             `json:"instance"` // random ID of this directory
+	ClusterID  uint64             `json:"cluster_id"`
+	MemberID   uint64             `json:"member_id"`
+	Name       string             `json:"name"`
+	PeerURLs   []string           `json:"peer_urls"`
+	ClientURLs []string           `json:"client_urls"`
+	Token      string             `json:"token"`
+	Members    []bootstrap.Member `json:"first_members"`
+	// Incarnation is a copy of the incarnation ID in the state, empty until there is one.
+	Incarnation string `json:"incarnation,omitempty"`
+	// Predecessor is the incarnation ID of the snapshot that the member was restored from, if it had one.
+	Predecessor string `json:"predecessor,omitempty"`
+	// Ancestors are the incarnations that its cluster replaces, as far as they are known.
+	Ancestors []string `json:"ancestors,omitempty"`
+	// Starts has the IDs of the latest processes in this directory, and Copies the cluster's rejections
+	// for a start at which the state is not open yet. See package copies.
+	Starts string             `json:"starts,omitempty"`
+	Copies []copies.Rejection `json:"copies,omitempty"`
+	// RejectedAs is the start at which this directory was found to be a copy, until the cluster accepts it.
+	// RejectedBy are the cluster's members at that time.
+	RejectedAs string             `json:"rejected_as,omitempty"`
+	RejectedBy []bootstrap.Member `json:"rejected_by,omitempty"`
+	// QuorumAt is a time at which the cluster had a quorum, although a peer claimed to succeed it.
+	QuorumAt time.Time `json:"quorum_at,omitzero"`
+	// Discovery is how the member last found its peers.
+	Discovery config.Discovery `json:"discovery,omitzero"`
+	// Learners are those of Members that have no vote, and may never have started. Only a
+	// cluster that was taken over from an etcd begins with some.
+	Learners []uint64 `json:"first_learners,omitempty"`
+	// Started: the state file was created, so this member may have voted.
+	Started bool `json:"started"`
+	// Joining: the member was added to a running cluster. Its log begins with what the leader
+	// sends; it never writes a first entry itself.
+	Joining bool `json:"joining,omitempty"`
+	// Removed is the time at which this member learned of its removal, empty before that.
+	Removed string `json:"removed,omitempty"`
+	// Diverged: the member has stopped with raftstore.ErrDiverged. The log has the record that keeps
+	// it from starting; this copy is for commands that do not open the log.
+	Diverged bool `json:"diverged,omitempty"`
+	// FormerMembers are the IDs of removed members, and Corrupt says that this member has the CORRUPT
+	// alarm. Both are copies from the state, for a start at which that is unreadable.
+	FormerMembers []uint64 `json:"former_members,omitempty"`
+	Corrupt       bool     `json:"corrupt,omitempty"`
+	// LeavesPlaintext: the member changed from http to https, and others may not have done so
+	// yet.
+	LeavesPlaintext bool `json:"leaves_plaintext,omitempty"`
+	// Recovered: the member was made from a survivor of a cluster that lost its quorum.
+	Recovered *Succession `json:"recovered,omitempty"`
+	// Restore is set if the member was restored from a location of backups, and not from a file.
+	Restore *Restoration `json:"restore,omitempty"`
+	// Origin says where the cluster's branch of backups came from, after a restore or a recovery.
+	Origin *branch.Record `json:"origin,omitempty"`
+	// Forced is the time at which --force-new-cluster was applied to this directory, empty for never.
+	Forced string `json:"forced,omitempty"`
+}
+
+// Succession is recorded by a member that was made from a survivor, or that joined a survivor's
+// cluster. The latter has no Member and no Kept.
+type Succession struct {
+	// Clusters are the former clusters, the last one last. Their members stop when they meet
+	// this member.
+	Clusters []uint64 `json:"clusters"`
+	Member   uint64   `json:"member"` // the member's ID in the last of these clusters
+	At       string   `json:"at"`
+	// Kept is the directory, within the data directory, with everything from before.
+	Kept string `json:"kept"`
+}
+
+// Cluster identifies the member's cluster.
+func (id Identity) Cluster() start.Cluster {
+	c := start.Cluster{ClusterID: id.ClusterID, Incarnation: id.Incarnation, Ancestors: id.Ancestors}
+	if id.Predecessor != "" && !slices.Contains(c.Ancestors, id.Predecessor) {
+		c.Ancestors = append(slices.Clone(c.Ancestors), id.Predecessor)
+	}
+	return c
+}
+
+// PlanText returns the plan as shown to a member of another cluster.
+func (id Identity) PlanText() string {
+	return bootstrap.Plan{Members: id.Members}.String()
+}
+
+// Plan returns the initial members that the directory knows, or the members at the time when this
+// one was to join.
+func (id Identity) Plan() bootstrap.Plan {
+	return bootstrap.Plan{
+		Token: id.Token, ClusterID: id.ClusterID, Self: id.MemberID, Members: id.Members,
+		Name: id.Name, PeerURLs: id.PeerURLs, ClientURLs: id.ClientURLs,
+	}
+}
+
+// Configuration returns the initial members as a raft configuration.
+func (id Identity) Configuration() *conclavepb.Configuration {
+	conf := &conclavepb.Configuration{}
+	for _, m := range id.Members {
+		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: m.ID, PeerUrls: m.PeerURLs})
+	}
+	return conf
+}
+
+// InitialName returns the name of an initial member, or "".
+func (id Identity) InitialName(member uint64) string {
+	if i := slices.IndexFunc(id.Members, func(m bootstrap.Member) bool { return m.ID == member }); i >= 0 {
+		return id.Members[i].Name
+	}
+	return ""
+}

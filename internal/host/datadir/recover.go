@@ -1,0 +1,180 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/member/offline"
+	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+)
+
+const (
+	// recoverDir is where `conclave recover` stages the new member, in a data directory.
+	recoverDir = "recover.part"
+	// keptPrefix begins the name of the directory that keeps the old member. It is a complete
+	// data directory. The old cluster's ID follows the prefix.
+	keptPrefix = "before-recover-"
+)
+
+// recoverBump is by how much the revision is raised. Clients may have seen revisions that are
+// lost. A new revision must not be mistaken for one of them.
+const recoverBump = 1_000_000_000
+
+// recoverySwap returns the swap of a recovery that keeps the old member in the directory kept.
+func (d *Dir) recoverySwap(kept string) swap {
+	old := At(filepath.Join(d.Path, kept), "")
+	return swap{
+		dir: d, stage: recoverDir, member: filepath.Join(recoverDir, memberDir), walSuffix: ".recover",
+		oldMember: old.in(), oldWAL: d.walFlag + "." + kept, oldPKI: old.PKIPath(),
+	}
+}
+
+// CheckRecoverable refuses a log directory that cannot be renamed.
+func (d *Dir) CheckRecoverable() error {
+	var wal, parent syscall.Stat_t
+	if d.walFlag != "" && syscall.Stat(d.WAL, &wal) == nil && syscall.Stat(filepath.Join(d.WAL, ".."), &parent) == nil && wal.Dev != parent.Dev {
+		return fmt.Errorf("--wal-dir %q is a mount point and cannot be renamed: move its contents into a subdirectory, and use that as --wal-dir here and for the member", d.WAL)
+	}
+	return nil
+}
+
+// unusedKeptName returns a name for the directory that keeps the old member. The first choice is
+// taken if an operator went back to the old cluster and recovers again.
+func (d *Dir) unusedKeptName(cluster uint64) string {
+	name := keptPrefix + hex(cluster)
+	for n := 2; ; n++ {
+		if s := d.recoverySwap(name); !exists(s.oldMember) && (d.walFlag == "" || !exists(s.oldWAL)) {
+			return name
+		}
+		name = fmt.Sprintf("%s%x-%d", keptPrefix, cluster, n)
+	}
+}
+
+// Successor returns the identity that a survivor gets. It is the only member, with new IDs, and
+// counts as started, since there is no other member to agree with.
+func (d *Dir) Successor(id Identity, forced bool) Identity {
+	now := time.Now().UTC().Format(time.RFC3339Nano)
+	next := Identity{
+		Format: max(Format, id.Format), Instance: NewInstance(), Name: id.Name, Token: "recovered-" + NewInstance(),
+		PeerURLs: id.PeerURLs, ClientURLs: id.ClientURLs, Started: true, Forced: id.Forced,
+		Ancestors: id.Cluster().Lineage(), Discovery: id.Discovery,
+		Recovered: &Succession{Member: id.MemberID, At: now, Kept: d.unusedKeptName(id.ClusterID)},
+	}
+	if id.Recovered != nil {
+		next.Recovered.Clusters = append(next.Recovered.Clusters, id.Recovered.Clusters...)
+	}
+	next.Recovered.Clusters = append(next.Recovered.Clusters, id.ClusterID)
+	if forced {
+		next.Forced = now
+	}
+	next.MemberID = bootstrap.MemberID(next.PeerURLs, next.Token)
+	next.ClusterID = bootstrap.ClusterID([]uint64{next.MemberID})
+	next.Members = []bootstrap.Member{{ID: next.MemberID, Name: next.Name, PeerURLs: next.PeerURLs}}
+	return next
+}
+
+// Recover replaces the member with next, its Successor. It calls confirm once the new files are
+// staged; if that fails, nothing is changed. progress may be nil.
+func (d *Dir) Recover(next Identity, progress func(done, total int64), confirm func(offline.Recovered) error, log zerolog.Logger) error {
+	s := d.recoverySwap(next.Recovered.Kept)
+	found, err := d.stageRecovery(s, next, progress, log)
+	if err == nil {
+		d.step("staged")
+		err = confirm(found)
+	}
+	if err != nil {
+		return errors.Join(err, s.abort())
+	}
+	d.step("confirmed")
+	kept := filepath.Dir(s.oldMember)
+	if err := durable.MkdirAll(kept, 0o700); err != nil {
+		return err
+	}
+	if err := d.chownToOwner(kept); err != nil {
+		return err
+	}
+	return s.commit()
+}
+
+// stageRecovery creates the new member's files beside the old ones.
+func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64), log zerolog.Logger) (found offline.Recovered, err error) {
+	if err := s.abort(); err != nil {
+		return found, err
+	}
+	staged := s.staged()
+	if err := durable.MkdirAll(staged.in("snap"), 0o700); err != nil {
+		return found, err
+	}
+	found, err = offline.Recover(offline.RecoverOptions{
+		OldState: d.StatePath(), OldLog: d.WAL, State: staged.StatePath(), Log: staged.WAL,
+		Members: id.Configuration(), Bump: recoverBump, Progress: progress, Logger: log,
+	})
+	if errors.Is(err, fsm.ErrCorrupt) || errors.Is(err, fsm.ErrNotSnapshot) { // a restore would refuse it too
+		return found, fmt.Errorf("--data-dir %q: %w; run `conclave recover` on another survivor, or restore a backup", d.Path, err)
+	}
+	if err != nil {
+		return found, fmt.Errorf("--data-dir %q: %w; run `conclave recover` on another survivor, or, if this is the last one, create a cluster from its database alone: "+
+			"conclave snapshot restore %s --skip-hash-check --data-dir NEW", d.Path, err, d.StatePath())
+	}
+	if err := d.inheritCAs(staged.StatePath(), id.MemberID); err != nil {
+		return found, err
+	}
+	id.Origin = originOf(branch.Recovery, id.Recovered.Clusters[len(id.Recovered.Clusters)-1], found.Restored, recoverBump)
+	if err := staged.Save(id); err != nil { // last: the identity makes the other files valid
+		return found, err
+	}
+	return found, d.chownToOwner(s.stagePath(), s.externalWAL())
+}
+
+// inheritCAs stages the recovered member's copy of the CAs. The old copy is written after the log,
+// so a crash can leave it outdated. The recovered state is always current.
+func (d *Dir) inheritCAs(state string, member uint64) error {
+	to := filepath.Join(d.Path, recoverDir)
+	if err := pki.Inherit(d.Path, to, member); err != nil || !exists(d.PKIPath()) {
+		return err
+	}
+	view, err := fsm.ReadLedger(state)
+	if err != nil || view.Trust() == nil {
+		return err
+	}
+	return pki.Seed(to, member, view)
+}
+
+// ResumeRecovery finishes an interrupted recovery if it was committed, and otherwise removes its
+// files.
+func (d *Dir) ResumeRecovery(log zerolog.Logger) (finished bool, err error) {
+	s := d.recoverySwap("")
+	if !s.committed() {
+		if exists(s.stagePath()) {
+			log.Warn().Str("data-dir", d.Path).Msg("`conclave recover` was interrupted before it changed anything; removed its temporary files")
+		}
+		return false, s.abort()
+	}
+	if err := d.finishRecovery(s.staged()); err != nil {
+		return false, fmt.Errorf("--data-dir %q: finish an interrupted `conclave recover`: %w", d.Path, err)
+	}
+	log.Warn().Str("data-dir", d.Path).Msg("finished a `conclave recover` that was interrupted")
+	return true, nil
+}
+
+func (d *Dir) finishRecovery(staged *Dir) error {
+	id, _, err := staged.Load()
+	switch {
+	case err != nil:
+		return err
+	case id.Recovered == nil:
+		return fmt.Errorf("%s does not name the former cluster", staged.identityPath())
+	case d.walFlag == "" && !exists(staged.WAL):
+		return errors.New("the log was not in the data directory; set --wal-dir as before")
+	}
+	return d.recoverySwap(id.Recovered.Kept).finish()
+}

@@ -1,0 +1,96 @@
+package host
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/vault"
+)
+
+// rootLifetime is the lifetime of the certificates of RootTLS. Each connection gets a new one.
+const rootLifetime = time.Hour
+
+// ClientURLs returns the URLs that the member of a data directory advertises to clients.
+func ClientURLs(dataDir string) ([]string, error) {
+	id, _, err := datadir.At(dataDir, "").Load()
+	return id.ClientURLs, err
+}
+
+// LocalMember returns the client URLs of the member in a data directory. It returns nil unless the directory
+// is readable, and the member is running, uses the built-in CA and advertises only https.
+func LocalMember(dataDir string) []string {
+	if !pki.MemberRuns(dataDir) {
+		return nil
+	}
+	urls, err := ClientURLs(dataDir)
+	if err != nil || slices.ContainsFunc(urls, func(u string) bool { return !strings.HasPrefix(u, "https://") }) {
+		return nil
+	}
+	return urls
+}
+
+// WaitingFor returns what the process that uses a data directory is waiting for, or "" if it serves or there is none.
+func WaitingFor(dataDir string) string { return string(datadir.Published(dataDir)) }
+
+// RootTLS returns the settings to connect to a local member as root. The member's cluster secret or host
+// key must be readable. The certificate exists only in memory, and is not added to the inventory.
+func RootTLS(member config.Config) (*tls.Config, error) {
+	dataDir, secretFile := member.DataDir, member.ClusterSecretFile
+	var keys vault.Keychain
+	var secretErr, hostErr error
+	if secretFile != "" {
+		keys.Secret, secretErr = vault.LoadSecret(secretFile)
+	}
+	if keys.Host, hostErr = vault.LoadHostKey(config.HostKeyFile(member)); hostErr != nil && keys.Secret == nil {
+		return nil, cmp.Or(secretErr, hostErr)
+	}
+	ca, err := pki.ClientAuthority(dataDir, keys)
+	if err != nil {
+		return nil, err
+	}
+	trusted, err := pki.ClientCAs(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(trusted) {
+		return nil, fmt.Errorf("%s contains no CA certificate", dataDir)
+	}
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12, RootCAs: roots,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return issueRoot(ca) },
+	}, nil
+}
+
+func issueRoot(ca *certificate.Authority) (*tls.Certificate, error) {
+	key, err := certificate.NewKey()
+	if err != nil {
+		return nil, err
+	}
+	request, err := certificate.NewRequest(key)
+	if err != nil {
+		return nil, err
+	}
+	cert, err := ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: request, Now: time.Now(), Lifetime: rootLifetime})
+	if err != nil {
+		return nil, err
+	}
+	chain, err := ca.Chain(cert, certificate.ProfileClient)
+	if err != nil {
+		return nil, err
+	}
+	pair := &tls.Certificate{PrivateKey: key, Leaf: cert}
+	for _, c := range chain {
+		pair.Certificate = append(pair.Certificate, c.Raw)
+	}
+	return pair, nil
+}

@@ -1,0 +1,130 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+// commandTimeout takes the place of lookupTimeout for --discovery-exec. Cloud CLIs are slow, and the
+// requests to the peers must still fit into doctor.Limit.
+const commandTimeout = 3 * time.Second
+
+func (e *Result) lookupTimeout() time.Duration {
+	if e.host.Config.DiscoveryExec != "" {
+		return commandTimeout
+	}
+	return lookupTimeout
+}
+
+// isCandidate reports whether a start would ask the listed hosts before it founds or joins a cluster.
+func (e *Result) isCandidate() bool {
+	return e.host.Fresh && !e.remote && config.UsesConsent(e.host.Config)
+}
+
+// asCandidate completes the peers of a candidate with --cluster-size and its record of formation.
+func (e *Result) asCandidate(known doctor.Peers) (doctor.Peers, error) {
+	record, err := formation.Load(e.host.Dir.FormationPath())
+	known.Joins = known.Joins || record.Joining
+	if size := int(e.host.Config.ClusterSize); !known.Joins && known.Missing == "" && len(known.Members) < size {
+		known.Missing = fmt.Sprintf("discovery lists %d of the %d hosts that a new cluster needs: %s", len(known.Members), size, known.Plan)
+	}
+	return known, err
+}
+
+// lookUpListed asks discovery for the hosts that it lists now, if this host has a member.
+func (e *Result) lookUpListed() start.Discovery {
+	ctx, cancel := context.WithTimeout(e.ctx, e.lookupTimeout())
+	defer cancel()
+	if e.host.Fresh || !config.UsesConsent(e.host.Config) {
+		return start.Discovery{}
+	}
+	return e.host.LookUp(ctx)
+}
+
+// surveyDiscovered asks the hosts in discovery that the data directory does not know. Autopilot may have
+// replaced all the members that it does know.
+func (e *Result) surveyDiscovered(probe *peerProbe, known doctor.Peers) survey {
+	var others []bootstrap.Member
+	for _, u := range e.listed().URLs { // without an answer, the known members are reported
+		if !slices.ContainsFunc(known.Members, func(m bootstrap.Member) bool { return hasURL(m, u) }) {
+			others = append(others, bootstrap.Member{Name: doctor.HostOf(u), PeerURLs: []string{u}})
+		}
+	}
+	return probe.probeAll(e.ctx, others)
+}
+
+// evidence gathers what a start would know.
+func (e *Result) evidence(ctx context.Context, known doctor.Peers) (ev start.Evidence, err error) {
+	h := e.host
+	probe, err := e.newPeerProbe(known.Plan)
+	if err != nil {
+		return ev, err
+	}
+	defer probe.client.Close()
+	probe.client.Timeout = host.ReportTimeout
+	if ev = h.Evidence(); !h.Fresh {
+		ev.Discovery = e.listed()
+		h.Survey(ctx, probe.client, &ev, host.AsMember(ev))
+		return ev, nil
+	}
+
+	ev.Settings.Name, ev.Settings.PeerURLs, ev.Discovery = known.Name, known.PeerURLs, host.Planned(h.Config, known.Plan)
+	if ev.Dir.Peers = nil; e.removed.Removed != "" {
+		ev.Dir.Content, ev.Dir.Member, ev.Dir.Cluster = start.Removed, e.removed.MemberID, e.removed.Cluster()
+	}
+	if ev.Record, err = h.Membership(known.Name); err != nil {
+		return ev, err
+	}
+	if e.isCandidate() {
+		record, err := formation.Load(ev.Dir.FormationPath)
+		if err != nil {
+			return ev, err
+		}
+		record.Joining = record.Joining || ev.Settings.Existing
+		ev.Ticket = record.Resume("doctor", known.Name, known.PeerURLs).Status(cmp.Or(int(h.Config.ClusterSize), len(known.Members)), nil)
+	}
+	h.Survey(ctx, probe.client, &ev, host.SurveyOptions{})
+	return ev, nil
+}
+
+// Membership implements doctor.Host. It returns what start.Decide says about a start with these settings.
+func (e *Result) Membership(ctx context.Context) (string, error) {
+	known, err := e.peers()
+	if err != nil || len(known.PeerURLs) == 0 {
+		return "", err
+	}
+	ev, err := e.evidence(ctx, known)
+	if err != nil {
+		return "", err
+	}
+	if foreign := e.survey().foreign; foreign != "" {
+		return "", fmt.Errorf("--data-dir %q belongs to cluster %x, but %s: specify this member's own directory; if that is lost, run \"conclave member readmit NAME\", and start with an empty one and --initial-cluster-state existing", e.host.Dir.Path, known.ClusterID, foreign)
+	}
+	switch step := start.Decide(ev); {
+	case start.Local(ev).Action == start.Refuse: // Directory reports it
+	case step.Action == start.Leave && ev.Settings.Rejoins:
+		return fmt.Sprintf("removed; it asks autopilot to add it to cluster %x again", known.ClusterID), nil
+	case step.Action == start.Join && len(step.Cluster) > 0:
+		return fmt.Sprintf("to join cluster %x as member %x", step.Cluster[0].ClusterID, step.Cluster[0].Seat.ID), nil
+	case step.Problem.Cause == start.NoMember, step.Problem.Cause == start.NoPeer: // the check service reports it
+	case step.Action == start.Refuse, len(step.Problem.Remedies) > 0:
+		return "", step.Problem
+	case len(step.Cluster) > 0:
+		return fmt.Sprintf("not a member; it asks autopilot to add it to cluster %x", step.Cluster[0].ClusterID), nil
+	case len(step.Conflicts) > 0:
+		return "", step.Conflicts[0]
+	case step.Action == start.Resume && len(ev.Fellows()) > 0, step.Action == start.Resume && e.survey().running != nil:
+		return fmt.Sprintf("member %x of cluster %x", known.Self, known.ClusterID), nil
+	}
+	return "", nil
+}

@@ -1,0 +1,243 @@
+package probe
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/vault"
+)
+
+// Hosts implements doctor.Host.
+func (e *Result) Hosts(ctx context.Context) (failed []error) {
+	known, err := e.Peers(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, m := range known.Members {
+		for _, u := range m.PeerURLs {
+			host := doctor.HostOf(u)
+			if host == "" {
+				continue
+			}
+			if _, err := e.host.Resolver.LookupHost(ctx, host); err != nil {
+				failed = append(failed, fmt.Errorf("%s of %s does not resolve on this host: %w; correct the name, or publish its address in DNS or /etc/hosts", host, m.Name, err))
+			}
+		}
+	}
+	return failed
+}
+
+// Ports implements doctor.Host. It opens none of the ports: otherwise a start at the same time
+// would find them in use.
+func (e *Result) Ports(ctx context.Context) (failed []error) {
+	if _, err := e.peers(); err != nil {
+		return nil // the URLs to listen on may depend on the peers
+	}
+	if e.survey().err != nil {
+		return nil // the member itself may use the ports, and cannot be asked
+	}
+	running, err := e.runsHere()
+	if err != nil {
+		return []error{err}
+	}
+	c := e.host.Config
+	for _, l := range config.Listeners(c) {
+		for _, u := range l.URLs {
+			if config.IsSocket(u) || u.Port() == "0" {
+				continue
+			}
+			if err := checkPort(ctx, u.Host, running); err != nil {
+				failed = append(failed, fmt.Errorf("--%s %s: %w", l.Flag, u.String(), err))
+			}
+		}
+	}
+	if addr, err := dnssrv.ParseListen(c.ListenDNS); err == nil && addr.Port() != 0 {
+		if err := checkPort(ctx, c.ListenDNS, running); err != nil {
+			failed = append(failed, fmt.Errorf("--listen-dns %s: %w", c.ListenDNS, err))
+		}
+	}
+	return failed
+}
+
+// runsHere reports whether the member already runs. It returns an error if another member runs
+// at its address.
+func (e *Result) runsHere() (bool, error) {
+	for _, a := range e.survey().answers {
+		if !a.Own || a.State != doctor.Serves && a.State != doctor.Waits && a.State != doctor.Refuses {
+			continue
+		}
+		if id := strconv.FormatUint(e.host.ID.MemberID, 16); a.Member != nil && a.Member.Raft.MemberId != id {
+			return false, fmt.Errorf("this member's address %s is already in use by member %s (%s); stop that process, or choose another port",
+				a.URL, a.Member.Raft.MemberId, a.Member.Raft.Name)
+		}
+		return true, nil
+	}
+	return false, nil
+}
+
+// checkPort returns why nobody could listen on an address. running says that the member does.
+func checkPort(ctx context.Context, address string, running bool) error {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil // a URL without a port is refused with the settings
+	}
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return errors.New("not an address of this host; use a local address, or 0.0.0.0 for all interfaces")
+	}
+	if err == nil {
+		_ = ln.Close() // it is enough that some port works
+	}
+	if running {
+		return nil
+	}
+	if config.IsWildcard(host) {
+		host = "localhost"
+	}
+	dialer := net.Dialer{Timeout: time.Second}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, port))
+	if err != nil {
+		return nil // nobody listens there
+	}
+	_ = conn.Close()
+	return errors.New("the port is already in use; stop the process that uses it, or choose another port")
+}
+
+// Files implements doctor.Host.
+func (e *Result) Files() []doctor.File {
+	_, _ = e.peers() // completes the settings; Peers reports an error
+	c := e.host.Config
+	var out []doctor.File
+	if _, err := e.host.Secret(); err != nil {
+		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: err})
+	} else if s := e.survey(); s.err != nil && !errors.Is(s.err, doctor.ErrAddressUnknown) {
+		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: s.err})
+	}
+	for _, f := range []struct {
+		flag, path string
+		advertised []string // the hosts it is for
+	}{
+		{"cert-file", c.ClientTLS.CertFile, e.advertised(c.AdvertiseClientURLs)}, {"client-cert-file", c.ClientTLS.ClientCertFile, nil},
+		{"trusted-ca-file", c.ClientTLS.TrustedCAFile, nil},
+		{"peer-cert-file", c.PeerTLS.CertFile, e.advertised(c.AdvertisePeerURLs)}, {"peer-client-cert-file", c.PeerTLS.ClientCertFile, nil},
+		{"peer-trusted-ca-file", c.PeerTLS.TrustedCAFile, nil},
+	} {
+		if f.path != "" {
+			out = append(out, readCertificates(f.flag, f.path, f.advertised, e.host.Now()))
+		}
+	}
+	return out
+}
+
+func (e *Result) advertised(urls config.URLs) []string {
+	return certificate.HostsOf(urls.Strings()...)
+}
+
+func readCertificates(flag, path string, hosts []string, now time.Time) doctor.File {
+	out := doctor.File{Flag: flag, Path: path, Authorities: strings.HasSuffix(flag, "trusted-ca-file")}
+	text, err := os.ReadFile(filepath.Clean(path))
+	if err == nil {
+		out.Found, err = certificate.Describe(text, now)
+	}
+	if err != nil {
+		out.Err = fmt.Errorf("--%s %s: %w; specify a certificate file that this user can read", flag, path, err)
+		return out
+	}
+	blocks, _ := pemfile.Blocks(text) // Describe has read them
+	own := slices.IndexFunc(blocks, func(b *pem.Block) bool { return b.Type == "CERTIFICATE" })
+	cert, err := x509.ParseCertificate(blocks[own].Bytes)
+	if err != nil {
+		out.Err = fmt.Errorf("--%s %s: %w", flag, path, err)
+		return out
+	}
+	for _, host := range hosts {
+		if cert.VerifyHostname(host) != nil {
+			out.Lacks = append(out.Lacks, host)
+		}
+	}
+	return out
+}
+
+// Spaces implements doctor.Host.
+func (e *Result) Spaces() []doctor.Space {
+	out := []doctor.Space{spaceAt("data-dir", e.host.Dir.Path)}
+	if e.host.Config.WalDir != "" {
+		out = append(out, spaceAt("wal-dir", e.host.Config.WalDir))
+	}
+	return out
+}
+
+// spaceAt returns the space at a directory, or at its nearest existing parent if it does not
+// exist yet.
+func spaceAt(flag, path string) doctor.Space {
+	s := doctor.Space{Flag: flag, Path: path}
+	dir, err := filepath.Abs(path)
+	if err != nil {
+		s.Err = err
+		return s
+	}
+	for {
+		if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+			break
+		}
+		dir = filepath.Dir(dir)
+	}
+	if s.Err = unix.Access(dir, unix.W_OK|unix.X_OK); s.Err != nil {
+		return s
+	}
+	var disk syscall.Statfs_t
+	s.Err = syscall.Statfs(dir, &disk)
+	s.Free = int64(disk.Bavail) * int64(disk.Bsize) //nolint:unconvert // other systems have other types
+	return s
+}
+
+var _ doctor.KeyHost = (*Result)(nil)
+
+// Keys implements doctor.KeyHost.
+func (e *Result) Keys() (doctor.Keys, error) {
+	_, _ = e.peers() // completes the settings; Peers reports an error
+	h := e.host
+	out := doctor.Keys{SecretFile: h.Config.ClusterSecretFile, RecoveryKeyFile: h.Config.RecoveryKeyFile, HostKeyFile: config.HostKeyFile(h.Config)}
+	own, err := h.UsesBuiltInCA()
+	if out.BuiltIn = own || h.Config.JoinTokenFile != ""; err != nil || !own {
+		return out, err
+	}
+	o, err := h.RenewerOptions(0)
+	if err != nil {
+		return out, err
+	}
+	k := vault.Keychain{Secret: o.Secret, Recovery: o.Recovery}
+	if k.Host, err = vault.LoadHostKey(config.HostKeyFile(h.Config)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return out, err
+	}
+	s, err := pki.InspectKeys(h.Dir.Path, k)
+	if errors.Is(err, pki.ErrNoMirror) {
+		return out, nil
+	}
+	out.HasCAs, out.ClusterHasSecret, out.Revived = true, s.ClusterHasSecret, s.Revived
+	out.SecretCurrent, out.SecretReplaced, out.Opens, out.HostKeyOpens = s.SecretCurrent, s.SecretReplaced, s.Opens, s.HostKeyOpens
+	return out, err
+}
+
+// Unasked implements doctor.ProbingHost.
+func (e *Result) Unasked() error { return e.survey().err }

@@ -1,0 +1,316 @@
+package probe
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+// survey has the responses of all peer URLs.
+type survey struct {
+	answers []doctor.Answer
+	running *bootstrap.Running // the cluster, if a member of it answered
+	at      string             // URL of that member
+	err     error              // why no peer could be asked
+	foreign string             // a peer in the settings that belongs to another cluster
+}
+
+// surveyPeers asks the members in the settings, and then those that the running cluster has in their
+// place.
+func (e *Result) surveyPeers() survey {
+	known, err := e.peers()
+	if err != nil || len(known.PeerURLs) == 0 {
+		return survey{}
+	}
+	probe, err := e.newPeerProbe(known.Plan)
+	if err != nil {
+		return survey{err: err}
+	}
+	defer probe.client.Close()
+	foreign := ""
+	var given sync.WaitGroup
+	if !e.host.Fresh {
+		given.Go(func() { foreign = e.findForeignPeer(probe, known) })
+	}
+	s := probe.probeAll(e.ctx, known.Members)
+	if s.running == nil && known.Formed && config.UsesConsent(e.host.Config) {
+		if d := e.surveyDiscovered(probe, known); d.running != nil && d.running.ClusterID == known.ClusterID {
+			s.answers, s.running, s.at = append(s.answers, d.answers...), d.running, d.at
+		}
+	}
+	given.Wait()
+	s.foreign = foreign
+	switch {
+	case s.running != nil:
+		return e.surveyNewMembers(probe, s)
+	case known.Formed && e.dynamicPort() && slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return a.Own && a.State == doctor.Closed }):
+		return survey{err: doctor.ErrAddressUnknown} // it may be running on a port that it has not recorded yet
+	}
+	return s
+}
+
+// findForeignPeer asks the members in --initial-cluster that the data directory does not know. It
+// returns one that belongs to another cluster: then the directory may be in the wrong place.
+func (e *Result) findForeignPeer(probe *peerProbe, known doctor.Peers) string {
+	list, err := bootstrap.ParseRunningCluster(e.host.Given.InitialCluster)
+	if err != nil {
+		return "" // a restart does not use it
+	}
+	var others []bootstrap.Member
+	for _, p := range list {
+		if !slices.ContainsFunc(known.Members, func(m bootstrap.Member) bool { return slices.Equal(m.PeerURLs, p.PeerURLs) }) {
+			others = append(others, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
+		}
+	}
+	s := probe.probeAll(e.ctx, others)
+	if s.running == nil || s.running.ClusterID == known.ClusterID {
+		return ""
+	}
+	return fmt.Sprintf("%s belongs to cluster %x", s.at, s.running.ClusterID)
+}
+
+// surveyNewMembers drops the members that have left the running cluster, and queries those that
+// have joined or moved. One that has never started is expected to run only if it replaces another.
+func (e *Result) surveyNewMembers(probe *peerProbe, s survey) survey {
+	before := len(s.answers)
+	s.answers = slices.DeleteFunc(s.answers, func(a doctor.Answer) bool {
+		standby := a.Own && a.State == doctor.Waits // it explains why this host's peer port is in use
+		return a.State != doctor.Serves && !standby && !slices.ContainsFunc(s.running.Members, func(m bootstrap.Member) bool { return hasURL(m, a.URL) })
+	})
+	added := slices.DeleteFunc(slices.Clone(s.running.Members), func(m bootstrap.Member) bool {
+		return m.Name == "" && len(s.answers) == before || slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return hasURL(m, a.URL) })
+	})
+	s.answers = append(s.answers, probe.probeAll(e.ctx, e.named(added)).answers...)
+	return s
+}
+
+func hasURL(m bootstrap.Member, peerURL string) bool {
+	return slices.ContainsFunc(m.PeerURLs, func(u string) bool { return bootstrap.SameURL(u, peerURL) })
+}
+
+// peerProbe asks peers.
+type peerProbe struct {
+	host     *host.Host
+	client   *host.Client
+	settings pki.Settings // nil: plaintext, or self-signed certificates
+	own      []string
+}
+
+func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
+	a := &peerProbe{host: e.host, own: plan.PeerURLs}
+	if config.SelfSigned(e.host.Config.PeerTLS) && e.host.Config.ClusterSecretFile == "" {
+		a.client = e.host.ClientWith(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // as such members do
+		return a, nil
+	}
+	if e.isCandidate() { // as it does: peers would refuse the ID of a member that had this address
+		plan.Self = ^plan.Self
+	}
+	settings, err := e.host.PeerTLS(plan)
+	if err != nil {
+		return nil, err
+	}
+	a.settings, a.client = settings, e.host.ClientWith(host.AskTLS(settings))
+	return a, nil
+}
+
+// probeAll asks all URLs of the members, at most host.MaxParallelRequests at the same time.
+func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) survey {
+	var s survey
+	for _, m := range members {
+		for _, u := range m.PeerURLs {
+			s.answers = append(s.answers, doctor.Answer{Name: m.Name, URL: u, Own: slices.Contains(a.own, u)})
+		}
+	}
+	running := make([]*bootstrap.Running, len(s.answers))
+	slots := make(chan struct{}, host.MaxParallelRequests)
+	var wait sync.WaitGroup
+	for i := range s.answers {
+		slots <- struct{}{}
+		wait.Go(func() {
+			defer func() { <-slots }()
+			running[i] = a.probe(ctx, &s.answers[i])
+		})
+	}
+	wait.Wait()
+	for i, r := range running {
+		// This member's own list may be old.
+		if r != nil && (s.running == nil || !s.answers[i].Own) {
+			s.running, s.at = r, s.answers[i].URL
+		}
+	}
+	return s
+}
+
+// probe asks one URL, fills in its response, and returns the cluster that it names.
+func (a *peerProbe) probe(parent context.Context, to *doctor.Answer) *bootstrap.Running {
+	ctx, cancel := context.WithTimeout(parent, host.ReportTimeout)
+	defer cancel()
+	begun := time.Now()
+	reply, err := a.client.Get(ctx, to.URL, "/members")
+	if err != nil {
+		a.classifyError(parent, to, err)
+		return nil
+	}
+	if date, err := http.ParseTime(reply.Header.Get("Date")); err == nil {
+		// The Date header has whole seconds.
+		to.Known, to.Skew = true, date.Add(time.Second/2).Sub(begun.Add(time.Since(begun)/2))
+	}
+	if reply.TLS != nil && len(reply.TLS.PeerCertificates) > 0 {
+		to.Begins, to.Ends = reply.TLS.PeerCertificates[0].NotBefore, reply.TLS.PeerCertificates[0].NotAfter
+		to.Overdue = certificate.ExpiresSoon(reply.TLS.PeerCertificates[0], begun)
+	}
+	running, err := reply.Members()
+	switch {
+	case reply.Code == http.StatusServiceUnavailable:
+		to.State = doctor.Waits
+		return nil
+	case reply.Code == http.StatusBadRequest && a.usesOtherScheme(parent, to.URL): // as etcd's port answers plaintext
+		to.State = doctor.Scheme
+		return nil
+	case err != nil:
+		to.State, to.Err = doctor.Refuses, err
+		if reply.Code == http.StatusForbidden {
+			line, _, _ := strings.Cut(string(reply.Body[:min(len(reply.Body), host.MaxErrorBytes)]), "\n")
+			to.Err = errors.New(line)
+		}
+		return nil
+	}
+	to.State = doctor.Serves
+	a.fetchReport(ctx, to)
+	return &running
+}
+
+// fetchReport adds the report of a serving member to its response, or why there is none. An etcd and
+// older versions do not know the path.
+func (a *peerProbe) fetchReport(ctx context.Context, to *doctor.Answer) {
+	report := &doctor.Member{At: to.URL}
+	switch reply, err := a.client.Get(ctx, to.URL, host.ReportPath); {
+	case err != nil:
+		to.NoReport = config.SocketCause(err).Error()
+	case reply.Code == http.StatusNotFound:
+	case reply.Code == http.StatusForbidden:
+		to.NoReport = "only members may request it at the peer port; run the doctor on a member's host, or with --endpoints and a client certificate"
+	case reply.Code != http.StatusOK || json.Unmarshal(reply.Body, report) != nil || report.Raft == nil:
+		to.NoReport = fmt.Sprintf("the response (HTTP status %d) is not a report", reply.Code)
+	default:
+		to.Member = report
+	}
+}
+
+// classifyError sets the state of the response for a failure.
+func (a *peerProbe) classifyError(ctx context.Context, to *doctor.Answer, err error) {
+	to.Err = config.SocketCause(err)
+	timeout, isNet := errors.AsType[net.Error](err)
+	switch {
+	case errors.Is(err, dnssrv.ErrNotFound), errors.Is(err, dnssrv.ErrUnavailable):
+		to.State = doctor.Nowhere
+		return
+	case errors.Is(err, syscall.ECONNREFUSED):
+		to.State = doctor.Closed
+		return
+	case isNet && timeout.Timeout():
+		to.State, to.Err = doctor.Silent, fmt.Errorf("no response within %s", host.ReportTimeout)
+		if a.connects(ctx, to.URL) {
+			to.State = doctor.Hangs
+		}
+		return
+	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		to.State = doctor.Silent
+		return
+	case a.usesOtherScheme(ctx, to.URL):
+		to.State = doctor.Scheme
+		return
+	}
+	to.State = doctor.Silent
+	if strings.HasPrefix(to.URL, "https") {
+		to.State = doctor.Distrust
+		if a.settings != nil {
+			to.Err = a.settings.Explain(err)
+		}
+	}
+}
+
+func (a *peerProbe) connects(ctx context.Context, peerURL string) bool {
+	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout/3)
+	defer cancel()
+	return doctor.HostOf(peerURL) != "" && a.host.Probe(ctx, peerURL) == nil
+}
+
+func (a *peerProbe) usesOtherScheme(ctx context.Context, peerURL string) bool {
+	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout/3)
+	defer cancel()
+	if rest, secure := strings.CutPrefix(peerURL, "https://"); secure {
+		client := a.host.ClientWith(nil)
+		defer client.Close()
+		reply, err := client.Get(ctx, "http://"+rest, "/members")
+		return err == nil && reply.Code != http.StatusBadRequest // as a TLS server responds to plaintext
+	}
+	rest, ok := strings.CutPrefix(peerURL, "http://")
+	if !ok {
+		return false
+	}
+	conn, err := a.host.Dialer()(ctx, "tcp", rest)
+	if err != nil {
+		return false
+	}
+	defer conn.Close() //nolint:errcheck // only a greeting was sent
+	met := false
+	// No data goes over this connection. It only shows whether the peer sends a certificate.
+	_ = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { //nolint:gosec // see above
+		met = true
+		return nil
+	}}).HandshakeContext(ctx)
+	return met
+}
+
+// Answers implements doctor.Host.
+func (e *Result) Answers(context.Context) []doctor.Answer { return e.survey().answers }
+
+// Members returns the members that reported about themselves at their peer ports.
+func (e *Result) Members(context.Context) []doctor.Member {
+	if e.err != nil {
+		return nil
+	}
+	var out []doctor.Member
+	for _, a := range e.survey().answers {
+		if a.Member != nil {
+			out = append(out, *a.Member)
+		}
+	}
+	return out
+}
+
+// Metrics returns the metrics of the member at a peer URL, nil if it returns none.
+func (e *Result) Metrics(ctx context.Context, peerURL string) []byte {
+	known, err := e.peers()
+	if err != nil {
+		return nil
+	}
+	probe, err := e.newPeerProbe(known.Plan)
+	if err != nil {
+		return nil
+	}
+	defer probe.client.Close()
+	reply, err := probe.client.Get(ctx, peerURL, host.MetricsPath)
+	if err != nil || reply.Code != http.StatusOK {
+		return nil
+	}
+	return reply.Body
+}

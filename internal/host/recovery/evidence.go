@@ -1,0 +1,171 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/raftstore"
+	"github.com/conclave-kv/conclave/raftstore/mesh"
+)
+
+// decide gathers the evidence about the other members, and returns start.Decide's step or refusal.
+func (m stoppedMember) decide(ctx context.Context, o Options) (start.Step, error) {
+	e := m.Evidence()
+	e.Recovery = &start.Recovery{SkipDiscovery: o.SkipDiscovery}
+	if step := start.Local(e); step.Action == start.Refuse {
+		return step, step.Problem
+	}
+	if err := m.readLogs(&e, o.Survivors); err != nil {
+		return start.Step{}, err
+	}
+	if !o.SkipDiscovery {
+		e.Discovery = m.LookUp(ctx)
+	}
+	if err := m.askPeers(ctx, &e); err != nil {
+		return start.Step{}, fmt.Errorf("cannot check whether the other members are running: %w", err)
+	}
+	step := start.Decide(e)
+	if step.Action != start.Recover {
+		return step, step.Problem
+	}
+	return step, nil
+}
+
+// readLogs adds this member's log and membership, and the logs in the directories of other survivors.
+func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
+	r, err := m.Dir.Inspect(m.ID)
+	if err != nil {
+		return err
+	}
+	if e.Recovery.Log = positionOf(r); r.Membership == nil || e.Recovery.Log == (start.Position{}) {
+		return fmt.Errorf("--data-dir %q: the member has not received any data from its cluster yet; run `conclave recover` on another member%s", m.Dir.Path, troubles(r))
+	}
+	e.Dir.Peers = nil
+	for _, conf := range []*conclavepb.RaftMembership{r.Membership, r.AgreedMembership} {
+		var voters []bootstrap.Member
+		for _, s := range conf.GetServers() {
+			member := bootstrap.Member{ID: parseID(s.GetId()), Name: s.GetName(), PeerURLs: s.GetPeerUrls()}
+			if member.ID != m.ID.MemberID {
+				e.Dir.Peers = append(e.Dir.Peers, member)
+			}
+			if s.GetSuffrage() == "voter" {
+				voters = append(voters, member)
+			}
+		}
+		if conf != nil {
+			e.Recovery.Voters = append(e.Recovery.Voters, voters)
+		}
+	}
+	for _, path := range directories {
+		switch other, err := datadir.Inspect(path, ""); {
+		case err != nil:
+			return fmt.Errorf("--survivor: %w", err)
+		case other.ClusterId != r.ClusterId:
+			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s; omit this survivor", path, other.ClusterId, m.Dir.Path, r.ClusterId)
+		case len(other.Troubles) > 0:
+			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor", path, troubles(other))
+		case other.MemberId != r.MemberId:
+			addSurvivor(e.Recovery, start.Survivor{Member: parseID(other.MemberId), Dir: path, Log: positionOf(other)})
+		}
+	}
+	return nil
+}
+
+// addSurvivor keeps one entry for each member: the last whose log is known, or else the first.
+func addSurvivor(r *start.Recovery, s start.Survivor) {
+	switch i := slices.IndexFunc(r.Survivors, func(old start.Survivor) bool { return old.Member == s.Member }); {
+	case i < 0:
+		r.Survivors = append(r.Survivors, s)
+	case s.Failure == "":
+		r.Survivors[i] = s
+	}
+}
+
+// askPeers asks the known members and the hosts in discovery, and adds those that may be members.
+func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
+	if own, err := m.UsesBuiltInCA(); err == nil && !own && config.AllSecure(m.ID.PeerURLs) && !m.Config.PeerTLS.Given() {
+		return errors.New("they use TLS: set --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls, as for the member")
+	}
+	client, err := m.Client(m.ID.Plan())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	client.Timeout = host.ProbeTimeout
+	m.Survey(ctx, client, e, host.AsMember(*e))
+
+	for _, p := range e.Peers {
+		s := start.Survivor{Member: p.Member, URL: p.URL, Identified: p.Reach == start.Answers, Abstains: p.Abstains, Failure: p.Failure}
+		if i := slices.IndexFunc(e.Dir.Peers, func(k bootstrap.Member) bool { return slices.Contains(k.PeerURLs, p.URL) }); i >= 0 && s.Member == 0 {
+			s.Member = e.Dir.Peers[i].ID
+		}
+		// Whatever accepts connections counts, unless it shows that it is something else. So a member
+		// that hangs, or does not trust this one's certificate, does not count as lost.
+		if p.Reach < start.Mute || s.Member == 0 || s.Identified && m.isImpostor(s.Member, p) {
+			continue
+		}
+		if s.Identified {
+			s.Log, s.Failure = askPosition(ctx, client, p.URL)
+		}
+		addSurvivor(e.Recovery, s)
+	}
+	return ctx.Err()
+}
+
+// isImpostor reports whether a peer is provably not that member of this cluster. An empty host with the
+// same flags has the same IDs, but another data directory.
+func (m stoppedMember) isImpostor(member uint64, p start.Peer) bool {
+	if p.Phase != formation.Member || p.ClusterID != m.ID.ClusterID || !p.Is(m.ID.Cluster()) {
+		return true
+	}
+	claims, err := raftstore.LoadClaims(m.Dir.ClaimsPath())
+	return err == nil && p.Directory != "" && claims.Admit(mesh.Hello{From: member, Instance: p.Directory}) != nil
+}
+
+// askPosition returns the end of a running member's log, or why it is unknown.
+func askPosition(ctx context.Context, client *host.Client, peerURL string) (at start.Position, failure string) {
+	ctx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
+	defer cancel()
+	report, err := client.Report(ctx, peerURL)
+	if err != nil {
+		return at, err.Error()
+	}
+	if at = positionOf(report.Raft); at == (start.Position{}) {
+		return at, "it has not received any data yet, or its disk is unresponsive"
+	}
+	return at, ""
+}
+
+// positionOf returns the end of the log in a report. If the log is empty, the state file has
+// the position from which it continues.
+func positionOf(r *conclavepb.RaftReport) start.Position {
+	log, state := start.Position{Term: r.Log.GetLastTerm(), Index: r.Log.GetLastIndex()}, start.Position{Term: r.StateTerm, Index: r.StateIndex}
+	if log.Compare(state) < 0 {
+		return state
+	}
+	return log
+}
+
+func troubles(r *conclavepb.RaftReport) string {
+	if len(r.Troubles) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(r.Troubles, "; ") + ")"
+}
+
+// parseID reads a member ID that raftstore has formatted.
+func parseID(text string) uint64 {
+	id, _ := strconv.ParseUint(text, 16, 64)
+	return id
+}

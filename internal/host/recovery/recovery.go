@@ -1,0 +1,181 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/member/offline"
+	"github.com/conclave-kv/conclave/raftstore"
+)
+
+// Options are options for Recover.
+type Options struct {
+	// Survivors are the data directories of other stopped members, for comparison.
+	Survivors []string
+	// SkipDiscovery recovers without asking the hosts that discovery lists.
+	SkipDiscovery bool
+	// Confirm is called with the planned result before anything is changed. If it returns an
+	// error, Recover stops. Nil: no confirmation.
+	Confirm  func(Result) error
+	Progress func(done, total int64) // may be nil
+
+	forced bool              // by --force-new-cluster
+	done   func(step string) // called after each step, in tests
+}
+
+// Result describes what a surviving member becomes.
+type Result struct {
+	offline.Recovered
+	Name string
+	// The IDs before and after.
+	OldCluster, OldMember, ClusterID, MemberID uint64
+	// Kept is the directory with everything that the member had before.
+	Kept string
+	// Whole: a majority of the voters' logs was compared, so no acknowledged write is missing.
+	Whole bool
+	// Diverged: the member stopped because other members continued a different history. Writes
+	// that they acknowledged are missing, whatever their revision.
+	Diverged bool
+	// Finished: Recover finished an earlier, interrupted Recover. Recovered is empty then.
+	Finished bool
+}
+
+// Recover turns a stopped member, whose cluster has lost its quorum permanently, into a new
+// cluster with one member. cfg has its directories, and the certificates for requests to the
+// other members. Recover refuses if a majority still exists, or if another survivor has a newer
+// log. Unless it returns nil, the member stays as it was. After a crash, the next start or the
+// next Recover finishes the work or begins again.
+func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logger) (r Result, err error) {
+	h, err := host.New(cfg, log)
+	if err != nil {
+		return r, err
+	}
+	m, path := stoppedMember{h}, h.Config.DataDir
+	if info, err := os.Stat(path); err != nil || !info.IsDir() {
+		return r, fmt.Errorf("--data-dir %q is not a directory; specify the data directory of the surviving member", path)
+	}
+	if err := m.Lock(); err != nil {
+		return r, err
+	}
+	defer func() { err = durable.Explain(errors.Join(err, m.Dir.Close()), path) }()
+	m.Dir.OnStep = o.done
+	finished, err := m.Dir.ResumeRecovery(log)
+	if err != nil {
+		return r, err
+	}
+	id, found, err := m.Dir.Load()
+	switch {
+	case err != nil:
+		return r, err
+	case !found:
+		return r, fmt.Errorf("--data-dir %q contains no member; specify the data directory of a surviving member", path)
+	case finished:
+		r = resultOf(id, path)
+		r.Finished = true
+		return r, nil
+	}
+	m.SetIdentity(id)
+	m.Fresh = false
+	if err := m.UseRecordedDiscovery(); err != nil {
+		return r, err
+	}
+	return m.recover(ctx, o)
+}
+
+// stoppedMember is a host whose data directory is locked.
+type stoppedMember struct{ *host.Host }
+
+// recover does the work in the locked directory of the member.
+func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err error) {
+	if err := m.Dir.CheckRecoverable(); err != nil {
+		return r, err
+	}
+	// Finish an install that a crash interrupted first, as any start does.
+	if err := raftstore.Recover(m.Dir.WAL, m.Dir.StatePath(), m.Log); err != nil {
+		return r, fmt.Errorf("--data-dir %q: %w", m.Dir.Path, err)
+	}
+	step, err := m.decide(ctx, o)
+	if err != nil {
+		return r, err
+	}
+	next := m.Dir.Successor(m.ID, o.forced)
+	r = resultOf(next, m.Dir.Path)
+	r.Whole, r.Diverged = step.Complete && !m.ID.Diverged, m.ID.Diverged
+	err = m.Dir.Recover(next, o.Progress, func(found offline.Recovered) error {
+		r.Recovered = found
+		return m.confirmed(ctx, o, r)
+	}, m.Log)
+	return r, err
+}
+
+// confirmed asks for confirmation, and then checks the other members again: the confirmation may have
+// taken hours.
+func (m stoppedMember) confirmed(ctx context.Context, o Options, r Result) error {
+	if o.Confirm == nil {
+		return nil
+	}
+	if err := o.Confirm(r); err != nil {
+		return err
+	}
+	_, err := m.decide(ctx, o)
+	return err
+}
+
+// resultOf returns the Result that a recovered member's identity describes.
+func resultOf(id datadir.Identity, dataDir string) Result {
+	s := id.Recovered
+	return Result{
+		Name: id.Name, ClusterID: id.ClusterID, MemberID: id.MemberID,
+		OldCluster: s.Clusters[len(s.Clusters)-1], OldMember: s.Member, Kept: filepath.Join(dataDir, s.Kept),
+	}
+}
+
+// Force applies --force-new-cluster at a start: it is Recover without confirmation, once for a
+// data directory.
+func Force(ctx context.Context, h *host.Host) error {
+	m := stoppedMember{h}
+	switch {
+	case m.Fresh:
+		return fmt.Errorf("--force-new-cluster requires a member with data, but --data-dir %q contains none; remove the flag, or specify the member's directory", m.Dir.Path)
+	case m.ID.Forced != "":
+		m.Log.Warn().Str("data-dir", m.Dir.Path).Str("acted", m.ID.Forced).
+			Msg("ignoring --force-new-cluster: it was already applied to this data directory; remove the flag")
+		return nil
+	}
+	r, err := m.recover(ctx, Options{forced: true})
+	if isOnlyVoter(err) {
+		m.ID.Forced = time.Now().UTC().Format(time.RFC3339)
+		m.Log.Warn().Str("data-dir", m.Dir.Path).Msg("ignoring --force-new-cluster: this member is already the only voter; remove the flag")
+		return m.Record(func(id *datadir.Identity) { id.Forced = m.ID.Forced })
+	}
+	if err != nil {
+		return fmt.Errorf("--force-new-cluster: %w", err)
+	}
+	m.Log.Warn().Str("cluster-id", hex(r.ClusterID)).Str("member-id", hex(r.MemberID)).Str("kept", r.Kept).
+		Int64("complete-revision", r.Agreed).Time("complete-until", r.AgreedAt).
+		Msg("--force-new-cluster created a new single-member cluster; writes after the logged revision may be missing")
+	if r.Warning != "" {
+		m.Log.Warn().Str("values", r.Warning).Msg("the recovered database lacks some values")
+	}
+	return m.Load()
+}
+
+// isOnlyVoter reports whether a recovery was refused because the member is the only voter.
+func isOnlyVoter(err error) bool {
+	p, ok := errors.AsType[start.Problem](err)
+	return ok && p.Cause == start.OnlyVoter
+}
+
+func hex(id uint64) string { return strconv.FormatUint(id, 16) }

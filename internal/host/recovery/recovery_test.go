@@ -1,0 +1,242 @@
+package recovery
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/pki/vault"
+)
+
+// nobody returns a URL at which nothing listens.
+func nobody(t *testing.T) string {
+	t.Helper()
+	return "http://" + testkit.Addr(t)
+}
+
+// lastOfThree returns the configuration of a member with CAs whose two peers are gone.
+func lastOfThree(t *testing.T, wal string) config.Config {
+	t.Helper()
+	cfg := config.NewConfig()
+	cfg.DataDir, cfg.WalDir = filepath.Join(t.TempDir(), "m1"), wal
+	snapshot, own := filepath.Join(t.TempDir(), "etcd.db"), nobody(t)
+	unpackSnapshot(t, snapshot)
+	r, err := datadir.Restore(datadir.RestoreConfig{
+		Snapshot: snapshot, DataDir: cfg.DataDir, WalDir: wal, Name: "m1", Token: "t", PeerURLs: own, SkipHash: true,
+		InitialCluster: "m1=" + own + ",m2=" + nobody(t) + ",m3=" + nobody(t),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	secret, err := vault.NewSecret(time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cas, err := secret.NewGeneration(1, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	raw, err := proto.Marshal(&conclavepb.Mirror{Format: 1, Generation: cas, Member: r.MemberID})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.ClusterSecretFile = filepath.Join(t.TempDir(), "secret")
+	if err := secret.Write(cfg.ClusterSecretFile); err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(cfg.DataDir, "pki")
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, "mirror.pb"), raw, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+// mirrored returns whose CAs a data directory has.
+func mirrored(t *testing.T, dir string) string {
+	t.Helper()
+	raw, err := os.ReadFile(filepath.Join(dir, "pki", "mirror.pb"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var m conclavepb.Mirror
+	if err := proto.Unmarshal(raw, &m); err != nil {
+		t.Fatal(err)
+	}
+	return hex(m.Member)
+}
+
+// wholeMember fails unless a directory has a complete member of a cluster of that size, with
+// its log and its CAs.
+func wholeMember(t *testing.T, dir, wal string, members int) {
+	t.Helper()
+	r, err := datadir.Inspect(dir, wal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(r.Troubles) > 0 || len(r.Membership.GetServers()) != members || r.StateIndex == 0 || mirrored(t, dir) != r.MemberId {
+		t.Errorf("%s has CAs of %s and %v", dir, mirrored(t, dir), r)
+	}
+}
+
+// After a crash at any step, the next start and the next Recover find a complete member: the
+// old one if the crash came before the deciding step, the new one after it.
+func TestRecover_crashes(t *testing.T) {
+	var all []string
+	cfg := lastOfThree(t, filepath.Join(t.TempDir(), "wal"))
+	if _, err := Recover(t.Context(), cfg, Options{done: func(s string) { all = append(all, s) }}, zerolog.Nop()); err != nil {
+		t.Fatal(err)
+	}
+	decided := slices.Index(all, "committed")
+	if decided < 1 || len(all) < decided+6 {
+		t.Fatalf("steps %q", all)
+	}
+	crash := func(last, wal string, again bool) {
+		t.Run(last, func(t *testing.T) {
+			t.Parallel()
+			cfg := lastOfThree(t, wal)
+			func() {
+				defer func() { _ = recover() }()
+				_, err := Recover(t.Context(), cfg, Options{done: func(step string) {
+					if step == last {
+						panic("crash")
+					}
+				}}, zerolog.Nop())
+				t.Errorf("no crash, %v", err)
+			}()
+			afterCrash(t, cfg, again, slices.Index(all, last) >= decided)
+		})
+	}
+	for i, last := range all {
+		crash(last, filepath.Join(t.TempDir(), "wal"), i%2 == 0)
+	}
+	crash("committed", "", false)
+}
+
+func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
+	if again {
+		r, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop())
+		if decided && isOnlyVoter(err) { // it was all done
+			err = nil
+		}
+		if err != nil || !decided && r.Finished {
+			t.Fatalf("again: %+v, %v", r, err)
+		}
+	} else {
+		m, err := datadir.Open(cfg.DataDir, cfg.WalDir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.ResumeRecovery(zerolog.Nop()); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	kept, _ := filepath.Glob(filepath.Join(cfg.DataDir, "before-recover-*"))
+	if !again && !decided {
+		wholeMember(t, cfg.DataDir, cfg.WalDir, 3)
+		if len(kept) > 0 {
+			t.Errorf("kept %q, and nothing has changed", kept)
+		}
+	} else {
+		wholeMember(t, cfg.DataDir, cfg.WalDir, 1)
+		if len(kept) != 1 {
+			t.Fatalf("kept %q", kept)
+		}
+		wal := cfg.WalDir
+		if wal != "" {
+			wal += "." + filepath.Base(kept[0])
+		}
+		wholeMember(t, kept[0], wal, 3)
+	}
+	if left, _ := filepath.Glob(filepath.Join(cfg.DataDir, "recover*")); len(left) > 0 {
+		t.Errorf("%q is left", left)
+	}
+}
+
+// Root restores and recovers a member that runs as another user, as under systemd. All files
+// then belong to that user.
+func TestHandOver_toTheMembersUser(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give files to another user")
+	}
+	const user = 12345
+	for name, wal := range map[string]string{"oneDirectory": "", "logElsewhere": filepath.Join(t.TempDir(), "wal")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir, snapshot, own := t.TempDir(), filepath.Join(t.TempDir(), "etcd.db"), nobody(t)
+			if err := os.Chown(dir, user, user); err != nil {
+				t.Fatal(err)
+			}
+			unpackSnapshot(t, snapshot)
+			if _, err := datadir.Restore(datadir.RestoreConfig{
+				Snapshot: snapshot, DataDir: dir, WalDir: wal, Name: "m1", Token: "t", PeerURLs: own, SkipHash: true,
+				InitialCluster: "m1=" + own + ",m2=" + nobody(t) + ",m3=" + nobody(t),
+			}); err != nil {
+				t.Fatal(err)
+			}
+			allOf(t, user, dir, wal)
+			cfg := config.NewConfig()
+			cfg.DataDir, cfg.WalDir = dir, wal
+			if _, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop()); err != nil {
+				t.Fatal(err)
+			}
+			allOf(t, user, dir, wal)
+		})
+	}
+}
+
+// allOf checks the owner of all files below some directories.
+func allOf(t *testing.T, user uint32, dirs ...string) {
+	t.Helper()
+	for _, dir := range dirs {
+		if dir == "" {
+			continue
+		}
+		if err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+			if err != nil {
+				return err
+			}
+			info, err := e.Info()
+			if err == nil && info.Sys().(*syscall.Stat_t).Uid != user {
+				t.Errorf("%s belongs to user %d", path, info.Sys().(*syscall.Stat_t).Uid)
+			}
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// unpackSnapshot writes the database of a stopped etcd.
+func unpackSnapshot(t *testing.T, path string) {
+	t.Helper()
+	packed, err := os.ReadFile(filepath.Join("..", "datadir", "testdata", "etcd.db.gz"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := io.ReadAll(r)
+	if err := errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,154 @@
+package merge
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/conclave-kv/conclave/internal/storage/digest"
+)
+
+// Each search tries at most 2^24 combinations, so a wrong one matches with a probability of 2^-40.
+const (
+	maxSubsets = 24      // changes of which all subsets are tried
+	maxPairs   = 1 << 12 // changes of which all pairs are tried
+)
+
+func minus(a, b digest.Sum) digest.Sum { return a.Plus(digest.Sum{Count: -b.Count, Hash: -b.Hash}) }
+
+func sumOf(items []item) (s digest.Sum) {
+	for _, it := range items {
+		s.Add(it.Hash)
+	}
+	return s
+}
+
+// search returns the indexes of changes that add up to need.
+func search(changes []digest.Sum, need digest.Sum) (chosen []int, ok bool) {
+	if len(changes) > maxSubsets {
+		seen := map[digest.Sum]int{}
+		for i, c := range changes {
+			if c == need {
+				return []int{i}, true
+			}
+			if j, ok := seen[minus(need, c)]; ok {
+				return []int{j, i}, true
+			}
+			if len(changes) <= maxPairs {
+				seen[c] = i
+			}
+		}
+		return nil, false
+	}
+	half := len(changes) / 2
+	lows := map[digest.Sum]int{}
+	for low, sum := range subsets(changes[:half]) {
+		lows[sum] = low
+	}
+	for high, sum := range subsets(changes[half:]) {
+		if low, ok := lows[minus(need, sum)]; ok {
+			for i := range changes {
+				if (high<<half|low)>>i&1 != 0 {
+					chosen = append(chosen, i)
+				}
+			}
+			return chosen, true
+		}
+	}
+	return nil, false
+}
+
+// subsets returns the sums of all subsets. The bits of an index say which changes it includes.
+func subsets(changes []digest.Sum) []digest.Sum {
+	sums := make([]digest.Sum, 1, 1<<len(changes))
+	for _, c := range changes {
+		for _, s := range sums {
+			sums = append(sums, s.Plus(c))
+		}
+	}
+	return sums
+}
+
+// A candidate is an item, and a bit for each list that has it.
+type candidate struct {
+	item
+	in uint64
+}
+
+// pool returns the distinct items of up to 64 lists, in order of key.
+func pool(lists [][]item) (all []candidate) {
+	at := map[uint64]int{}
+	for bit, list := range lists {
+		for _, it := range list {
+			i, ok := at[it.Hash]
+			if !ok {
+				i, at[it.Hash] = len(all), len(all)
+				all = append(all, candidate{item: it})
+			}
+			all[i].in |= 1 << bit
+		}
+	}
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(byKey(a.item, b.item), cmp.Compare(a.in, b.in)) })
+	return all
+}
+
+// combine returns the items that have the digest want. It tries each list, then the first list with
+// corrections from one other, and then with corrections from all.
+func combine(lists [][]item, want digest.Sum) ([]item, bool) {
+	for _, list := range lists {
+		if sumOf(list) == want {
+			return list, true
+		}
+	}
+	lists = lists[:min(len(lists), 64)]
+	all, every := pool(lists), uint64(1)
+	var masks []uint64
+	for bit := 1; bit < len(lists); bit++ {
+		if len(lists[bit]) > 0 {
+			masks, every = append(masks, 1|1<<bit), every|1<<bit
+		}
+	}
+	for _, mask := range append(masks, every) {
+		for _, runs := range []bool{true, false} {
+			if items, ok := correct(all, mask, runs, want); ok {
+				return items, true
+			}
+		}
+	}
+	return nil, false
+}
+
+// correct searches for changes to the first list where the lists in mask disagree. With runs, neighbors
+// that are in the same lists change together, as the records of a lost page do.
+func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []item, ok bool) {
+	var changes []digest.Sum
+	var have digest.Sum
+	change := make([]int, len(all)) // of each candidate, counted from 1
+	previous := mask
+	for i, c := range all {
+		in := c.in & mask
+		if in == 0 {
+			continue
+		}
+		if in&1 != 0 {
+			have.Add(c.Hash)
+		}
+		if in != mask {
+			if in != previous || !runs {
+				changes = append(changes, digest.Sum{})
+			}
+			if change[i] = len(changes); in&1 != 0 {
+				changes[len(changes)-1].Remove(c.Hash)
+			} else {
+				changes[len(changes)-1].Add(c.Hash)
+			}
+		}
+		previous = in
+	}
+	chosen, ok := search(changes, minus(want, have))
+	for i := 0; ok && i < len(all); i++ {
+		if (all[i].in&1 != 0) != slices.Contains(chosen, change[i]-1) {
+			items = append(items, all[i].item)
+		}
+	}
+	return items, ok
+}

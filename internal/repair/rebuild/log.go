@@ -1,0 +1,45 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/repairlog"
+	"github.com/conclave-kv/conclave/raftstore"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+	"github.com/conclave-kv/conclave/raftstore/wal"
+)
+
+// inspected is a raftstore.Synced for a closed state file.
+type inspected struct{ file fsm.Inspected }
+
+func (i inspected) Position() (index, term uint64) { return i.file.Index, i.file.Term }
+
+func (i inspected) Membership() (uint64, *conclavepb.Configuration) {
+	return i.file.MembershipIndex, i.file.Membership
+}
+
+// withoutAdvice is damage without the log's advice to replace the member. The stage gives its own.
+type withoutAdvice struct{ error }
+
+func (e withoutAdvice) Error() string {
+	return strings.ReplaceAll(e.error.Error(), "; "+wal.WayBack, "")
+}
+
+func (e withoutAdvice) Unwrap() error { return e.error }
+
+// repairLog makes one attempt to repair the log and the vote.
+func (s *Stage) repairLog(ctx context.Context) (repairlog.Repair, error) {
+	repair, err := s.logRepair.Try(ctx)
+	switch {
+	case errors.Is(err, raftstore.ErrLogLost):
+		return repair, finalError{err}
+	case err != nil:
+		s.report("restoring the log: " + err.Error())
+	case repair.Kind == "": // it counts as a repair, so that a disk that fails only at times reaches the limit
+		repair = repairlog.Repair{Kind: repairlog.Log, Damage: "the log could not be read", Source: "a second read of the log"}
+	}
+	return repair, err
+}

@@ -1,0 +1,187 @@
+package rebuild
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/repair"
+	"github.com/conclave-kv/conclave/raftstore"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+	"github.com/conclave-kv/conclave/raftstore/mesh"
+)
+
+// kindRepairStatus asks a member for its status.
+const kindRepairStatus mesh.Kind = 44
+
+// askTimeout bounds the wait for a status.
+const askTimeout = 2 * time.Second
+
+var errBetweenStages = errors.New("this member is starting or stopping")
+
+// status is what a member can contribute to another one's repair.
+type status struct {
+	Running bool   `json:"running,omitempty"` // otherwise it is in the repair stage
+	Leader  bool   `json:"leader,omitempty"`
+	Applied uint64 `json:"applied,omitempty"`
+	// Checksums: its state file is checksummed.
+	Checksums bool `json:"checksums,omitempty"`
+	// Membership is the newest one that it knows.
+	Membership Membership `json:"membership"`
+	// Stuck answers a question with an entry: the member has never applied that entry, has durably given
+	// up the value that it needs (see Note.GivenUp), and cannot restore the value from its log.
+	Stuck  bool       `json:"stuck,omitempty"`
+	Losses []fsm.Loss `json:"losses,omitempty"` // of its Note
+}
+
+// question is the payload of kindRepairStatus.
+type question struct {
+	// Entry is the entry at which the asking member is halted, without Head. It is zero if there is none.
+	Entry fsm.Loss `json:"entry"`
+	Key   []byte   `json:"key,omitempty"`
+}
+
+// Membership is the membership of one log entry.
+type Membership struct {
+	Index uint64                    `json:"index"`
+	Conf  *conclavepb.Configuration `json:"conf"`
+}
+
+// Announce tells peers that this member has not opened its state yet. Without an answer, they would take
+// it for a version that cannot help. Call it before the mesh connects.
+func Announce(m *raftstore.Mesh) {
+	m.Handle(kindRepairStatus, func(context.Context, uint64, []byte) ([]byte, error) { return nil, errBetweenStages })
+}
+
+// Running is a member whose raft runs.
+type Running struct {
+	Self    uint64
+	Node    *raftstore.Node
+	Machine *fsm.Machine
+	Note    Note
+	Unseen  uint64 // see Options; Machine may have applied more since
+}
+
+// Assist makes a running member respond to members that are in the repair stage.
+func Assist(m *raftstore.Mesh, r Running) {
+	var mu sync.Mutex // guards note
+	note := r.Note
+	giveUp := func(entry fsm.Loss) error {
+		mu.Lock()
+		defer mu.Unlock()
+		return note.giveUp(r.Machine.Path(), entry)
+	}
+	m.Handle(kindRepairStatus, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
+		var q question
+		if r.Machine.Halted() != nil || json.Unmarshal(payload, &q) != nil {
+			return nil, errBetweenStages
+		}
+		lead, _ := r.Node.Leadership()
+		s := status{Running: true, Leader: lead.Leader == r.Self, Applied: r.Machine.Applied(), Stuck: r.stuck(q), Losses: r.Note.Losses}
+		if s.Stuck {
+			if err := giveUp(q.Entry); err != nil {
+				return nil, err
+			}
+		}
+		s.Checksums = r.Machine.Checksummed()
+		s.Membership.Index, s.Membership.Conf = r.Node.Membership()
+		return json.Marshal(s)
+	})
+}
+
+// stuck returns status.Stuck. A member that lacks the value halts when it reaches the entry, but it may
+// have no leader to take it there.
+func (r Running) stuck(q question) bool {
+	entry := q.Entry
+	if entry.Index < r.Unseen || repair.CopyOf(r.Machine.ReadValue(entry.ID, q.Key)).State != repair.Missing {
+		return false
+	}
+	log := r.Node.Report(func(uint64) string { return "" }).GetLog()
+	return r.Machine.AwaitBatch() < entry.Index && (log.GetFirstIndex() > 1 || log.GetStartIndex() > 0)
+}
+
+func (s *Stage) answerStatus(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
+	var q question
+	if err := json.Unmarshal(payload, &q); err != nil {
+		return nil, err
+	}
+	note := s.note.Load()
+	stuck := s.stuck.Load() && note.Halt != nil && sameLoss(note.Halt.Entry, q.Entry)
+	return json.Marshal(status{Membership: *s.membership.Load(), Stuck: stuck, Losses: note.Losses})
+}
+
+// Members returns the newest membership that the stage knows. Safe for concurrent use.
+func (s *Stage) Members() *conclavepb.Configuration { return s.membership.Load().Conf }
+
+// learn takes a membership if it is newer than the known one, and dials its members.
+func (s *Stage) learn(m Membership) {
+	if known := s.membership.Load(); m.Conf == nil || known != nil && m.Index <= known.Index {
+		return
+	}
+	s.membership.Store(&m)
+	urls := map[uint64][]string{}
+	for _, server := range m.Conf.GetServers() {
+		urls[server.GetId()] = server.GetPeerUrls()
+	}
+	if _, listed := urls[s.Self]; listed { // otherwise it is from before this member joined
+		s.Mesh.SetPeers(urls)
+	}
+}
+
+// survey asks all members and connected peers, and returns the other members of the newest membership.
+func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	answers := map[uint64]*peer{}
+	var asking sync.WaitGroup
+	for _, link := range s.Mesh.Peers() {
+		removed = removed || errors.Is(link.LastError, mesh.ErrRemoved)
+		p := &peer{id: link.ID}
+		answers[p.id] = p
+		if link.Inbound || link.Outbound {
+			asking.Go(func() { s.ask(ctx, p) })
+		}
+	}
+	asking.Wait()
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		s.learn(answers[id].Membership)
+	}
+	for _, server := range s.Members().GetServers() {
+		p := peer{id: server.GetId()}
+		if answer := answers[p.id]; answer != nil {
+			p = *answer
+		}
+		if p.failures = s.failures[p.id]; p.id != s.Self {
+			peers = append(peers, p)
+		}
+	}
+	return peers, removed
+}
+
+func (s *Stage) ask(ctx context.Context, p *peer) {
+	var q question
+	if h := s.note.Load().Halt; h != nil {
+		q = question{Entry: fsm.Loss{Index: h.Entry.Index, ID: h.Entry.ID}, Key: h.Key}
+	}
+	payload, err := json.Marshal(q)
+	if err != nil {
+		return
+	}
+	answer, err := s.Mesh.Call(ctx, p.id, kindRepairStatus, payload)
+	if refusal, ok := errors.AsType[*mesh.CallError](err); ok && refusal.Code == mesh.CodeNoHandler {
+		p.presence = outdated
+	}
+	var got status
+	if err != nil || json.Unmarshal(answer, &got) != nil {
+		return
+	}
+	p.status, p.presence = got, repairing
+	if got.Running {
+		p.presence = running
+	}
+}

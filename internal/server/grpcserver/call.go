@@ -1,0 +1,134 @@
+package grpcserver
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+)
+
+// A call is one stream of HTTP/2. It is also the context of its handler: most handlers of short
+// calls never wait for its end, and then nothing is made for that.
+type call struct {
+	conn     *conn
+	id       uint32
+	request  *request
+	deadline time.Time // zero: none
+
+	waits    atomic.Pointer[cancelable] // created by the first Done
+	canceled atomic.Bool                // the call was canceled, or has ended
+
+	// A unary call.
+	body    []byte // what came of a message that takes several frames
+	unread  int    // bytes of the stream's window that the client does not have back
+	message any
+	info    *grpc.UnaryServerInfo
+	handler grpc.UnaryHandler
+
+	stream *stream // nil for a unary call
+
+	// Under conn.mu.
+	expires   int64           // the age of the connection at which the stream is reset; 0: never
+	received  bool            // the client sends no more
+	running   bool            // a handler has to end
+	counted   bool            // among conn.abandoned
+	opened    bool            // the headers of the response were sent
+	window    int64           // bytes that the client takes on this stream
+	pending   mem.BufferSlice // messages that wait for a window
+	taken     int             // bytes of the first one that were sent
+	left      int             // bytes of all that were not
+	hasStatus bool            // the call ends with status when everything else is sent
+	status    *status.Status
+}
+
+// cancelable is the ordinary context behind a call.
+type cancelable struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+var _ context.Context = (*call)(nil)
+
+func (c *call) Deadline() (time.Time, bool) { return c.deadline, !c.deadline.IsZero() }
+
+func (c *call) Done() <-chan struct{} { return c.waiting().Done() }
+
+func (c *call) Err() error {
+	if w := c.waits.Load(); w != nil {
+		return w.Err()
+	}
+	if c.canceled.Load() || c.expired() {
+		return c.waiting().Err()
+	}
+	return nil
+}
+
+// Value implements context.Context. Contexts made from a call find the ordinary one by it, and
+// then need no goroutine to notice its end.
+func (c *call) Value(key any) any {
+	if w := c.waits.Load(); w != nil {
+		return w.Value(key)
+	}
+	return c.request.ctx.Value(key)
+}
+
+// waiting returns the ordinary context, and creates it if necessary.
+func (c *call) waiting() *cancelable {
+	if w := c.waits.Load(); w != nil {
+		return w
+	}
+	w := &cancelable{}
+	if c.deadline.IsZero() {
+		w.Context, w.cancel = context.WithCancel(c.request.ctx)
+	} else {
+		w.Context, w.cancel = context.WithDeadline(c.request.ctx, c.deadline)
+	}
+	if !c.waits.CompareAndSwap(nil, w) {
+		w.cancel()
+		return c.waits.Load()
+	}
+	if c.canceled.Load() { // cancel may have come before the swap
+		w.cancel()
+	}
+	return w
+}
+
+func (c *call) cancel() {
+	c.canceled.Store(true)
+	if w := c.waits.Load(); w != nil {
+		w.cancel()
+	}
+}
+
+// begin starts a call whose headers are there. ended: the client sends nothing more.
+func (c *call) begin(ended bool) error {
+	if c.request.plain != nil || c.request.method.stream != nil {
+		c.openStream()
+		return nil
+	}
+	if ended {
+		return c.decode(nil)
+	}
+	return nil
+}
+
+func (c *call) run() {
+	if c.stream != nil {
+		c.runStream()
+		return
+	}
+	c.runUnary()
+}
+
+// drop forgets what was to be sent. conn.mu is held.
+func (c *call) drop() {
+	for _, b := range c.pending {
+		if b != nil {
+			b.Free()
+		}
+	}
+	c.pending, c.left, c.taken, c.hasStatus = nil, 0, 0, false
+}

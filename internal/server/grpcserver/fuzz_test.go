@@ -1,0 +1,117 @@
+package grpcserver
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc"
+
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
+)
+
+// A fuzzed server gets any bytes behind a good beginning.
+type fuzzed struct {
+	*fixture
+	client *grpc.ClientConn
+}
+
+func startFuzzed(t testing.TB) *fuzzed {
+	f := start(t, &service{call: echo, talk: echoes}, func(o *Options) { o.MaxMessage = 1 << 16 })
+	return &fuzzed{f, f.client(t)}
+}
+
+// take sends b on a connection of its own. Afterwards the server must answer calls on others.
+func (f *fuzzed) take(t *testing.T, b []byte) {
+	c, err := net.Dial("tcp", f.addr)
+	if err != nil {
+		t.Skip("no port is free: ", err)
+	}
+	defer c.Close()
+	_, _ = c.Write(append([]byte(http2.ClientPreface), b...)) // the server may end the connection before
+	_ = c.(*net.TCPConn).CloseWrite()
+	_ = c.SetReadDeadline(time.Now().Add(30 * time.Second))
+	if _, err := io.Copy(io.Discard, c); errors.Is(err, errTimeout(err)) {
+		t.Error("the connection stays open after the client has ended it")
+	}
+	if _, err := invoke(t.Context(), f.client, b); err != nil && len(b) < 1<<15 {
+		t.Error("another client: ", err)
+	}
+}
+
+// talks returns what clients send, frame by frame.
+func talks(t testing.TB) (all [][][]byte) {
+	for _, method := range []string{callMethod, talkMethod} {
+		var frames [][]byte
+		var sent bytes.Buffer
+		w := &wire{Framer: http2.NewFramer(&sent, nil), t: t}
+		w.table = hpack.NewEncoder(&w.block)
+		for _, send := range []func() error{
+			func() error { return w.WriteSettings() },
+			func() error { return w.begin(1, method) },
+			func() error { return w.WriteData(1, false, []byte{0, 0, 0, 0, 2, 10}) },
+			func() error { return w.WriteData(1, true, []byte{0}) },
+			func() error { return w.WriteWindowUpdate(0, 100) },
+			func() error { return w.WritePing(false, [8]byte{}) },
+			func() error { return w.WriteRSTStream(1, 0) },
+		} {
+			if err := send(); err != nil {
+				t.Fatal(err)
+			}
+			frames = append(frames, bytes.Clone(sent.Bytes()))
+			sent.Reset()
+		}
+		all = append(all, frames)
+	}
+	return all
+}
+
+// FuzzConn searches for bytes that harm the server.
+func FuzzConn(tf *testing.F) {
+	f := testfuzz.New(tf, 100)
+	for _, frames := range talks(f) {
+		f.Add(slices.Concat(frames...))
+	}
+	f.Fuzz(startFuzzed(f).take)
+}
+
+// The same without a search, so that each run of the tests tries other bytes: frames are left out,
+// repeated, exchanged and changed.
+func TestConn_anyFrames(t *testing.T) {
+	tries := 1000
+	if testing.Short() {
+		tries = 200
+	}
+	server, all, seed := startFuzzed(t), talks(t), rand.Uint64()
+	random := rand.New(rand.NewPCG(seed, 0))
+	for n := 0; n < tries && !t.Failed(); n++ {
+		frames := slices.Clone(all[random.IntN(len(all))])
+		for range 1 + random.IntN(4) {
+			i, j := random.IntN(len(frames)), random.IntN(len(frames))
+			switch random.IntN(4) {
+			case 0:
+				frames[i] = nil
+			case 1:
+				frames = slices.Insert(frames, i, frames[j])
+			case 2:
+				frames[i], frames[j] = frames[j], frames[i]
+			case 3:
+				if changed := bytes.Clone(frames[i]); len(changed) > 0 {
+					changed[random.IntN(len(changed))] = byte(random.Uint32())
+					frames[i] = changed
+				}
+			}
+		}
+		server.take(t, slices.Concat(frames...))
+		if t.Failed() {
+			t.Logf("seed %d, try %d: %x", seed, n, slices.Concat(frames...))
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package grpcserver
+
+import (
+	"slices"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+)
+
+const (
+	// maxKnown is how many sets of headers a connection remembers. A client has one for each
+	// method that it calls.
+	maxKnown = 8
+	// maxKnownSize is the size of the largest one that is remembered.
+	maxKnownSize = 8 << 10
+	// fieldOverhead counts for each field (RFC 9113, 6.5.2).
+	fieldOverhead = 32
+)
+
+// headerReader decodes header blocks. Only the reader uses it.
+type headerReader struct {
+	decoder *hpack.Decoder
+	limit   uint32
+	known   []*request // by their last use, the latest first
+
+	// Of the present block.
+	fields   []hpack.HeaderField // all but the timeout, which is another one for each call
+	timeout  string
+	timed    bool // there is a timeout, even if it is empty
+	size     uint32
+	tooLarge bool
+}
+
+func (h *headerReader) init(limit uint32) {
+	h.limit = limit
+	h.decoder = hpack.NewDecoder(tableSize, h.add)
+	h.decoder.SetMaxStringLength(int(limit))
+}
+
+func (h *headerReader) add(f hpack.HeaderField) {
+	if h.size += f.Size(); h.size > h.limit {
+		h.tooLarge = true
+		h.decoder.SetEmitEnabled(false) // what follows still changes the table
+		return
+	}
+	if f.Name == "grpc-timeout" {
+		h.timeout, h.timed = f.Value, true
+		return
+	}
+	h.fields = append(h.fields, f)
+}
+
+// read decodes the block that begins with f. It reads the frames in which the block continues.
+func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, error)) error {
+	h.fields, h.timeout, h.timed, h.size, h.tooLarge = h.fields[:0], "", false, 0, false
+	h.decoder.SetEmitEnabled(true)
+	block, ended := f.HeaderBlockFragment(), f.HeadersEnded()
+	for taken := uint64(0); ; {
+		// The frames themselves count too: they could be empty, and continue forever.
+		if taken += uint64(len(block)) + fieldOverhead; taken > 2*uint64(h.limit) {
+			return flood("a header block exceeds %d bytes", 2*uint64(h.limit))
+		}
+		if _, err := h.decoder.Write(block); err != nil {
+			return http2.ConnectionError(http2.ErrCodeCompression)
+		}
+		if ended {
+			break
+		}
+		next, err := more() // a CONTINUATION, or an error: the framer sees to it
+		if err != nil {
+			return err
+		}
+		c, ok := next.(*http2.ContinuationFrame)
+		if !ok {
+			return http2.ConnectionError(http2.ErrCodeProtocol)
+		}
+		block, ended = c.HeaderBlockFragment(), c.HeadersEnded()
+	}
+	if h.decoder.Close() != nil {
+		return http2.ConnectionError(http2.ErrCodeCompression)
+	}
+	return nil
+}
+
+// request returns the meaning of the fields: the remembered one if they came before.
+func (h *headerReader) request(parse func([]hpack.HeaderField) *request) *request {
+	for i, r := range h.known {
+		if slices.Equal(r.fields, h.fields) { // fast: the strings are mostly the very same
+			copy(h.known[1:i+1], h.known[:i])
+			h.known[0] = r
+			return r
+		}
+	}
+	r := parse(slices.Clone(h.fields))
+	if h.size > maxKnownSize {
+		return r
+	}
+	h.known = slices.Insert(h.known, 0, r)
+	if len(h.known) > maxKnown {
+		h.known[maxKnown] = nil
+		h.known = h.known[:maxKnown]
+	}
+	return r
+}

@@ -1,0 +1,80 @@
+package grpcserver
+
+import (
+	"bufio"
+	"context"
+	"testing"
+	"time"
+)
+
+// A handler that runs where its connection is read does not keep others from being served, nor
+// itself from being canceled.
+func TestInline_longHandler(t *testing.T) {
+	entered, leave := make(chan struct{}), make(chan struct{})
+	f := start(t, &service{call: func(ctx context.Context, m *message) (*message, error) {
+		switch string(m.Value) {
+		case "wait":
+			entered <- struct{}{}
+			<-leave
+		case "cancel":
+			entered <- struct{}{}
+			<-ctx.Done()
+			leave <- struct{}{}
+		}
+		return m, nil
+	}}, nil)
+	c := f.client(t)
+	one := func(what string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := invoke(ctx, c, []byte(what)); err != nil {
+			t.Errorf("call %q: %v", what, err)
+		}
+	}
+	for range 3 {
+		for range slowPenalty + 2*inlineAfter {
+			one("short")
+		}
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			one("wait")
+		}()
+		<-entered
+		one("beside")
+		leave <- struct{}{}
+		<-done
+
+		for range slowPenalty + 2*inlineAfter {
+			one("short")
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { _, _ = invoke(ctx, c, []byte("cancel")) }()
+		<-entered
+		cancel()
+		<-leave
+	}
+}
+
+// A few long handlers do not end the quick way for the others, and many hold up the reader seldom.
+func TestInline_shareOfCallsOnTheReader(t *testing.T) {
+	const calls = 10_000
+	for _, c := range []struct{ longEvery, least, most int }{
+		{longEvery: 300, least: calls * 99 / 100, most: calls},
+		{longEvery: 1, least: 1, most: calls / 100},
+	} {
+		k, here := &conn{calls: map[uint32]*call{1: {}}, reader: new(bufio.Reader)}, 0
+		for i := 1; i <= calls; i++ {
+			if !k.sequential() {
+				continue
+			}
+			if here++; i%c.longEvery == 0 {
+				k.penalizeSlow()
+			}
+		}
+		if here < c.least || here > c.most {
+			t.Errorf("one call in %d takes long: the reader ran %d of %d, want %d to %d", c.longEvery, here, calls, c.least, c.most)
+		}
+	}
+}

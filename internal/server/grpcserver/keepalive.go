@@ -1,0 +1,136 @@
+package grpcserver
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/keepalive"
+)
+
+// tooManyPings is how gRPC's clients recognize that they ping too often. They ping less often on
+// their next connection.
+const tooManyPings = "too_many_pings"
+
+const (
+	// ackDelay is how long the response to a ping may wait.
+	ackDelay = 100 * time.Millisecond
+	// fewBytes is how much a client can receive at once in any case: it has no use for a measurement
+	// of the line.
+	fewBytes = 16 << 10
+	// ackSize is the size of a response to a ping, and maxAcks how many may wait.
+	ackSize = 9 + 8
+	maxAcks = 4
+	// maxStrikes is how many pings may come too early.
+	maxStrikes = 2
+	// idlePings is the least time between pings of a client without calls, unless it may ping.
+	idlePings = 2 * time.Hour
+)
+
+var errTooManyPings = errors.New("the client sends keepalive pings too often")
+
+// pingGuard keeps a client from pinging more often than Options.ClientPings allows.
+type pingGuard struct {
+	last    time.Time
+	sent    uint64 // what the server had sent by then
+	strikes int
+}
+
+// handlePing handles a ping. c.mu is held.
+func (c *conn) handlePing(f *http2.PingFrame) error {
+	if f.IsAck() {
+		if f.Data == drainPing {
+			c.drained()
+		}
+		return nil
+	}
+	c.acknowledge(f.Data)
+	spoke := c.sent != c.pings.sent
+	c.pings.sent = c.sent
+	if c.pings.tooEarly(time.Now(), spoke, len(c.calls) > 0, c.opts.ClientPings) {
+		return fmt.Errorf("%w: %w", errTooManyPings, http2.ConnectionError(http2.ErrCodeEnhanceYourCalm))
+	}
+	return nil
+}
+
+// acknowledge replies to a ping. gRPC's clients ping whenever data comes, unless the response to the last
+// ping is missing, to measure the line. For each short call that would be a write and a read more on
+// both sides. So after short messages the response waits. c.mu is held.
+func (c *conn) acknowledge(data [8]byte) {
+	c.acks = append(appendFrame(c.acks, len(data), http2.FramePing, http2.FlagPingAck, 0), data[:]...)
+	switch {
+	case c.volume > fewBytes || len(c.blocked) > 0 || len(c.acks) > maxAcks*ackSize:
+		c.releaseAcks()
+	case len(c.acks) > ackSize: // the timer runs
+	case c.ackTimer == nil:
+		c.ackTimer = time.AfterFunc(ackDelay, c.sendAcks)
+	default:
+		c.ackTimer.Reset(ackDelay)
+	}
+}
+
+// releaseAcks puts the responses to pings into the output. c.mu is held.
+func (c *conn) releaseAcks() {
+	c.out = append(c.out, c.acks...)
+	c.acks, c.volume = c.acks[:0], 0
+}
+
+func (c *conn) sendAcks() {
+	c.mu.Lock()
+	c.releaseAcks()
+	c.mu.Unlock()
+	c.flush()
+}
+
+// tooEarly counts a ping. Clients also ping to measure the line while they receive data, so a ping
+// after the server has spoken is always allowed.
+func (g *pingGuard) tooEarly(now time.Time, spoke, busy bool, policy keepalive.EnforcementPolicy) bool {
+	since := now.Sub(g.last)
+	g.last = now
+	least := policy.MinTime
+	if !busy && !policy.PermitWithoutStream {
+		least = idlePings
+	}
+	switch {
+	case spoke:
+		g.strikes = 0
+	case since < least:
+		g.strikes++
+	}
+	return g.strikes > maxStrikes
+}
+
+// startKeepalive begins to ping a client that is silent.
+func (c *conn) startKeepalive() {
+	if c.opts.Pings.Timeout <= 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.keepaliveTimer = time.AfterFunc(c.opts.Pings.Time, c.checkClient)
+}
+
+// age is the connection's time in nanoseconds. Unlike the time of day it never steps back, which would
+// make a response look older than its ping.
+func (c *conn) age() int64 { return int64(time.Since(c.born)) }
+
+// checkClient pings a client that is silent. Without a response the connection ends.
+func (c *conn) checkClient() {
+	defer c.flush()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	heard, now := c.lastRead.Load(), c.age()
+	switch silent := time.Duration(now - heard); {
+	case c.ended:
+	case c.lastPing > heard:
+		c.closeFor(fmt.Errorf("the client did not respond to a keepalive ping within %v", c.opts.Pings.Timeout))
+		_ = c.net.Close() // the reader notices
+	case silent < c.opts.Pings.Time:
+		c.keepaliveTimer.Reset(c.opts.Pings.Time - silent)
+	default:
+		c.lastPing = now
+		_ = c.framer.WritePing(false, [8]byte{})
+		c.keepaliveTimer.Reset(c.opts.Pings.Timeout)
+	}
+}

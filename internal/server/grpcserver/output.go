@@ -1,0 +1,301 @@
+package grpcserver
+
+import (
+	"net/http"
+	"sync"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	// shortMessage is the size up to which Options.Append encodes messages.
+	shortMessage = 1 << 10
+	// maxWrites is how many writes in a row one goroutine does. It has other work.
+	maxWrites = 8
+	// maxFill is how much is taken out of waiting messages for one write.
+	maxFill = 64 << 10
+)
+
+// output holds the pending writes of a connection. The conn's mu protects it.
+type output struct {
+	out      buffer      // frames
+	acks     buffer      // responses to pings that wait, see acknowledge
+	ackTimer *time.Timer // sends them
+	volume   int         // bytes of messages since the last response to a ping
+	spare    buffer      // the array of the last write
+	soon     bool        // a goroutine that writes was started
+	writing  bool        // by some goroutine
+	closing  bool        // the connection ends after the last write
+	eased    sync.Cond
+	sent     uint64 // headers and data frames
+
+	answers     responseHeaders
+	window      int64   // bytes of data that the client takes
+	firstWindow int64   // that of a new stream
+	frame       int     // the largest payload that the client takes
+	blocked     []*call // have messages that wait for a window, or for their turn
+}
+
+func (o *output) init(mu *sync.Mutex) {
+	o.eased.L = mu
+	o.window, o.firstWindow, o.frame = initialWindow, initialWindow, maxFrame
+}
+
+// buffer is where the framer writes to.
+type buffer []byte
+
+func (b *buffer) Write(p []byte) (int, error) {
+	*b = append(*b, p...)
+	return len(p), nil
+}
+
+// encoded is a message with its prefix: short in one slice, otherwise in buffers of the codec.
+type encoded struct {
+	short []byte
+	long  mem.BufferSlice
+}
+
+func (e encoded) free() { e.long.Free() }
+
+func (e encoded) size() int {
+	if e.long != nil {
+		return e.long.Len()
+	}
+	return len(e.short)
+}
+
+// rooms has buffers for short messages.
+var rooms = sync.Pool{New: func() any {
+	b := make([]byte, 0, shortMessage)
+	return &b
+}}
+
+// encode encodes a response, into room if it is short. It passes on err.
+func (c *call) encode(room []byte, message any, err error) (encoded, error) {
+	if err != nil {
+		return encoded{}, err
+	}
+	s, compressor := c.conn.Server, c.request.compressor
+	if s.opts.Append != nil && compressor == nil {
+		if b, ok := s.opts.Append(append(room, make([]byte, prefix)...), message); ok {
+			putSize(b, len(b)-prefix)
+			return encoded{short: b}, nil
+		}
+	}
+	long, err := s.opts.Codec.Marshal(message)
+	if err != nil {
+		return encoded{}, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
+	}
+	head := make([]byte, prefix)
+	if compressor != nil && long.Len() > 0 {
+		head[0] = compressed
+		if long, err = compress(compressor, long); err != nil {
+			return encoded{}, err
+		}
+	}
+	size := long.Len()
+	if uint64(size) > 1<<32-1 {
+		long.Free()
+		return encoded{}, status.Errorf(codes.ResourceExhausted, "grpc: the answer has %d bytes, and a message at most %d", size, 1<<32-1)
+	}
+	putSize(head, size)
+	return encoded{long: append(mem.BufferSlice{mem.SliceBuffer(head)}, long...)}, nil
+}
+
+func putSize(b []byte, size int) {
+	b[1], b[2], b[3], b[4] = byte(size>>24), byte(size>>16), byte(size>>8), byte(size)
+}
+
+// openResponse sends the headers of a response, once. c.mu is held.
+func (c *conn) openResponse(call *call) {
+	if call.opened {
+		return
+	}
+	call.opened = true
+	c.sent++
+	var room [64]byte
+	var block []byte
+	if r := call.request; r.usual() {
+		block = c.answers.open(room[:0])
+	} else {
+		block = appendField(append(c.answers.begin(room[:0]), status200...), "content-type", r.contentType())
+		if r.compressor != nil {
+			block = appendField(block, "grpc-encoding", r.encoding)
+		}
+	}
+	if call.stream != nil {
+		block = metadataFields(block, call.stream.header)
+	}
+	c.out = appendHeaders(c.out, call.id, block, c.frame, false)
+}
+
+// send sends a message, as far as the client takes it. c.mu is held.
+func (c *conn) send(call *call, data encoded) {
+	c.openResponse(call)
+	if n := len(data.short); n > 0 && call.left == 0 && len(c.out) < maxOutput && n <= c.frame && int64(n) <= min(c.window, call.window) {
+		c.out = append(appendFrame(c.out, n, http2.FrameData, 0, call.id), data.short...)
+		c.window -= int64(n)
+		call.window -= int64(n)
+		c.volume += n
+		c.sent++
+		return
+	}
+	if call.left == 0 {
+		c.blocked = append(c.blocked, call)
+	}
+	call.left += data.size()
+	if data.long != nil {
+		call.pending = append(call.pending, data.long...)
+		return
+	}
+	call.pending = append(call.pending, mem.SliceBuffer(append([]byte(nil), data.short...)))
+}
+
+// setStatus ends a call with a status, after all its messages. c.mu is held.
+func (c *conn) setStatus(call *call, s *status.Status, httpCode int) {
+	if call.hasStatus { // the first status counts
+		return
+	}
+	if call.left > 0 {
+		call.hasStatus, call.status = true, s
+		return
+	}
+	c.sendStatus(call, s, httpCode)
+}
+
+// sendStatus sends the status of a call, and ends it. A client that is still sending is told to
+// stop. c.mu is held.
+func (c *conn) sendStatus(call *call, s *status.Status, httpCode int) {
+	var room [256]byte
+	block := room[:0]
+	if call.request.plain != nil {
+		c.finishPlain(call)
+		return
+	}
+	if call.stream != nil && len(call.stream.header) > 0 {
+		c.openResponse(call)
+	}
+	switch {
+	case call.opened && s.Code() == codes.OK && call.request.usual():
+		block = c.answers.success(block)
+	case call.opened:
+		block = statusFields(c.answers.begin(block), s)
+	default:
+		block = appendField(httpStatus(c.answers.begin(block), httpCode), "content-type", call.request.contentType())
+		block = statusFields(block, s)
+	}
+	if call.stream != nil {
+		block = metadataFields(block, call.stream.trailer)
+	}
+	c.out = appendHeaders(c.out, call.id, block, c.frame, true)
+	c.statusSent(call)
+}
+
+// statusSent forgets a call whose last frame is in the output. c.mu is held.
+func (c *conn) statusSent(call *call) {
+	c.sent++
+	if !call.received {
+		_ = c.framer.WriteRSTStream(call.id, http2.ErrCodeNo)
+	}
+	c.removeCall(call)
+}
+
+// fill takes what the windows let through out of waiting messages: a frame of each call in turn,
+// so that a long response blocks no other. c.mu is held.
+func (c *conn) fill() {
+	for moved := true; moved && len(c.out) < maxFill && len(c.blocked) > 0; {
+		moved = false
+		waiting := c.blocked
+		c.blocked = c.blocked[:0]
+		for _, call := range waiting {
+			if n := int(min(int64(call.left), int64(c.frame), c.window, call.window)); n > 0 {
+				c.sendPart(call, n)
+				moved = true
+			}
+			switch {
+			case call.left > 0:
+				c.blocked = append(c.blocked, call)
+			case call.hasStatus:
+				c.sendStatus(call, call.status, http.StatusOK)
+			}
+			if call.stream != nil && call.left <= maxUnsent {
+				call.stream.room.notify()
+			}
+		}
+		clear(waiting[len(c.blocked):])
+	}
+}
+
+// sendPart sends the next n bytes of a call's messages. c.mu is held.
+func (c *conn) sendPart(call *call, n int) {
+	c.out = appendFrame(c.out, n, http2.FrameData, 0, call.id)
+	c.sent++
+	c.window -= int64(n)
+	call.window -= int64(n)
+	c.volume += n
+	call.left -= n
+	for n > 0 {
+		first := call.pending[0]
+		take := min(n, first.Len()-call.taken)
+		c.out = append(c.out, first.ReadOnlyData()[call.taken:call.taken+take]...)
+		n -= take
+		if call.taken += take; call.taken == first.Len() {
+			first.Free()
+			call.pending[0] = nil
+			call.pending, call.taken = call.pending[1:], 0
+		}
+	}
+}
+
+// flushSoon has another goroutine write, so that messages which follow each other share a write.
+// c.mu is held.
+func (c *conn) flushSoon() {
+	if !c.soon && !c.writing {
+		c.soon = true
+		c.running.Go(c.flush)
+	}
+}
+
+// flush writes what there is to write, unless another goroutine does that already.
+func (c *conn) flush() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.soon = false
+	if c.writing {
+		return
+	}
+	c.writing = true
+	writes := 0
+	for c.fill(); len(c.out) > 0 && !c.ended; c.fill() {
+		if writes++; writes > maxWrites {
+			c.running.Go(c.flush)
+			break
+		}
+		b := c.out
+		c.out, c.spare = c.spare[:0], nil
+		c.mu.Unlock()
+		_, err := c.net.Write(b)
+		c.mu.Lock()
+		if cap(b) <= 2*maxFill {
+			c.spare = b
+		}
+		if err != nil {
+			c.out = nil
+			_ = c.net.Close() // the reader ends, and cancels all calls
+		}
+		if len(c.out) <= maxOutput {
+			c.eased.Broadcast()
+		}
+	}
+	c.writing = false
+	if c.closing && len(c.out) == 0 {
+		// The reader continues until the client closes. If something came for a closed socket, the system
+		// would drop what it has not sent yet.
+		c.closing = false
+		_ = c.net.SetReadDeadline(time.Now().Add(c.opts.CloseTimeout))
+	}
+}

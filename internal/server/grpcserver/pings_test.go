@@ -1,0 +1,67 @@
+package grpcserver
+
+import (
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+)
+
+// The answer to a ping after a short message waits, so that short calls need no more writes and reads.
+// It comes all the same, and at once while much is sent.
+func TestPings_answered(t *testing.T) {
+	f := start(t, &service{call: echo}, nil)
+	w := dial(t, f)
+	await := func(data [8]byte) {
+		t.Helper()
+		_ = w.SetReadDeadline(time.Now().Add(30 * time.Second))
+		for {
+			frame, err := w.ReadFrame()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if p, ok := frame.(*http2.PingFrame); ok {
+				if !p.IsAck() || p.Data != data {
+					t.Fatalf("answer %v", p)
+				}
+				return
+			}
+		}
+	}
+	if err := w.WritePing(false, [8]byte{1}); err != nil {
+		t.Fatal(err)
+	}
+	await([8]byte{1}) // nothing else makes the server write
+
+	c := f.only(t)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := len(c.out)
+	c.acknowledge([8]byte{2})
+	if len(c.out) != before {
+		t.Error("the answer after a short message does not wait")
+	}
+	c.volume = fewBytes + 1
+	c.acknowledge([8]byte{3})
+	if got := len(c.out) - before; got != 2*ackSize {
+		t.Errorf("%d bytes of answers after a long message", got)
+	}
+	for range maxAcks + 1 {
+		c.acknowledge([8]byte{4})
+	}
+	if got := len(c.out) - before; got != (2+maxAcks+1)*ackSize {
+		t.Errorf("%d bytes after many pings", got)
+	}
+}
+
+// only returns the server's one connection.
+func (f *fixture) only(t *testing.T) *conn {
+	t.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for c := range f.conns {
+		return c
+	}
+	t.Fatal("no connection")
+	return nil
+}

@@ -1,0 +1,265 @@
+package grpcserver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/base/wait"
+)
+
+// maxUnsent is how much of a stream's messages may wait when its handler sends another one.
+const maxUnsent = 64 << 10
+
+// A stream is a call with many messages, as its handler sees it.
+type stream struct {
+	*call
+	// One goroutine may wait to read while another one waits to send.
+	came signal // something came
+	room signal // there is room for messages
+
+	// Under conn.mu.
+	in       []byte // what came, and was not read yet
+	header   metadata.MD
+	trailer  metadata.MD
+	trailers []byte // the encoded trailers of a plain HTTP response
+
+	gotOne bool // RecvMsg has returned a message
+}
+
+var _ grpc.ServerStream = (*stream)(nil)
+
+func (c *call) openStream() {
+	s := &stream{call: c, came: make(signal, 1), room: make(signal, 1)}
+	c.conn.mu.Lock()
+	if c.conn.calls[c.id] != c { // its deadline has passed
+		c.conn.mu.Unlock()
+		return
+	}
+	c.stream, c.running = s, true
+	c.conn.streams++
+	c.conn.mu.Unlock()
+	c.conn.start(c)
+}
+
+func (c *call) runStream() {
+	var err error
+	switch m := c.request.method; {
+	case c.request.plain != nil:
+		c.stream.servePlain()
+	case c.expired():
+		err = context.DeadlineExceeded
+	default:
+		err = c.conn.opts.Stream(m.service, c.stream, m.info, m.stream.Handler)
+	}
+	c.finish(encoded{}, err)
+	c.cancel()
+	c.conn.flush()
+}
+
+// A signal wakes one goroutine, now or when it waits next.
+type signal chan struct{}
+
+func (s signal) notify() { wait.Signal(s) }
+
+// appendData adds received data, which used length bytes of the window. conn.mu is held.
+func (s *stream) appendData(b []byte, length int) error {
+	if s.unread += length; s.unread > streamWindow {
+		return http2.StreamError{StreamID: s.id, Code: http2.ErrCodeFlowControl}
+	}
+	s.in = append(s.in, b...)
+	s.came.notify()
+	return nil
+}
+
+// await waits for a signal, or the end of the call.
+func (s *stream) await(what signal) error {
+	select {
+	case <-what:
+		return nil
+	case <-s.Done():
+		return status.FromContextError(s.Err()).Err()
+	}
+}
+
+func (s *stream) Context() context.Context { return s.call }
+
+// RecvMsg implements grpc.ServerStream. As in grpc-go, an error is also the status of the call,
+// whatever the handler does with it.
+func (s *stream) RecvMsg(m any) error {
+	err := s.receive(m)
+	if !s.request.method.info.IsClientStream {
+		err = s.onlyOne(m, err)
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		s.conn.mu.Lock()
+		if s.conn.calls[s.id] == s.call {
+			s.conn.setStatus(s.call, statusOf(err), http.StatusOK)
+			s.conn.flushSoon()
+		}
+		s.conn.mu.Unlock()
+		s.cancel()
+	}
+	return err
+}
+
+// onlyOne checks that the client sends exactly one message. err is the result of receiving m.
+func (s *stream) onlyOne(m any, err error) error {
+	if errors.Is(err, io.EOF) && !s.gotOne {
+		return errNoMessage
+	} else if err != nil {
+		return err
+	}
+	s.gotOne = true
+	if err = s.receive(m); err == nil {
+		return errManyMessages
+	} else if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func (s *stream) receive(m any) error {
+	for {
+		if s.expired() {
+			return status.FromContextError(context.DeadlineExceeded).Err()
+		}
+		b, granted, err := s.next()
+		if granted { // the reader sends it only when something comes, and the client may be waiting
+			s.conn.flush()
+		}
+		if err != nil {
+			return err
+		}
+		if b != nil {
+			return s.unmarshal(b, m)
+		}
+		if err := s.await(s.came); err != nil {
+			return err
+		}
+	}
+}
+
+// next returns the next message with its prefix, or nil if it is not all there. granted: the client may send more, and
+// does not know yet. Error: io.EOF after the last message.
+func (s *stream) next() (b []byte, granted bool, err error) {
+	c := s.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(s.in) < prefix {
+		switch {
+		case !s.received:
+			return nil, s.releaseWindow(len(s.in)), nil // padding uses the window too
+		case len(s.in) > 0:
+			return nil, false, errWithinMessage
+		}
+		return nil, false, io.EOF
+	}
+	size, err := s.sizeOf(s.in)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case len(s.in) >= prefix+size:
+		b = s.in[: prefix+size : prefix+size]
+		if s.in = s.in[prefix+size:]; len(s.in) == 0 {
+			s.in = nil // b keeps the memory as long as it needs it
+		}
+		return b, s.releaseWindow(len(s.in)), nil
+	case s.received:
+		return nil, false, errWithinMessage
+	}
+	return nil, s.releaseWindow(0), nil
+}
+
+// releaseWindow lets the client send as much as was read: all that came but the last kept bytes. conn.mu
+// is held.
+func (s *stream) releaseWindow(kept int) bool {
+	n := s.unread - kept
+	if n < streamWindow/4 || s.received || s.conn.calls[s.id] != s.call {
+		return false
+	}
+	s.unread -= n
+	_ = s.conn.framer.WriteWindowUpdate(s.id, uint32(n))
+	return true
+}
+
+func (s *stream) SendMsg(m any) error {
+	room := rooms.Get().(*[]byte)
+	defer rooms.Put(room)
+	data, err := s.encode((*room)[:0], m, nil)
+	if err != nil {
+		return err
+	}
+	return s.send(data)
+}
+
+// send waits until there is room for data, and sends it.
+func (s *stream) send(data encoded) error {
+	for {
+		if ok, err := s.trySend(data); ok || err != nil {
+			return err
+		}
+		if err := s.await(s.room); err != nil {
+			data.free()
+			return err
+		}
+	}
+}
+
+// trySend sends a message unless too many wait.
+func (s *stream) trySend(data encoded) (bool, error) {
+	c := s.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.calls[s.id] != s.call || s.hasStatus:
+		data.free()
+		if s.expired() {
+			return false, status.FromContextError(context.DeadlineExceeded).Err()
+		}
+		return false, status.Error(codes.Canceled, "the client has ended the call")
+	case s.left > maxUnsent:
+		return false, nil
+	}
+	c.send(s.call, data)
+	c.flushSoon()
+	return true, nil
+}
+
+var errHeadersSent = errors.New("grpcserver: the response headers were already sent")
+
+func (s *stream) SetHeader(md metadata.MD) error {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	if s.opened {
+		return errHeadersSent
+	}
+	s.header = metadata.Join(s.header, md)
+	return nil
+}
+
+func (s *stream) SendHeader(md metadata.MD) error {
+	if err := s.SetHeader(md); err != nil {
+		return err
+	}
+	s.conn.mu.Lock()
+	if s.conn.calls[s.id] == s.call {
+		s.conn.openResponse(s.call)
+	}
+	s.conn.mu.Unlock()
+	s.conn.flush()
+	return nil
+}
+
+func (s *stream) SetTrailer(md metadata.MD) {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	s.trailer = metadata.Join(s.trailer, md)
+}

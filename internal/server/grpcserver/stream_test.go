@@ -1,0 +1,98 @@
+package grpcserver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"runtime"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+)
+
+// noFields is an empty message with its prefix.
+var noFields = make([]byte, prefix)
+
+// await returns the next value of c.
+func await[T any](t *testing.T, c <-chan T, what string) T {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	select {
+	case v := <-c:
+		return v
+	case <-ctx.Done():
+		t.Fatal("waited in vain for ", what)
+		panic("unreachable")
+	}
+}
+
+// The last message of a stream comes in one frame with its end. A handler never sees the end first.
+func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
+	began, got := make(chan struct{}), make(chan error)
+	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
+		began <- struct{}{}
+		for looks := 1; ; looks++ { // RecvMsg would sleep through the moment
+			if b, _, err := ss.(*stream).next(); b != nil || err != nil || ss.Context().Err() != nil {
+				got <- err
+				return nil
+			}
+			if looks%1000 == 0 {
+				runtime.Gosched()
+			}
+		}
+	}}, nil)
+	w := dial(t, f)
+	for id := uint32(1); id < 1000; id += 2 {
+		if err := w.begin(id, talkMethod); err != nil {
+			t.Fatal(err)
+		}
+		await(t, began, "the handler")
+		if err := errors.Join(w.WriteData(id, true, noFields), await(t, got, "the message")); err != nil {
+			t.Fatalf("stream %d: %v", id, err)
+		}
+	}
+}
+
+// A watch reads on one goroutine and sends on another. Each is woken by what it waits for.
+func TestStream_readerAndSenderBothWait(t *testing.T) {
+	const size = 2 * maxUnsent
+	read, sent := make(chan struct{}, 1), make(chan struct{}, 1)
+	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
+		go func() {
+			for ss.RecvMsg(new(message)) == nil {
+				read <- struct{}{}
+			}
+		}()
+		for ss.SendMsg(&message{Value: make([]byte, size)}) == nil {
+			sent <- struct{}{}
+		}
+		return nil
+	}}, nil)
+	w := dial(t, f)
+	// With large frames, as gRPC's library in C has them, room comes in one step.
+	if err := errors.Join(
+		w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize}, http2.Setting{ID: http2.SettingMaxFrameSize, Val: 1 << 20}),
+		w.WriteWindowUpdate(0, 1<<30), w.begin(1, talkMethod),
+	); err != nil {
+		t.Fatal(err)
+	}
+	go func() { _, _ = io.Copy(io.Discard, w.Conn) }()
+	await(t, sent, "the first answer")
+	for range 20 {
+		for range 2 {
+			if err := w.WriteData(1, false, noFields); err != nil {
+				t.Fatal(err)
+			}
+			await(t, read, "the reader, beside a sender without room")
+		}
+		for range 2 {
+			if err := w.WriteWindowUpdate(1, prefix+4+size); err != nil { // 4: the field's tag and length
+				t.Fatal(err)
+			}
+			await(t, sent, "the sender, beside a reader without messages")
+		}
+	}
+}

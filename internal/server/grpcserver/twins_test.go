@@ -1,0 +1,331 @@
+package grpcserver
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+)
+
+// Twins are this server and grpc-go's, with the same services and limits, each on a connection in memory.
+// They run in a bubble of testing/synctest, so waiting costs nothing and nothing is in flight between steps.
+
+const (
+	listMethod = "/test.Service/List" // one request, several responses
+	deafMethod = "/test.Service/Deaf" // a stream that reads nothing
+
+	twinMessage = 40_000
+	twinHeaders = 4000
+	// step is the time after each step. It exceeds ackDelay. Deadlines and handlers end between steps.
+	step = 200 * time.Millisecond
+)
+
+// An outcome is what a client has seen of a stream.
+type outcome struct {
+	Header string
+	Bytes  int
+	Sum    uint32
+	End    string // trailers or a reset; "": the stream is open
+}
+
+// A view is what a client has seen of a connection.
+type view struct {
+	Streams  map[uint32]outcome
+	Acks     string // of settings and pings
+	GoAways  string
+	Final    bool // the last GOAWAY of a graceful stop came
+	Failed   bool // a GOAWAY with an error came
+	Closed   bool
+	Executed int32 // unary handlers
+}
+
+// A twin is a server with its client.
+type twin struct {
+	server interface {
+		grpc.ServiceRegistrar
+		GracefulStop()
+		Stop()
+	}
+	out      chan []byte
+	executed atomic.Int32
+	mute     atomic.Bool // the client does not acknowledge pings
+	work     sync.WaitGroup
+	conn     net.Conn
+
+	mu      sync.Mutex
+	view    view
+	reasons []error // of Options.Closed
+}
+
+type twins struct{ own, theirs *twin }
+
+func newTwins(maxCalls uint32) twins {
+	o := options()
+	o.MaxMessage, o.MaxCalls, o.MaxHeaders, o.Workers, o.CloseTimeout = twinMessage, maxCalls, twinHeaders, 0, time.Second
+	o.Pings, o.ClientPings = keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}, keepalive.EnforcementPolicy{MinTime: 5 * time.Second}
+	w := twins{new(twin), new(twin)}
+	o.Closed = func(_ net.Addr, reason error) {
+		w.own.mu.Lock()
+		defer w.own.mu.Unlock()
+		w.own.reasons = append(w.own.reasons, reason)
+	}
+	own := New(o)
+	theirs := grpc.NewServer(grpc.ForceServerCodecV2(o.Codec), grpc.UnaryInterceptor(o.Unary), grpc.MaxRecvMsgSize(o.MaxMessage),
+		grpc.MaxConcurrentStreams(o.MaxCalls), grpc.MaxHeaderListSize(o.MaxHeaders), grpc.KeepaliveParams(o.Pings),
+		grpc.KeepaliveEnforcementPolicy(o.ClientPings), grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
+		grpc.WaitForHandlers(true), grpc.ReadBufferSize(1<<10), grpc.WriteBufferSize(1<<10))
+	w.own.server, w.theirs.server = own, theirs
+	w.own.connect(func(c net.Conn) { own.Serve(c, nil) })
+	w.theirs.connect(func(c net.Conn) {
+		l := &oneConn{conns: make(chan net.Conn, 1), addr: c.LocalAddr()}
+		l.conns <- c
+		_ = theirs.Serve(l)
+	})
+	return w
+}
+
+// oneConn is a listener with one connection.
+type oneConn struct {
+	conns chan net.Conn
+	addr  net.Addr
+	once  sync.Once
+}
+
+func (l *oneConn) Addr() net.Addr { return l.addr }
+
+func (l *oneConn) Close() error {
+	l.once.Do(func() { close(l.conns) })
+	return nil
+}
+
+func (l *oneConn) Accept() (net.Conn, error) {
+	if c, ok := <-l.conns; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (w twins) each(f func(*twin)) {
+	f(w.own)
+	f(w.theirs)
+}
+
+// send sends b to both servers, and waits for all that follows from it.
+func (w twins) send(b []byte, wait time.Duration) {
+	if len(b) > 0 {
+		w.each(func(t *twin) { t.out <- b })
+	}
+	time.Sleep(wait)
+	synctest.Wait()
+}
+
+func (w twins) drain() { w.each(func(t *twin) { t.work.Go(t.server.GracefulStop) }) }
+
+func (w twins) close() {
+	w.each(func(t *twin) {
+		_ = t.conn.Close()
+		synctest.Wait()
+		t.server.Stop()
+		close(t.out)
+		t.work.Wait()
+	})
+}
+
+func (t *twin) seen() view {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	v := t.view
+	v.Streams, v.Executed = maps.Clone(v.Streams), t.executed.Load()
+	return v
+}
+
+func (t *twin) closedFor() []error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.reasons
+}
+
+func (t *twin) connect(serve func(net.Conn)) {
+	s := &service{talk: t.talk, call: func(ctx context.Context, m *message) (*message, error) {
+		t.executed.Add(1)
+		return act(ctx, m)
+	}}
+	d := s.desc()
+	d.Streams = append(d.Streams,
+		grpc.StreamDesc{StreamName: "List", ServerStreams: true, Handler: list},
+		grpc.StreamDesc{StreamName: "Deaf", ServerStreams: true, ClientStreams: true, Handler: func(_ any, ss grpc.ServerStream) error {
+			<-ss.Context().Done()
+			return ss.Context().Err()
+		}})
+	t.server.RegisterService(d, s)
+	client, server := net.Pipe()
+	t.conn, t.out, t.view.Streams = client, make(chan []byte, 16), make(map[uint32]outcome)
+	t.work.Go(func() { serve(server) })
+	t.work.Go(t.read)
+	t.work.Go(func() {
+		for b := range t.out {
+			_, _ = client.Write(b) // the reader notices a closed connection
+		}
+	})
+}
+
+// act does what the first byte of a message says.
+func act(ctx context.Context, m *message) (*message, error) {
+	switch string(m.Value[:min(1, len(m.Value))]) {
+	case "f":
+		return nil, status.Error(codes.NotFound, "100 % wörtlich")
+	case "b":
+		return &message{Value: bytes.Repeat([]byte("big"), 12_000)}, nil
+	case "m":
+		md, _ := metadata.FromIncomingContext(ctx)
+		_, timed := ctx.Deadline()
+		return nil, status.Errorf(codes.Aborted, "%q %v", map[string][]string(md), timed)
+	case "w":
+		<-ctx.Done()
+		return nil, ctx.Err()
+	case "s":
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(433 * time.Millisecond):
+		}
+	}
+	return m, nil
+}
+
+func (*twin) talk(ss grpc.ServerStream) error {
+	for {
+		m := new(message)
+		err := ss.RecvMsg(m)
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return errors.New("a handler may hide the error")
+		}
+		if string(m.Value) == "h" {
+			_ = ss.SetHeader(metadata.Pairs("h-bin", "\x00")) // fails after the first response
+			ss.SetTrailer(metadata.Pairs("t", "1"))
+			continue
+		}
+		if m, err = act(ss.Context(), m); err == nil {
+			err = ss.SendMsg(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func list(_ any, ss grpc.ServerStream) error {
+	m := new(message)
+	err := ss.RecvMsg(m)
+	if err == nil {
+		m, err = act(ss.Context(), m)
+	}
+	for n := 0; n < 3 && err == nil; n++ {
+		err = ss.SendMsg(m)
+	}
+	return err
+}
+
+// read notes what the server sends.
+func (t *twin) read() {
+	frames := http2.NewFramer(nil, t.conn)
+	frames.ReadMetaHeaders = hpack.NewDecoder(tableSize, nil)
+	frames.SetReuseFrames()
+	for {
+		f, err := frames.ReadFrame()
+		t.mu.Lock()
+		if t.view.Closed = err != nil; err == nil {
+			t.note(f)
+		} else if _, bad := errors.AsType[http2.ConnectionError](err); bad || errors.As(err, new(http2.StreamError)) {
+			t.view.Streams[0] = outcome{End: "the server sent a malformed frame: " + err.Error()}
+		}
+		t.mu.Unlock()
+		if err != nil {
+			_ = t.conn.Close()
+			return
+		}
+	}
+}
+
+const deadlineExceeded = "deadline exceeded"
+
+func (t *twin) note(f http2.Frame) {
+	v, id := &t.view, f.Header().StreamID
+	s := v.Streams[id]
+	if s.End != "" {
+		return // clients ignore a stream after its end
+	}
+	switch f := f.(type) {
+	case *http2.MetaHeadersFrame:
+		var fields []string
+		for _, field := range f.Fields {
+			if field.Value != "" { // an empty grpc-message is the same as none
+				fields = append(fields, field.Name+"="+field.Value)
+			}
+		}
+		slices.Sort(fields)
+		switch text := strings.Join(fields, " "); {
+		case !f.StreamEnded():
+			s.Header += text
+		case slices.Contains(fields, "grpc-status=4"):
+			s.End = deadlineExceeded
+		default:
+			s.End = text
+		}
+	case *http2.DataFrame:
+		s.Bytes, s.Sum = s.Bytes+len(f.Data()), crc32.Update(s.Sum, crc32.IEEETable, f.Data())
+	case *http2.RSTStreamFrame:
+		// At a deadline, grpc-go's reset races with the handler's status. Clients report both alike.
+		if s.End = "reset " + f.ErrCode.String(); f.ErrCode == http2.ErrCodeCancel {
+			s.End = deadlineExceeded
+		}
+	case *http2.SettingsFrame:
+		if f.IsAck() {
+			v.Acks += "s"
+		}
+	case *http2.PingFrame:
+		if f.IsAck() {
+			v.Acks = v.Acks[max(0, len(v.Acks)-100):] + string(f.Data[:1])
+		} else if !t.mute.Load() {
+			t.out <- rawFrame(http2.FramePing, http2.FlagPingAck, 0, f.Data[:]...)
+		}
+	case *http2.GoAwayFrame:
+		v.Failed = v.Failed || f.ErrCode != http2.ErrCodeNo
+		v.Final = v.Final || f.LastStreamID < 1<<31-1
+		if f.ErrCode == http2.ErrCodeNo {
+			v.GoAways += fmt.Sprintf("after %d;", f.LastStreamID)
+		} else if string(f.DebugData()) == tooManyPings {
+			v.GoAways += tooManyPings
+		}
+	}
+	if s.End == deadlineExceeded && s.Bytes == 0 {
+		s.Header = "" // they come with the status, but not with the reset
+	}
+	if s != (outcome{}) {
+		v.Streams[id] = s
+	}
+}
+
+func rawFrame(kind http2.FrameType, flags http2.Flags, id uint32, payload ...byte) []byte {
+	return append(appendFrame(nil, len(payload), kind, flags, id), payload...)
+}

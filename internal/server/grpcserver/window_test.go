@@ -1,0 +1,62 @@
+package grpcserver
+
+import (
+	"encoding/binary"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+)
+
+// A client that has used up its window learns that it may go on, though nothing else makes the
+// server write.
+func TestStream_clientMayGoOn(t *testing.T) {
+	read := make(chan struct{})
+	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
+		<-read
+		return ss.RecvMsg(new(message))
+	}}, nil)
+	w := dial(t, f)
+	if err := w.begin(1, talkMethod); err != nil {
+		t.Fatal(err)
+	}
+	data := make([]byte, maxFrame)
+	binary.BigEndian.PutUint32(data[1:], 5<<20) // a message that is longer than the window
+	for sent := 0; sent < streamWindow; sent += len(data) {
+		if err := w.WriteData(1, false, data); err != nil {
+			t.Fatal(err)
+		}
+		clear(data)
+	}
+	for !f.hasTaken(1, streamWindow) {
+		time.Sleep(time.Millisecond) // the reader is not there yet
+	}
+	close(read)
+	_ = w.SetReadDeadline(time.Now().Add(30 * time.Second))
+	for {
+		frame, err := w.ReadFrame()
+		if err != nil {
+			t.Fatal("nothing was granted: ", err)
+		}
+		if u, ok := frame.(*http2.WindowUpdateFrame); ok && u.StreamID == 1 {
+			return
+		}
+	}
+}
+
+// hasTaken reports whether the server has read so many bytes of a stream.
+func (f *fixture) hasTaken(id uint32, n int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for c := range f.conns {
+		c.mu.Lock()
+		call := c.calls[id]
+		taken := call != nil && call.unread >= n
+		c.mu.Unlock()
+		if taken {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,163 @@
+package jsongateway
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"math"
+	"sync"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// BulkOptions limit bulk requests: those with so many elements (objects and array items) that they
+// take far more memory decoded than encoded.
+type BulkOptions struct {
+	Elements  int // a request with more is a bulk request
+	MaxTxnOps int // per list of a transaction
+	// Admit waits for the memory of a bulk request, and returns the weight to Release, or a status.
+	Admit   func(ctx context.Context, elements int) (weight int64, err error)
+	Release func(weight int64)
+}
+
+// A reservation is the memory for bulk requests that one HTTP request holds. Only unary calls have
+// messages with lists, so only the goroutine of the request changes it.
+type reservation struct {
+	bulk   BulkOptions
+	ctx    context.Context
+	weight int64
+	err    error // for the client; the routes report every error of a decoder as InvalidArgument
+}
+
+func (s *reservation) release() {
+	s.bulk.Release(s.weight)
+	s.weight = 0
+}
+
+// releaseAfterCall releases a request's memory before the response is written, which a client may delay.
+func releaseAfterCall(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if c, ok := ctx.Value(inboundKey{}).(inbound); ok {
+		defer c.memory.release()
+	}
+	return invoke(ctx, method, req, reply, cc, opts...)
+}
+
+// decode reads the one message of a call. If that is a bulk request, it waits for memory before it
+// decodes it. It refuses a transaction with too many operations as soon as they have arrived.
+func (s *reservation) decode(r io.Reader, o protojson.UnmarshalOptions, m proto.Message) error {
+	counter := &jsonCounter{Reader: r, maxItems: math.MaxInt, bulkElements: s.bulk.Elements}
+	if _, txn := m.(*pb.TxnRequest); txn {
+		counter.maxItems = s.bulk.MaxTxnOps
+	}
+	decode := unmarshalFunc(func(text []byte) error {
+		if counter.elements > s.bulk.Elements {
+			if s.weight, s.err = s.bulk.Admit(s.ctx, counter.elements); s.err != nil {
+				return s.err
+			}
+		}
+		return o.Unmarshal(text, m)
+	})
+	err := json.NewDecoder(counter).Decode(&decode)
+	if counter.refuses() {
+		s.err = rpctypes.ErrGRPCTooManyOps
+		return s.err
+	}
+	return err
+}
+
+// An unmarshalFunc gets the text of a JSON value without a copy of it.
+type unmarshalFunc func([]byte) error
+
+func (f *unmarshalFunc) UnmarshalJSON(text []byte) error { return (*f)(text) }
+
+// A jsonCounter counts the elements of the JSON text that is read through it.
+type jsonCounter struct {
+	io.Reader
+	maxItems     int // of one array
+	bulkElements int // see BulkOptions.Elements
+
+	elements        int
+	tooLong         bool  // an array has more than maxItems
+	open            []int // items of each open array; 0 for an object
+	quoted, escaped bool
+}
+
+// refuses reports whether the text is a bulk request with too long an array. A shorter request is
+// refused after it is decoded, and so appears in the metrics and the audit log.
+func (c *jsonCounter) refuses() bool { return c.tooLong && c.elements > c.bulkElements }
+
+func (c *jsonCounter) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	for _, b := range p[:n] {
+		switch {
+		case c.escaped:
+			c.escaped = false
+		case c.quoted:
+			c.quoted, c.escaped = b != '"', b == '\\'
+		default:
+			c.count(b)
+		}
+	}
+	if c.refuses() {
+		return 0, rpctypes.ErrGRPCTooManyOps
+	}
+	return n, err
+}
+
+// count takes a byte outside of strings. The items of an array count apart from the objects among them.
+func (c *jsonCounter) count(b byte) {
+	last := len(c.open) - 1
+	switch b {
+	case '"':
+		c.quoted = true
+	case '{', '[':
+		c.elements++
+		if last > protowire.DefaultRecursionLimit { // encoding/json refuses this depth
+			return
+		}
+		if c.open = append(c.open, 0); b == '[' {
+			c.open[last+1] = 1
+		}
+	case '}', ']':
+		c.open = c.open[:max(last, 0)]
+	case ',':
+		if last >= 0 && c.open[last] > 0 {
+			c.elements++
+			c.open[last]++
+			c.tooLong = c.tooLong || c.open[last] > c.maxItems
+		}
+	}
+}
+
+var listsByType sync.Map
+
+// hasLists reports whether a message can have any number of elements.
+func hasLists(m proto.Message) bool {
+	d := m.ProtoReflect().Descriptor()
+	has, known := listsByType.Load(d)
+	if !known {
+		has = reachesList(d, map[protoreflect.FullName]bool{})
+		listsByType.Store(d, has)
+	}
+	return has.(bool)
+}
+
+func reachesList(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) bool {
+	if seen[d.FullName()] {
+		return false
+	}
+	seen[d.FullName()] = true
+	for i := range d.Fields().Len() {
+		f := d.Fields().Get(i)
+		if f.IsMap() || f.IsList() && f.Kind() != protoreflect.EnumKind || f.Message() != nil && reachesList(f.Message(), seen) {
+			return true
+		}
+	}
+	return false
+}

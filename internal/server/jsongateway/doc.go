@@ -1,0 +1,14 @@
+// Package jsongateway serves the API as JSON over HTTP and WebSockets, at etcd's routes below /v3/, and
+// protects all HTTP endpoints from requests that web pages forge (Guard).
+//
+// Each request becomes a gRPC call on one in-memory connection to this process's own server. So the
+// same limits, interceptor, metrics and errors apply to JSON clients as to gRPC clients; direct
+// calls of the handlers would skip them. Because all calls share one connection,
+// --max-concurrent-streams bounds them together, as in etcd. A call carries a ticket, from which
+// Identify recovers the HTTP client's address and certificate. Only this package can issue one.
+//
+// The package must not know what the requests mean, or who may make them.
+//
+// A Gateway owns the goroutines of its gRPC connection, one reader per stream and WebSocket, and
+// one pinger per WebSocket.
+package jsongateway

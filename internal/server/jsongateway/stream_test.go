@@ -1,0 +1,269 @@
+package jsongateway
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+const maxMessage = 512 << 10
+
+// echo answers each watch request with its ID, until the stream ends. With flood set, it
+// answers the first request without end.
+type echo struct {
+	pb.UnimplementedWatchServer
+	flood bool
+	later time.Duration // delay of a last answer after the last request
+	ended chan error
+}
+
+// over waits until the stream has ended.
+func (e *echo) over(t *testing.T) {
+	t.Helper()
+	select {
+	case <-e.ended:
+	case <-time.After(30 * time.Second):
+		t.Error("the stream goes on without its client")
+	}
+}
+
+// Watch implements the service.
+func (e *echo) Watch(s pb.Watch_WatchServer) (err error) {
+	defer func() { e.ended <- err }()
+	for {
+		r, err := s.Recv()
+		if err != nil {
+			if errors.Is(err, io.EOF) {
+				if e.later > 0 {
+					time.Sleep(e.later) // the fault: a server that takes its time
+					_ = s.Send(&pb.WatchResponse{WatchId: 99, Created: true})
+				}
+				<-s.Context().Done() // a watch goes on after the last request
+				return s.Context().Err()
+			}
+			return err
+		}
+		resp := &pb.WatchResponse{WatchId: r.GetCreateRequest().GetWatchId(), Created: true}
+		if e.flood {
+			resp.CancelReason = strings.Repeat("x", 1<<20)
+		}
+		for first := true; first || e.flood; first = false {
+			if err := s.Send(resp); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// startEcho runs a gateway with streams in both directions behind an HTTP server. It returns a
+// client and the URL of /v3/watch.
+func startEcho(t *testing.T, e *echo, h2 bool, o Options) (*http.Client, string) {
+	t.Helper()
+	before := runtime.NumGoroutine()
+	e.ended = make(chan error, 1)
+	to := bufconn.Listen(32 << 10)
+	o.Connect = func(ctx context.Context, _ credentials.AuthInfo) (net.Conn, error) { return to.DialContext(ctx) }
+	o.MaxHeaderBytes, o.MaxMessageBytes = 1<<20, maxMessage
+	if o.Bulk.Release == nil {
+		o.Bulk.Release = func(int64) {}
+	}
+	g, err := New(o)
+	must(t, err)
+	server := grpc.NewServer()
+	pb.RegisterWatchServer(server, e)
+	served := make(chan error, 1)
+	go func() { served <- server.Serve(to) }()
+	web := httptest.NewUnstartedServer(g)
+	web.EnableHTTP2 = h2
+	var panicked panicLog
+	web.Config.ErrorLog = log.New(&panicked, "", 0)
+	if h2 {
+		web.StartTLS()
+	} else {
+		web.Start()
+	}
+	c := web.Client()
+	t.Cleanup(func() {
+		c.CloseIdleConnections()
+		web.CloseClientConnections()
+		web.Close()
+		g.Close()
+		server.Stop()
+		<-served
+		testkit.Until(t, "the goroutines to exit", func() bool { return runtime.NumGoroutine() <= before })
+		if panicked.Load() {
+			t.Error("net/http panicked over a connection")
+		}
+	})
+	return c, web.URL + "/v3/watch"
+}
+
+// panicLog records whether net/http has logged a panic.
+type panicLog struct{ atomic.Bool }
+
+func (l *panicLog) Write(p []byte) (int, error) {
+	l.CompareAndSwap(false, bytes.Contains(p, []byte("panic")))
+	return len(p), nil
+}
+
+// eachHTTP runs f over HTTP/1.1 and over HTTP/2.
+func eachHTTP(t *testing.T, f func(t *testing.T, h2 bool)) {
+	for _, h2 := range []bool{false, true} {
+		t.Run(fmt.Sprintf("HTTP/2 %v", h2), func(t *testing.T) { f(t, h2) })
+	}
+}
+
+// A stream may last longer than the limits for a message and for a piece of an answer. Both
+// sides may pause, over HTTP/1.1 as well. The stream ends when its client disconnects.
+func TestGateway_streamLasts(t *testing.T) {
+	const pause = 250 * time.Millisecond // longer than the limits, which must not end the stream
+	limits := Options{BodyTimeout: 30 * time.Millisecond, ResponseTimeout: 30 * time.Millisecond}
+	eachHTTP(t, func(t *testing.T, h2 bool) {
+		e := &echo{later: pause}
+		c, url := startEcho(t, e, h2, limits)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		ask, body := io.Pipe()
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, ask)
+		must(t, err)
+		wrote := make(chan error, 1)
+		go func() {
+			for id := 1; id < 4; id++ {
+				if _, err := fmt.Fprintf(body, `{"create_request":`+"\n"+`{"watch_id":"%d"}}`, id); err != nil {
+					wrote <- err
+					return
+				}
+				time.Sleep(pause) // the client's pace
+			}
+			wrote <- body.Close()
+		}()
+		resp, err := c.Do(req)
+		must(t, err)
+		defer func() { _ = resp.Body.Close() }()
+		lines := bufio.NewReader(resp.Body)
+		for _, id := range []int{1, 2, 3, 99} {
+			line, err := lines.ReadString('\n')
+			if want := fmt.Sprintf(`{"result":{"watch_id":"%d","created":true}}`, id) + "\n"; err != nil || line != want {
+				t.Fatalf("got %q, %v, want %q", line, err, want)
+			}
+		}
+		must(t, <-wrote)
+		cancel()
+		e.over(t)
+	})
+}
+
+// Each message of a stream has its own limits.
+func TestGateway_streamMessageTooLarge(t *testing.T) {
+	eachHTTP(t, func(t *testing.T, h2 bool) {
+		e := &echo{}
+		c, url := startEcho(t, e, h2, Options{BodyTimeout: time.Minute, ResponseTimeout: time.Minute})
+		blank := strings.Repeat(" ", int(maxJSON(maxMessage))/2)
+		ok := `{"create_request":` + blank + `{"watch_id":1}}`
+		tooLarge := `{"create_request":` + blank + blank + blank + `{"watch_id":2}}`
+		ask, body := io.Pipe()
+		defer func() { _ = body.Close() }()
+		wrote := make(chan error, 1)
+		write := func(s string) {
+			go func() {
+				_, err := io.WriteString(body, s)
+				wrote <- err
+			}()
+		}
+		write(ok + ok + ok)
+		resp, err := c.Post(url, "", ask)
+		must(t, err)
+		defer func() { _ = resp.Body.Close() }()
+		lines := bufio.NewScanner(resp.Body)
+		for range 3 {
+			if !lines.Scan() || lines.Text() != `{"result":{"watch_id":"1","created":true}}` {
+				t.Fatalf("%q, %v", lines.Text(), lines.Err())
+			}
+		}
+		must(t, <-wrote)
+		write(tooLarge) // only now: it ends the call, and with it answers that are not sent yet
+		<-wrote
+		must(t, body.Close())
+		e.over(t)
+		if !lines.Scan() || !strings.HasPrefix(lines.Text(), `{"error":{"code":8,"message":"received message larger than max`) {
+			t.Errorf("%q, %v", lines.Text(), lines.Err())
+		}
+	})
+}
+
+// A client that does not take its answer is disconnected, and its call ends.
+func TestGateway_stalledReaders(t *testing.T) {
+	eachHTTP(t, func(t *testing.T, h2 bool) {
+		e := &echo{flood: true}
+		c, url := startEcho(t, e, h2, Options{BodyTimeout: time.Minute, ResponseTimeout: 200 * time.Millisecond})
+		resp, err := c.Post(url, "", strings.NewReader(`{"create_request":{}}`))
+		must(t, err)
+		defer func() { _ = resp.Body.Close() }()
+		e.over(t)
+	})
+}
+
+// connResponse is a response whose body and write deadline are those of a connection.
+type connResponse struct{ net.Conn }
+
+func (connResponse) Header() http.Header { return http.Header{} }
+func (connResponse) WriteHeader(int)     {}
+
+// A slow reader gets the whole answer, as long as it reads.
+func TestPacedWriter_slowReader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 8 << 20
+		client, server := net.Pipe()
+		defer func() { _ = client.Close() }()
+		done := make(chan error, 1)
+		go func() {
+			defer func() { _ = server.Close() }()
+			w := connResponse{server}
+			p := &pacedWriter{ResponseWriter: w, control: http.NewResponseController(w), timeout: 400 * time.Millisecond}
+			n, err := p.Write(bytes.Repeat([]byte{'x'}, size))
+			if n != size && err == nil {
+				err = io.ErrShortWrite
+			}
+			done <- err
+		}()
+		got, piece := 0, make([]byte, 512<<10)
+		var err error
+		for err == nil {
+			var n int
+			n, err = io.ReadFull(client, piece)
+			got += n
+			time.Sleep(100 * time.Millisecond) // the fault: all pieces take much longer than one may
+		}
+		if got != size {
+			t.Errorf("read %d bytes: %v", got, err)
+		}
+		must(t, <-done)
+	})
+}

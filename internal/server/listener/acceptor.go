@@ -1,0 +1,312 @@
+package listener
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/tcpconn"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+)
+
+const (
+	// preface opens every HTTP/2 connection without TLS (RFC 9113, section 3.4).
+	preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+	// tlsHandshakeRecord is the first byte of every TLS connection.
+	tlsHandshakeRecord = 0x16
+	// evictAfter is how long a connection may be silent while others wait for a slot. A handshake
+	// is faster than that even when hundreds of clients connect at once.
+	evictAfter = time.Second
+)
+
+// Operators need debug reports most while a member is not ready and accepts no other clients. So a
+// debug client identifies itself when it connects: with TLS it offers debugProtocol (ALPN), without
+// TLS it first sends debugPreface. Any other client waits as if its connection had not been
+// accepted, so that clients with several endpoints use another member.
+const (
+	debugProtocol = "conclave-debug/1"
+	debugPreface  = "DEBUG * CONCLAVE/1.0\r\n\r\n" // same length as HTTP/2's
+)
+
+var (
+	errTLSToPlain = errors.New("client uses TLS, but this listener does not (its URL is http)")
+	errNotHTTP2   = errors.New("client uses HTTP/1, but this listener serves only gRPC")
+	errOnlyHTTP1  = errors.New("client uses HTTP/2 without TLS, but this listener serves only HTTP/1")
+	errStopping   = errors.New("the member is shutting down")
+
+	// errServed: ExtraProtocol.Serve has served and closed the connection.
+	errServed = errors.New("client used another protocol")
+)
+
+// acceptor accepts the connections of one socket, terminates TLS, and passes each connection to the
+// server for its protocol. The protocol must be known within the handshake timeout. Until then the
+// connection occupies one of a bounded number of slots. While no slot is free, further clients wait
+// in the kernel's queue, and the acceptor closes the oldest connection that has been silent for
+// evictAfter. So silent connections cannot lock out other clients.
+type acceptor struct {
+	mux    *Mux
+	socket *socket
+	tls    *tls.Config     // nil if the socket has no https URL
+	grpc   *queue          // nil if the socket does not serve gRPC
+	http   *queue          // nil if the socket serves only gRPC
+	extra  *ExtraProtocol  // nil if the socket serves none
+	ready  <-chan struct{} // see Options.Ready
+	slots  chan struct{}
+	log    zerolog.Logger // rate-limited
+
+	mu      sync.Mutex
+	pending map[*conn]time.Time // connections without a server yet, with their arrival time; nil after close
+}
+
+func newAcceptor(m *Mux, s *socket) *acceptor {
+	a := &acceptor{
+		mux: m, socket: s, http: m.http[s.role], ready: m.opts.Ready,
+		slots: make(chan struct{}, m.opts.MaxHandshakes), pending: make(map[*conn]time.Time),
+		log: m.opts.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}),
+	}
+	switch s.role {
+	case RoleClient, roleGRPCOnly:
+		a.grpc, a.extra = m.grpc, m.opts.Extra
+	case roleHTTPOnly:
+		a.http = m.http[RoleClient]
+	case RoleMetrics:
+		a.ready = nil
+	}
+	if s.tls {
+		a.tls = a.tlsConfig(m.opts.TLS)
+	}
+	return a
+}
+
+// start runs the acceptor once the member is ready. A gRPC socket starts immediately, for debug
+// connections; see awaitReady.
+func (a *acceptor) start() {
+	if a.grpc != nil {
+		a.mux.wg.Go(a.run)
+	}
+	if a.ready != nil {
+		select {
+		case <-a.ready:
+		case <-a.mux.ctx.Done():
+			return
+		}
+	}
+	if !a.mux.opts.Quiet {
+		a.socket.logServing(a.mux.opts.Log)
+	}
+	if a.grpc == nil {
+		a.run()
+	}
+}
+
+// run accepts connections until the socket is closed.
+func (a *acceptor) run() {
+	backoff := wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
+	for {
+		raw, err := a.socket.Accept()
+		switch {
+		case err == nil && a.reserveSlot():
+			backoff.Reset()
+			a.dispatch(newConn(tcpconn.Wrap(raw)))
+		case err == nil:
+			_ = raw.Close()
+			return
+		case errors.Is(err, net.ErrClosed) || a.mux.ctx.Err() != nil:
+			return
+		default: // out of file descriptors, or the client has disconnected; the socket still works
+			a.log.Warn().Err(err).Str("address", a.socket.Addr().String()).Msg("failed to accept a client connection; retrying")
+			if !wait.For(a.mux.ctx, backoff.Next()) {
+				return
+			}
+		}
+	}
+}
+
+// reserveSlot waits for a slot. It returns false at shutdown.
+func (a *acceptor) reserveSlot() bool {
+	for {
+		select {
+		case a.slots <- struct{}{}:
+			return true
+		default:
+		}
+		select {
+		case a.slots <- struct{}{}:
+			return true
+		case <-time.After(a.evictOldest()):
+		case <-a.mux.ctx.Done():
+			return false
+		}
+	}
+}
+
+// evictOldest frees a slot by closing the oldest pending connection, if that is older than
+// evictAfter. It returns the delay until the next attempt.
+func (a *acceptor) evictOldest() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var oldest *conn
+	for c, since := range a.pending {
+		if oldest == nil || since.Before(a.pending[oldest]) {
+			oldest = c
+		}
+	}
+	if oldest == nil {
+		return evictAfter // all slots will be free soon
+	}
+	if left := evictAfter - time.Since(a.pending[oldest]); left > 0 {
+		return left
+	}
+	a.mux.LogClosed(oldest.RemoteAddr(), errNoSlot)
+	_ = oldest.Conn.Close()
+	delete(a.pending, oldest)
+	return evictAfter
+}
+
+// dispatch passes a connection to its server, in a new goroutine.
+func (a *acceptor) dispatch(c *conn) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.pending == nil {
+		_ = c.Close()
+		<-a.slots
+		return
+	}
+	a.pending[c] = time.Now()
+	a.mux.wg.Go(func() {
+		to, ready, err := a.negotiate(c)
+		if err != nil && !errors.Is(err, errServed) {
+			a.logRejected(c, err)
+			c.lingerAndClose()
+		}
+		a.mu.Lock()
+		delete(a.pending, c)
+		a.mu.Unlock()
+		<-a.slots
+		if err == nil {
+			_ = to.send(context.Background(), ready)
+		}
+	})
+}
+
+// close closes the socket and all pending connections.
+func (a *acceptor) close() {
+	_ = a.socket.Close()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for c := range a.pending {
+		_ = c.Conn.Close()
+	}
+	a.pending = nil
+}
+
+// negotiate detects the protocol of a client. It returns the queue of its server, and the
+// connection after any TLS handshake.
+func (a *acceptor) negotiate(c *conn) (*queue, net.Conn, error) {
+	if err := c.SetDeadline(time.Now().Add(a.mux.opts.HandshakeTimeout)); err != nil {
+		return nil, nil, err
+	}
+	to, ready, err := a.route(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	if to == a.grpc {
+		c.received, c.sent = a.mux.received, a.mux.sent
+		if a.http != nil && !c.debug {
+			ready = &h2Conn{Conn: ready, raw: c, http: a.http}
+		}
+	}
+	return to, ready, c.SetDeadline(time.Time{})
+}
+
+func (a *acceptor) route(c *conn) (*queue, net.Conn, error) {
+	if !a.socket.plain {
+		return a.handshake(c)
+	}
+	first, err := c.peek(len(preface), noPreface)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case string(first) == debugPreface && a.grpc != nil:
+		c.unread, c.debug = nil, true
+		return a.grpc, c, nil
+	case first[0] == tlsHandshakeRecord && a.socket.tls:
+		return a.handshake(c)
+	case first[0] == tlsHandshakeRecord:
+		return nil, nil, errTLSToPlain
+	}
+	switch err := a.awaitReady(c); {
+	case err != nil:
+		return nil, nil, err
+	case a.grpc != nil && string(first) == preface:
+		return a.grpc, c, nil
+	case a.http == nil:
+		return nil, nil, errNotHTTP2
+	case string(first) == preface:
+		return nil, nil, errOnlyHTTP1
+	}
+	return a.http, c, nil
+}
+
+// noPreface reports whether the bytes so far match none of the prefaces.
+func noPreface(seen []byte) bool {
+	return string(seen) != preface[:len(seen)] && string(seen) != debugPreface[:len(seen)]
+}
+
+// awaitReady returns once the member accepts clients. Debug connections do not wait.
+func (a *acceptor) awaitReady(c *conn) error {
+	if c.debug || wait.Passed(a.ready) {
+		return nil
+	}
+	select {
+	case <-a.ready:
+		return c.SetDeadline(time.Now().Add(a.mux.opts.HandshakeTimeout)) // the timeout starts here
+	case <-a.mux.ctx.Done():
+		return errStopping
+	}
+}
+
+// handshake performs the TLS handshake. A client that offers only h2 is usually a gRPC library. It
+// goes to the gRPC server, unless its first call is not gRPC. Any other client goes to the HTTP
+// server, which also serves gRPC requests, though more slowly.
+func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
+	t := tls.Server(c, a.tls)
+	if err := t.Handshake(); err != nil {
+		return nil, nil, err
+	}
+	state := t.ConnectionState()
+	if a.extra != nil && state.NegotiatedProtocol == a.extra.Protocol {
+		a.extra.Serve(t)
+		return nil, nil, errServed
+	}
+	if len(state.PeerCertificates) > 0 {
+		a.mux.closeAtExpiry(c, state.PeerCertificates[0].NotAfter)
+		a.mux.certs.add(c, state.PeerCertificates)
+	}
+	onlyH2 := slices.Contains(c.protocols, protoH2) && !slices.Contains(c.protocols, protoHTTP1)
+	if a.http == nil || a.grpc != nil && onlyH2 {
+		return a.grpc, t, nil
+	}
+	return a.http, t, nil
+}
+
+// logRejected logs a rejected connection. One that sent nothing was a port check or an idle
+// client, and needs no warning.
+func (a *acceptor) logRejected(c *conn, err error) {
+	level := zerolog.WarnLevel
+	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
+		level = zerolog.DebugLevel
+	}
+	a.log.WithLevel(level).
+		Str("remote-addr", c.RemoteAddr().String()).
+		Str("server-name", c.serverName).
+		Err(err).
+		Msg("rejected connection on client endpoint")
+}

@@ -1,0 +1,93 @@
+package listener
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync"
+
+	"golang.org/x/net/http2"
+
+	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+)
+
+var (
+	errCertificateExpired = errors.New("the client certificate has expired")
+	errNoSlot             = errors.New("the client did not complete its handshake while other clients were waiting")
+	// errUnexplained stands for the cases in which grpc-go closes a connection without a GOAWAY frame.
+	errUnexplained = errors.New("the client violated HTTP/2 or did not respond to a keepalive ping")
+)
+
+// LogClosed logs a client connection that a server closed, at a limited rate. A shutdown closes all
+// connections, and needs no warning.
+func (m *Mux) LogClosed(client net.Addr, reason error) {
+	begin := m.closeLog.Line
+	if errors.Is(reason, grpcserver.ErrStopped) {
+		begin = m.opts.Log.Debug
+	}
+	begin().Stringer("remote-addr", client).Err(reason).Msg("closed a client connection")
+}
+
+// observedConn is a connection of grpc-go's server, which does not report the connections that it
+// closes. The reason is taken from its GOAWAY frame.
+type observedConn struct {
+	net.Conn
+	mux *Mux
+
+	mu     sync.Mutex
+	frames frameTracker
+	done   bool // the client has closed the connection, or it is logged already
+}
+
+func (o *observedConn) Read(p []byte) (int, error) {
+	n, err := o.Conn.Read(p)
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.done = o.done || o.goAwayError() == nil // a client closes when it gets a GOAWAY
+	}
+	return n, err
+}
+
+func (o *observedConn) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	o.frames.observe(p)
+	o.mu.Unlock()
+	return o.Conn.Write(p)
+}
+
+func (o *observedConn) Close() error {
+	o.mu.Lock()
+	done, reason := o.done, o.goAwayError()
+	o.done = true
+	o.mu.Unlock()
+	switch {
+	case done:
+	case reason != nil:
+		o.mux.LogClosed(o.RemoteAddr(), reason)
+	case o.mux.ctx.Err() != nil:
+		o.mux.LogClosed(o.RemoteAddr(), grpcserver.ErrStopped)
+	default:
+		o.mux.LogClosed(o.RemoteAddr(), errUnexplained)
+	}
+	return o.Conn.Close()
+}
+
+// goAwayError returns the error in the last GOAWAY frame, or nil. o.mu is held.
+func (o *observedConn) goAwayError() error {
+	const debugData = 8 // after the last stream and the code
+	b := o.frames.goAway
+	if len(b) < debugData {
+		return nil
+	}
+	code := http2.ErrCode(binary.BigEndian.Uint32(b[4:]))
+	if code == http2.ErrCodeNo {
+		return nil
+	}
+	// After a full stop, grpc-go prints the offending frame, whose headers may hold a token.
+	why, _, _ := strings.Cut(string(b[debugData:]), ".")
+	return fmt.Errorf("%s: %w", why, http2.ConnectionError(code))
+}

@@ -1,0 +1,6 @@
+// Package etcdwal reads the write-ahead log of a stopped etcd, versions 3.4 to 3.7. It tells which
+// member wrote the log, how the membership changed, and whether the log has requests that are not
+// in the state file yet.
+//
+// It changes nothing, must not know conclave's own files, and owns no goroutine.
+package etcdwal

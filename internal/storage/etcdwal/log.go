@@ -1,0 +1,206 @@
+package etcdwal
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+)
+
+// ErrDamaged: the log cannot be read to its end. This happens if the process was killed during
+// a write; etcd repairs it when it starts.
+var ErrDamaged = errors.New("etcd's WAL is damaged or truncated")
+
+// fileName is that of a log file: a number and the index of its first entry, in hex.
+var fileName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
+
+// Files returns the paths of etcd's log files in a directory, oldest first. It returns none if
+// the directory does not exist.
+func Files(dir string) []string {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil
+	}
+	var paths []string
+	for _, e := range entries { // sorted by name
+		if fileName.MatchString(e.Name()) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}
+
+// A Log is the content of a member's log.
+type Log struct {
+	Member, Cluster uint64
+	// Commit is the newest entry that the member knew to be committed.
+	Commit uint64
+	// Changes of the membership, in order, as far as the log goes back.
+	Changes []Change
+	// Requests are the indexes of entries that change keys, leases, users, roles or alarms.
+	// Only those after the index that was given to Read are included.
+	Requests []uint64
+}
+
+// A Change is one of the membership.
+type Change struct {
+	Index  uint64
+	Kind   ChangeKind
+	Member uint64
+	// Context is a member as JSON, in the same form as in the state file.
+	Context []byte
+}
+
+// ChangeKind says what a Change does, in raft's numbers.
+type ChangeKind uint64
+
+// The kinds of changes.
+const (
+	AddVoter ChangeKind = iota
+	Remove
+	Update
+	AddLearner
+)
+
+// Read reads the log in dir. The state file already has the requests up to the entry `after`.
+// Error: ErrDamaged.
+func Read(dir string, after uint64) (Log, error) {
+	paths := Files(dir)
+	if len(paths) == 0 {
+		return Log{}, fmt.Errorf("%s contains no etcd WAL", dir)
+	}
+	l := Log{}
+	chain := checksum{}
+	for _, path := range paths {
+		if err := l.readFile(path, &chain, after); err != nil {
+			return Log{}, err
+		}
+	}
+	if l.Member == 0 || l.Cluster == 0 {
+		return Log{}, fmt.Errorf("%w: %s contains no member ID", ErrDamaged, dir)
+	}
+	return l, nil
+}
+
+func (l *Log) readFile(path string, chain *checksum, after uint64) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	r := newRecords(f, info.Size(), chain)
+	for r.next() {
+		if err := l.addRecord(r.kind, r.data, after); err != nil {
+			return fmt.Errorf("%w: %s, before byte %d: %w", ErrDamaged, path, r.at, err)
+		}
+	}
+	if r.err != nil {
+		return fmt.Errorf("%w: %s, byte %d: %w", ErrDamaged, path, r.at, r.err)
+	}
+	return nil
+}
+
+// addRecord adds what a record says.
+func (l *Log) addRecord(kind uint64, data []byte, after uint64) error {
+	switch kind {
+	case kindMetadata:
+		m, err := parse(data)
+		if err != nil {
+			return err
+		}
+		if l.Member != 0 && l.Member != m.number(1) {
+			return errors.New("it contains the IDs of two members")
+		}
+		l.Member, l.Cluster = m.number(1), m.number(2)
+	case kindEntry:
+		m, err := parse(data)
+		if err != nil {
+			return err
+		}
+		return l.entry(m.number(1), m.number(3), m.bytes(4), after)
+	case kindState:
+		m, err := parse(data)
+		if err != nil {
+			return err
+		}
+		l.Commit = m.number(3)
+	case kindSnapshot:
+	default:
+		return fmt.Errorf("unknown record type %d", kind)
+	}
+	return nil
+}
+
+// The types of entries.
+const (
+	entryNormal = iota
+	entryChange
+	entryChangeV2 // of several members at once; etcd writes none
+)
+
+// entry notes an entry. It takes the place of those from its index on: they were never
+// committed.
+func (l *Log) entry(kind, index uint64, data []byte, after uint64) error {
+	for n := len(l.Requests); n > 0 && l.Requests[n-1] >= index; n-- {
+		l.Requests = l.Requests[:n-1]
+	}
+	for n := len(l.Changes); n > 0 && l.Changes[n-1].Index >= index; n-- {
+		l.Changes = l.Changes[:n-1]
+	}
+	switch kind {
+	case entryNormal:
+		if index <= after || len(data) == 0 {
+			return nil
+		}
+		r, err := parse(data)
+		if err != nil || r.writes() {
+			l.Requests = append(l.Requests, index)
+		}
+	case entryChange:
+		m, err := parse(data)
+		if err != nil {
+			return err
+		}
+		l.Changes = append(l.Changes, Change{Index: index, Kind: ChangeKind(m.number(2)), Member: m.number(3), Context: slices.Clone(m.bytes(4))})
+	default:
+		return fmt.Errorf("unknown entry type %d", kind)
+	}
+	return nil
+}
+
+// idle are the fields of etcd's InternalRaftRequest that change nothing in the state file, or
+// only what members publish again when they start.
+var idle = []int32{
+	1, 100, // the request's number, and its header
+	2,                                  // a request of the second API
+	3,                                  // a range
+	11,                                 // how much time leases have left
+	1012, 1013, 1102, 1106, 1107, 1202, // a login, and questions about users and roles
+	1300, 1301, 1302, 9900, // versions, names and client URLs of members, downgrades
+}
+
+const alarmRequest = 10
+
+// methods are those of requests of the second API, by which members of 3.4 publish their
+// names. They stand in the log as they are, with the method as field 2.
+var methods = []string{"PUT", "POST", "GET", "QGET", "DELETE", "SYNC"}
+
+// writes reports whether a request may change what is kept.
+func (m message) writes() bool {
+	if slices.Contains(methods, string(m.bytes(2))) {
+		return false
+	}
+	return slices.ContainsFunc(m, func(f field) bool {
+		if f.number == alarmRequest {
+			alarm, err := parse(f.data)
+			return err != nil || alarm.number(1) != 0 // 0 asks which there are
+		}
+		return !slices.Contains(idle, f.number)
+	})
+}

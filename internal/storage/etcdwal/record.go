@@ -1,0 +1,175 @@
+package etcdwal
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// The kinds of records.
+const (
+	kindMetadata = iota + 1
+	kindEntry
+	kindState
+	kindChecksum
+	kindSnapshot
+)
+
+const (
+	frameBytes = 8 // the length before each record
+	// A file grows by pieces of zeros, so that a length of 0 is its end.
+	lengthBits = 56
+	paddedBit  = 1 << 63
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// A checksum continues over the data of all records in all files.
+type checksum struct {
+	sum   uint32
+	begun bool
+}
+
+type records struct {
+	r     *bufio.Reader
+	left  int64 // bytes of the file
+	chain *checksum
+	buf   []byte
+
+	at   int64 // where the next record begins
+	kind uint64
+	data []byte // until next is called again
+	err  error
+}
+
+func newRecords(r io.Reader, size int64, chain *checksum) *records {
+	return &records{r: bufio.NewReaderSize(r, 1<<20), left: size, chain: chain}
+}
+
+// next reads a record that says something.
+func (r *records) next() bool {
+	for {
+		var more bool
+		if more, r.err = r.read(); !more || r.err != nil {
+			return false
+		}
+		if r.kind != kindChecksum {
+			return true
+		}
+	}
+}
+
+func (r *records) read() (more bool, err error) {
+	if r.left < frameBytes {
+		return false, nil
+	}
+	var head [frameBytes]byte
+	if _, err := io.ReadFull(r.r, head[:]); err != nil {
+		return false, err
+	}
+	length := binary.LittleEndian.Uint64(head[:])
+	if length == 0 {
+		return false, nil
+	}
+	size, padding := int64(length&(1<<lengthBits-1)), int64(0)
+	if length&paddedBit != 0 {
+		padding = int64(length >> lengthBits & 7)
+	}
+	if size+padding > r.left-frameBytes {
+		return false, fmt.Errorf("record of %d bytes exceeds the remaining %d bytes", size, r.left-frameBytes)
+	}
+	if int64(cap(r.buf)) < size+padding {
+		r.buf = make([]byte, size+padding)
+	}
+	buf := r.buf[:size+padding]
+	if _, err := io.ReadFull(r.r, buf); err != nil {
+		return false, err
+	}
+	m, err := parse(buf[:size])
+	if err != nil {
+		return false, err
+	}
+	if err := r.chain.check(m); err != nil {
+		return false, err
+	}
+	r.kind, r.data = m.number(1), m.bytes(3)
+	r.left -= frameBytes + size + padding
+	r.at += frameBytes + size + padding
+	return true, nil
+}
+
+// check continues the checksum over a record. A file begins with a record of the kind checksum,
+// which has the checksum at the end of the previous file. Before the first of these, nothing
+// can be checked.
+func (c *checksum) check(m message) error {
+	want := uint32(m.number(2))
+	if m.number(1) != kindChecksum {
+		c.sum = crc32.Update(c.sum, castagnoli, m.bytes(3))
+	} else if !c.begun {
+		c.sum, c.begun = want, true
+	}
+	if c.sum != want {
+		return errors.New("checksum mismatch")
+	}
+	return nil
+}
+
+// A message is the fields of a protobuf message. The form of the few that are read here
+// is fixed for as long as etcd reads its own old logs.
+type message []field
+
+type field struct {
+	number int32
+	value  uint64
+	data   []byte // of a field that has a length
+}
+
+func parse(raw []byte) (message, error) {
+	var m message
+	for len(raw) > 0 {
+		number, kind, n := protowire.ConsumeTag(raw)
+		if n < 0 {
+			return nil, protowire.ParseError(n)
+		}
+		raw = raw[n:]
+		f := field{number: int32(number)}
+		switch kind {
+		case protowire.VarintType:
+			f.value, n = protowire.ConsumeVarint(raw)
+		case protowire.BytesType:
+			f.data, n = protowire.ConsumeBytes(raw)
+		default:
+			n = protowire.ConsumeFieldValue(number, kind, raw)
+		}
+		if n < 0 {
+			return nil, protowire.ParseError(n)
+		}
+		raw = raw[n:]
+		m = append(m, f)
+	}
+	return m, nil
+}
+
+// number is the last value of a field, 0 if there is none.
+func (m message) number(of int32) (value uint64) {
+	for _, f := range m {
+		if f.number == of {
+			value = f.value
+		}
+	}
+	return value
+}
+
+func (m message) bytes(of int32) (data []byte) {
+	for _, f := range m {
+		if f.number == of {
+			data = f.data
+		}
+	}
+	return data
+}

@@ -1,0 +1,178 @@
+package timeline
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/duration"
+)
+
+// Examples lists the forms of a time, for help texts.
+const Examples = "10:42, 'yesterday 23:00', '2 hours ago', '2026-01-31 10:42' or RFC 3339"
+
+var (
+	errSyntax = errors.New("use a time such as " + Examples)
+
+	// pasted matches what surrounds a time in a log or a message.
+	pasted   = regexp.MustCompile(`^"|( \(revision \d+\))?"?[.,;]?$`)
+	unitWord = regexp.MustCompile(`(second|sec|minute|min|hour|hr|day|week)s?`)
+	article  = regexp.MustCompile(`^an? `)
+	// unclear matches a sign, or a number without a unit.
+	unclear = regexp.MustCompile(`[-+]|[\d.]( [\d.]|$)`)
+	// months matches a unit that is months in systemd, and would be minutes in lower case.
+	months = regexp.MustCompile(`^\W*\d+ ?M\b`)
+
+	// written matches a time of day and its optional parts, in lower case.
+	written = regexp.MustCompile(`^(?:([^:]+)[ t])?` + // date
+		`(\d\d?:\d\d)(?:(:\d\d)(?:[.,]\d+)?)?(?: ?([ap]m)\b)?` + // hour and minute, second, AM or PM
+		` ?([a-z]+|[-+]\d\d(?::?\d\d)?|\S+ \([-+]\d\d:\d\d\))?` + // abbreviation, offset, or both as Format prints them
+		`( \d{4})?$`) // the year, where date(1) prints it
+	offset = regexp.MustCompile(`([-+]\d\d):?(\d\d)?\)?$`)
+)
+
+// Parse parses a time in the past, and returns it in whole seconds, in the location of now. A time without a
+// zone is in that location, and one without a date is today. Parse rejects a time that is ambiguous, or that
+// a change to daylight saving time skips. Its errors quote the text.
+func Parse(text string, now time.Time) (time.Time, error) {
+	t, err := parse(text, now)
+	switch {
+	case err != nil:
+	case t.Unix() > now.Unix():
+		err = fmt.Errorf("it is in the future; the time is now %s", Format(now))
+	case t.Unix() <= 0:
+		err = errors.New("it is not after 1970-01-01")
+	}
+	if err != nil {
+		return time.Time{}, fmt.Errorf("invalid time %q: %w", text, err)
+	}
+	return time.Unix(t.Unix(), 0).In(now.Location()), nil
+}
+
+// Format prints a time with its zone, in a form that Parse accepts.
+func Format(t time.Time) string {
+	if name, seconds := t.Zone(); name == "UTC" && seconds == 0 {
+		return t.Format(time.DateTime + " UTC")
+	}
+	return t.Format(time.DateTime + " MST (-07:00)")
+}
+
+// Ago returns how long before now a time is, if it is specified that way, as "2 hours ago", "-2h" and "2h" are.
+func Ago(text string) (d time.Duration, relative bool) {
+	if normalize(text) == "now" {
+		return 0, true
+	}
+	length, ok := strings.CutSuffix(normalize(text), " ago")
+	if !ok {
+		length = strings.TrimPrefix(length, "-")
+	}
+	length = unitWord.ReplaceAllStringFunc(article.ReplaceAllString(length, "1 "), func(word string) string { return word[:1] })
+	d, err := duration.Parse(strings.ReplaceAll(length, " ", ""))
+	return d, err == nil && !unclear.MatchString(length) && !months.MatchString(text)
+}
+
+func normalize(text string) string {
+	return pasted.ReplaceAllString(strings.ToLower(strings.Join(strings.Fields(text), " ")), "")
+}
+
+func parse(text string, now time.Time) (time.Time, error) {
+	if d, ok := Ago(text); ok {
+		return now.Add(-d), nil
+	}
+	text = normalize(text)
+	if t, err := time.Parse("20060102t150405z", text); err == nil { // in the name of a backup
+		return t, nil
+	}
+	m := written.FindStringSubmatch(text)
+	if m == nil {
+		return now, errSyntax
+	}
+	date, clock, half, name := m[1]+m[6], m[2]+(m[3] + ":00")[:3], m[4], m[5]
+	zone, err := fixedZone(name)
+	if err != nil {
+		return now, err
+	}
+	local := now.Location()
+	if zone != nil {
+		now = now.In(zone)
+	} else if err := checkZone(local); err != nil {
+		return now, err
+	}
+	day, err := parseDate(date, now)
+	if err != nil {
+		return now, err
+	}
+	layout := time.DateTime
+	if half != "" {
+		layout = time.DateOnly + " 3:04:05pm"
+	}
+	wall, err := time.Parse(layout, day.Format(time.DateOnly)+" "+clock+half)
+	if err != nil {
+		return now, errors.New("the time of day is out of range")
+	}
+	found := slices.DeleteFunc(readings(wall, local), func(t time.Time) bool { return name != "" && name != zoneName(t) })
+	if zone != nil { // With TZ=UTC+3, date(1) also calls the local zone UTC.
+		found = slices.CompactFunc(append(found, readings(wall, zone)...), time.Time.Equal)
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) > 1:
+		return now, fmt.Errorf("it occurs twice in this time zone; specify %s or %s", found[0].Format(time.RFC3339), found[1].Format(time.RFC3339))
+	case name != "":
+		return now, fmt.Errorf("%s is neither UTC nor the local time zone at that time; replace it with its offset, such as +09:00", strings.ToUpper(name))
+	}
+	return now, errors.New("the change to daylight saving time skipped it in this time zone; specify an earlier or later time")
+}
+
+// fixedZone returns the zone for UTC or an offset. It returns nil for other abbreviations, which are not unique.
+func fixedZone(name string) (*time.Location, error) {
+	if name == "z" || name == "utc" || name == "gmt" {
+		return time.UTC, nil
+	}
+	o := offset.FindStringSubmatch(name)
+	if o == nil {
+		return nil, nil
+	}
+	t, err := time.Parse("-0700", (o[1] + o[2] + "00")[:5])
+	if err != nil {
+		return nil, errors.New("the offset from UTC is out of range")
+	}
+	_, seconds := t.Zone()
+	return time.FixedZone("", seconds), nil
+}
+
+// parseDate returns the start of a day in UTC. A date without a year is within six months of now.
+func parseDate(text string, now time.Time) (time.Time, error) {
+	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, time.UTC)
+	switch text {
+	case "", "today":
+		return today, nil
+	case "yesterday":
+		return today.AddDate(0, 0, -1), nil
+	}
+	if day, err := time.Parse("Jan 2", text); err == nil {
+		text += fmt.Sprint(" ", today.Year()+int(today.Month()-day.Month())/7)
+	}
+	for _, layout := range []string{time.DateOnly, "Jan 2 2006", "Mon Jan 2 2006", "Mon 2 Jan 2006", "Mon, 2 Jan 2006"} {
+		if day, err := time.Parse(layout, text); err == nil {
+			return day, nil
+		}
+	}
+	return today, fmt.Errorf("the date is not valid; %w", errSyntax)
+}
+
+// readings returns the times at which the clocks of a zone show what wall shows in UTC.
+func readings(wall time.Time, zone *time.Location) (found []time.Time) {
+	for _, near := range []time.Duration{-duration.Day, 0, duration.Day} {
+		_, seconds := wall.Add(near).In(zone).Zone()
+		t := wall.Add(-time.Duration(seconds) * time.Second).In(zone)
+		if _, actual := t.Zone(); actual == seconds {
+			found = append(found, t)
+		}
+	}
+	return slices.CompactFunc(found, time.Time.Equal)
+}

@@ -1,0 +1,345 @@
+package testcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/testkit"
+)
+
+// startTimeout bounds how long a member may take to serve.
+const startTimeout = 2 * time.Minute
+
+// Options change how a cluster is made; the zero value is plaintext.
+type Options struct {
+	// Configure changes a member's configuration before each start.
+	Configure func(index int, cfg *daemon.Config)
+	// ElectionTimeout is 4 seconds by default. A leader steps down after a stall of half that
+	// time, so a shorter one causes elections on a busy machine. The first election, and the one
+	// after a leader stops, do not wait for it.
+	ElectionTimeout time.Duration
+	// Verbose logs what the members log.
+	Verbose bool
+	// Secure gives the members one cluster secret and https URLs.
+	Secure bool
+	// AutoTLS gives them self-signed certificates and https URLs.
+	AutoTLS bool
+	// Log receives the log of all members, if it is set. It must be safe for concurrent use.
+	Log io.Writer
+}
+
+// Cluster is a set of members with links between them.
+type Cluster struct {
+	Members []*Member
+	// SecretFile is the members' --cluster-secret-file, "" without Secure.
+	SecretFile string
+
+	opts    Options
+	t       testing.TB
+	links   *links
+	dir     string
+	scheme  string
+	laidOut int // members so far, those dropped included
+}
+
+// Member is one member, running or not.
+type Member struct {
+	Index     int
+	Name      string
+	Dir       string // its data directory
+	PeerURL   string
+	ClientURL string
+	// Joins: Extend created it, and it starts with the cluster state "existing".
+	Joins bool
+
+	cluster *Cluster
+	Daemon  *daemon.Daemon // nil while stopped
+	cancel  context.CancelFunc
+	exited  chan struct{}
+	err     error // set before exited is closed
+}
+
+// New creates n members without starting them.
+func New(t testing.TB, n int, opts Options) *Cluster {
+	t.Helper()
+	if opts.ElectionTimeout == 0 {
+		opts.ElectionTimeout = 4 * time.Second
+	}
+	c := &Cluster{opts: opts, t: t, links: newLinks()}
+	ports := FreePorts(t, 2*n)
+	dir := t.TempDir()
+	scheme := "http"
+	if opts.Secure {
+		scheme = "https"
+		c.SecretFile = newSecretFile(t, filepath.Join(dir, "cluster.secret"))
+	}
+	if opts.AutoTLS {
+		scheme = "https"
+	}
+	c.dir, c.scheme = dir, scheme
+	for i := range n {
+		c.layOut(ports[2*i], ports[2*i+1])
+	}
+	t.Cleanup(c.Stop)
+	return c
+}
+
+func (c *Cluster) layOut(peer, client string) *Member {
+	i := c.laidOut
+	c.laidOut++
+	name := fmt.Sprintf("m%d", i+1)
+	m := &Member{
+		Index: i, Name: name, Dir: filepath.Join(c.dir, name),
+		PeerURL: c.scheme + "://127.0.0.1:" + peer, ClientURL: c.scheme + "://127.0.0.1:" + client,
+		cluster: c,
+	}
+	c.Members = append(c.Members, m)
+	c.links.name(i, "127.0.0.1:"+peer)
+	return m
+}
+
+// Extend creates one more member. Launch it after it was added to the running cluster.
+func (c *Cluster) Extend() *Member {
+	c.t.Helper()
+	ports := FreePorts(c.t, 2)
+	m := c.layOut(ports[0], ports[1])
+	m.Joins = true
+	return m
+}
+
+// Relocate gives a stopped member another peer URL, for its next start.
+func (m *Member) Relocate() {
+	m.cluster.t.Helper()
+	addr := "127.0.0.1:" + FreePorts(m.cluster.t, 1)[0]
+	m.PeerURL = m.cluster.scheme + "://" + addr
+	m.cluster.links.name(m.Index, addr)
+}
+
+// Drop forgets a member that was removed from the cluster, and stops it if it
+// still runs.
+func (c *Cluster) Drop(m *Member) {
+	c.t.Helper()
+	c.Members = slices.DeleteFunc(c.Members, func(e *Member) bool { return e == m })
+	m.Stop()
+}
+
+// Start makes a cluster of n members and waits until all of them serve.
+func Start(t testing.TB, n int, opts Options) *Cluster {
+	t.Helper()
+	c := New(t, n, opts)
+	for _, m := range c.Members {
+		m.Launch()
+	}
+	for _, m := range c.Members {
+		m.AwaitReady()
+	}
+	return c
+}
+
+// Stop stops every member that runs.
+func (c *Cluster) Stop() {
+	for _, m := range c.Members {
+		m.Stop()
+	}
+}
+
+// Cut cuts the links between members i and j in both directions.
+func (c *Cluster) Cut(i, j int) { c.links.cut(i, j) }
+
+// CutOneWay keeps member i from connecting to member j. Member j can still connect to member i.
+func (c *Cluster) CutOneWay(i, j int) { c.links.cutOneWay(i, j) }
+
+// Isolate cuts a member off from all others.
+func (c *Cluster) Isolate(i int) {
+	for j := range c.Members {
+		if j != i {
+			c.Cut(i, j)
+		}
+	}
+}
+
+// Heal restores all links.
+func (c *Cluster) Heal() { c.links.heal() }
+
+// Endpoints are the client URLs of all members.
+func (c *Cluster) Endpoints() []string {
+	var out []string
+	for _, m := range c.Members {
+		out = append(out, m.ClientURL)
+	}
+	return out
+}
+
+func (c *Cluster) initialCluster() string {
+	var pairs []string
+	for _, m := range c.Members {
+		pairs = append(pairs, m.Name+"="+m.PeerURL)
+	}
+	return strings.Join(pairs, ",")
+}
+
+// HostKeyFile is the key of the member's host, as if each had one of its own.
+func (m *Member) HostKeyFile() string { return m.Dir + ".key" }
+
+// Config is the configuration a member starts with.
+func (m *Member) Config() daemon.Config {
+	cfg := daemon.NewConfig()
+	cfg.Name = m.Name
+	cfg.DataDir = m.Dir
+	cfg.ListenPeerURLs = daemon.MustParseURLs(m.PeerURL)
+	cfg.AdvertisePeerURLs = cfg.ListenPeerURLs
+	cfg.ListenClientURLs = daemon.MustParseURLs(m.ClientURL)
+	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
+	cfg.InitialCluster = m.cluster.initialCluster()
+	if m.Joins {
+		cfg.InitialClusterState = daemon.ClusterStateExisting
+	}
+	if cfg.ClusterSecretFile = m.cluster.SecretFile; cfg.ClusterSecretFile != "" {
+		cfg.HostKeyFile = m.HostKeyFile()
+	}
+	cfg.ClientTLS.AutoTLS, cfg.PeerTLS.AutoTLS = m.cluster.opts.AutoTLS, m.cluster.opts.AutoTLS
+	cfg.ElectionTimeout = m.cluster.opts.ElectionTimeout
+	cfg.HeartbeatInterval = cfg.ElectionTimeout / 10
+	cfg.BcryptCost = 4 // with etcd's 10 and the race detector passwords take seconds
+	cfg.Dial = m.cluster.links.dialer(m.Index)
+	if m.cluster.opts.Configure != nil {
+		m.cluster.opts.Configure(m.Index, &cfg)
+	}
+	return cfg
+}
+
+// Launch starts the member without waiting for it.
+func (m *Member) Launch() {
+	m.cluster.t.Helper()
+	log := zerolog.Nop()
+	if m.cluster.opts.Verbose {
+		log = zerolog.New(zerolog.NewTestWriter(m.cluster.t)).With().Timestamp().Str("log-of", m.Name).Logger()
+	}
+	if m.cluster.opts.Log != nil {
+		log = zerolog.New(m.cluster.opts.Log).With().Str("log-of", m.Name).Logger()
+	}
+	d, err := daemon.New(m.Config(), log)
+	if err != nil {
+		m.cluster.t.Fatalf("member %s: %v", m.Name, err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	m.Daemon, m.cancel, m.exited = d, cancel, make(chan struct{})
+	go func() {
+		defer close(m.exited)
+		m.err = d.Run(ctx)
+	}()
+}
+
+// AwaitReady waits until the member serves clients.
+func (m *Member) AwaitReady() {
+	m.cluster.t.Helper()
+	select {
+	case <-m.Daemon.Ready():
+	case <-m.exited:
+		m.cluster.t.Fatalf("member %s exited before it served clients: %v", m.Name, m.err)
+	case <-time.After(startTimeout):
+		m.cluster.t.Fatalf("member %s does not serve after %v", m.Name, startTimeout)
+	}
+}
+
+// AwaitEnd waits until the member ends by itself, and returns its error.
+func (m *Member) AwaitEnd() error {
+	m.cluster.t.Helper()
+	select {
+	case <-m.exited:
+		return m.End()
+	case <-time.After(startTimeout):
+		m.cluster.t.Fatalf("member %s has not ended after %v", m.Name, startTimeout)
+		return errors.New("unreachable")
+	}
+}
+
+// AwaitFirstEnd waits until one of two members ends by itself. It returns the other member, and
+// the error of the one that ended.
+func AwaitFirstEnd(a, b *Member) (other *Member, err error) {
+	a.cluster.t.Helper()
+	ended, other := a, b
+	select {
+	case <-a.exited:
+	case <-b.exited:
+		ended, other = b, a
+	case <-time.After(startTimeout):
+		a.cluster.t.Fatalf("neither %s nor %s has ended after %v", a.Name, b.Name, startTimeout)
+	}
+	return other, ended.End()
+}
+
+// Stop stops the member in an orderly way, if it runs.
+func (m *Member) Stop() {
+	m.cluster.t.Helper()
+	if err := m.End(); err != nil {
+		m.cluster.t.Errorf("member %s: %v", m.Name, err)
+	}
+}
+
+// End stops the member, if it runs, and returns its error, even if it had ended before.
+func (m *Member) End() error {
+	if m.Daemon == nil {
+		return nil
+	}
+	m.Daemon = nil
+	m.cancel()
+	<-m.exited
+	return m.err
+}
+
+// Leader returns the index of the member that most members consider the leader, or -1.
+func (c *Cluster) Leader() int {
+	votes := map[uint64]int{}
+	for _, m := range c.Members {
+		if m.Daemon != nil {
+			votes[m.Daemon.Leader()]++
+		}
+	}
+	for i, m := range c.Members {
+		if m.Daemon != nil && votes[m.Daemon.ID()] > len(c.Members)/2 {
+			return i
+		}
+	}
+	return -1
+}
+
+// AwaitLeader waits until most members agree on a leader, and returns its index.
+func (c *Cluster) AwaitLeader() (leader int) {
+	c.t.Helper()
+	testkit.Until(c.t, "a leader", func() bool {
+		leader = c.Leader()
+		return leader >= 0
+	})
+	return leader
+}
+
+// Equal reports whether all running members have the same history up to the same revision, and
+// describes what each has.
+func (c *Cluster) Equal() (equal bool, state string) {
+	equal = true
+	first := ""
+	for _, m := range c.Members {
+		if m.Daemon == nil {
+			continue
+		}
+		revision, hash, err := m.Daemon.HashKV()
+		own := fmt.Sprintf("revision %d hash %08x error %v", revision, hash, err)
+		if first == "" {
+			first = own
+		}
+		equal = equal && err == nil && own == first
+		state += m.Name + ": " + own + "; "
+	}
+	return equal, state
+}

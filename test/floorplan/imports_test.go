@@ -1,0 +1,140 @@
+package floorplan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestImports_followFloorPlan(t *testing.T) { report(t, badImports(house(t))) }
+
+func TestImports_enterByTheirDoor(t *testing.T) { report(t, badDoors(house(t))) }
+
+// areaOf returns the area that a package directory belongs to.
+func areaOf(dir string) string {
+	parts := strings.Split(dir, "/")
+	if parts[0] == "internal" && len(parts) > 1 {
+		return "internal/" + parts[1]
+	}
+	return parts[0]
+}
+
+// floorOf returns the index of an area in floors, or -1.
+func floorOf(dir string) int {
+	return slices.IndexFunc(floors, func(floor []area) bool {
+		return slices.ContainsFunc(floor, func(a area) bool { return a.dir == dir })
+	})
+}
+
+// badImports lists the files outside every area, and the imports of product code that do not lead down.
+func badImports(sources []source) (bad []string) {
+	for _, s := range sources {
+		from := areaOf(s.dir())
+		if slices.Contains(tools, from) {
+			continue
+		}
+		if floorOf(from) < 0 {
+			bad = append(bad, fmt.Sprintf("%s is in no area: move it to the one that fits (docs/ARCHITECTURE.md)", s.name))
+			continue
+		}
+		for _, path := range s.imports() {
+			dir, ours := strings.CutPrefix(path, modulePath+"/")
+			allowed := areaOf(dir) == from || floorOf(areaOf(dir)) > floorOf(from)
+			if ours && !s.test && !allowed {
+				bad = append(bad, fmt.Sprintf("%s imports %s, which is not on a floor below %s: "+
+					"declare the interface that it needs, and let daemon pass the implementation", s.name, dir, from))
+			}
+		}
+	}
+	return bad
+}
+
+// badDoors lists third-party imports that come in elsewhere than by their
+// door, or have none.
+func badDoors(sources []source) []string {
+	var bad []string
+	for _, s := range sources {
+		if s.test {
+			continue
+		}
+		for _, path := range s.imports() {
+			if !strings.Contains(strings.Split(path, "/")[0], ".") || below(modulePath, path) {
+				continue // the standard library, or ours
+			}
+			d, ok := doorOf(path)
+			switch {
+			case !ok:
+				bad = append(bad, fmt.Sprintf("%s imports %s, which has no door: do without it, or name the one package "+
+					"that may speak it in doors (test/floorplan/plan_test.go)", s.name, path))
+			case !anyCovers(d.packages, s.dir()):
+				bad = append(bad, fmt.Sprintf("%s imports %s: %s; its door is %s", s.name, path, d.reason, doorNames(d)))
+			}
+		}
+	}
+	return bad
+}
+
+// doorOf finds the door with the longest library that path is under.
+func doorOf(path string) (door, bool) {
+	var best door
+	for _, d := range doors {
+		if below(d.library, path) && len(d.library) > len(best.library) {
+			best = d
+		}
+	}
+	return best, best.library != ""
+}
+
+func doorNames(d door) string {
+	if len(d.packages) == 0 {
+		return "closed"
+	}
+	return strings.Join(d.packages, ", ")
+}
+
+func TestPlan_namesExistingPackages(t *testing.T) {
+	names := slices.Concat(fenced, tools)
+	for _, a := range slices.Concat(floors...) {
+		names = append(names, a.dir+"/...")
+	}
+	for _, d := range doors {
+		names = append(names, d.packages...)
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(house(t), func(s source) bool { return anyCovers([]string{name}, s.dir()) || areaOf(s.dir()) == name }) {
+			t.Errorf("plan_test.go names %s, which does not exist", name)
+		}
+	}
+}
+
+func TestBadImports_found(t *testing.T) {
+	importing := func(dir string) string { return `package p; import _ "` + modulePath + "/" + dir + `"` }
+	expect(t, badImports(model(t, map[string]string{
+		"bench/a.go":               importing("internal/testkit"),
+		"internal/repair/up/a.go":  importing("member/offline"),
+		"internal/repair/own/a.go": importing("internal/repair"),
+		"internal/util/a.go":       "package util",
+		"kv/beside.go":             importing("auth"),
+		"kv/beside_test.go":        importing("auth"),
+		"kv/down.go":               importing("internal/base/version"),
+		"member/tool.go":           importing("internal/testkit/testcluster"),
+	})), "internal/repair/up/a.go imports member/offline", "internal/util/a.go is in no area", "kv/beside.go imports auth",
+		"member/tool.go imports internal/testkit/testcluster")
+}
+
+func TestBadDoors_found(t *testing.T) {
+	expect(t, badDoors(model(t, map[string]string{
+		"api/a.go":              `package api; import (_ "google.golang.org/grpc/codes"; _ "strings")`,
+		"bench/internal/x/a.go": `package x; import _ "google.golang.org/grpc"`,
+		"kv/a.go":               `package kv; import _ "google.golang.org/grpc/codes"`,
+		"kv/a_test.go":          `package kv; import _ "google.golang.org/grpc/codes"`,
+		"kv/b.go":               `package kv; import _ "go.etcd.io/etcd/client/v3"`,
+		"kv/c.go":               `package kv; import _ "go.etcd.io/etcd/api/v3/mvccpb"`,
+		"member/a.go":           `package member; import (_ "github.com/rs/zerolog"; _ "github.com/hashicorp/raft")`,
+		"raftstore/a.go":        `package raftstore; import (_ "github.com/hashicorp/raft"; _ "github.com/hashicorp/go-hclog")`,
+		"web/a.go":              `package web; import (_ "github.com/rs/zerolog/log"; _ "example.com/left-pad")`,
+	})),
+		"kv/a.go imports google.golang.org/grpc/codes", "kv/b.go imports go.etcd.io/etcd/client/v3",
+		"member/a.go imports github.com/hashicorp/raft", "its door is closed", "example.com/left-pad, which has no door")
+}

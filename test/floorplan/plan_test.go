@@ -1,0 +1,123 @@
+package floorplan
+
+// modulePath is the import path of the module's root.
+const modulePath = "github.com/conclave-kv/conclave"
+
+// area is a top-level directory, or one directly below internal/, with all packages in it.
+type area struct{ dir, purpose string }
+
+// floors lists the areas from the top down. A package may import its own area and the floors below
+// its own. docs/architecture.svg is drawn from this list.
+var floors = [][]area{
+	{{"cmd", "flags, commands and output"}, {"embed", "a cluster inside another Go program"}},
+	{{"daemon", "wires, runs and stops one process"}},
+	{{"internal/host", "a host before its member runs: settings, data directory, choice of a cluster"}},
+	{{"api", "etcd's v3 services"}, {"internal/client", "tools that connect to a cluster"}},
+	{{"internal/server", "sockets and protocols of the client port"}, {"doctor", "checks and their remedies"}},
+	{{"internal/backup", "continuous backup and restore"}},
+	{{"member", "one running member: requests, leases and background tasks"}},
+	{{"internal/repair", "repairs damaged data from other members"}},
+	{{"raftstore", "Raft, its log, its transport and the state machine"}, {"internal/autopilot", "decides who is a member"}},
+	{{"kv", "keys, watches, leases"}, {"auth", "users and roles"}, {"pki", "the built-in CA"}, {"bootstrap", "peer discovery"}},
+	{{"internal/storage", "formats on disk"}, {"backup", "snapshots and their destinations"}, {"audit", "the audit log"}},
+	{{"internal/base", "general helpers"}, {"internal/pb", "protobuf messages"}, {"web", "the console's files"}},
+}
+
+// tools are the areas beside the floors. They may import anything, and only tests may import them.
+var tools = []string{"bench", "internal/testkit", "test"}
+
+// door names the packages that may import one third-party library.
+type door struct {
+	library  string   // import path, and everything below it
+	packages []string // who may import it; nil means nobody, anyone is everybody
+	reason   string
+}
+
+// anyone in a door's packages lets every package through.
+const anyone = "*"
+
+// doors lists every third-party library the module imports directly. The
+// longest matching library decides.
+var doors = []door{
+	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal", "bench/stages"}, "consensus has one keeper; its log speaks of its entries"},
+	{"github.com/hashicorp/go-hclog", []string{"raftstore"}, "raft's logger is bridged to zerolog in one place"},
+	{"github.com/hashicorp/go-metrics", []string{"raftstore"}, "raft's metrics are bridged to Prometheus in one place"},
+	{"go.etcd.io/bbolt", []string{"raftstore/fsm", "internal/storage/bolttx", "internal/storage/digest", "internal/repair/merge", "kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery", "bootstrap/discovery/registry"},
+		"fsm owns the state file, the others their buckets in its transactions"},
+	{"github.com/klauspost/compress", []string{"kv/compressed", "internal/backup/segment"}, "values are compressed in one place, the log entries of backups in another"},
+	{"github.com/miekg/dns", []string{"bootstrap/dnssrv"}, "DNS is spoken in one place"},
+	{"github.com/cloudflare/cfssl", []string{"pki/certificate"}, "certificates are made in one place, where the names are decided"},
+	{"github.com/youmark/pkcs8", []string{"pki/certificate"}, "locked keys are opened where keys are read"},
+	{"github.com/urfave/cli/v2", []string{"cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/globals", "cmd/conclave/internal/..."}, "the command line ends in cmd"},
+	{"google.golang.org/grpc", []string{"api", "internal/server/jsongateway", "internal/server/listener", "internal/server/locks", "internal/server/relay", "embed", "internal/server/grpcserver", "cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "internal/pb/conclavepb", "internal/pb/lockpb", "bootstrap/discovery", "bench/...", "internal/client", "cmd/conclave/internal/...", "internal/client/follow", "internal/client/proxy", "internal/client/source", "internal/client/revert"},
+		"clients come in through api; members call each other over raftstore's sessions only; discovery asks a registry through etcd's client"},
+	{"google.golang.org/genproto", []string{"internal/pb/conclavepb", "internal/pb/lockpb"}, "messages that generated code imports"},
+	{"github.com/grpc-ecosystem/grpc-gateway", []string{"internal/server/jsongateway", "internal/pb/conclavepb", "internal/pb/lockpb"}, "the JSON gateway carries the verified identity, so it lives beside it"},
+	{"github.com/coreos/go-systemd/v22", []string{"cmd/conclave", "cmd/conclave/commands"}, "only the command line talks to the service manager"},
+	{"github.com/dustin/go-humanize", []string{anyone}, "sizes are formatted one way"},
+	{"github.com/coder/websocket", []string{"internal/server/jsongateway"}, "pages speak to the JSON gateway by it"},
+	{"github.com/rs/zerolog", []string{anyone}, "the logger is passed in"},
+	{"github.com/rs/zerolog/log", nil, "a global logger has no owner; take a zerolog.Logger as an argument"},
+	{"go.etcd.io/etcd/api/v3", []string{anyone}, "etcd's messages are the shared vocabulary"},
+	{"go.etcd.io/etcd/client/v3", []string{"embed", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/printing", "bootstrap/discovery", "bench/...", "cmd/conclave/internal/...", "internal/client/..."},
+		"the server never calls itself through a client"},
+	{"go.etcd.io/etcd/client/pkg/v3", []string{"bootstrap/discovery", "bench/..."},
+		"the server never calls itself through a client"},
+	{"google.golang.org/protobuf", []string{anyone}, "messages are protobuf"},
+	{"github.com/prometheus/client_golang", []string{"api", "internal/server/listener", "daemon", "member", "raftstore", "raftstore/mesh", "raftstore/wal", "pki", "internal/base/prom", "internal/client/proxy", "internal/storage/repairlog"},
+		"what is agreed on has no metrics of its own; its keepers count"},
+	{"github.com/prometheus/client_model", []string{"api", "raftstore"}, "reports read what a histogram has counted"},
+	{"go.yaml.in/yaml/v3", []string{"cmd/conclave/settings", "auth/wanted"},
+		"configuration files end in cmd; the file of wanted users is read by members too, with the lines of its faults"},
+	{"golang.org/x/sys", []string{"internal/base/durable", "raftstore", "raftstore/fsm", "raftstore/wal", "internal/host/config", "internal/host/probe", "bench/...", "internal/base/term"},
+		"system calls stay where files, sockets and processes are"},
+	{"github.com/golang-jwt/jwt/v5", []string{"auth/token"}, "signed tokens are proofs of identity"},
+	{"golang.org/x/crypto", []string{"auth/token", "pki"}, "passwords and seals happen before the log"},
+	{"golang.org/x/crypto/acme", []string{"pki/acme"}, "ACME is spoken in one place"},
+	{"filippo.io/age", []string{"backup", "pki/vault"}, "backups are encrypted and opened in one place, the keys of the CAs in another"},
+	{"github.com/minio/minio-go/v7", []string{"backup"}, "S3 is spoken in one place"},
+	{"golang.org/x/net", []string{"internal/server/listener", "internal/server/grpcserver"}, "HTTP/2 ends at the client port"},
+	{"golang.org/x/net/netutil", []string{"bootstrap/dnssrv"}, "the DNS server limits its connections"},
+	{"golang.org/x/net/http/httpproxy", []string{"backup"}, "advice about proxy variables follows the rules of net/http"},
+	{"golang.org/x/text/unicode/rangetable", []string{"pki"}, "the checksum of a join token must not depend on Go's version of Unicode"},
+	{"go.uber.org/zap", []string{"embed", "cmd/conclave/dev", "bootstrap/discovery", "bench/...", "internal/client"}, "only etcd's client wants zap"},
+}
+
+// fenced packages decide what agreed commands mean. Every member must come to
+// the same result, so they see no clock, no chance and no network, and start
+// no goroutine.
+var fenced = []string{"kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery/registry", "raftstore/fsm"}
+
+// outside lists what the fence keeps out: the path and everything below it,
+// except what inside lists.
+var (
+	outside = []string{"time", "math/rand", "crypto/rand", "net"}
+	inside  = []string{"net/url", "net/netip"}
+)
+
+// The limits of size, in lines. Tests count only toward the first.
+const (
+	maxFileLines    = 500
+	maxFuncLines    = 70
+	maxPackageLines = 5000
+)
+
+// recordedSizes has the size of each package above maxPackageLines, rounded up to the next hundred
+// lines. The numbers are meant to fall. If you raise one, say in the commit message why the new code
+// cannot go elsewhere.
+var recordedSizes = map[string]int{
+	"api":           6600,
+	"bench":         9300,
+	"daemon":        5600,
+	"kv":            9300,
+	"member":        6000,
+	"pki":           5600,
+	"raftstore":     9600,
+	"raftstore/fsm": 9300,
+}
+
+// pins are versions that must not move by themselves, with the reason.
+var pins = map[string]struct{ version, reason string }{
+	"github.com/hashicorp/raft":   {"v1.8.0", "raftstore works around this version's behaviour; read its changes first"},
+	"github.com/cloudflare/cfssl": {"v1.6.5", "v1.7 wants a newer Go than go.mod names"},
+}
