@@ -45,7 +45,7 @@ func run(r released.Release, file string) error {
 	if err := r.Extract(dir); err != nil {
 		return err
 	}
-	old, err := load(dir, "-trimpath") // so that the build cache has it the next time, in another directory
+	old, err := load(dir, "-trimpath", released.Unoptimized) // as the upgrade tests compile it, so the build cache has it
 	if err != nil {
 		return fmt.Errorf("version %s: %w", r.Version, err)
 	}

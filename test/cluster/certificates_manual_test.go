@@ -128,7 +128,7 @@ func (o *operator) run(script string) []*operation {
 	t := o.t
 	t.Helper()
 	tools := t.TempDir()
-	for _, name := range []string{"etcdctl", "cfssl", "cfssljson"} {
+	for _, name := range map[string][]string{"etcd": {"etcdctl", "cfssl", "cfssljson"}, "conclave": {"etcdctl"}}[script] {
 		link(t, realTool(t, name), filepath.Join(tools, name))
 	}
 	link(t, conclave, filepath.Join(tools, "conclave"))

@@ -1,8 +1,9 @@
 #!/bin/sh
-# Builds the real etcd, etcdctl, etcdutl and cfssl of the versions pinned in go.mod into
-# bin/interop/ at the top of the repository, with low priority, and with STEP_CA=1 step-ca
-# of test/stepca, which takes minutes. Programs already built from the same go.mod are kept; FORCE=1 builds
-# them again.
+# Builds the real etcd, etcdctl, etcdutl and cfssl into bin/interop/, at the versions in go.mod.
+# Programs that were built from the same go.mod are kept.
+#   FORCE=1     builds them again
+#   NO_CFSSL=1  leaves out cfssl, which takes a minute
+#   STEP_CA=1   adds step-ca from test/stepca, which takes several minutes
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
@@ -15,6 +16,7 @@ for tool in etcd=go.etcd.io/etcd/server/v3 etcdctl=go.etcd.io/etcd/etcdctl/v3 et
 	step-ca=github.com/smallstep/certificates/cmd/step-ca; do
 	name=${tool%%=*}
 	pkg=${tool#*=}
+	case $name in cfssl*) [ -z "${NO_CFSSL:-}" ] || continue ;; esac
 	cd "$here"
 	tags=
 	if [ "$name" = step-ca ]; then

@@ -86,8 +86,8 @@ func (r Release) require(t testing.TB) {
 	}
 }
 
-// unoptimized saves a third of the time to compile a release. Its dependencies are shared with the current build.
-const unoptimized = "-gcflags=github.com/conclave-kv/conclave/...=-N -l -dwarf=false"
+// Unoptimized saves a third of the time to compile a release. Its dependencies are shared with the current build.
+const Unoptimized = "-gcflags=github.com/conclave-kv/conclave/...=-N -l -dwarf=false"
 
 // building makes parallel tests wait for one build instead of starting their own.
 var building sync.Mutex
@@ -109,7 +109,7 @@ func (r Release) Binary(t testing.TB) string {
 	}
 	// The rename keeps other processes from running an incomplete file.
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
-	if _, err := run(r.Source(t), "go", "build", "-race=false", unoptimized, "-trimpath", "-o", partial, "./cmd/conclave"); err != nil {
+	if _, err := run(r.Source(t), "go", "build", "-race=false", Unoptimized, "-trimpath", "-o", partial, "./cmd/conclave"); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(partial, path); err != nil {
@@ -129,7 +129,7 @@ func (r Release) TestBinary(t testing.TB, pkg string, files map[string]string) s
 		}
 	}
 	path := filepath.Join(dir, "released.test")
-	if _, err := run(dir, "go", "test", "-race=false", unoptimized, "-trimpath", "-vet=off", "-c", "-o", path); err != nil {
+	if _, err := run(dir, "go", "test", "-race=false", Unoptimized, "-trimpath", "-vet=off", "-c", "-o", path); err != nil {
 		t.Fatal(err)
 	}
 	return path
