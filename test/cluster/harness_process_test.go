@@ -61,7 +61,7 @@ func (p *process) stop() {
 		p.t.Errorf("%s has ended by itself: %s", p.name, p.cmd.ProcessState)
 		return
 	}
-	if err := p.Stop(stopGrace); err != nil {
+	if err := p.Terminate(stopGrace); err != nil {
 		p.t.Errorf("%s: %v", p.name, err)
 	}
 }

@@ -132,14 +132,8 @@ func halt(sig syscall.Signal, members ...*member) {
 
 // frozen calls f while no thread of the member runs.
 func (m *member) frozen(f func()) {
-	m.process.Signal(syscall.SIGSTOP)
 	defer m.process.Signal(syscall.SIGCONT)
-	must(eventually(*timeout, func() error {
-		if !m.hasExited() && !m.process.Paused() {
-			return fmt.Errorf("%s still runs", m.name)
-		}
-		return nil
-	}))
+	must(m.process.Pause())
 	f()
 }
 

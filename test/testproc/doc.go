@@ -1,5 +1,32 @@
-// Package testproc runs programs as child processes of a test, and kills, stops and pauses them.
-// It works only on Linux.
+// Package testproc runs conclave, and other programs, as child processes of tests and of the benchmark.
 //
-// It must not know the programs. Each Process owns one goroutine, which waits for its exit.
+// Most tests need only a Cluster. It chooses ports, directories and flags, kills its processes when the
+// test ends, and shows their output if the test failed:
+//
+//	c := testproc.NewCluster(t, 3)
+//	c.Launch()
+//	c.AwaitReady()
+//	load := c.StartLoad(5 * time.Millisecond)
+//	leader := c.AwaitLeader()
+//	leader.Proc.Kill()
+//	load.AwaitWrite(t, time.Minute)
+//	leader.Launch()
+//	leader.AwaitReady()
+//	load.Acknowledged().Verify(t, "after the restart", leader.Client())
+//
+// Launch and Run start any other program for a test.
+//
+// Some suites cannot end a test when something fails, because they inject faults from other goroutines,
+// or shrink a failed sequence. They use the parts of a Cluster, which return errors:
+//
+//	FindBinary  the conclave binary, linked once for all test processes; CONCLAVE_BINARY overrides it
+//	URLs        a member's addresses, and the flags for them
+//	Process     a running program, which can be killed, stopped and paused
+//	Load        writers that record which writes were acknowledged
+//
+// The package must know conclave only by its command line and its client port, so it can run etcd and
+// released versions too. For members in the test's own process, see internal/testkit/testcluster.
+// Only on Linux can a process be paused, and does it die with its parent.
+//
+// A Process owns one goroutine, which waits for its exit. A Load owns one for each writer.
 package testproc

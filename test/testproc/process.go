@@ -1,5 +1,3 @@
-//go:build linux
-
 package testproc
 
 import (
@@ -17,6 +15,7 @@ import (
 type Process struct {
 	Cmd *exec.Cmd
 	Log string // the file that both output streams are appended to
+	Err error  // the result of Cmd.Wait, once the process has exited
 
 	offset int64 // where the output of this process begins in Log
 	exited chan struct{}
@@ -35,19 +34,20 @@ func Start(cmd *exec.Cmd, log string) (*Process, error) {
 		return nil, err
 	}
 	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = DieWithParent()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
 	p := &Process{Cmd: cmd, Log: log, offset: info.Size(), exited: make(chan struct{})}
 	go func() {
-		_ = cmd.Wait() // ProcessState has the outcome
+		p.Err = cmd.Wait()
 		close(p.exited)
 	}()
 	return p, nil
 }
 
 // Environ returns this process's environment without the variables that configure conclave or etcd.
+// A client in it has no saved contexts, and can save none.
 func Environ() []string {
 	var env []string
 	for _, kv := range os.Environ() {
@@ -55,7 +55,7 @@ func Environ() []string {
 			env = append(env, kv)
 		}
 	}
-	return env
+	return append(env, "XDG_CONFIG_HOME="+os.DevNull)
 }
 
 // Exited is closed when the process has exited. Cmd.ProcessState is valid from then on.
@@ -74,44 +74,83 @@ func (p *Process) Running() bool {
 	}
 }
 
+// Pid returns the process ID, which is also that of the process group.
+func (p *Process) Pid() int { return p.Cmd.Process.Pid }
+
 // Signal sends a signal to the process.
 func (p *Process) Signal(sig syscall.Signal) error { return p.Cmd.Process.Signal(sig) }
 
-// Kill kills the process group, and waits for the process.
-func (p *Process) Kill() {
-	if p.Running() {
-		_ = syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGKILL) // fails only if it has just exited
+// Kill kills the process group, and waits for the process. It does nothing for a nil Process.
+func (p *Process) Kill() { KillAll(p) }
+
+// KillAll kills several process groups at the same time, and waits for the processes.
+func KillAll(all ...*Process) {
+	for _, p := range all {
+		if p.Running() {
+			_ = syscall.Kill(-p.Pid(), syscall.SIGKILL) // fails only if it has just exited
+		}
 	}
-	<-p.exited
+	for _, p := range all {
+		if p != nil {
+			<-p.exited
+		}
+	}
 }
 
-// Stop sends SIGTERM and waits. After the grace period it kills the process, and returns an error.
-func (p *Process) Stop(grace time.Duration) error {
+// ExitsWithin waits for the process to exit, and reports whether it did so in time.
+func (p *Process) ExitsWithin(timeout time.Duration) bool {
+	if p.Running() {
+		select {
+		case <-p.exited:
+		case <-time.After(timeout):
+		}
+	}
+	return !p.Running()
+}
+
+// Terminate sends SIGTERM and waits. After the grace period it kills the process, and returns an error.
+func (p *Process) Terminate(grace time.Duration) error {
+	defer p.Kill()
 	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	select {
-	case <-p.exited:
-		return nil
-	case <-time.After(grace):
-		p.Kill()
+	if !p.ExitsWithin(grace) {
 		return fmt.Errorf("the process is still running %v after SIGTERM", grace)
 	}
+	return nil
 }
 
-// Paused reports whether the process exists and a signal has stopped all of its threads.
-func (p *Process) Paused() bool {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Cmd.Process.Pid)) // the pattern is valid
-	for _, thread := range threads {
-		if stat, err := os.ReadFile(thread); err == nil && !bytes.Contains(stat, []byte(") T ")) {
-			return false
+// Pause sends SIGSTOP, and waits until no thread of the process runs. SIGCONT resumes it.
+func (p *Process) Pause() error {
+	_ = p.Signal(syscall.SIGSTOP) // fails only if it has exited, and then no thread runs
+	return Poll(time.Minute, func() error {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Pid())) // the pattern is valid
+		for _, thread := range threads {
+			if stat, err := os.ReadFile(thread); err == nil && !bytes.Contains(stat, []byte(") T ")) && p.Running() {
+				return fmt.Errorf("a thread still runs after SIGSTOP: %s", stat)
+			}
 		}
-	}
-	return len(threads) > 0
+		return nil
+	})
 }
 
-// Output returns what the process has written so far.
+// Poll calls try until it succeeds. After the timeout, it returns the last error.
+func Poll(timeout time.Duration, try func() error) error {
+	deadline := time.Now().Add(timeout)
+	for pause := 20 * time.Millisecond; ; pause = min(pause*3/2, 300*time.Millisecond) {
+		late := time.Now().After(deadline) // a stall of the machine must not use up the last attempt
+		if err := try(); err == nil || late {
+			return err
+		}
+		time.Sleep(pause)
+	}
+}
+
+// Output returns what the process has written so far. It is empty for a nil Process.
 func (p *Process) Output() string {
+	if p == nil {
+		return ""
+	}
 	text, err := os.ReadFile(p.Log)
 	if err != nil || int64(len(text)) < p.offset {
 		return fmt.Sprint(err)

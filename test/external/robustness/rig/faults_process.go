@@ -40,15 +40,7 @@ func pause(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
-	if err := m.process.Signal(syscall.SIGSTOP); err != nil {
-		return err
-	}
-	err = awaitEach(ctx, "to pause", []*member{m}, func(context.Context, *member) error {
-		if !m.process.Paused() {
-			return errors.New("a thread still runs")
-		}
-		return nil
-	})
+	err = errors.Join(m.process.Pause(), m.exited())
 	if err == nil {
 		err = c.continueWithout(ctx, m)
 	}
