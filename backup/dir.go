@@ -108,7 +108,7 @@ func (d directory) tidy(own Name) error {
 	entries, err := os.ReadDir(d.path)
 	for _, e := range entries {
 		text, isPart := strings.CutSuffix(e.Name(), partEnd)
-		if name, ok := ParseName(text); isPart && ok && name.Cluster == own.Cluster && name.Member == own.Member {
+		if name, ok := ParseName(text); isPart && ok && name.sameMember(own) {
 			err = errors.Join(err, os.Remove(filepath.Join(d.path, e.Name())))
 		}
 	}

@@ -62,7 +62,7 @@ func Histories(list []Stored) []History {
 	return all
 }
 
-// clockSkew is how far apart two members' backups can be whose order says nothing.
+// clockSkew is the time within which the order of two members' backups may be due to their clocks.
 const clockSkew = 30 * time.Second
 
 // rewound reports whether the revision moved backwards between two consecutive backups. Members

@@ -52,12 +52,14 @@ func (k Keep) expired(list []Stored, now time.Time, every time.Duration) []Store
 	lastDay := int(day/every) + 1
 	days, weeks := span{n: k.Days, length: 1}, span{n: k.Weeks, length: 7}
 	var out []Stored
-	complete := false // a newer backup is
+	complete := false // whether any newer backup is complete
 	for i := range list {
 		b := list[len(list)-1-i]
 		// Both must see each backup, so neither call may be skipped.
 		daily, weekly := days.keeps(b.Time, now), weeks.keeps(b.Time, now)
-		if !daily && !weekly && i >= lastDay && now.Sub(b.Time) > day && (complete || b.Incomplete) {
+		recent := i < lastDay || now.Sub(b.Time) <= day
+		newestComplete := !complete && !b.Incomplete
+		if kept := daily || weekly || recent; !kept && !newestComplete {
 			out = append(out, b)
 		}
 		complete = complete || !b.Incomplete

@@ -102,14 +102,14 @@ type Stats struct {
 }
 
 // Keeper takes backups when they are due, and deletes old ones. When the next one is due
-// follows from the newest verified backup alone, so that another member can take over at any time.
+// follows from the newest verified backup alone, so that another member can continue at any time.
 type Keeper struct {
 	o        Options
 	settings string        // see Good
 	newer    chan struct{} // Heard has noted a newer backup
 	request  chan struct{} // Take was called
 
-	// Of Run.
+	// Only the goroutine of Run uses these fields.
 	staged   staged
 	record   record
 	retry    wait.Backoff
@@ -198,7 +198,7 @@ func (k *Keeper) Run(ctx context.Context) {
 const recheckEvery = time.Minute
 
 // standBy is the work of a member that is not the leader: it tests its own access to the store,
-// until that succeeds. It gives up when the leader changes, so that it can take over at once.
+// until that succeeds. It gives up when the leader changes, so that it can start taking backups at once.
 func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (again <-chan time.Time) {
 	defer k.dropSuperseded()
 	if k.tested {
@@ -269,7 +269,8 @@ func (k *Keeper) watches() bool {
 // settings does not count: its key may be lost.
 func (k *Keeper) untilDue() time.Duration {
 	last := k.Stats().Last
-	if last.At.IsZero() || !k.mayOwn(last.Name) || last.Settings != k.settings || !k.suffices(last.Name, last.At) {
+	counts := !last.At.IsZero() && k.mayOwn(last.Name) && last.Settings == k.settings
+	if !counts || !k.suffices(last.Name, last.At) {
 		return 0
 	}
 	return time.Until(last.At.Add(k.o.period()))

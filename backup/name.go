@@ -35,6 +35,8 @@ type Name struct {
 	Incomplete bool
 }
 
+func (n Name) sameMember(o Name) bool { return n.Cluster == o.Cluster && n.Member == o.Member }
+
 // layout is the form of the time. It is valid in file names everywhere.
 const layout = "20060102T150405Z"
 

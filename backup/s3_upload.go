@@ -167,7 +167,7 @@ func (b *bucket) tidy(ctx context.Context, c *minio.Client, own Name) {
 		for _, u := range page.Uploads {
 			progress(ctx)
 			name, ok := ParseName(strings.TrimPrefix(u.Key, b.prefix))
-			if ok && name.Cluster == own.Cluster && name.Member == own.Member && core.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID) != nil {
+			if ok && name.sameMember(own) && core.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID) != nil {
 				return
 			}
 		}

@@ -23,7 +23,8 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 	if err == nil && (resp.StatusCode == http.StatusMovedPermanently || resp.StatusCode == http.StatusBadRequest) {
 		b.session.Store(nil) // the region may be wrong
 	}
-	if err == nil && r.Method == http.MethodDelete && r.URL.RawQuery == "" && resp.StatusCode == http.StatusNoContent {
+	deletesObject := r.Method == http.MethodDelete && r.URL.RawQuery == ""
+	if err == nil && deletesObject && resp.StatusCode == http.StatusNoContent {
 		b.deleteMarkers.Store(resp.Header.Get("X-Amz-Delete-Marker") == "true")
 	}
 	return resp, err
@@ -78,7 +79,9 @@ func (b *bucket) expiresVersions(ctx context.Context, c *minio.Client) (bool, er
 // no tags and only one version, so a rule that retains some versions retains all backups.
 func expiresAll(r lifecycle.Rule, prefix string) bool {
 	f, e := r.RuleFilter, r.NoncurrentVersionExpiration
-	return r.Status == "Enabled" && e.NoncurrentDays > 0 && e.NewerNoncurrentVersions == 0 &&
-		f.Tag.IsEmpty() && len(f.And.Tags) == 0 && f.ObjectSizeLessThan+f.And.ObjectSizeLessThan == 0 &&
-		f.ObjectSizeGreaterThan+f.And.ObjectSizeGreaterThan == 0 && strings.HasPrefix(prefix, r.Prefix+f.Prefix+f.And.Prefix)
+	expires := r.Status == "Enabled" && e.NoncurrentDays > 0 && e.NewerNoncurrentVersions == 0
+	anyTag := f.Tag.IsEmpty() && len(f.And.Tags) == 0
+	anySize := f.ObjectSizeLessThan+f.And.ObjectSizeLessThan == 0 && f.ObjectSizeGreaterThan+f.And.ObjectSizeGreaterThan == 0
+	matches := anyTag && anySize && strings.HasPrefix(prefix, r.Prefix+f.Prefix+f.And.Prefix)
+	return expires && matches
 }

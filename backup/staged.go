@@ -45,7 +45,7 @@ const (
 
 // adopt continues with the snapshot that an earlier process has left.
 func (k *Keeper) adopt() {
-	entries, _ := os.ReadDir(k.o.Dir) // told when something is written there
+	entries, _ := os.ReadDir(k.o.Dir) // the first write to it reports the error
 	for _, e := range entries {
 		path := filepath.Join(k.o.Dir, e.Name())
 		if e.Name() == recordFile || e.Name() == durable.CopyPath(recordFile) {
@@ -94,7 +94,8 @@ func (k *Keeper) untilStale() time.Duration {
 func (k *Keeper) usable(newest Name) bool {
 	s := k.staged
 	overtaken := newest.Revision > s.name.Revision && newest != s.after
-	return k.untilStale() > 0 && s.at.After(k.Stats().Last.At) && s.name.Incarnation == k.incarnation() && !overtaken && k.suffices(s.name, s.at)
+	current := k.untilStale() > 0 && s.at.After(k.Stats().Last.At) && s.name.Incarnation == k.incarnation()
+	return current && !overtaken && k.suffices(s.name, s.at)
 }
 
 // stage saves a new snapshot if one is due. It replaces the old one. newest is the newest backup in

@@ -63,8 +63,8 @@ func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	return l, nil
 }
 
-// survey lists the store, and corrects what this member takes for the newest backup: it has to be
-// there. The reverse does not hold: a backup that no member has verified never counts.
+// survey lists the store, and forgets the newest known backup if it is missing there. It never adopts a listed
+// backup, because only one that a member has verified counts.
 func (k *Keeper) survey(ctx context.Context) (listing, error) {
 	last := k.Stats().Last // before the listing, which must include it
 	l, err := k.list(ctx)

@@ -94,8 +94,10 @@ func (k *Keeper) nameFor(l listing, newest Name) Name {
 	// Last comes from this cluster's own members. If it has no incarnation ID, this cluster took
 	// backups before it got one.
 	last := k.Stats().Last
-	name.Upgraded = name.Incarnation != "" && (!last.At.IsZero() && k.mayOwn(last.Name) && (last.Name.Incarnation == "" || last.Name.Upgraded) ||
-		slices.ContainsFunc(l.own, func(b Stored) bool { return b.Upgraded && b.Incarnation == name.Incarnation }))
+	lastIsOwn := !last.At.IsZero() && k.mayOwn(last.Name)
+	hadNoID := lastIsOwn && (last.Name.Incarnation == "" || last.Name.Upgraded)
+	marked := slices.ContainsFunc(l.own, func(b Stored) bool { return b.Upgraded && b.Incarnation == name.Incarnation })
+	name.Upgraded = name.Incarnation != "" && (hadNoID || marked)
 	return name
 }
 

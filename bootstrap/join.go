@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// ErrMismatch: this member cannot join the running cluster, because its own list of peers and
-// the cluster's have different members. This may pass: just after a change, the member that
-// answered may not know of it yet.
+// ErrMismatch: this member cannot join the running cluster, because its own list of peers and the cluster's
+// have different members. This may be temporary: the member that responded may not have applied a recent
+// change yet.
 var ErrMismatch = errors.New("the running cluster has different members")
 
 // Running is a running cluster, as one of its members lists it.
@@ -163,8 +163,8 @@ func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, own
 	return out, nil
 }
 
-// correction says how the list of peers becomes the cluster's. Records in DNS are
-// corrected there: beside them --initial-cluster is refused.
+// correction returns advice on how to make the list of peers match the cluster's. With SRV records, those must
+// be corrected, because --initial-cluster cannot be combined with them.
 func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member, own int) string {
 	if p.Domain == "" {
 		return "set --initial-cluster " + p.suggested(members, own)

@@ -57,8 +57,8 @@ func (p Plan) Canonical() string {
 	return strings.Join(parts, " ")
 }
 
-// newPlan computes ids and puts members in order. It refuses what no source
-// may answer, so that a mistake there cannot become a cluster.
+// newPlan computes the IDs and sorts the members. It validates the answer, so that a bug in a source cannot
+// found a cluster.
 func newPlan(a Answer, token string, running bool) (Plan, error) {
 	if a.Token != "" {
 		token = a.Token
@@ -85,10 +85,8 @@ func newPlan(a Answer, token string, running bool) (Plan, error) {
 	return p, nil
 }
 
-// checkPeers holds every list of initial members to the same rules: at most
-// MaxPeers, names present and unique, URLs present and unique. Distinct URLs
-// give distinct ids. Of a running cluster, members that never started have no
-// name.
+// checkPeers validates a list of initial members: at most MaxPeers, with unique names and unique URLs, which
+// also makes the IDs unique. In a running cluster, members that have never started have no name.
 func checkPeers(peers []Peer, running bool) error {
 	if len(peers) > MaxPeers {
 		return Refusef("%d initial members are listed; the maximum is %d", len(peers), MaxPeers)

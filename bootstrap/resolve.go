@@ -106,7 +106,7 @@ func finish(answer Answer, opts Options) (Plan, error) {
 	return plan, nil
 }
 
-// describe puts what an unfinished lookup lacks into one clause.
+// describe returns one clause that says what an incomplete lookup lacks.
 func describe(a Answer, err error) string {
 	switch {
 	case err != nil:
@@ -128,8 +128,8 @@ func logWaiting(log zerolog.Logger, missing string, isNew bool) {
 	log.WithLevel(level).Str("missing", missing).Msg("waiting for the initial members")
 }
 
-// pause waits before the lookup that follows the n-th failed one, less long where
-// the source hears of a change. It reports whether ctx is still alive then.
+// pause waits after the n-th failed lookup, or until the source reports a change. It returns false if ctx is
+// done.
 func pause(ctx context.Context, src Source, b Backoff, n int) bool {
 	backoff := wait.Backoff{Min: b.Min, Max: b.Max}
 	d := wait.Jitter(backoff.Delay(n))

@@ -28,7 +28,9 @@ func SameURL(a, b string) bool {
 		return false
 	}
 	x, y := both[0], both[1]
-	return sameSpelling(x, y) || x.scheme == y.scheme && x.port == y.port && (x.meansLocal(y) || y.meansLocal(x))
+	bothLocal := x.meansLocal(y) || y.meansLocal(x)
+	samePort := x.scheme == y.scheme && x.port == y.port
+	return sameSpelling(x, y) || samePort && bothLocal
 }
 
 // SpelledAlike reports whether two lists of URLs differ only in their order and in the spelling

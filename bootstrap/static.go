@@ -50,8 +50,7 @@ func (s *Static) Lookup(ctx context.Context, self Self) (Answer, error) {
 	return Answer{Peers: slices.Clone(s.Peers), Self: i, ClientURLs: slices.Clone(self.ClientURLs)}, nil
 }
 
-// compare holds the advertised URLs against the entry's. The texts are
-// etcd's, with what to do behind.
+// compare checks the advertised URLs against those of the entry. Its errors are etcd's, followed by a remedy.
 func (s *Static) compare(ctx context.Context, self Self, entry []string) error {
 	same, err := sameURLs(ctx, s.Hosts, self.PeerURLs, entry)
 	if err != nil {
@@ -74,7 +73,7 @@ func systemHosts(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
-// without gives the items of a that are not in b.
+// without returns the items of a that are not in b.
 func without(a, b []string) []string {
 	return slices.DeleteFunc(slices.Clone(a), func(u string) bool { return slices.Contains(b, u) })
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// loadConsent reads the plan with which this member was founded. The other founders may still need
-// its consent.
+// loadConsent reads the plan to which this host consented as a founder. The other founders may still be
+// waiting for that consent.
 func (rep *reporter) loadConsent() {
 	id := rep.host.ID
 	rep.consent = formation.Status{Phase: formation.Member, Ticket: formation.Ticket{Name: id.Name, PeerURLs: id.PeerURLs}}
@@ -61,8 +61,8 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 	host.WriteAnswer(w, answer)
 }
 
-// quorumAt returns the last time at which this member knows that its cluster had a quorum. A leader
-// stamps each entry before a quorum commits it.
+// quorumAt returns the last time at which this member's cluster is known to have had a quorum. The time of an
+// applied entry qualifies, because the leader sets it before a quorum commits the entry.
 func (rep *reporter) quorumAt() time.Time {
 	if rep.isReady() && rep.leader() != 0 {
 		return time.Now()
@@ -76,7 +76,8 @@ func (rep *reporter) quorumAt() time.Time {
 	return at
 }
 
-// isSelf reports whether the sender of a request has this member's credentials, as far as the port can tell.
+// isSelf reports whether the sender of a request has this member's certificate. Without the built-in CA, that
+// cannot be checked, and it returns true.
 func (rep *reporter) isSelf(r *http.Request) bool {
 	if r.TLS == nil || rep.security.renewer == nil {
 		return true

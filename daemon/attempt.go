@@ -125,8 +125,10 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 	if errors.Is(err, raftstore.ErrDiverged) {
 		err = errors.Join(err, a.host.Record(func(id *datadir.Identity) { id.Diverged = true }))
 	}
-	if next == nil && (a.isReady() && isRemoval(err) || !hung && errors.Is(err, errAgain)) {
-		err = nil // a removed member exits gracefully, and so does one that is stopped between two attempts
+	removed := a.isReady() && isRemoval(err)
+	stoppedBetweenAttempts := !hung && errors.Is(err, errAgain)
+	if next == nil && (removed || stoppedBetweenAttempts) {
+		err = nil // both are graceful exits
 	}
 	err = durable.Explain(ignoreInterrupt(ctx, err), a.host.Config.DataDir)
 
@@ -179,7 +181,8 @@ func (a *attempt) start(ctx context.Context) error {
 	return nil
 }
 
-// next returns what the following attempt must know about the end of this one, or nil if the process exits.
+// next returns the handover to another attempt after this one has ended with err, or nil if the process must
+// exit.
 func (a *attempt) next(err error) *handover {
 	h := a.host
 	refused := errors.Is(err, raftstore.ErrClaimed) || errors.Is(err, raftstore.ErrRemoved) || isRemoval(err)
@@ -190,7 +193,7 @@ func (a *attempt) next(err error) *handover {
 		return nil
 	case refused && h.Evidence().Settings.Rejoins && h.Recorded().Removed != "":
 		return &handover{}
-	case a.ranBefore || a.machine != nil || h.Restored():
+	case a.ranBefore || a.machine != nil || h.Restored(): // the directory has a state, which must be kept
 		return nil
 	case refused && h.Evidence().Settings.Rejoins && h.Dir.Discard():
 		a.log.Warn().Err(err).Msg("the cluster has refused this member before it first voted; asking to join under a new ID")
@@ -198,7 +201,8 @@ func (a *attempt) next(err error) *handover {
 	case h.ID.Joining, errors.As(err, new(start.Problem)), a.step.Action == start.Restore && !errors.Is(err, join.ErrClusterExists):
 		return nil
 	}
-	// A cluster may run at the other founders' addresses, and expect this host under another ID.
+	// The other founders refused this host. Decide again: they may already be a cluster that expects it under
+	// another ID.
 	return &handover{refusal: err, plan: h.ID.Plan()}
 }
 
@@ -210,9 +214,7 @@ func (a *attempt) markReady() {
 	a.process.announce.Do(func() { close(a.process.ready) })
 }
 
-func (a *attempt) isReady() bool {
-	return wait.Passed(a.ready)
-}
+func (a *attempt) isReady() bool { return wait.Passed(a.ready) }
 
 // leader returns the ID of the leader that this member knows, 0 if none.
 func (a *attempt) leader() uint64 {

@@ -15,8 +15,8 @@ import (
 // its audit log.
 const finalAnchorTimeout = 2 * time.Second
 
-// openAudit opens the audit log and continues it. The member must run, because it records the
-// log's head. No clients are served yet.
+// openAudit opens the audit log, and continues its hash chain. It must follow openState, because the head of
+// the chain is replicated state, and precede the first client request.
 func (a *attempt) openAudit(context.Context) error {
 	if !config.Audited(a.host.Config) {
 		a.repairer.repairs().AuditTo(a.repairer.auditRepair)

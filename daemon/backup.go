@@ -101,8 +101,8 @@ func (b *backups) checkBackups(ctx context.Context) error {
 // incarnationTimeout bounds how long the first backup of a new cluster waits for its incarnation ID.
 const incarnationTimeout = 5 * time.Second
 
-// awaitIncarnation gives a new cluster the time to commit its incarnation ID, which it does as soon
-// as all founding members have started. Without it the backup is taken anyway.
+// awaitIncarnation waits until a new cluster has committed its incarnation ID, which it does as soon as all
+// founding members have started. After a timeout, the backup is taken without the ID.
 func (b *backups) awaitIncarnation(ctx context.Context) {
 	if b.member.View().Level > fsm.FirstLevel && (b.ranBefore || b.host.ID.Joining) {
 		return

@@ -59,7 +59,7 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	return log.keeper, nil
 }
 
-// retainForBackup is raftstore.Config.Retain.
+// retainForBackup is raftstore.Config.Retain. Until the Shipper exists, continuous backup keeps the whole log.
 func (b *backups) retainForBackup() uint64 {
 	if s := b.shipper.Load(); s != nil {
 		return s.Retain()
@@ -119,7 +119,7 @@ func (s *segmentSource) Base() uint64 {
 }
 
 func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Reader, segments segment.Run) error {
-	want, err := s.machine.HashKVThrottled(segments.End().Revision, wait.HalfSpeed(ctx)) // first, because a compaction may come
+	want, err := s.machine.HashKVThrottled(segments.End().Revision, wait.HalfSpeed(ctx)) // before a compaction removes that revision
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// lossPoll is how often a member looks whether its lost values call for a backup.
+// lossPoll is how often a member checks whether a change in its lost values requires a backup.
 const lossPoll = 5 * time.Second
 
 // Incomplete reports whether a file of Save lacks values.
@@ -22,9 +22,9 @@ func (b *backups) lostValues() (n int, known bool) {
 	return n, view.Level >= fsm.IncompleteLevel && (n > 0 || b.machine.CompactedOnDisk() >= view.KV.CompactRev())
 }
 
-// backUpLosses requests a backup when a value is lost, and when the last lost value is gone. The first cannot
-// wait, because a loss that all members accepted while they were halted is not in the log, so no replay gets
-// past it. The second ends the time without a complete backup.
+// backUpLosses requests a backup when a value is lost, and when the last lost value is gone. The first is
+// urgent: a loss that all members accepted while they were halted is not in the log, so a replay from an
+// earlier snapshot cannot get past it. The second provides a complete backup again.
 func backUpLosses(ctx context.Context, lost func() (n int, known bool), take func()) {
 	for before := 0; wait.For(ctx, lossPoll); {
 		if n, known := lost(); known {

@@ -29,7 +29,7 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 
 func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
 	if s.Failure == "" {
-		s.Waiting = "" // a snapshot on its way to the store is only named as a last resort
+		s.Waiting = "" // report the local snapshot file only if its upload has failed
 	}
 	r := &conclavepb.BackupReport{
 		EverySeconds: o.Every.Seconds(), Own: o.Own, Newest: s.Newest(), AgeSeconds: -1, Failure: s.Failure,
@@ -48,8 +48,8 @@ func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
 	return r
 }
 
-// restorableMetrics exports the assessment of a member's own report. A member that stands by does
-// not examine the store, so it exports zeros.
+// restorableMetrics exports the assessment of a member's own report. A member that does not take the backups
+// does not examine the store, so it exports zeros.
 func restorableMetrics(report func() *conclavepb.RaftReport) prometheus.CollectorFunc {
 	return func(out chan<- prometheus.Metric) {
 		var a restorable.Assessment

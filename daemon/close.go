@@ -2,21 +2,22 @@ package daemon
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 )
 
-// stopTimeout bounds the stop of a process that has failed: it may wait for the very thing that
-// failed, such as a disk that hangs.
+// stopTimeout bounds the shutdown after a failure, which may block on the cause of the failure, such as a hung
+// disk.
 const stopTimeout = 5 * time.Second
 
 // errStartHung: a step of the start did not end when it was interrupted.
 var errStartHung = errors.New("startup did not respond to cancellation and was abandoned")
 
-// stepTimeout bounds each step of a graceful shutdown. While disks work, every step is faster:
-// requests may take RequestTimeout to end.
+// stepTimeout bounds each step of a graceful shutdown. It includes RequestTimeout, because the client server
+// waits for running requests. Only a step that hangs reaches it.
 func stepTimeout(c Config) time.Duration { return 2*stopTimeout + c.RequestTimeout() }
 
 // closeStep is one thing to close when an attempt ends.
@@ -47,9 +48,9 @@ func (c *closer) onCloseIndependent(what string, f func()) {
 	c.closeSteps = append(c.closeSteps, closeStep{what: what, run: f, independent: true})
 }
 
-// shutDown closes everything: step by step after a request to stop and before another attempt, and
-// within stopTimeout after a failure. If a step hangs, the process exits anyway. A member survives that
-// like a crash.
+// shutDown closes everything. After a request to stop and before another attempt, each step has its own
+// timeout. After a failure, all steps together have stopTimeout. If a step hangs, the process exits anyway,
+// which is as safe as a crash.
 func (a *attempt) shutDown(failure error, startHung, again bool) {
 	a.stopping.Store(true)
 	if startHung {
@@ -69,8 +70,7 @@ func (a *attempt) shutDown(failure error, startHung, again bool) {
 }
 
 func (c *closer) close(timeout time.Duration, log zerolog.Logger) {
-	for i := len(c.closeSteps) - 1; i >= 0; i-- {
-		step := c.closeSteps[i]
+	for _, step := range slices.Backward(c.closeSteps) {
 		if within(timeout, step.run) {
 			continue
 		}

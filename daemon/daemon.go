@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 )
 
-// Daemon is one conclave process, from New to the return of Run. It makes attempts to run a member, one
-// after the other, and keeps what outlasts them.
+// Daemon is one conclave process, from New to the return of Run. It makes successive attempts to run a member,
+// and holds the state that they share.
 type Daemon struct {
 	cfg     Config
 	log     zerolog.Logger
@@ -119,10 +119,8 @@ func (d *Daemon) HashKV() (revision int64, hash uint32, err error) {
 // MemberName returns the name of a member of this cluster, or "" if it is not known. It never
 // blocks, and is safe for concurrent use at any time.
 func (d *Daemon) MemberName(id uint64) string {
-	if m := d.current.Load().table.Load(); m != nil {
-		if e, ok := m.View().Members.Get(id); ok && e.Name != "" {
-			return e.Name
-		}
+	if name := d.current.Load().publishedName(id); name != "" {
+		return name
 	}
 	if initial := d.initial.Load(); initial != nil {
 		return initial.InitialName(id)
@@ -130,12 +128,12 @@ func (d *Daemon) MemberName(id uint64) string {
 	return ""
 }
 
-// maxLogStall is how long a write to the log may hang before the member counts as dead. Normally a
-// member with a hung log stops automatically within ten seconds and stopTimeout.
+// maxLogStall is how long a write to the log may hang before Alive reports false. Normally such a member has
+// stopped by then: it fails after ten seconds, and exits within stopTimeout.
 const maxLogStall = 15*time.Second + stopTimeout
 
-// Alive reports whether this process works, for a supervisor that would kill it. A member that
-// starts or stops counts as alive: it may wait for others, and has time limits of its own.
+// Alive tells a supervisor's watchdog whether this process is making progress. A member that is starting or
+// stopping counts as alive, because it may be waiting for others, and has its own timeouts.
 func (d *Daemon) Alive(ctx context.Context) bool {
 	a := d.current.Load()
 	if !a.isReady() || a.stopping.Load() {
@@ -144,6 +142,6 @@ func (d *Daemon) Alive(ctx context.Context) bool {
 	return a.member.Stuck() < maxLogStall && a.server.Alive(ctx) || a.stopping.Load()
 }
 
-// KeepFilesPrivate makes this process create files that only its own user can read. All files
-// of a member are private, but the library of the raft log would use mode 0644.
+// KeepFilesPrivate sets the umask, so that other users cannot access any file that this process creates. The
+// log, the database and the keys are created with mode 0600 even without it.
 func KeepFilesPrivate() { syscall.Umask(0o077) }

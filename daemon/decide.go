@@ -50,7 +50,8 @@ func (a *attempt) decide(ctx context.Context) error {
 	if step := start.Local(e); step.Action == start.Refuse {
 		return step.Problem
 	}
-	// Check the secret first: peers may keep a host waiting that can never join them.
+	// Check the secret first. Otherwise a host with an unusable one could wait for its peers, and only then
+	// fail.
 	if _, err := a.host.Secret(); err != nil {
 		return err
 	}
@@ -66,8 +67,8 @@ func (a *attempt) decide(ctx context.Context) error {
 	if e.Settings.Existing || e.UsesToken() {
 		a.status.setWaiting("a member of the running cluster")
 	}
-	a.status.setOpenEnded(e.Settings.Consent)
-	defer a.status.setOpenEnded(false)
+	a.status.openEnded.Store(e.Settings.Consent)
+	defer a.status.openEnded.Store(false)
 	if e.Dir.Content == start.Removed && e.Settings.Consent {
 		defer a.serveStandbyProbes(ctx)()
 	}
@@ -80,7 +81,7 @@ func (a *attempt) decide(ctx context.Context) error {
 	return err
 }
 
-// resume continues as the member in the data directory, unless the evidence is against it.
+// resume continues as the member in the data directory, unless start.Decide refuses.
 func (a *attempt) resume(ctx context.Context) error {
 	e, err := a.host.PrepareResume(ctx, a.status.setMissing)
 	if err != nil {
@@ -95,7 +96,7 @@ func (a *attempt) resume(ctx context.Context) error {
 	if err := a.host.RecordRejection("", nil); err != nil {
 		return err
 	}
-	e.Dir.RejectedAs, e.Discovery, e.Peers = "", start.Discovery{}, nil // the watcher follows up on what else they have said, such as a removal
+	e.Dir.RejectedAs, e.Discovery, e.Peers = "", start.Discovery{}, nil // the watcher acts on the peers' other reports, such as a removal
 	a.step.Step = start.Decide(e)
 	if a.host.Config.RestoreFrom != "" && !a.host.Restored() {
 		a.log.Info().Str("data-dir", a.host.Dir.Path).Msg("ignoring --restore-from: the data directory already has a member")

@@ -96,8 +96,8 @@ type memberZone struct {
 	last  map[string][]netip.Addr // last known addresses of the names in the zone
 }
 
-// resolveMembers resolves the names with which this member has started. The server that
-// answered then, such as conclave dns serve, may soon be gone.
+// resolveMembers caches the addresses of the initial members. The DNS server that was used for the first
+// start, such as conclave dns serve, may be stopped soon.
 func (z *memberZone) resolveMembers() {
 	var members []dnssrv.Member
 	for _, m := range z.host.ID.Members {
@@ -142,21 +142,12 @@ func (z *memberZone) serves(m fsm.Member) bool {
 	if m.Learner || m.ID == z.host.ID.MemberID || z.member.Leader() == 0 {
 		return !m.Learner
 	}
-	p, ok := z.peer(m.ID)
-	return ok && (p.Inbound || p.Outbound)
+	return connected(linkTo(z.links, m.ID))
 }
 
-func (z *memberZone) peer(id uint64) (mesh.PeerStatus, bool) {
-	i := slices.IndexFunc(z.links, func(p mesh.PeerStatus) bool { return p.ID == id })
-	if i < 0 {
-		return mesh.PeerStatus{}, false
-	}
-	return z.links[i], true
-}
-
-// find returns the addresses of a name in the zone. The system's resolver may know them, or may
-// ask this very server and get its own old response back. So if a member is connected from
-// another address, that address counts.
+// find returns the addresses of a name in the zone. The system's resolver may forward the query to this
+// server, and return its outdated response. So if a member is connected from another address, find returns
+// that address.
 func (z *memberZone) find(m dnssrv.Member, host string) []netip.Addr {
 	ctx, cancel := context.WithDeadline(z.ctx, z.until)
 	defer cancel()
@@ -167,7 +158,7 @@ func (z *memberZone) find(m dnssrv.Member, host string) []netip.Addr {
 	var seen []netip.Addr
 	if m.ID == z.host.ID.MemberID {
 		seen = z.ownAddrs()
-	} else if p, ok := z.peer(m.ID); ok && p.Addr.IsValid() {
+	} else if p := linkTo(z.links, m.ID); p.Addr.IsValid() {
 		seen = []netip.Addr{p.Addr}
 	}
 	if len(seen) > 0 && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return slices.Contains(seen, a) }) {

@@ -8,13 +8,13 @@
 //
 // # Files
 //
-// A Daemon is the process. It makes attempts, and attempt.start lists the steps of one. Package
-// internal/host/start decides what an attempt does.
+// A Daemon is the process. It makes one attempt for each decision of internal/host/start, and another one
+// after a restore, a repair or a refusal. attempt.start lists the steps of an attempt.
 //
 //	daemon.go attempt.go close.go      New and Run; one attempt; its shutdown
-//	decide.go waiting.go               the decision; saying what a start waits for
+//	decide.go waiting.go               the decision; reporting what a start waits for
 //	listen.go state.go serve.go        the ports; peer connections, state file, member and raft; clients
-//	firststate.go remember.go          the initial users; what the data directory and the host remember
+//	firststate.go remember.go          the initial users; updating the identity and the host's record
 //	audit.go autopilot.go dns.go       the audit log, autopilot and the DNS server
 //
 // The parts of an attempt have their own state:

@@ -77,7 +77,8 @@ func (sec *security) checkEviction(r *conclavepb.EvictRequest) error {
 			return err
 		}
 	}
-	if !listed || !votes(target) || certified.GetEvicted() || target.ID == sec.host.ID.MemberID {
+	countsForQuorum := listed && votes(target) && !certified.GetEvicted()
+	if !countsForQuorum || target.ID == sec.host.ID.MemberID {
 		return nil
 	}
 	peers := sec.mesh.Peers()
@@ -88,10 +89,9 @@ func (sec *security) checkEviction(r *conclavepb.EvictRequest) error {
 			continue
 		}
 		voters++
-		connected := slices.ContainsFunc(peers, func(p mesh.PeerStatus) bool { return p.ID == m.ID && (p.Inbound || p.Outbound) })
 		switch {
 		case m.ID == target.ID:
-		case m.ID == sec.host.ID.MemberID || connected:
+		case m.ID == sec.host.ID.MemberID || connected(linkTo(peers, m.ID)):
 			remaining++
 		default:
 			down = append(down, sec.memberLabel(m.ID))

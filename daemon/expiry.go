@@ -17,8 +17,8 @@ const (
 	expiryLogInterval = 24 * time.Hour
 )
 
-// watchExpiry logs this member's certificates and CAs that have a third of their life or less
-// left, until the daemon ends. So an operator has time to act.
+// watchExpiry warns about this member's certificates and CAs that have a third of their lifetime or less left,
+// until the attempt ends.
 func (sec *security) watchExpiry() {
 	used, ok := sec.settings.(interface{ InUse() []*x509.Certificate })
 	if !ok {
@@ -48,8 +48,7 @@ func (sec *security) watchExpiry() {
 	})
 }
 
-// expiryCollector is a metric with the expiry of this member's certificates, for alerts about
-// certificates that nobody renews.
+// expiryCollector exports the expiry of this member's certificates and CAs, for alerts about missed renewals.
 type expiryCollector struct{ *security }
 
 var certificateExpiryDesc = prometheus.NewDesc("conclave_certificate_expiration_timestamp_seconds",

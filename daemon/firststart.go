@@ -11,8 +11,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore"
 )
 
-// agreeFirstStart waits until a majority of the planned members has the same plan. It writes
-// nothing to the disk before that.
+// agreeFirstStart waits until a majority of the planned members has the same plan, and writes nothing to the
+// disk before that. A majority is not always enough: no running planned member may reject this one, and a host
+// that has been a member before needs all of them (start.Step.All).
 func (g *gate) agreeFirstStart(ctx context.Context) error {
 	defer g.discardIfOlder(ctx)
 	if err := g.checkFirstLogin(); err != nil {
@@ -49,7 +50,9 @@ func (g *gate) agreeFirstStart(ctx context.Context) error {
 	}
 	g.founding.Store(g.host.Restored() && !g.host.ID.Joining)
 	defer g.founding.Store(false)
-	if g.host.ID.Started || !g.host.Fresh && g.host.Dir.CheckState() == nil && !g.host.Restored() { // a restored state exists before any agreement
+	// A database proves an earlier agreement, unless a restore has created it.
+	hasAgreedState := !g.host.Fresh && g.host.Dir.CheckState() == nil && !g.host.Restored()
+	if g.host.ID.Started || hasAgreedState {
 		g.claims.Serve(g.mesh)
 	} else if err := agreement.Agree(ctx); err != nil {
 		return fmt.Errorf("start of member %s (%s): %w", g.host.ID.Name, hex(g.host.ID.MemberID), g.explainRefusal(err))

@@ -15,12 +15,13 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// A gate decides which peers may open a session, and has a majority record this member's first start.
+// A gate decides which peers may open a session, and waits until a majority has recorded this member's first
+// start.
 type gate struct {
 	*attempt
 	claims *raftstore.Claims
-	// founding is set while a member with a state waits for other initial members, which may lack
-	// that state.
+	// founding is set while a member with a restored or converted database waits for the other initial
+	// members, which may have none.
 	founding   atomic.Bool
 	newerPeers newerPeers
 }
@@ -48,19 +49,9 @@ func (g *gate) rejections() []copies.Rejection {
 	return g.host.ID.Copies
 }
 
-// replaceAdvice returns the commands with which a running cluster replaces a member that lost its
-// data. id is 0 if the cluster does not have that member.
-func replaceAdvice(id uint64, name string, urls []string) string {
-	remove := ""
-	if id != 0 {
-		remove = fmt.Sprintf("\"conclave member remove %x\", ", id)
-	}
-	return fmt.Sprintf("%s\"conclave member add %s --peer-urls=%s\", then start it with an empty data directory and --initial-cluster-state %s",
-		remove, cmp.Or(name, "NAME"), strings.Join(urls, ","), ClusterStateExisting)
-}
-
-// authorizePeer returns an error if a peer may not open a session. Its data directory must be the
-// one that its id started with, and must have started with the same state as this one.
+// authorizePeer returns an error if a peer may not open a session. The peer must use the data directory with
+// which its member ID first started. If both are initial members, they must also have started with the same
+// state.
 func (g *gate) authorizePeer(h mesh.Hello) error {
 	if err := g.restorer.checkRestorePeer(h); err != nil {
 		return err
@@ -68,7 +59,8 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 	i := slices.IndexFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From })
 	us, them := datadir.InitialStateOf(g.host.ID.Instance), datadir.InitialStateOf(h.Instance)
 	ours, theirs := us.Hash, them.Hash
-	if i < 0 || g.host.ID.Joining || strings.HasSuffix(h.Instance, datadir.JoinMark) || ours == theirs {
+	bothInitial := i >= 0 && !g.host.ID.Joining && !strings.HasSuffix(h.Instance, datadir.JoinMark)
+	if !bothInitial || ours == theirs {
 		if err := g.claims.Admit(h); err != nil {
 			return err
 		}
@@ -92,8 +84,9 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 	}
 	if g.formed() {
 		return fmt.Errorf("member %s (%s) was not restored from the same snapshot as this cluster (%s), which is running and has its data; "+
-			"do not restore the cluster, but add the member to it again: %s",
-			hex(h.From), theirs, ours, replaceAdvice(h.From, g.nameOf(h.From), g.host.ID.Members[i].PeerURLs))
+			"do not restore the cluster, but add the member to it again: \"conclave member remove %[1]s\", "+
+			"\"conclave member add %[4]s --peer-urls=%[5]s\", then start it with an empty data directory and --initial-cluster-state existing",
+			hex(h.From), theirs, ours, cmp.Or(g.nameOf(h.From), "NAME"), strings.Join(g.host.ID.Members[i].PeerURLs, ","))
 	}
 	return fmt.Errorf("member %s (%s) and member %s (%s) were not restored from the same snapshot: "+
 		"if the others have already served clients, run \"conclave member remove\" and \"conclave member add\" there, and start this host with an empty data directory and --initial-cluster-state existing; "+
@@ -107,9 +100,6 @@ func (g *gate) formed() bool {
 	return m != nil && m.View().ClusterVersion != ""
 }
 
-// errClusterExists: a host was about to found a cluster, and found evidence of an existing one.
-var errClusterExists = errors.New("refusing to found a new cluster")
-
 // rejoinAdvice tells a host with an empty data directory how to get into an existing cluster.
 func (g *gate) rejoinAdvice() string {
 	return fmt.Sprintf("to join that cluster, run \"conclave member readmit %s\" there (or \"conclave member add\" if it does not list this host), "+
@@ -120,8 +110,9 @@ func (g *gate) rejoinAdvice() string {
 // checkIncarnation refuses a peer that has an incarnation ID while this member is still founding. A
 // cluster gets that ID only after all its members have started, so this host has lost its data.
 //
-// Later it refuses members of the cluster that this one was restored from. The mesh cannot recognize
-// them until the restored cluster has its own ID, and with their longer logs they would win elections.
+// After the first start, it refuses members of the cluster that this one was restored from. The mesh cannot
+// recognize them until the restored cluster has its own ID, and with their longer logs they would win
+// elections.
 func (g *gate) checkIncarnation(h mesh.Hello) error {
 	founding := !g.host.ID.Joining && !g.ranBefore && g.table.Load() == nil
 	switch {
@@ -132,25 +123,26 @@ func (g *gate) checkIncarnation(h mesh.Hello) error {
 	case !founding:
 		return nil
 	}
-	err := fmt.Errorf("%w: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", errClusterExists, g.memberLabel(h.From), h.Incarnation)
+	err := fmt.Errorf("refusing to found a new cluster: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", g.memberLabel(h.From), h.Incarnation)
 	if !slices.ContainsFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From }) {
 		advice := g.rejoinAdvice()
 		if g.host.Restored() {
 			advice = "if you have restored all voters, that member is left from before the restore, for example a learner: " +
 				"stop it, move its data directory aside, and start this host again. If you have restored only this host, move its data directory aside; " + advice
 		}
-		g.fail(fmt.Errorf("%w; %s", err, advice)) // the first start hears only of planned members
+		g.fail(fmt.Errorf("%w; %s", err, advice)) // raftstore.FirstStart sees only the refusals of planned members
 	}
 	return err
 }
 
-// firstStateDiffers reports whether another initial member has a different file. It only applies to
-// members that began without any other state.
+// firstStateDiffers reports whether another initial member has a different --first-state file. It applies only
+// if neither member began with a restored or converted database.
 func (g *gate) firstStateDiffers(h mesh.Hello) bool {
 	fresh := func(instance string) bool {
 		return datadir.FirstStateDigest(instance) != "" || datadir.Origin(instance) == "" && !strings.HasSuffix(instance, datadir.JoinMark)
 	}
-	return !g.host.ID.Joining && fresh(g.host.ID.Instance) && fresh(h.Instance) && datadir.FirstStateDigest(g.host.ID.Instance) != datadir.FirstStateDigest(h.Instance)
+	bothFresh := !g.host.ID.Joining && fresh(g.host.ID.Instance) && fresh(h.Instance)
+	return bothFresh && datadir.FirstStateDigest(g.host.ID.Instance) != datadir.FirstStateDigest(h.Instance)
 }
 
 func (g *gate) firstStateError(h mesh.Hello) error {

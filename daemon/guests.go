@@ -43,7 +43,7 @@ func (sec *security) newJoins() *pki.Joins {
 	})
 }
 
-// guests are connections from holders of join tokens for members, on the peer port.
+// guests serves the hosts that connect to the peer port with a member's join token.
 func (sec *security) guests() *mesh.Guests {
 	joins := sec.joins
 	if joins == nil {
@@ -52,7 +52,7 @@ func (sec *security) guests() *mesh.Guests {
 	return &mesh.Guests{Protocol: pki.JoinProtocol, TLS: joins.TLS, Serve: func(ctx context.Context, conn net.Conn) { joins.Serve(ctx, conn, true) }}
 }
 
-// clientGuests are connections from holders of join tokens for clients, on the client port.
+// clientGuests serves the hosts that connect to the client port with a client's join token.
 func (sec *security) clientGuests() *api.Guests {
 	joins := sec.joins
 	if joins == nil {
@@ -83,8 +83,8 @@ func (sec *security) checkCandidate(state *tls.ConnectionState, hostKey string) 
 	return errors.New("it has presented neither the cluster secret nor a trusted peer certificate")
 }
 
-// recordJoin records the use of a join token in the audit log, like a client's request. Until
-// the log is open, it refuses everybody.
+// recordJoin records the use of a join token in the audit log, like a client's request. It refuses all tokens
+// until this member serves clients, because the log may not be open before that.
 func (sec *security) recordJoin(ctx context.Context, remote net.Addr, req *conclavepb.JoinRequest, answer func() *conclavepb.JoinResponse) *conclavepb.JoinResponse {
 	if !sec.isReady() {
 		return &conclavepb.JoinResponse{Refusal: "this member is starting", Elsewhere: true}

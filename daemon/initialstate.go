@@ -41,14 +41,14 @@ func (r *newerPeers) add(id uint64, b datadir.InitialState) (first bool) {
 	return first
 }
 
-// awaitMatchingPeers returns once no running initial member has another state than this one. If one has
-// a newer state, yieldToNewerPeer ends this start first.
+// awaitMatchingPeers waits until no running initial member has a different initial state than this one. If one
+// has a newer state, yieldToNewerPeer ends this start first.
 func (g *gate) awaitMatchingPeers(ctx context.Context) error {
 	if g.host.ID.Joining || g.host.ID.Started {
 		return nil
 	}
 	refuses := func(p mesh.PeerStatus) bool {
-		return !p.Inbound && !p.Outbound && errors.Is(p.LastError, mesh.ErrNotMember)
+		return !connected(p) && errors.Is(p.LastError, mesh.ErrNotMember)
 	}
 	report := time.Tick(peerWaitLogInterval)
 	for {

@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
-// removalGrace is how long a removed member continues, so that it can answer its last requests,
-// such as that for its own removal. It is the same in etcd.
+// removalGrace is how long a removed member keeps running, so that it can respond to its last requests, such
+// as the one that removed it. etcd waits as long.
 const removalGrace = time.Second
 
 // watchRemoval waits until Raft finds that this member was removed.
@@ -23,8 +23,8 @@ func (w *watcher) watchRemoval() {
 	w.leave()
 }
 
-// leave ends the start of a removed member, and records the removal in the data directory. If the member
-// rejoined with its old ID, all others would refuse it.
+// leave ends the attempt of a removed member, and records the removal in the data directory, because all other
+// members would refuse its ID at a later start.
 func (w *watcher) leave() {
 	w.leaving.Do(func() {
 		if !w.host.Evidence().Settings.Rejoins {

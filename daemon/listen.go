@@ -11,8 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
-// bind opens all ports before anything is written. So if a port is in use, the start ends
-// without a trace.
+// bind opens all ports. It precedes the first write of a new member, so a port in use leaves no files behind.
 func (a *attempt) bind(ctx context.Context) (err error) {
 	if a.peers, err = a.listenForPeers(ctx, a.host.Config.ListenPeerURLs); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -44,15 +45,18 @@ func (a *attempt) logLeaders() {
 	}
 }
 
-// nameOf returns the name that a member has published. Before this member's state is open, it
-// returns the name under which the other was first known.
-func (a *attempt) nameOf(id uint64) string {
+// publishedName returns the name that a member has published, or "" if there is none or the database is not open.
+func (a *attempt) publishedName(id uint64) string {
 	if m := a.table.Load(); m != nil {
-		if e, ok := m.View().Members.Get(id); ok && e.Name != "" {
-			return e.Name
-		}
+		e, _ := m.View().Members.Get(id)
+		return e.Name
 	}
-	return a.host.ID.InitialName(id)
+	return ""
+}
+
+// nameOf returns a member's published name, or else its initial one.
+func (a *attempt) nameOf(id uint64) string {
+	return cmp.Or(a.publishedName(id), a.host.ID.InitialName(id))
 }
 
 func (a *attempt) memberLabel(id uint64) string {

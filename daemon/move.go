@@ -19,7 +19,8 @@ import (
 // moveRetryInterval is the delay before a failed change of this member's own peer URLs is tried again.
 const moveRetryInterval = time.Second
 
-// A mover publishes this member's changed peer URLs, and knows further URLs of the other members.
+// A mover publishes this member's changed peer URLs, and supplies alternative URLs for dialing the other
+// members.
 type mover struct {
 	*attempt
 	// givenPeers are the URLs in --initial-cluster at a restart, by name.
@@ -29,9 +30,9 @@ type mover struct {
 	plainPeers   atomic.Bool // see mayDialPlain
 }
 
-// announceMove publishes the peer URLs with which this member was restarted, if
-// they differ from those at its last start. It tries until the change is committed. If somebody
-// changed the URLs by hand since (member update), that change stays until the flag changes.
+// announceMove publishes this member's peer URLs if they differ from those of its last start, and retries
+// until the change is committed. So a change by "conclave member update" stays in effect until the flag
+// changes.
 func (mv *mover) announceMove() {
 	before := mv.host.Recorded().PeerURLs
 	if slices.Equal(mv.host.ID.PeerURLs, before) {
@@ -118,8 +119,8 @@ func (mv *mover) readGivenPeers() {
 	}
 }
 
-// vacatedURL is the peer URL of a member whose new address still belongs to another member. It frees
-// the old one, which that member may be waiting for.
+// vacatedURL returns a placeholder peer URL, for use while this member's new address still belongs to another
+// member. It frees the old address, which that member may be waiting for.
 func (mv *mover) vacatedURL() string {
 	scheme, _, _ := strings.Cut(mv.host.ID.PeerURLs[0], ":")
 	return scheme + "://" + hex(mv.host.ID.MemberID) + ".invalid:2380"

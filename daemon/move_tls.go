@@ -9,12 +9,11 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Members that use http for peer traffic change to https one by one: each is restarted with
-// certificates and its https URL. From then on such a member accepts only TLS on its own port.
-// It still dials the others without TLS until they have changed too. The others reach it over
-// these connections, since they cannot dial it without certificates. Once all URLs in the
-// member table are https, the change is final: no member ever dials plaintext again, even if
-// somebody gives another member an http URL.
+// Members migrate their peer traffic from http to https one at a time: each is restarted with certificates and
+// its https URL. From then on it accepts only TLS on its own port, but still dials the members that have not
+// migrated without TLS. Those cannot dial it, so they use the connections that it opens. Once all URLs in the
+// member table are https, the migration is final: no member dials in plaintext again, even if a member is
+// given an http URL.
 
 // leavePlaintext records that this member has changed from http to https since its last start.
 func (mv *mover) leavePlaintext() {

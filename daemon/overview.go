@@ -23,7 +23,8 @@ import (
 // asked no more often than that.
 const overviewAge = 500 * time.Millisecond
 
-// reuse returns a function that calls query for all its callers together, at most once in overviewAge.
+// reuse returns a function that caches the result of query for overviewAge. Concurrent callers share one
+// query.
 func reuse[T any](query func(context.Context) *T) func(context.Context) *T {
 	var (
 		mu   sync.Mutex // held while the members are queried

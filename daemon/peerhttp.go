@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// openPaths are those that a host needs to join.
+// openPaths are the paths that a host may request before it is a member.
 var openPaths = []string{"/members", host.RestorePath, host.StatusPath}
 
 // A reporter answers questions about this member on the peer port, and asks the other members.
@@ -101,9 +101,9 @@ func (rep *reporter) startingMessage() string {
 	return "this member is starting"
 }
 
-// listMembers returns the members that this one knows, nil if it does not know them yet. While
-// it waits with a state that others lack, it lists a name only for itself, as if the others had
-// just been added: they may then join without a state.
+// listMembers returns the members that this one knows, or nil if it does not know them yet. While a member
+// with a restored or converted database waits for the other initial members, it lists them without names, as
+// if they had just been added. They can then join with empty data directories.
 func (rep *reporter) listMembers() (list []host.ListedMember) {
 	if m := rep.running.Load(); m != nil {
 		for _, e := range m.View().Members.All() {

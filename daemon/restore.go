@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -49,7 +50,7 @@ func (r *restorer) restoreStatus() restore.Status {
 // A restorer carries out the decisions of restore.Decide, for an empty host with --restore-from.
 type restorer struct {
 	*attempt
-	// restoring is self, as the other hosts get it; nil unless this attempt restores.
+	// restoring is the copy of self that other hosts receive. It is nil unless this attempt restores.
 	restoring atomic.Pointer[restore.Status]
 	self      restore.Status
 	request   restore.Request
@@ -60,7 +61,8 @@ type restorer struct {
 	failedAt time.Time
 }
 
-// restoreBackup does nothing unless the decision was to restore. Then it ends the attempt.
+// restoreBackup restores a backup together with the other hosts, and then ends the attempt with errAgain. It
+// does nothing unless the decision was start.Restore.
 func (r *restorer) restoreBackup(ctx context.Context) (err error) {
 	if r.step.Action != start.Restore {
 		return nil
@@ -171,12 +173,7 @@ func (r *restorer) build(ctx context.Context) (err error) {
 
 // askHosts returns the status of all other planned hosts.
 func (r *restorer) askHosts(ctx context.Context, client *host.Client) []restore.Status {
-	var others []bootstrap.Member
-	for _, m := range r.host.ID.Members {
-		if m.ID != r.host.ID.MemberID {
-			others = append(others, m)
-		}
-	}
+	others := slices.DeleteFunc(slices.Clone(r.host.ID.Members), func(m bootstrap.Member) bool { return m.ID == r.host.ID.MemberID })
 	all := make([]restore.Status, len(others))
 	var asked sync.WaitGroup
 	for i, m := range others {

@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// security has the protection of the two ports, and the services of the built-in CA.
+// security holds the TLS settings of the peer and client ports, and the services of the built-in CA.
 type security struct {
 	*attempt
 	settings pki.Settings // nil: plaintext
@@ -28,9 +28,9 @@ type security struct {
 	joins    *pki.Joins   // nil without the built-in CA
 }
 
-// loadCertificates chooses the protection of the ports. It is the built-in CA if there is a
-// cluster secret, or if the data directory has certificates from that CA. Otherwise it is the
-// operator's certificates, or none.
+// loadCertificates builds the TLS settings of both ports. It uses the built-in CA if there is a cluster
+// secret, or if the data directory has certificates from that CA. Otherwise it uses the operator's
+// certificates, if there are any.
 func (sec *security) loadCertificates(context.Context) error {
 	own, err := sec.host.UsesBuiltInCA()
 	if err != nil {
@@ -81,9 +81,9 @@ func (sec *security) useBuiltInCA() error {
 	return nil
 }
 
-// knownMember reports whether the member table has an ID. While this member is starting, it
-// also accepts the members that the start has found: its own table may be old, and a joining
-// member receives all former versions of it.
+// knownMember reports whether the member table has an ID. While this member is starting, it also accepts the
+// members in its identity, because its table may be out of date: a joining member replays every earlier
+// membership.
 func (sec *security) knownMember(id uint64) bool {
 	if m := sec.running.Load(); m != nil && m.View().Applied > 0 {
 		members := m.View().Members
@@ -180,8 +180,8 @@ func (sec *security) refusal() func(tls.ConnectionState) error {
 	}
 }
 
-// meshError is an error of pki that also matches an error of raftstore, so that the other
-// side knows what it can do.
+// meshError is an error of package certificate that also matches one of package mesh, so that the refused peer
+// learns the kind of refusal.
 type meshError struct {
 	error
 	kind error
@@ -218,7 +218,7 @@ func (sec *security) certificateUser() func(*x509.Certificate) string {
 	}
 	return func(cert *x509.Certificate) string {
 		if !sec.renewer.Names(cert) {
-			return "" // another user has the name by now
+			return "" // the certificate was issued to an earlier user with this name
 		}
 		return user(cert)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,7 +43,7 @@ func (a *attempt) serve(context.Context) error {
 		ReadReplica:       c.ServeAsLearner,
 		Origins:           c.CORS,
 		Hosts:             c.HostWhitelist,
-		Names:             hostNames(c.AdvertiseClientURLs, c.ListenClientURLs, c.ListenClientHTTPURLs),
+		Names:             hostNames(slices.Concat(c.AdvertiseClientURLs, c.ListenClientURLs, c.ListenClientHTTPURLs)),
 		MaxRequestBytes:   int(c.MaxRequestBytes),
 		BackendChecksSize: true,
 		MaxTxnOps:         int(c.MaxTxnOps),
@@ -94,8 +95,7 @@ func (a *attempt) discovery() api.Discovery {
 	return discovery.NewService(a.member.Tokens(), a.host.Config.DiscoveryTokenTTL, a.log)
 }
 
-// readyPollInterval is the time between a start's checks whether it may serve clients, in case a
-// notification is missing.
+// readyPollInterval is how often awaitReady checks again if no event wakes it.
 const readyPollInterval = 10 * time.Second
 
 // awaitReady admits clients once three conditions are met. There is a leader, this member has
@@ -164,17 +164,16 @@ func (a *attempt) knownToCluster() bool {
 func (a *attempt) unreachablePeers() string {
 	var texts []string
 	for _, p := range a.mesh.Peers() {
-		if !p.Inbound && !p.Outbound {
+		if !connected(p) {
 			texts = append(texts, p.WhyMissing())
 		}
 	}
 	return strings.Join(texts, "; ")
 }
 
-// caughtUp waits until this member has everything that any member acknowledged, and reports
-// whether it does. After a restart the log alone does not show which of its last entries are
-// committed. Without this wait, a serializable read could return older data than before the
-// restart.
+// caughtUp waits until this member has applied every acknowledged write, and reports whether it succeeded.
+// After a restart, the log alone does not show which of its last entries are committed. Without this wait, a
+// serializable read could return older data than before the restart.
 func (a *attempt) caughtUp(ctx context.Context) bool {
 	a.status.setWaiting("this member to catch up with the leader")
 	ctx, cancel := context.WithTimeout(ctx, a.host.Config.RequestTimeout())
@@ -184,14 +183,11 @@ func (a *attempt) caughtUp(ctx context.Context) bool {
 }
 
 // hostNames returns the hosts of the URLs, in lower case.
-func hostNames(lists ...URLs) []string {
-	var out []string
-	for _, urls := range lists {
-		for _, u := range urls {
-			out = append(out, strings.ToLower(u.Hostname()))
-		}
+func hostNames(urls URLs) (names []string) {
+	for _, u := range urls {
+		names = append(names, strings.ToLower(u.Hostname()))
 	}
-	return out
+	return names
 }
 
 func (a *attempt) signedTokens() bool {

@@ -3,11 +3,11 @@ package daemon
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/conclave-kv/conclave/api"
@@ -102,6 +102,16 @@ func (a *attempt) startMesh(context.Context) error {
 	}
 	return nil
 }
+
+// linkTo returns the status of the peer with an ID, or the zero value.
+func linkTo(peers []mesh.PeerStatus, id uint64) mesh.PeerStatus {
+	if i := slices.IndexFunc(peers, func(p mesh.PeerStatus) bool { return p.ID == id }); i >= 0 {
+		return peers[i]
+	}
+	return mesh.PeerStatus{}
+}
+
+func connected(p mesh.PeerStatus) bool { return p.Inbound || p.Outbound }
 
 // openMachine opens the state file.
 func (a *attempt) openMachine() (*fsm.Machine, error) {
@@ -239,15 +249,15 @@ func (a *attempt) memberConfig() member.Config {
 
 		First:      a.first.want,
 		Founding:   !a.ranBefore && !a.host.ID.Joining,
-		FirstBatch: firstBatch(),
+		FirstBatch: rand.Uint64(), // so that batch IDs do not collide between members, or across a restart
 		Fatal:      a.fail,
 		Log:        a.log,
 		Registry:   a.registry,
 	}
 }
 
-// passwords returns the hashing of passwords with BcryptCost. If that is invalid, it logs that
-// and uses the default cost, as etcd does.
+// passwords returns a password hasher with --bcrypt-cost. Like etcd, it warns and uses the default if that is
+// invalid.
 func (a *attempt) passwords() *token.Passwords {
 	cost := int(a.host.Config.BcryptCost)
 	if cost < token.MinCost || cost > token.MaxCost {
@@ -255,13 +265,4 @@ func (a *attempt) passwords() *token.Passwords {
 		cost = token.DefaultCost
 	}
 	return token.NewPasswords(cost)
-}
-
-// firstBatch returns the first number for batch IDs. These IDs distinguish batches that run at
-// the same time. Two members, or a member before and after a restart, would only collide if
-// their random numbers out of 2^64 were close together.
-func firstBatch() uint64 {
-	var seed [8]byte
-	rand.Read(seed[:]) // never fails: crypto/rand stops the process instead
-	return binary.BigEndian.Uint64(seed[:])
 }

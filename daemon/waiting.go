@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -21,19 +22,19 @@ const (
 	diagnoseAfter = 8 * firstWaitLog
 )
 
-// startStatus has what a start waits for. Every step of the start sets it, and may add what
-// exactly is missing.
+// startStatus describes what a start is waiting for. Every step sets it, and may add details of what is
+// missing.
 type startStatus struct {
 	first, max time.Duration
-	// diagnose looks for the cause when a step takes very long; nil: nothing does.
-	diagnose func(context.Context)
+	// diagnose looks for the cause when a step takes very long. It may be nil.
+	diagnose  func(context.Context)
+	openEnded atomic.Bool // the wait may last indefinitely, as for a standby, so it is not diagnosed
 
 	mu          sync.Mutex
 	what        string
 	missing     string
-	open        bool // the wait may last indefinitely, as for a standby, so it is not diagnosed
 	since       time.Time
-	publish     func([]byte)  // nil: nobody is told
+	publish     func([]byte)  // may be nil
 	stepChanged chan struct{} // closed when the next step begins
 }
 
@@ -79,18 +80,6 @@ func (w *startStatus) setMissing(missing string) {
 	}
 }
 
-func (w *startStatus) setOpenEnded(open bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.open = open
-}
-
-func (w *startStatus) openEnded() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.open
-}
-
 // logUntil logs what the start waits for, with backoff, until ctx is done or the start is
 // over.
 func (w *startStatus) logUntil(ctx context.Context, done <-chan struct{}, log zerolog.Logger) {
@@ -101,7 +90,7 @@ func (w *startStatus) logUntil(ctx context.Context, done <-chan struct{}, log ze
 		case <-time.After(pause):
 			pause = backoff.Next()
 			w.logOnce(log)
-			if pause >= min(diagnoseAfter, w.max) && w.diagnose != nil && !w.openEnded() {
+			if pause >= min(diagnoseAfter, w.max) && w.diagnose != nil && !w.openEnded.Load() {
 				w.diagnose(ctx)
 			}
 		case <-changed:

@@ -27,7 +27,8 @@ import (
 const (
 	// surveyInterval is the time between lookups in discovery while nothing is wrong and nobody asks.
 	surveyInterval = 5 * time.Minute
-	// A report renews conflicts that are older than surveyAge, and waits for that for at most surveyWait.
+	// A status report requests a new round if the last lookup is older than surveyAge, and waits up to
+	// surveyWait for it.
 	surveyAge, surveyWait = 5 * time.Second, 400 * time.Millisecond
 	// lookupPoll is the time between checks whether a lookup has finished.
 	lookupPoll = 20 * time.Millisecond
@@ -38,18 +39,18 @@ const (
 // peers may move, autopilot may replace all of them, and its cluster may be recovered without it.
 type watcher struct {
 	*attempt
-	wanted  chan struct{} // a report needs a new round
-	verdict atomic.Pointer[verdict]
-	leaving sync.Once
+	wanted   chan struct{} // a report needs a new round
+	decision atomic.Pointer[decision]
+	leaving  sync.Once
 
-	// Of the goroutine of watch.
+	// Only the goroutine of watch uses these fields.
 	timer     start.Timer
 	discovery start.Discovery // the last answer
 	logged    []string
 }
 
-// A verdict is the result of one round.
-type verdict struct {
+// A decision is the result of one round.
+type decision struct {
 	start.Step
 	listedAt time.Time     // when discovery last answered
 	replaced chan struct{} // closed after the next round
@@ -57,7 +58,7 @@ type verdict struct {
 
 func newWatcher(a *attempt) *watcher {
 	w := &watcher{attempt: a, wanted: make(chan struct{}, 1)}
-	w.verdict.Store(&verdict{listedAt: time.Now(), replaced: make(chan struct{})})
+	w.decision.Store(&decision{listedAt: time.Now(), replaced: make(chan struct{})})
 	return w
 }
 
@@ -76,9 +77,10 @@ func (w *watcher) watch() {
 				poll = time.After(lookupPoll)
 			}
 		}
-		// The state says since when the cluster has had a quorum, so a member that loads it cannot decide.
+		// Decide needs to know when the cluster last had a quorum. That is in the database, so wait until it
+		// is loaded.
 		loading := w.ranBefore && w.running.Load() == nil && w.step.Action != start.Repair
-		v := w.verdict.Load()
+		v := w.decision.Load()
 		switch {
 		case loading:
 			poll = time.After(5 * lookupPoll)
@@ -97,14 +99,16 @@ func (w *watcher) watch() {
 			if leaderless++; w.leader() != 0 {
 				leaderless = 0
 			}
-			lookUp = w.discovered != nil && (lookUp || leaderless > 1 || time.Since(v.listedAt) > surveyInterval || w.host.LostAddress())
+			due := lookUp || leaderless > 1 || time.Since(v.listedAt) > surveyInterval
+			lookUp = w.discovered != nil && (due || w.host.LostAddress())
 		case <-w.ctx.Done():
 			return
 		}
 	}
 }
 
-// lookUp reports whether discovery has a new answer. If not, it is being asked.
+// lookUp reports whether discovery has a recent answer. If not, it has requested one. It ends the attempt if
+// this host's address has changed.
 func (w *watcher) lookUp() bool {
 	answer, err := w.discovered.Latest()
 	if errors.Is(err, peerlist.ErrNoAnswer) {
@@ -117,16 +121,18 @@ func (w *watcher) lookUp() bool {
 	return true
 }
 
-// unsettled reports whether the last decision may be out of date, whatever discovery lists: it was not
-// simply to resume, a member runs twice, or a peer accepts connections but no session.
+// unsettled reports whether the last decision may be out of date even without a new answer from discovery.
 func (w *watcher) unsettled(last start.Step) bool {
 	m := w.running.Load()
-	if last.Action == start.Wait || len(last.Conflicts) > 0 && w.discovered == nil || m != nil && len(m.CopyConflicts()) > 0 {
+	conflictRemains := len(last.Conflicts) > 0 && w.discovered == nil // otherwise the next lookup checks it
+	runsTwice := m != nil && len(m.CopyConflicts()) > 0
+	if last.Action == start.Wait || conflictRemains || runsTwice {
 		return true
 	}
 	return slices.ContainsFunc(w.mesh.Peers(), func(p mesh.PeerStatus) bool {
 		op, _ := errors.AsType[*net.OpError](p.LastError)
-		return !p.Inbound && !p.Outbound && p.LastError != nil && (op == nil || op.Op != "dial")
+		failedAfterDial := p.LastError != nil && (op == nil || op.Op != "dial")
+		return !connected(p) && failedAfterDial
 	})
 }
 
@@ -163,8 +169,8 @@ func (w *watcher) evidence() start.Evidence {
 		if !self {
 			e.Dir.Peers = append(e.Dir.Peers, entry)
 		}
-		connected := slices.ContainsFunc(peers, func(s mesh.PeerStatus) bool { return s.ID == p.ID && (s.Inbound || s.Outbound) })
-		if !p.Learner && (self || connected) && e.Running.HasLeader && config.DiscoveryOf(w.host.Given).Flag != "" {
+		runningVoter := !p.Learner && (self || connected(linkTo(peers, p.ID)))
+		if runningVoter && e.Running.HasLeader && config.DiscoveryOf(w.host.Given).Flag != "" {
 			e.Running.Voters = append(e.Running.Voters, entry)
 		}
 	}
@@ -190,7 +196,7 @@ func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 	}
 	if twin, ok := e.Twin(); ok {
 		w.gate.sawCopy(mesh.Hello{From: twin.Member, Starts: twin.Starts})
-	} else if !e.Running.HasLeader { // beside a copy, the members at new addresses may be copies too
+	} else if !e.Running.HasLeader { // with a twin, the members at new addresses may be copies too
 		w.mover.redial(e.Fellows())
 	}
 	if slices.ContainsFunc(step.Conflicts, func(p start.Problem) bool { return p.Cause == start.Superseded }) {
@@ -201,15 +207,16 @@ func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 	}
 	w.logProblems(step)
 
-	old, next := w.verdict.Load(), &verdict{Step: step, listedAt: time.Now(), replaced: make(chan struct{})}
+	old, next := w.decision.Load(), &decision{Step: step, listedAt: time.Now(), replaced: make(chan struct{})}
 	if !listed {
 		next.listedAt = old.listedAt
 	}
-	w.verdict.Store(next)
+	w.decision.Store(next)
 	close(old.replaced)
 }
 
-// recordQuorum remembers that the cluster has outlived a successor, because an idle one has no other proof.
+// recordQuorum records that this cluster has a quorum although a successor exists. An idle cluster commits no
+// entries whose times would prove that after a restart.
 func (w *watcher) recordQuorum() {
 	now := time.Now()
 	if w.running.Load() == nil || now.Sub(w.host.Recorded().QuorumAt) < time.Minute {
@@ -218,7 +225,7 @@ func (w *watcher) recordQuorum() {
 	ctx, cancel := context.WithTimeout(w.ctx, w.host.Config.ElectionTimeout)
 	defer cancel()
 	if w.node.ReadIndex(ctx) != nil {
-		return // this member only believes in a leader
+		return // the leader that this member knows has no quorum
 	}
 	if err := w.host.Record(func(id *datadir.Identity) { id.QuorumAt = now }); err != nil {
 		w.log.Warn().Err(err).Msg("cannot record in the data directory that this cluster has continued; retrying")
@@ -245,7 +252,7 @@ func problemsOf(step start.Step) []start.Problem {
 
 // waitsFor returns why the member finds no leader, or "" if the watcher knows no reason.
 func (w *watcher) waitsFor() string {
-	if v := w.verdict.Load(); v.Action == start.Wait {
+	if v := w.decision.Load(); v.Action == start.Wait {
 		return v.Problem.Error()
 	}
 	return ""
@@ -253,14 +260,14 @@ func (w *watcher) waitsFor() string {
 
 // conflicts is member.Config.Conflicts.
 func (w *watcher) conflicts() (all []*conclavepb.Conflict) {
-	if v := w.verdict.Load(); w.discovered != nil && time.Since(v.listedAt) > surveyAge {
+	if v := w.decision.Load(); w.discovered != nil && time.Since(v.listedAt) > surveyAge {
 		wait.Signal(w.wanted)
 		select {
 		case <-v.replaced:
 		case <-time.After(surveyWait):
 		}
 	}
-	for _, p := range problemsOf(w.verdict.Load().Step) {
+	for _, p := range problemsOf(w.decision.Load().Step) {
 		all = append(all, &conclavepb.Conflict{Cause: string(p.Cause), Message: p.Error()})
 	}
 	return all

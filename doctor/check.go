@@ -156,9 +156,10 @@ func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p
 		finding Finding
 	}
 	var results []Result
-	outcomes := make(chan outcome, len(all)) // a check that is given up does not block for ever
+	outcomes := make(chan outcome, len(all)) // buffered, so that a check that times out can still exit
 	for _, c := range all {
-		if c.Readers&reader == 0 || c.Host != nil && p.Host == nil || c.Here && p.Elsewhere {
+		lacksHost, lacksMember := c.Host != nil && p.Host == nil, c.Here && p.Elsewhere
+		if c.Readers&reader == 0 || lacksHost || lacksMember {
 			continue
 		}
 		at := len(results)

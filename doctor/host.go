@@ -232,8 +232,9 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 	var unseen []string
 	answers := h.Answers(ctx)
 	for _, a := range answers {
+		noResponse := slices.Contains([]State{Silent, Hangs, Nowhere}, a.State) || a.State == Closed && !a.Own
 		switch {
-		case strings.HasPrefix(a.URL, "https") && (a.State == Silent || a.State == Hangs || a.State == Nowhere || a.State == Closed && !a.Own):
+		case strings.HasPrefix(a.URL, "https") && noResponse:
 			unseen = append(unseen, a.Name)
 		case a.State == Scheme && strings.HasPrefix(a.URL, "https"):
 			f.add("%s (%s) uses plaintext: start it with the same --cluster-secret-file or with --peer-cert-file, or use http URLs on all members", a.Name, a.URL)

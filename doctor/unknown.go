@@ -71,7 +71,7 @@ func (p Patient) failing(ctx context.Context, members []Member) (names []string)
 			names = append(names, m.At)
 		}
 	}
-	if len(members) > 0 && len(names) > 0 || p.Host == nil || p.Host.Settings() != nil {
+	if len(names) > 0 || p.Host == nil || p.Host.Settings() != nil {
 		return names
 	}
 	known, err := p.Host.Peers(ctx)

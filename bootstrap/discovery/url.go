@@ -114,8 +114,10 @@ func isSelf(address string, self bootstrap.Self) bool {
 func sameHost(a, b string) bool {
 	left, err1 := url.Parse(a)
 	right, err2 := url.Parse(b)
-	return err1 == nil && err2 == nil && left.Port() == right.Port() &&
-		(left.Hostname() == right.Hostname() || local(left.Hostname()) && local(right.Hostname()))
+	if err1 != nil || err2 != nil || left.Port() != right.Port() {
+		return false
+	}
+	return left.Hostname() == right.Hostname() || local(left.Hostname()) && local(right.Hostname())
 }
 
 func local(host string) bool {

@@ -108,9 +108,8 @@ func answers(reply, query *dns.Msg) bool {
 	return got.Qtype == want.Qtype && got.Qclass == want.Qclass && strings.EqualFold(got.Name, want.Name)
 }
 
-// usable reports whether reply settles the question, with why not. A server
-// that only points elsewhere, or will not or cannot answer, is not the last to
-// be asked.
+// usable reports whether reply is final, and otherwise why not. After a referral, a refusal or a server
+// failure, the next server is asked.
 func usable(reply *dns.Msg) (bool, string) {
 	switch reply.Rcode {
 	case dns.RcodeNameError:

@@ -96,11 +96,12 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 			return addrs, nil
 		}
 		// Many private resolvers fail when asked for a top-level domain.
-		failed = failed || undecided(err) && (!given || strings.Contains(host, "."))
-		// One server failure leaves open whether the name exists; without
-		// one, the name as it was given tells most.
-		if worst == nil || !errors.Is(worst, ErrUnavailable) &&
-			(errors.Is(err, ErrUnavailable) || given) {
+		topLevel := given && !strings.Contains(host, ".")
+		failed = failed || undecided(err) && !topLevel
+		// After a server failure the name may still exist, so report that first. Otherwise report the error
+		// for the name as it was given.
+		preferred := errors.Is(err, ErrUnavailable) || given
+		if worst == nil || preferred && !errors.Is(worst, ErrUnavailable) {
 			worst = err
 		}
 		if ctx.Err() != nil {

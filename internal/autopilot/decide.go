@@ -140,7 +140,8 @@ func (p Policy) fill(c Cluster) Action {
 // replace removes a dead voter if a learner can take its place. fill then promotes that learner,
 // under this leader or the next.
 func (p Policy) replace(c Cluster) Action {
-	down := filter(c.Members, func(m Member) bool { return !m.Connected && (m.Role == Voter || m.Role == Pending && p.Manage) })
+	replaceable := func(m Member) bool { return m.Role == Voter || m.Role == Pending && p.Manage }
+	down := filter(c.Members, func(m Member) bool { return !m.Connected && replaceable(m) })
 	if len(down) == 0 || p.DeadAfter == 0 {
 		return Action{}
 	}
@@ -163,19 +164,21 @@ func (p Policy) replace(c Cluster) Action {
 // that is not in discovery yet, so one without a vote must have started, or be this leader's addition.
 func (p Policy) prune(c Cluster) Action {
 	for _, m := range c.Members {
-		if p.left(m, p.DeadAfter) && (m.Started || m.Added || m.Role == Voter) {
+		mayPrune := m.Started || m.Added || m.Role == Voter
+		if mayPrune && p.left(m, p.DeadAfter) {
 			return remove(c, m, "it is dead and has left discovery")
 		}
 	}
 	return Action{}
 }
 
-// admit adds the best waiting host as a learner. If there is no room, it removes a learner that is
+// admit adds the best waiting host as a learner. At the limit of learners, it removes a learner that is
 // dead or stuck, or that cannot spread the zones while the host can.
 func (p Policy) admit(c Cluster) Action {
 	needed := len(filter(c.with(Voter, Pending), func(m Member) bool { return m.Connected })) < c.Size
 	hosts := filter(c.Hosts, func(h Host) bool {
-		return h.Listed && h.Replaces == 0 && (needed || !h.Removed || c.Settled >= p.Return)
+		mayJoinNow := needed || !h.Removed || c.Settled >= p.Return
+		return h.Listed && h.Replaces == 0 && mayJoinNow
 	})
 	if len(hosts) == 0 {
 		if i := slices.IndexFunc(c.Hosts, func(h Host) bool { return !h.Listed }); i >= 0 {
@@ -195,7 +198,7 @@ func (p Policy) admit(c Cluster) Action {
 			next = remove(c, learners[dead], fmt.Sprintf("it is dead, and %s is waiting to join", best.Name))
 		case stuck >= 0:
 			next = remove(c, learners[stuck], fmt.Sprintf("it does not catch up or its disk is full, and %s is waiting to join", best.Name))
-		case !useful && len(learners) > 0 && p.steady(c) && c.spreads(best.Zone):
+		case !useful && len(learners) > 0 && p.improvesSpread(c, best.Zone):
 			next = remove(c, learners[0], fmt.Sprintf("%s spreads the zones better", best.Name))
 		default:
 			return Action{}
@@ -212,10 +215,13 @@ func (p Policy) steady(c Cluster) bool {
 	return c.Seats() == c.Size && len(filter(c.with(Voter), p.stable)) == c.Size
 }
 
+// improvesSpread reports whether the cluster is steady, and a voter in zone would even out the zones.
+func (p Policy) improvesSpread(c Cluster, zone string) bool { return p.steady(c) && c.spreads(zone) }
+
 // spread promotes a learner beyond the target size if it relieves the zone with the most voters.
 // shrink then removes a voter of that zone.
 func (p Policy) spread(c Cluster) Action {
-	if best, found := p.substitute(c); found && p.steady(c) && best.Unlisted == 0 && c.spreads(best.Zone) {
+	if best, found := p.substitute(c); found && best.Unlisted == 0 && p.improvesSpread(c, best.Zone) {
 		return Action{Kind: Promote, Member: best, Reason: "it spreads the voters over more zones"}
 	}
 	return Action{}

@@ -8,6 +8,10 @@
 // Its subpackages answer the other questions about who is a member: which hosts found a cluster
 // (formation), and which addresses discovery lists (peerlist).
 //
+// Discovery can keep a host out, or shorten the wait for a dead member. It never admits a host, which must
+// prove its identity over mutual TLS, and never removes a running member. The target size is replicated
+// state, so no leader's flags or DNS answers can lower it.
+//
 // Every change keeps two rules:
 //
 //   - It does not lower the number of tolerated failures below that of the target size. A dead

@@ -86,5 +86,6 @@ func (p Policy) stuck(m Member) bool {
 
 // dead reports whether a substitute may take the place of m.
 func (p Policy) dead(m Member) bool {
-	return p.DeadAfter > 0 && absent(m, p.DeadAfter) || m.Started && p.left(m, p.GoneAfter)
+	timedOut := p.DeadAfter > 0 && absent(m, p.DeadAfter)
+	return timedOut || m.Started && p.left(m, p.GoneAfter)
 }

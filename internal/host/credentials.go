@@ -60,8 +60,11 @@ func (h *Host) CheckSecretOpens(trust *conclavepb.Trust) error {
 // decrypt their keys. It was then replaced, and may have leaked.
 func (h *Host) HasOtherSecretOf(trust *conclavepb.Trust) bool {
 	secret, err := h.Secret()
-	return err == nil && secret != nil && h.CheckSecretOpens(trust) != nil &&
-		slices.ContainsFunc(trust.GetGenerations(), func(g *conclavepb.Generation) bool { return g.GetTrustDomain() == secret.TrustDomain() })
+	if err != nil || secret == nil {
+		return false
+	}
+	sameCluster := slices.ContainsFunc(trust.GetGenerations(), func(g *conclavepb.Generation) bool { return g.GetTrustDomain() == secret.TrustDomain() })
+	return sameCluster && h.CheckSecretOpens(trust) != nil
 }
 
 func (h *Host) hasPKI() bool {
@@ -78,7 +81,7 @@ func (h *Host) RenewerOptions(member uint64) (o pki.RenewerOptions, err error) {
 	return o, err
 }
 
-// FileTLS returns the protection by the operator's own certificates, nil if there are none.
+// FileTLS returns the TLS settings from the operator's own certificates, or nil if there are none.
 func (h *Host) FileTLS() (*filetls.TLS, error) {
 	if !h.Config.PeerTLS.Given() && !h.Config.ClientTLS.Given() {
 		return nil, nil
@@ -116,8 +119,8 @@ func filePort(t config.TLSFiles) filetls.Port {
 	}
 }
 
-// clientPort returns the files of the client port. While the certificate comes from an ACME
-// server, a host that only asks other members has none.
+// clientPort returns the certificate files of the client port. It returns none if the certificate comes from
+// an ACME server and no order has been started, as in a process that only queries other members.
 func (h *Host) clientPort() filetls.Port {
 	side := filePort(h.Config.ClientTLS)
 	switch {
@@ -147,8 +150,7 @@ func (h *Host) selfSignedFiles(t config.TLSFiles, port string, urls ...config.UR
 	}
 }
 
-// PeerTLS returns the certificates that PeerClient presents and trusts; nil means
-// plaintext.
+// PeerTLS returns the TLS settings for requests to other hosts, or nil for plaintext.
 func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
 	switch own, err := h.UsesBuiltInCA(); {
 	case err != nil:

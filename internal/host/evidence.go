@@ -23,7 +23,7 @@ const (
 	LookupTimeout = 30 * time.Second
 )
 
-// Evidence returns what the settings and the data directory say. It asks nobody.
+// Evidence returns the evidence from the settings and the data directory. It contacts no other host.
 func (h *Host) Evidence() start.Evidence {
 	c, id, recorded := &h.Config, h.ID, h.Recorded()
 	e := start.Evidence{
@@ -72,7 +72,7 @@ func (h *Host) content(id datadir.Identity) start.Content {
 	return start.Founding
 }
 
-// Listed converts the result of a lookup.
+// Listed converts the result of a lookup into evidence.
 func Listed(c config.Config, answer bootstrap.Answer, err error) start.Discovery {
 	d := start.Discovery{Flag: strings.TrimSpace("--" + config.PeerSourceOf(c).Flag + " " + config.SharedDomain(c))}
 	if err != nil {
@@ -94,15 +94,16 @@ func Planned(c config.Config, plan bootstrap.Plan) start.Discovery {
 	return d
 }
 
-// UseRecordedDiscovery makes a command that has no discovery flag use the member's. It never runs a
-// stored command, because the data directory has none.
+// UseRecordedDiscovery makes a command that has no discovery flag use the member's. The command of
+// --discovery-exec is never recorded, so it is never run this way.
 func (h *Host) UseRecordedDiscovery() (err error) {
 	h.Given = h.ID.Discovery.Apply(h.Given)
 	h.Resolver, err = dnssrv.NewResolver(dnssrv.ResolverOptions{Server: h.Given.DiscoverySRVServer})
 	return err
 }
 
-// LookUp asks a source that lists the present members once, for a host that has been one.
+// LookUp queries discovery once, for a host that has a member. It returns the zero value if the source cannot
+// list the current members.
 func (h *Host) LookUp(ctx context.Context) start.Discovery {
 	c := h.Given
 	if config.DiscoveryOf(c).Flag == "" {

@@ -47,7 +47,7 @@ func New(cfg config.Config, log zerolog.Logger) (*Host, error) {
 	return h, nil
 }
 
-// Lock protects and locks the data directory. The caller closes Dir.
+// Lock restricts the permissions of the data directory, and locks it. The caller closes Dir.
 func (h *Host) Lock() error {
 	datadir.Protect(h.Config.DataDir, h.Config.WalDir, func(text string) { h.Log.Warn().Msg(text) })
 	dir, err := datadir.Open(h.Config.DataDir, h.Config.WalDir)

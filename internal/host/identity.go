@@ -64,8 +64,8 @@ func (h *Host) RecordStart() {
 	}
 }
 
-// RecordRejection records start.Step.RejectedAs and RejectedBy, and keeps that start in the identity, however
-// often a supervisor restarts the copy. "" lifts the rejection.
+// RecordRejection records start.Step.RejectedAs and RejectedBy. It drops the start IDs after the rejected one,
+// so that restarts by a supervisor cannot push that one out of Identity.Starts. "" lifts the rejection.
 func (h *Host) RecordRejection(rejected string, by []bootstrap.Member) error {
 	if rejected == "" && h.Recorded().RejectedAs == "" {
 		return nil
@@ -82,15 +82,16 @@ func (h *Host) RecordRejection(rejected string, by []bootstrap.Member) error {
 
 // Restored reports whether this is the first start with a restored directory.
 func (h *Host) Restored() bool {
-	return !h.Fresh && !h.ID.Started && datadir.Origin(h.ID.Instance) != "" && datadir.FirstStateDigest(h.ID.Instance) == ""
+	fromSnapshot := datadir.Origin(h.ID.Instance) != "" && datadir.FirstStateDigest(h.ID.Instance) == ""
+	return !h.Fresh && !h.ID.Started && fromSnapshot
 }
 
 // Alone reports whether the directory was made for a cluster with one member.
 func (h *Host) Alone() bool { return len(h.ID.Members) == 1 }
 
-// Identify makes the identity for a first start. If an earlier start to join was interrupted,
-// the directory keeps its instance ID, which other members may have recorded. firstState is
-// the digest of --first-state, or empty. ancestors are those of its cluster.
+// Identify creates the identity for a first start. If an earlier attempt to join was interrupted, the
+// directory keeps its instance ID, which other members may have recorded. firstState is the digest of
+// --first-state, or empty. ancestors are those of the member's cluster.
 func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, ancestors []string) error {
 	instance := datadir.NewInstance()
 	switch {
@@ -138,8 +139,8 @@ func inherited(r bootstrap.Recovered) *datadir.Succession {
 	return &datadir.Succession{Clusters: r.From, At: r.At}
 }
 
-// Locate finds this member's place in a running cluster. If a host was started to form a cluster
-// and lost its data, its settings may lack the present members.
+// Locate finds this host in the member list of a running cluster. The configured list of members must match
+// only with --initial-cluster-state existing. Otherwise it may be that of the first start, and out of date.
 func (h *Host) Locate(ctx context.Context, plan bootstrap.Plan, running bootstrap.Running) (bootstrap.Plan, error) {
 	if h.Config.InitialClusterState == config.ClusterStateExisting && !config.UsesConsent(h.Config) {
 		return plan.Join(ctx, h.Resolver.LookupHost, running)
@@ -243,8 +244,8 @@ func (h *Host) fillURLs() error {
 	return fill(&h.Config.ListenClientURLs, h.ID.ClientURLs, "--advertise-client-urls", config.Network{})
 }
 
-// logReachability logs where a member listens for its peers, if that follows from what it advertises.
-// It warns if others get an address that leads to themselves.
+// logReachability logs the peer listen URLs if they were derived from the advertised ones. It warns if the
+// member listens on the network, but advertises only a local address.
 func (h *Host) logReachability() {
 	if len(h.Given.ListenPeerURLs) == 0 && len(h.Given.AdvertisePeerURLs) > 0 {
 		clients := "set --listen-client-urls and --advertise-client-urls to serve clients on other hosts"

@@ -27,7 +27,7 @@ const membershipDir = "membership"
 // founding a second cluster, and from joining another one.
 type membership struct {
 	start.Record
-	// DataDir finds the record of a host whose default name has changed with its address.
+	// DataDir identifies the record if the host's default name has changed with its address.
 	DataDir string `json:"data_dir,omitempty"`
 }
 

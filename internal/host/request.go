@@ -90,7 +90,8 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		TLSHandshakeStart: func() { connected.Store(true) },
 		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
-			distrusted.Store(err != nil && !errors.As(err, new(net.Error)) && !errors.Is(err, io.EOF) && !errors.As(err, new(tls.RecordHeaderError)))
+			transportFailed := errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.As(err, new(tls.RecordHeaderError))
+			distrusted.Store(err != nil && !transportFailed)
 		},
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
@@ -124,7 +125,8 @@ func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, er
 		return Reply{}, err
 	}
 	reply, err := c.send(ctx, http.MethodPost, p.URL, StatusPath, bytes.NewReader(body))
-	if err != nil || reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &p.Answer) == nil && p.Phase != "" {
+	answered := err == nil && reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &p.Answer) == nil
+	if err != nil || answered && p.Phase != "" {
 		return reply, err
 	}
 

@@ -79,7 +79,7 @@ func (h *Host) completeURLs(ctx context.Context, waiting func(string)) error {
 	source := config.PeerSourceOf(h.Config)
 	onlySourceKnows := len(h.Given.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
 	switch {
-	case h.Restored() && len(h.ID.ClientURLs) > 0: // an etcd has run here; it uses the members that it knew
+	case h.Restored() && len(h.ID.ClientURLs) > 0: // a takeover keeps the members and URLs of the etcd
 		return nil
 	case h.Restored(), h.ID.Started && len(h.ID.ClientURLs) == 0 && onlySourceKnows:
 		return h.describeRestored(ctx, waiting)
@@ -88,7 +88,8 @@ func (h *Host) completeURLs(ctx context.Context, waiting func(string)) error {
 	return h.followAddress(ctx, waiting)
 }
 
-// describeRestored takes from the source of peers what a restore does not know, such as the client URLs in SRV records.
+// describeRestored gets from discovery the settings that a restored directory lacks, such as the client URLs
+// in SRV records.
 func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error {
 	chosen := config.PeerSourceOf(h.Given)
 	if !chosen.ListsMembers {
@@ -136,7 +137,7 @@ func (h *Host) checkRegistryUse() error {
 		"For a single-member cluster, remove --%s", h.Dir.Path, h.ID.PlanText(), way.Flag, cmp.Or(h.Given.Name, h.ID.Name), way.Flag)
 }
 
-// otherMembers ends the lookups of restoredPeers.
+// otherMembers is the error of restoredPeers if the source lists other members than the data directory.
 type otherMembers struct{ plan bootstrap.Plan }
 
 func (o *otherMembers) Error() string { return "discovery lists " + o.plan.String() }
@@ -152,7 +153,8 @@ type restoredPeers struct {
 // member, its address may differ from that at the restore: no other member can be missing.
 func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
 	answer, err := s.Source.Lookup(ctx, self)
-	if err != nil || s.h.Alone() && len(answer.Peers) == 1 && answer.Self == 0 {
+	onlySelf := len(answer.Peers) == 1 && answer.Self == 0
+	if err != nil || s.h.Alone() && onlySelf {
 		return answer, err
 	}
 	if same, err := bootstrap.SameMembers(ctx, s.h.Resolver.LookupHost, answer.Peers, s.h.ID.Members); same || err != nil {

@@ -75,7 +75,7 @@ func decode(b []byte) (*pb.RegistryCommand, error) {
 	return c, nil
 }
 
-// checkToken holds a token to what can be a path in a URL.
+// checkToken checks that a token is valid as the path of a URL.
 func checkToken(token string) error {
 	if token == "" || len(token) > maxPath {
 		return invalid("the token has %d bytes; it must have 1 to %d", len(token), maxPath)

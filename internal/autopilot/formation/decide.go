@@ -53,8 +53,8 @@ type Status struct {
 	// Plan is its proposal, or the plan that it has consented to.
 	Plan      Plan `json:"plan,omitempty"`
 	Consented bool `json:"consented,omitempty"`
-	// Formed: its cluster is running, and is not waiting for the receiver as a founding member. The
-	// receiver sets it.
+	// Formed: its cluster is running, and is not waiting for the receiver as a founding member. It is not
+	// sent. start.Decide leaves it false, because its own rules handle such a host first.
 	Formed bool `json:"-"`
 }
 

@@ -7,14 +7,14 @@ import (
 
 // A Finding says why a restore would not choose a running cluster's backups automatically.
 type Finding struct {
-	// Conflict is set if another branch competes with the cluster's, and Note if the store only has
-	// backups of something else. Each is a sentence with its remedy.
+	// Conflict is set if another branch competes with the cluster's. Note is set if the store has other
+	// backups that do not compete. Each is a message for the operator.
 	Conflict, Note string
-	// Superseded says that a restore would choose another branch without asking. A new snapshot ends that.
+	// Superseded says that a restore would choose another branch without asking, until the cluster stores a
+	// new snapshot.
 	Superseded bool
 }
 
-// foreignNote is the Note of a Finding.
 const foreignNote = "the destination also has backups of another cluster or incarnation: retention does not delete them, and unless this cluster was restored from them, a restore must specify which to use"
 
 // Check examines the tree on behalf of the running cluster that writes b.
@@ -40,11 +40,14 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 	return f
 }
 
-// lacks reports whether the cluster of b has lost the changes in o, as opposed to never having had them.
+// lacks reports whether the cluster of b should have the changes in o, but does not. It is false for
+// unrelated branches, and between a copy and its original.
 func (t *Tree) lacks(b, o *Branch) bool {
-	rolledBack := (b.Cause == Rollback || o.Cause == Rollback) && b.Copy == o.Copy && t.root(b) == t.root(o)
-	createdAgain := !b.Copy && o.sameClusterID(b) && o.began().Before(b.began()) && o.End.Revision > b.First
-	return t.succeeds(b, o) || rolledBack || createdAgain
+	sameOrigin := b.Copy == o.Copy && t.root(b) == t.root(o)
+	rolledBack := sameOrigin && (b.Cause == Rollback || o.Cause == Rollback)
+	createdAgain := !b.Copy && o.sameClusterID(b) && o.began().Before(b.began())
+	revisionWentBack := createdAgain && o.End.Revision > b.First
+	return t.succeeds(b, o) || rolledBack || revisionWentBack
 }
 
 // succeeds reports whether b has taken the place of o, directly or through its ancestors.

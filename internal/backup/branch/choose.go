@@ -15,19 +15,20 @@ import (
 type Request struct {
 	// Selector is --restore-incarnation. If it is empty, one branch must continue all others.
 	Selector string
-	// Time is the target, zero for the newest state. To is its spelling.
+	// Time is the target, or zero for the newest state. To is the value of --restore-to that it was parsed
+	// from.
 	Time time.Time
 	To   string
 	// Copy says that the new cluster will run beside the one in the source.
 	Copy bool
-	// Manual says that the operator has just typed the request, so that it cannot be left over.
+	// Manual says that the request comes from a command, so it cannot be left over in a configuration file.
 	Manual bool
 }
 
 // A Choice is the branch that a restore continues.
 type Choice struct {
 	Head *Branch
-	// Selector chooses Head.
+	// Selector is the value of --restore-incarnation that chooses Head.
 	Selector string
 	// Abandoned describes the related branches with changes that Head lacks.
 	Abandoned []string
@@ -43,7 +44,7 @@ type Choice struct {
 type AmbiguousError struct {
 	// Selectors are those of the candidates, the one with the latest backup first.
 	Selectors []string
-	// Candidates are in the same order, and Reason is the text without them and without a remedy.
+	// Candidates are in the same order. Reason is the error message without the candidates and the remedy.
 	Candidates []*Branch
 	Reason     string
 	text       string
@@ -76,20 +77,21 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 			c.Abandoned = append(c.Abandoned, c.tree.Describe(b))
 		}
 		if !r.Copy {
-			c.next.giveUp(b)
+			c.next.abandon(b)
 		}
 	}
-	// A copy replaces the earlier ones. Hosts with stores of their own would not agree on those.
+	// A copy replaces the earlier copies at the destination. If each host has its own destination, the hosts
+	// would list different ones, so they are ignored.
 	for _, b := range t.filter(func(b *Branch) bool { return r.Copy && slices.Contains(b.stores, 1) && !t.listings[1].Store.Own }) {
 		if c.Newest = max(c.Newest, b.End.Revision, b.First); b.Copy {
-			c.next.giveUp(b)
+			c.next.abandon(b)
 		}
 	}
 	return c, nil
 }
 
-// giveUp makes r supersede b, and all that b supersedes.
-func (r *Record) giveUp(b *Branch) {
+// abandon makes r supersede b, and all branches that b supersedes.
+func (r *Record) abandon(b *Branch) {
 	if b.ID == "" {
 		return
 	}
@@ -149,8 +151,8 @@ func (t *Tree) head(r Request) (*Branch, error) {
 	return b, nil
 }
 
-// ambiguous returns an error that lists the candidates: the heads, the nearest backups before a head
-// that has none, and also, which may be nil.
+// ambiguous returns an error that lists the candidates: the heads that have backups, the nearest branch with
+// backups before each other head, and the branch also, unless that is nil.
 func (t *Tree) ambiguous(also *Branch, format string, args ...any) error {
 	heads, e := t.Heads(), &AmbiguousError{}
 	var known, options strings.Builder
@@ -178,11 +180,19 @@ func (t *Tree) Locate(b *Branch, target segment.Target) *Branch {
 		if o.restorable() {
 			b = o
 		}
-		if target.Revision > 0 && target.Revision >= o.First || target.Revision == 0 && (target.Time.IsZero() || target.Time.Unix() >= o.began().Unix()) {
+		if o.beganBy(target) {
 			break
 		}
 	}
 	return b
+}
+
+// beganBy reports whether the branch had begun at a target. The zero target means the newest state.
+func (b *Branch) beganBy(target segment.Target) bool {
+	if target.Revision != 0 {
+		return target.Revision >= b.First
+	}
+	return target.Time.IsZero() || target.Time.Unix() >= b.began().Unix()
 }
 
 // began returns the earliest time at which the branch is known to have existed.
@@ -193,7 +203,7 @@ func (b *Branch) began() time.Time {
 	return b.At
 }
 
-// Window returns the branch and the window that have a target. Error: segment.ErrOutside.
+// Window returns the branch and the window that contain a target. Error: segment.ErrOutside.
 func (c Choice) Window(target segment.Target) (*Branch, segment.Window, error) {
 	t := c.tree
 	b := t.Locate(c.Head, target)
@@ -210,7 +220,8 @@ func (c Choice) Window(target segment.Target) (*Branch, segment.Window, error) {
 	return b, w, err
 }
 
-// ForkFrom returns the point of an ancestor that the chosen branch came from. It is zero if unknown.
+// ForkFrom returns the point at which the chosen branch's lineage left an ancestor, or zero if that is
+// unknown.
 func (c Choice) ForkFrom(ancestor *Branch) Mark {
 	for _, b := range c.tree.Lineage(c.Head) {
 		if b.Parent == ancestor.ID {
@@ -224,7 +235,8 @@ func (c Choice) ForkFrom(ancestor *Branch) Mark {
 func (c Choice) Record(parent *Branch, fork segment.Point, first int64, now time.Time) Record {
 	r := c.next
 	r.Parent, r.Cluster, r.Fork, r.First, r.At = parent.ID, parent.Snapshots[0].Cluster, Mark(fork), first, now.UTC().Truncate(time.Second)
-	// If each host has its own store, another one may have a later snapshot of the same state.
+	// If each host has its own store, another host may have a later snapshot of the same state. That must not
+	// count as growth of the abandoned branch, so its end gets the current time.
 	r.Supersedes = maps.Clone(r.Supersedes)
 	for id := range r.Supersedes {
 		if c.tree.Find(id) != nil {

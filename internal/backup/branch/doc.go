@@ -5,18 +5,18 @@
 // of a branch is in the names of its snapshots and segments. It is the cluster's incarnation ID,
 // except after a rollback, which keeps the incarnation.
 //
-// A record also says how far the other branches had come when they were given up. A branch that has
-// not grown since is superseded. If only one branch is not superseded, it continues all others, and
-// a restore needs no flag. Otherwise the operator must choose:
+// A record also says how far the other branches had come when they were abandoned. A branch that has
+// not grown since is superseded, and one that is not superseded is a head. If there is only one head, it
+// continues all other branches, and a restore needs no flag. Otherwise the operator must choose:
 //
 //	A ──────────┐            A ──────────┬───           A ─────┬──────
 //	            B ──────                 B ──────              B ───
 //	B continues A            A kept running             B was rolled back
 //
-// New builds the tree from listings (tree.go), and infers what versions up to 0.3.0 did not record
-// (infer.go). Choose decides what a restore uses (choose.go), and Check whether that would be a running
-// cluster's branch (check.go). These are pure functions. Read lists the stores (read.go). A Tracker
-// keeps a running cluster's branch and its record up to date (tracker.go), and starts a new branch
+// Read lists the stores (read.go). New builds the tree from the listings (tree.go), and infers what versions
+// up to 0.3.0 did not record (infer.go). Choose selects the branch for a restore (choose.go), and Check tells
+// a running cluster whether a restore would select its branch (check.go). New, Choose and Check are pure
+// functions. A Tracker keeps a running cluster's record in the store (tracker.go), and starts a new branch
 // after a rollback (rollback.go).
 //
 // The package must not know what a backup contains. It owns no goroutine.

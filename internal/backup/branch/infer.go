@@ -20,7 +20,7 @@ import (
 // the backups. It covers the writes that never reached the store.
 const Margin = 1_000_000_000
 
-// idOf returns the ID in a name. Below feature level 5, the cluster ID stands for it.
+// idOf returns the branch ID in a snapshot's name. Below feature level 5, the cluster ID takes its place.
 func idOf(n backup.Name) string { return cmp.Or(n.Incarnation, fmt.Sprintf("%016x", n.Cluster)) }
 
 var isID = regexp.MustCompile(`^([0-9a-f]{16}){1,2}$`).MatchString
@@ -81,9 +81,10 @@ func (t *Tree) begin(id string, s backup.Stored, earlier []*Branch) *Branch {
 	return b
 }
 
-// rewinds reports whether a snapshot, which is in some listings, lacks changes that segments of b had
-// before. A leader with a slow clock gives the same picture, so it only counts where the cluster
-// cannot have continued the segments: in another store, or without continuous backup.
+// rewinds reports whether the snapshot s lacks changes that earlier segments of b have. in has the indexes of
+// the listings that contain s. A leader with a slow clock causes the same pattern, so the result is true only
+// if the cluster cannot have continued the segments: s is in another store, or was taken without continuous
+// backup.
 func (t *Tree) rewinds(b *Branch, s backup.Stored, in []int) bool {
 	if s.Index > 0 && slices.ContainsFunc(in, func(i int) bool { return slices.Contains(b.stores, i) }) {
 		return false
@@ -91,13 +92,14 @@ func (t *Tree) rewinds(b *Branch, s backup.Stored, in []int) bool {
 	return slices.ContainsFunc(b.stores, func(i int) bool {
 		return slices.ContainsFunc(t.listings[i].Segments, func(g segment.Stored) bool {
 			ahead := g.Revision > s.Revision || s.Index > 0 && g.Last > s.Index
-			return ahead && g.Incarnation == s.Incarnation && g.To.Before(s.Time) && !g.To.Before(b.At)
+			earlier := g.To.Before(s.Time) && !g.To.Before(b.At)
+			return g.Incarnation == s.Incarnation && earlier && ahead
 		})
 	})
 }
 
-// partFor returns the branch of a segment, among those with its ID in their names: the last one that
-// had begun in its store.
+// partFor returns the branch of a segment. parts are the branches whose backups have the segment's ID in their
+// names. It chooses the last one that had begun in the segment's store when the segment ended.
 func partFor(s segment.Stored, listing int, parts []*Branch) *Branch {
 	var found *Branch
 	for _, b := range parts {
@@ -144,7 +146,9 @@ func (t *Tree) inferRestores() {
 // begins closest above its revision.
 func (t *Tree) claimant(c Claim, listing int, recorded []*Branch) *Branch {
 	candidates := t.filter(func(b *Branch) bool {
-		return !slices.Contains(recorded, b) && b.ID != c.Predecessor && (b.ID != "" && b.First >= c.Revision || b.First == c.Revision)
+		// A branch without an ID stands for another claim, so its revision must match exactly.
+		revisionFits := b.First == c.Revision || b.ID != "" && b.First > c.Revision
+		return !slices.Contains(recorded, b) && b.ID != c.Predecessor && revisionFits
 	})
 	if len(candidates) > 0 {
 		return slices.MinFunc(candidates, func(a, b *Branch) int { return cmp.Compare(a.First, b.First) })

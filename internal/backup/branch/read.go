@@ -18,7 +18,7 @@ type Store struct {
 	segment.Store
 	// Name is the directory or the URL. It has no secrets.
 	Name string
-	// Own says that every host has such a store for itself.
+	// Own says that each host has its own store at this location, such as a local directory.
 	Own bool
 }
 
@@ -37,7 +37,7 @@ type Listing struct {
 	segment.Catalog
 	Records []Record
 	Claims  []Claim
-	// Damaged has the names of the records and claims that cannot be understood.
+	// Damaged has the names of the records and claims that are corrupt.
 	Damaged []string
 }
 
@@ -64,7 +64,8 @@ func Read(ctx context.Context, stores ...Store) (*Tree, error) {
 	return New(listings...), nil
 }
 
-// parents returns the IDs for which a claim is listed, or may be hidden by a stale listing.
+// parents returns the branch IDs that may have a claim: those with a listed one, and those with snapshots,
+// because a stale listing may omit a claim.
 func (l *Listing) parents() (ids []string) {
 	for _, h := range backup.Histories(l.Snapshots) {
 		ids = append(ids, idOf(h.Newest().Name))
@@ -77,7 +78,7 @@ func (l *Listing) parents() (ids []string) {
 	return ids
 }
 
-// load reads the listed records, except those in known, and the claims on some parents.
+// load reads the listed records, and the claims on the given parents. known caches the records by name.
 func (l *Listing) load(ctx context.Context, parents []string, known map[string]Record) error {
 	var failed error
 	found := func(name string, err error) bool {

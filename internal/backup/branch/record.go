@@ -33,7 +33,7 @@ type Mark struct {
 	Time     time.Time `json:"time"`
 }
 
-// reach returns the mark that is as far as both, in every respect.
+// reach returns the maximum of both marks in each field.
 func (m Mark) reach(o Mark) Mark {
 	if o.Time.After(m.Time) {
 		m.Time = o.Time
@@ -41,14 +41,15 @@ func (m Mark) reach(o Mark) Mark {
 	return Mark{max(m.Index, o.Index), max(m.Revision, o.Revision), m.Time}
 }
 
-// exceeds reports whether m is beyond o in any respect. The time counts too, so that a snapshot
-// shows that a cluster is alive even if nothing has changed.
+// exceeds reports whether m is beyond o in any field. That includes the time, so that a new snapshot shows
+// that a cluster is alive even if nothing has changed.
 func (m Mark) exceeds(o Mark) bool {
 	return m.Index > o.Index || m.Revision > o.Revision || m.Time.After(o.Time)
 }
 
-// A Record says where a branch came from. It is in the cluster's replicated state from feature level 7
-// on, and a small clear object in the store. That object is never overwritten with other content.
+// A Record says where a branch came from. The store has it as a small unencrypted object, whose content never
+// changes. From feature level 7 on it is also replicated state, so any leader can store it again, and a
+// rollback of the disks returns the cluster to the branch that those disks belong to.
 type Record struct {
 	// ID is empty until a new cluster has its incarnation ID.
 	ID    string `json:"id"`
@@ -63,9 +64,9 @@ type Record struct {
 	At    time.Time `json:"at"`
 	// Copy says that the cluster runs beside its parent, and does not replace it.
 	Copy bool `json:"copy,omitempty"`
-	// Supersedes has the branches that were given up for this one, each with its end at that time.
+	// Supersedes has the branches that were abandoned for this one, each with its end at that time.
 	Supersedes map[string]Mark `json:"supersedes,omitempty"`
-	// Targets has the values of --restore-to that led here. They may be left in the configuration.
+	// Targets has the values of --restore-to that earlier restores used, so that a leftover flag is detected.
 	Targets []string `json:"targets,omitempty"`
 }
 
@@ -132,7 +133,7 @@ type Claim struct {
 	Predecessor string `json:"predecessor"`
 	// Revision is the first revision of the restored cluster.
 	Revision int64 `json:"revision"`
-	// To is --restore-to as it was spelled, or empty.
+	// To is the value of --restore-to, or empty.
 	To string `json:"to,omitempty"`
 	// Earlier has To of the earlier restores of the same parent.
 	Earlier []string  `json:"earlier,omitempty"`
@@ -143,8 +144,7 @@ const claimPrefix, claimSuffix = "conclave-", ".successor"
 
 func claimName(parent string) string { return claimPrefix + parent + claimSuffix }
 
-// Put stores the claim, unless the store has it or that of a later restore of the same parent. A
-// locked bucket refuses to replace an earlier claim. That one suffices until the record is stored.
+// Put stores the claim, unless the store already has it, or has that of a later restore of the same parent.
 func (c Claim) Put(ctx context.Context, s segment.Store) error {
 	stored, err := readClaim(ctx, s, c.Predecessor)
 	switch {
@@ -156,7 +156,7 @@ func (c Claim) Put(ctx context.Context, s segment.Store) error {
 		return nil
 	}
 	c.Earlier = slices.DeleteFunc(append(stored.Earlier, stored.To), func(to string) bool { return to == "" })
-	_ = put(ctx, s, claimName(c.Predecessor), c) // see above
+	_ = put(ctx, s, claimName(c.Predecessor), c) // a locked bucket refuses this, and the earlier claim suffices until the record is stored
 	return nil
 }
 
@@ -168,7 +168,7 @@ func put(ctx context.Context, s segment.Store, name string, value any) error {
 	return s.PutObject(ctx, name, bytes.NewReader(raw), int64(len(raw)))
 }
 
-// errDamaged means that a record or a claim was read, and is not what its name says.
+// errDamaged means that the content of a record or a claim does not match its name.
 var errDamaged = errors.New("the object is damaged")
 
 func read(ctx context.Context, s segment.Store, name string) ([]byte, error) {

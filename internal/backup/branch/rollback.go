@@ -11,11 +11,12 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// A floor is the cluster's state at some time, before the store has responded. A backup from before that
-// time that is beyond it shows a rollback, even if clients have since written beyond the backup.
-type floor struct {
+// A baseline is the cluster's state at a time before the store was listed. A backup that is older than the
+// baseline but has a later state proves a rollback, even if clients have since written past that backup.
+type baseline struct {
 	State
 	at time.Time
 	// leaderChanged is closed when other members may have stored backups since. It is nil if they never do.
@@ -25,7 +26,7 @@ type floor struct {
 const (
 	// syncTimeout bounds the wait for a leader. A member with its own store takes backups even without one.
 	syncTimeout = 2 * time.Second
-	// clockSkew is by how much the clocks of two members may differ.
+	// clockSkew is the largest expected difference between the clocks of two members.
 	clockSkew = time.Minute
 )
 
@@ -35,30 +36,23 @@ func (t *Tracker) sync(ctx context.Context) error {
 	return t.o.Member.Sync(ctx)
 }
 
-// takeFloor takes a floor, unless the last one is still valid, or it is not this member's turn.
-func (t *Tracker) takeFloor(ctx context.Context) {
-	if t.floor.valid() {
+// takeBaseline records a baseline, unless the last one is still valid, or this member does not take the
+// backups.
+func (t *Tracker) takeBaseline(ctx context.Context) {
+	if t.baseline.valid() {
 		return
 	}
 	leads, changed := t.o.Member.Leads()
-	if t.floor = nil; t.o.Store.Own {
+	if t.baseline = nil; t.o.Store.Own {
 		leads, changed = true, nil
 	}
 	if now := t.o.Now(); leads && t.sync(ctx) == nil {
-		t.floor = &floor{t.o.Member.State(), now, changed}
+		t.baseline = &baseline{t.o.Member.State(), now, changed}
 	}
 }
 
-func (f *floor) valid() bool {
-	if f == nil {
-		return false
-	}
-	select {
-	case <-f.leaderChanged:
-		return false
-	default:
-		return true
-	}
+func (f *baseline) valid() bool {
+	return f != nil && (f.leaderChanged == nil || !wait.Passed(f.leaderChanged))
 }
 
 // checkRollback starts a new branch if the store has a state of this one that the cluster never had.
@@ -69,8 +63,8 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 		}
 	}
 	s := t.o.Member.State()
-	if !s.CanRecord { // the lower revision of the next snapshot separates the branches
-		t.floor = nil
+	if !s.CanRecord { // then only the lower revision of the next snapshot separates the branches
+		t.baseline = nil
 		return nil
 	}
 	var names []backup.Name
@@ -86,27 +80,31 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 			names = append(names, backup.Name{Incarnation: b.Incarnation, Member: b.Member, Index: b.Last, Revision: b.Revision, Time: b.To})
 		}
 	}
-	if t.anyForeign(names, s) { // unless this member is only behind
+	if t.showsRollback(names, s) { // this member may only be lagging, so catch up and compare again
 		if err := t.sync(ctx); err != nil {
 			return fmt.Errorf("compare the backups with the cluster: %w", err)
 		}
-		if s = t.o.Member.State(); t.anyForeign(names, s) {
+		if s = t.o.Member.State(); t.showsRollback(names, s) {
 			if err := t.Fork(ctx, s.ID); err != nil {
 				return err
 			}
 		}
 	}
-	t.floor, t.endChecked = nil, true
+	t.baseline, t.endChecked = nil, true
 	return nil
 }
 
-// anyForeign reports whether any backup of the cluster's branch is beyond its state, or was beyond the floor.
-func (t *Tracker) anyForeign(names []backup.Name, s State) bool {
+// showsRollback reports whether a backup of the cluster's branch is beyond the state s, or beyond the baseline
+// although it was taken earlier.
+func (t *Tracker) showsRollback(names []backup.Name, s State) bool {
 	return slices.ContainsFunc(names, func(n backup.Name) bool {
 		beyond := func(s State) bool { return n.Index > s.Index || n.Revision > s.Revision }
-		// A deposed leader may finish a backup after the floor was taken.
-		earlier := t.floor.valid() && (n.Member == t.o.ID || n.Time.Before(t.floor.at.Add(-clockSkew)))
-		return n.Incarnation == s.ID && (beyond(s) || earlier && beyond(t.floor.State) && (!t.o.Store.Own || n.Member == t.o.ID))
+		mine := n.Member == t.o.ID
+		// A deposed leader may finish a backup after the baseline, so another member's must be clearly older.
+		earlier := t.baseline.valid() && (mine || n.Time.Before(t.baseline.at.Add(-clockSkew)))
+		sameStore := mine || !t.o.Store.Own
+		beyondBaseline := earlier && sameStore && beyond(t.baseline.State)
+		return n.Incarnation == s.ID && (beyond(s) || beyondBaseline)
 	})
 }
 

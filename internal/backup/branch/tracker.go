@@ -18,7 +18,8 @@ import (
 type State struct {
 	// ID is that of the branch, empty while the cluster has no incarnation ID.
 	ID string
-	// Record is the text of its record, empty if it has none. CanRecord says whether the feature level allows one.
+	// Record is the branch's record as text, or empty. CanRecord says whether the feature level allows a
+	// record.
 	Record    string
 	CanRecord bool
 	// Index and Revision are those of the last applied entry.
@@ -57,12 +58,12 @@ type TrackerOptions struct {
 type Tracker struct {
 	o TrackerOptions
 
-	// floor is nil if none was taken since the last examination.
-	floor *floor
-	// endChecked says that the segments of an earlier continuous backup were compared with the floor.
+	// baseline is nil if none was taken since the last examination.
+	baseline *baseline
+	// endChecked says that the segments of an earlier continuous backup were compared with the baseline.
 	endChecked bool
 
-	// These objects do not change, or not in a way that matters here.
+	// Caches of objects whose later changes, if any, do not affect the result.
 	records map[string]Record
 	claims  map[string][]Claim          // on other branches
 	ends    map[string][]segment.Stored // of the ancestors
@@ -78,15 +79,16 @@ func NewTracker(o TrackerOptions) *Tracker {
 
 // Snapshots lists the snapshots with this cluster's ID.
 func (t *Tracker) Snapshots(ctx context.Context) ([]backup.Stored, error) {
-	t.takeFloor(ctx)
+	t.takeBaseline(ctx)
 	return segment.ListSnapshots(ctx, t.o.Store, t.o.Cluster, t.o.Now())
 }
 
-// aliveEvery is the least time between two snapshots that only show that the cluster is alive.
+// aliveEvery is the minimum time between two snapshots that are taken only to show that the cluster is alive.
 const aliveEvery = 10 * time.Minute
 
-// Examine is called with the result of Snapshots, before this member stores one. last is the newest
-// snapshot that the cluster has verified. After an error, no snapshot may be stored. due asks for one now.
+// Examine checks the store before this member stores a snapshot. snapshots is the result of Snapshots, and
+// last is the newest one that the cluster has verified. conflict and note are those of a Finding, and due
+// requests a snapshot now. After an error, the caller must not store a snapshot.
 func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last backup.Name) (conflict, note string, due bool, err error) {
 	if s := t.o.Member.State(); s.Record == "" && s.CanRecord && t.o.Origin != nil {
 		r := *t.o.Origin
@@ -103,7 +105,8 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 	if err != nil { // a snapshot is still better than none
 		return "cannot tell whether a restore would choose this cluster's backups: " + err.Error(), "", false, ctx.Err()
 	}
-	// The store may have only what came after this branch, if the cluster moved between two rollbacks.
+	// If the cluster changed its destination between two rollbacks, the store may have a child of this branch,
+	// but not the branch itself.
 	forked := tree.find(func(b *Branch) bool { return b.Cause == Rollback && b.Parent == s.ID }) != nil
 	if forked && tree.Find(s.ID) == nil && s.CanRecord {
 		if err := t.Fork(ctx, s.ID); err != nil {
@@ -225,8 +228,9 @@ func (t *Tracker) hasForeign(ctx context.Context) bool {
 		_ = t.o.Store.ListFrom(ctx, "conclave-", after, func(name string, _ int64) bool { // the result is only a note
 			_, isSnapshot := backup.ParseName(name)
 			_, isSegment := segment.ParseName(name)
-			t.foreign = t.foreign || (isSnapshot || isSegment) && !strings.HasPrefix(name, own)
-			return !isSnapshot && !isSegment
+			isBackup := isSnapshot || isSegment
+			t.foreign = t.foreign || isBackup && !strings.HasPrefix(name, own)
+			return !isBackup
 		})
 	}
 	return t.foreign

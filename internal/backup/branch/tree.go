@@ -16,26 +16,26 @@ import (
 // A Branch is a series of backups in which each continues the previous one. A branch without
 // snapshots is known only from a record or a claim.
 type Branch struct {
-	// Record is inferred if the stores have none. ID is empty if they only have a claim.
+	// Record is inferred if the stores have none. Its ID is empty if the branch is known only from a claim.
 	Record
 	segment.Catalog
-	// End is how far the backups reach.
+	// End is the position of the newest backup.
 	End Mark
 
 	// stores has the indexes of the listings with its backups, or else with its record.
 	stores []int
-	// damaged is the name of its record or claim, if that cannot be understood.
+	// damaged is the name of the branch's record or claim, if that is corrupt.
 	damaged string
 }
 
-// A Tree has the branches in some stores. They may have several roots.
+// A Tree has the branches in a set of stores. It may have several roots.
 type Tree struct {
 	// Branches are ordered by the time of their end.
 	Branches []*Branch
 	listings []Listing
 }
 
-// New returns the tree of some listings.
+// New builds the tree from the listings of a set of stores.
 func New(listings ...Listing) *Tree {
 	t := &Tree{listings: listings}
 	t.group()
@@ -45,11 +45,13 @@ func New(listings ...Listing) *Tree {
 		}
 	}
 	t.inferRestores()
-	// A branch without snapshots stands for backups elsewhere, unless another one came from it.
+	// A recorded branch without snapshots is kept, because its backups may be in another store. It is no
+	// longer needed once a child continues it.
 	all := slices.Clone(t.Branches)
 	t.Branches = slices.DeleteFunc(t.Branches, func(b *Branch) bool {
 		continued := slices.ContainsFunc(all, func(o *Branch) bool { return b.ID != "" && o.Parent == b.ID && o.Copy == b.Copy })
-		return len(b.Snapshots) == 0 && b.damaged == "" && (b.Cause == "" || continued)
+		mayBeElsewhere := b.Cause != "" && !continued
+		return !b.restorable() && b.damaged == "" && !mayBeElsewhere
 	})
 	slices.SortStableFunc(t.Branches, func(a, b *Branch) int { return a.End.Time.Compare(b.End.Time) })
 	return t
@@ -81,7 +83,7 @@ func (t *Tree) filter(match func(*Branch) bool) []*Branch {
 	return slices.DeleteFunc(slices.Clone(t.Branches), func(b *Branch) bool { return !match(b) })
 }
 
-// named returns the branch with an ID. If there is none, it adds one that is known from a listing.
+// named returns the branch with an ID. If there is none, it adds one, and notes the listing that mentions it.
 func (t *Tree) named(id string, listing int) *Branch {
 	b := t.Find(id)
 	if b == nil {
@@ -104,7 +106,9 @@ func (b *Branch) supersededBy(o *Branch) bool {
 // replaces reports whether b was meant to take the place of o, even if o has kept running.
 func (b *Branch) replaces(o *Branch) bool {
 	_, superseded := b.Supersedes[o.ID]
-	return superseded || o.ID != "" && b.Parent == o.ID && (!b.Copy || o.Copy)
+	isChild := o.ID != "" && b.Parent == o.ID
+	runsBeside := b.Copy && !o.Copy
+	return superseded || isChild && !runsBeside
 }
 
 // Lineage returns b and those of its ancestors that are in the tree, the oldest last.
@@ -123,11 +127,12 @@ func (t *Tree) root(b *Branch) string {
 
 // related reports whether two branches may have had the same clients.
 func (t *Tree) related(a, b *Branch) bool {
-	return t.root(a) == t.root(b) || a.replaces(b) || b.replaces(a) || a.sameClusterID(b)
+	oneReplacesOther := a.replaces(b) || b.replaces(a)
+	return t.root(a) == t.root(b) || oneReplacesOther || a.sameClusterID(b)
 }
 
 func (b *Branch) sameClusterID(o *Branch) bool {
-	return len(b.Snapshots) > 0 && len(o.Snapshots) > 0 && b.Snapshots[0].Cluster == o.Snapshots[0].Cluster
+	return b.restorable() && o.restorable() && b.Snapshots[0].Cluster == o.Snapshots[0].Cluster
 }
 
 // Selector returns the value of --restore-incarnation that chooses a branch. That is its ID, until
@@ -156,7 +161,7 @@ func CheckSelector(value string) error {
 	return nil
 }
 
-// Describe says what a branch has, where it is, and where it came from, in one line.
+// Describe returns one line with a branch's range of backups, its location and its origin.
 func (t *Tree) Describe(b *Branch) string {
 	var text string
 	switch {

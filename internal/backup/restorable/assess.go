@@ -12,8 +12,8 @@ import (
 const (
 	// confirmWithin is how long a confirmation is valid. Members repeat it every minute or two.
 	confirmWithin = 5 * time.Minute
-	// takeover is how long an election or a first snapshot may delay the backups.
-	takeover = 10 * time.Second
+	// handoverGrace is how long an election or a first snapshot may delay the backups.
+	handoverGrace = 10 * time.Second
 )
 
 // Assessment is the state of a cluster's automatic backups.
@@ -72,7 +72,7 @@ func Assess(reports []*conclavepb.RaftReport) (a Assessment) {
 		} else {
 			sharing = append(sharing, r)
 		}
-		if c, best := r.Backup.Continuous, a.Continuous; best == nil || c.GetShipping() && (!best.Shipping || c.LagSeconds < best.LagSeconds) {
+		if c := r.Backup.Continuous; a.Continuous == nil || shipsSooner(c, a.Continuous) {
 			a.Continuous = c
 		}
 	}
@@ -83,10 +83,14 @@ func Assess(reports []*conclavepb.RaftReport) (a Assessment) {
 	return a
 }
 
+func shipsSooner(c, other *conclavepb.ContinuousReport) bool {
+	return c.GetShipping() && (!other.Shipping || c.LagSeconds < other.LagSeconds)
+}
+
 // bestInformed returns the report that counts for a shared store. That is the leader's, since the
 // others still report a backup that it found missing. A new leader may not have asked them yet.
 func bestInformed(sharing []*conclavepb.RaftReport) *conclavepb.RaftReport {
-	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 && (seconds(sharing[i].LeaderSeconds) > takeover || stored(sharing[i]).Name != "") {
+	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 && (seconds(sharing[i].LeaderSeconds) > handoverGrace || stored(sharing[i]).Name != "") {
 		return sharing[i]
 	}
 	return slices.MinFunc(sharing, func(a, b *conclavepb.RaftReport) int {

@@ -80,7 +80,7 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 	switch lag, limit := seconds(c.GetLagSeconds()).Round(time.Second), seconds(c.GetMaxLossSeconds()); {
 	case c.GetFailure() != "":
 		a.add(Failing, "continuous backup on %s is failing, and is %v behind: %s", name(r), lag, c.Failure)
-	case lag > limit+takeover:
+	case lag > limit+handoverGrace:
 		a.add(Lagging, "continuous backup on %s is %v behind, with --backup-max-loss %v: the destination is slow, or a snapshot is still being stored; search the member's log for \"backup\"", name(r), lag, limit)
 	}
 	if c.GetDamage() != "" {

@@ -79,12 +79,11 @@ type Decision struct {
 // host has asked after it last changed its own status. With majority, absent hosts are not awaited
 // as long as more than half are present.
 //
-// A host commits only if every present host has built the same state. Because each publishes its
-// status before it asks, two hosts that see each other cannot commit different states. A commit
-// does not make a cluster yet. That takes the usual first start, in which a majority durably records
-// each data directory, and directories with different states reject each other. Hosts that were
-// absent are kept from restoring again by the members that they find, or else by the Record, which is
-// stored before such a cluster first votes.
+// A host commits only if every present host has built the same state. Each host publishes its status before it
+// asks the others, so two hosts that see each other cannot commit different states. A commit does not create a
+// cluster yet. That requires the usual first start, in which a majority durably records each data directory,
+// and directories with different states reject each other. A host that was absent does not restore again,
+// because it finds either the members or the branch.Claim, which such a cluster stores before its first vote.
 func Decide(self Status, peers []Status, majority bool) Decision {
 	if p, ok := find(peers, func(p Status) bool { return p.Phase == Member }); ok {
 		return Decision{Action: Join, Reason: p.Host + " is a member of an existing cluster"}

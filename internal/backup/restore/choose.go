@@ -63,7 +63,9 @@ func Choose(ctx context.Context, r Request) (Plan, error) {
 // reaches reports whether both plans continue one branch, and p has all the entries that other has.
 func (p Plan) reaches(other Plan) bool {
 	last, end := p.Windows[len(p.Windows)-1].Last, other.Choice.Head.End
-	return p.Choice.Selector == other.Choice.Selector && p.Choice.Newest == other.Choice.Newest && last.Index > 0 && last.Index >= end.Index && last.Revision >= end.Revision
+	sameChoice := p.Choice.Selector == other.Choice.Selector && p.Choice.Newest == other.Choice.Newest
+	hasAllEntries := last.Index > 0 && last.Index >= end.Index && last.Revision >= end.Revision
+	return sameChoice && hasAllEntries
 }
 
 // ChooseIn is Choose for stores that were already read.

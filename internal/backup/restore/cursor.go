@@ -68,7 +68,9 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 		return err
 	}
 	index, _ := c.Position()
-	if c.Revision() != name.Revision || name.Index != 0 && index != name.Index || name.Incarnation != "" && c.BranchID() != name.Incarnation {
+	otherIndex := name.Index != 0 && index != name.Index
+	otherBranch := name.Incarnation != "" && c.BranchID() != name.Incarnation
+	if c.Revision() != name.Revision || otherIndex || otherBranch {
 		err := fmt.Errorf("%w: its content (incarnation %q, revision %d) does not match its name", errBadSnapshot, c.BranchID(), c.Revision())
 		return errors.Join(err, c.Close())
 	}
@@ -95,12 +97,14 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 	var before uint64 // entries up to here are before the target, whatever their times
 	for e, err := range c.entries(ctx) {
 		if err != nil {
-			if byTime && permanent(err) && c.At == c.verified && target.Time.Unix() == c.At.Time.Unix() {
-				return nil // the last restorable point itself
+			atTarget := byTime && c.At == c.verified && target.Time.Unix() == c.At.Time.Unix()
+			if atTarget && permanent(err) {
+				return nil // the target is the last restorable point
 			}
 			return c.broken(err)
 		}
-		if byTime && e.Index > before && !e.Time.IsZero() && (e.Time.Unix() > target.Time.Unix() || c.At.Time.Sub(e.Time) > clockJump) {
+		timeCounts := byTime && e.Index > before && !e.Time.IsZero()
+		if timeCounts && (e.Time.Unix() > target.Time.Unix() || c.At.Time.Sub(e.Time) > clockJump) {
 			if before, err = c.lookAhead(ctx, e, target.Time); before == 0 {
 				return err
 			}
@@ -146,9 +150,9 @@ func (c *Cursor) broken(err error) error {
 // clockJump is how far the time of entries must go back to show that a leader's clock was wrong.
 const clockJump = time.Minute
 
-// lookAhead decides about a next entry whose time is after the target, or long before that of the
-// state. Its leader's clock may have been wrong. If entries continue from the time of the state later
-// on, and are still before the target, it returns the index of the first. It returns 0 to stop here.
+// lookAhead handles a next entry whose time is after the target, or long before that of the current state. Its
+// leader's clock may have been wrong. If later entries resume at the time of the current state and are still
+// before the target, lookAhead returns the index of the first of them. It returns 0 if the replay ends here.
 func (c *Cursor) lookAhead(ctx context.Context, next segment.Entry, target time.Time) (uint64, error) {
 	ahead := next.Time.After(c.At.Time)
 	corrected := func(t time.Time) bool {

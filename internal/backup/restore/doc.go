@@ -1,7 +1,7 @@
-// Package restore rebuilds a cluster's state from its backups, and lets empty hosts agree on one
+// Package restore creates a cluster's state from its backups, and lets empty hosts agree on one
 // restore.
 //
-// A Cursor replays segments onto a snapshot (cursor.go), and recovers lost values (lost.go). Choose
+// A Cursor replays segments onto a snapshot (cursor.go), and searches for lost values (lost.go). Choose
 // resolves a request against the tree of backups (choose.go). Plan.Build creates the state (build.go),
 // with the revocations that were made after the target (revocations.go).
 // Decide is the agreement between the hosts (agree.go). Check is a member's daily test restore.

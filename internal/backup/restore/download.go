@@ -23,7 +23,9 @@ func download(ctx context.Context, from segment.Reader, name backup.Name, path s
 			}
 		}
 		local, ok := errors.AsType[*fs.PathError](err)
-		if err == nil || permanent(err) || ok && local.Path == path || !segment.Retry(ctx, failures) {
+		final := err == nil || permanent(err)
+		diskFailed := ok && local.Path == path
+		if final || diskFailed || !segment.Retry(ctx, failures) {
 			return err
 		}
 	}

@@ -14,11 +14,13 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// Finish is the last Advance. It then makes the values that the cluster had lost readable, if windows have
-// an intact copy of the same revision. They must be of one history. It may need space for a second file.
+// Finish is the last call of Advance. It then replaces each value that the cluster had lost with an intact
+// copy of the same revision, if windows have one. The windows must belong to one branch. Finish may need space
+// for a second file.
 //
-// Until the target, a lost value has to stay lost: requests that needed it have failed in the cluster,
-// and must fail in the replay too.
+// Backups keep the checksums and placeholders of lost values, so that no reader mistakes one for an empty
+// value. Up to the target, such a value must stay lost: requests that needed it failed in the cluster, and
+// must fail in the replay too.
 func (c *Cursor) Finish(ctx context.Context, target segment.Target, windows []segment.Window) error {
 	if err := c.Advance(ctx, target); err != nil || len(c.Lost()) == 0 {
 		return err
@@ -92,6 +94,7 @@ func (s *search) read(ctx context.Context, w segment.Window, base int) (err erro
 func (c *Cursor) lostInRestore(history bool) []*kv.Damage {
 	return slices.DeleteFunc(c.Lost(), func(d *kv.Damage) bool {
 		now, err := c.Range(&pb.RangeRequest{Key: d.Key, KeysOnly: true})
-		return !history && err == nil && (len(now.GetKvs()) == 0 || now.GetKvs()[0].GetModRevision() > d.Revision)
+		replaced := len(now.GetKvs()) == 0 || now.GetKvs()[0].GetModRevision() > d.Revision
+		return !history && err == nil && replaced
 	})
 }

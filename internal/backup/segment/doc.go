@@ -10,7 +10,8 @@
 // and not by hashes of frames, because two leaders may cut the same entries differently. Segments
 // may therefore overlap, and a Reader skips the entries that it already has.
 //
-// Names carry all ranges, so a listing is enough to compute the restorable windows (window.go).
+// Names carry all ranges, so a listing is enough to compute the restorable windows (window.go). They sort by
+// branch and log index, so a running cluster lists only the ranges that it needs (list.go).
 //
 // The package owns no goroutine.
 package segment

@@ -49,7 +49,9 @@ func (e Entry) ID() ID {
 
 // Matches reports whether both may be the same entry.
 func (a ID) Matches(b ID) bool {
-	return a.Index == b.Index && (a.Term == b.Term || a.Term == 0 || b.Term == 0) && (a.Time == b.Time || a.Time == 0 || b.Time == 0)
+	termMatches := a.Term == b.Term || a.Term == 0 || b.Term == 0
+	timeMatches := a.Time == b.Time || a.Time == 0 || b.Time == 0
+	return a.Index == b.Index && termMatches && timeMatches
 }
 
 // Position is the state after an entry.

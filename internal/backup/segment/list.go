@@ -98,7 +98,7 @@ func (r Series) Containing(ctx context.Context, s Store, index uint64, usable fu
 		from = index - min(step, index)
 		err = s.ListFrom(ctx, r.prefix(), r.before(from), func(text string, size int64) bool {
 			name, ok := ParseName(text)
-			if ok && name.First <= index && index <= name.Last && usable(name) {
+			if ok && name.contains(index) && usable(name) {
 				found = append(found, Stored{name, size})
 			}
 			return name.First <= index

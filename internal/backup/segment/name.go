@@ -26,6 +26,8 @@ type Name struct {
 
 const layout = "20060102T150405Z"
 
+func (n Name) contains(index uint64) bool { return n.First <= index && index <= n.Last }
+
 func (n Name) String() string {
 	return fmt.Sprintf("conclave-%016x-%s-x%012d-%012d-r%d-%d-%s-%s-%016x-l%d-%016x.seg", n.Cluster, n.Incarnation, n.First, n.Last,
 		n.After, n.Revision, n.From.UTC().Format(layout), n.To.UTC().Format(layout), n.Member, n.Level, n.Sum)

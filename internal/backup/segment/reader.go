@@ -174,10 +174,10 @@ func (c *cursor) alternatives(ctx context.Context, known Name, bad map[Name]bool
 	return found, nil
 }
 
-// containing returns the segment with an entry that reaches furthest.
+// containing returns the segment that reaches furthest, among those that contain an entry.
 func containing(list []Stored, index uint64, bad map[Name]bool) (best Stored, ok bool) {
 	for _, s := range list {
-		if s.First <= index && index <= s.Last && s.Last > best.Last && !bad[s.Name] {
+		if s.contains(index) && s.Last > best.Last && !bad[s.Name] {
 			best, ok = s, true
 		}
 	}

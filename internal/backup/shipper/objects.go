@@ -90,7 +90,8 @@ func (s *Shipper) put(ctx context.Context, file string, stored segment.Stored) e
 	}
 	s.locked(func() { s.recent[stored.Name] = change{at: time.Now(), size: stored.Size} })
 	free, _ := durable.Free(s.o.Dir)
-	if !mergeable(stored) || free < 2*diskMargin || s.copied.Add(stored.Size) > maxCopies || os.Rename(f.Name(), s.path(stored.String())) != nil {
+	keepCopy := mergeable(stored) && free >= 2*diskMargin && s.copied.Add(stored.Size) <= maxCopies
+	if !keepCopy || os.Rename(f.Name(), s.path(stored.String())) != nil {
 		os.Remove(f.Name())
 	}
 	return nil
@@ -105,7 +106,8 @@ func (s *Shipper) pruneCopies(list []segment.Stored) {
 	}
 	for _, e := range entries {
 		name, ok := segment.ParseName(e.Name())
-		if info, err := e.Info(); ok && err == nil && (listed[name] || s.storedRecently(name)) {
+		needed := ok && (listed[name] || s.storedRecently(name))
+		if info, err := e.Info(); needed && err == nil {
 			total += info.Size()
 		} else if ok {
 			os.Remove(s.path(e.Name()))

@@ -22,7 +22,8 @@ type backlog struct {
 
 // due reports whether the entries from tip to applied must be shipped now.
 func (b backlog) due(tip, applied segment.Position) bool {
-	return applied.Index > tip.Index && (b.changed || applied.Revision != tip.Revision || b.quietBytes > maxQuietBytes)
+	worthShipping := b.changed || applied.Revision != tip.Revision || b.quietBytes > maxQuietBytes
+	return applied.Index > tip.Index && worthShipping
 }
 
 // Segments are merged in groups of fanIn, at most maxLevel times. With a segment every half second,
@@ -61,7 +62,8 @@ func groupsIn(run segment.Run, level int, ended bool) (groups []segment.Run) {
 	}
 	for _, s := range run {
 		barrier := s.Level > level || !mergeable(s)
-		if barrier || len(group) > 0 && (size+s.Size > maxMerged || s.To.Sub(group[0].From) > maxSpan) {
+		full := len(group) > 0 && (size+s.Size > maxMerged || s.To.Sub(group[0].From) > maxSpan)
+		if barrier || full {
 			finish()
 		}
 		if barrier {
@@ -110,14 +112,16 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 	}
 	var horizon uint64
 	var days []time.Time
-	complete := false // a newer snapshot is
+	complete := false // whether any newer snapshot is complete
 	for _, b := range slices.Backward(c.Snapshots) {
 		date, daily := b.Time.Truncate(day), false
 		if !slices.ContainsFunc(days, date.Equal) {
 			days = append(days, date)
 			daily = len(days) <= max(keep.Days, 1) || date.After(now.Truncate(day).Add(-time.Duration(keep.Days)*day))
 		}
-		if b.Index > 0 && (daily || !complete || now.Sub(b.Time) <= day) && (horizon == 0 || b.Index < horizon) {
+		retained := daily || !complete || now.Sub(b.Time) <= day
+		oldest := horizon == 0 || b.Index < horizon
+		if b.Index > 0 && retained && oldest {
 			horizon = b.Index
 		}
 		complete = complete || !b.Incomplete

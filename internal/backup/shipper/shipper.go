@@ -102,7 +102,7 @@ type Shipper struct {
 	trial  trial
 	listed listed
 
-	// Of Run.
+	// Only the goroutine of Run uses these fields.
 	writer  segment.Writer
 	backlog backlog
 	pending *segment.Summary // in pendingFile

@@ -51,7 +51,8 @@ func (s *Shipper) keepUp(ctx context.Context) {
 			u.broken, u.compared, last = time.Time{}, 0, time.Time{}
 			continue
 		}
-		if p.Tip.Index == tip && time.Since(last) < idleEvery-upkeepEvery/2 && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
+		idle := p.Tip.Index == tip && time.Since(last) < idleEvery-upkeepEvery/2
+		if idle && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
 			continue
 		}
 		tip, last = p.Tip.Index, time.Now()
@@ -268,14 +269,16 @@ func (u *upkeep) removeDuplicates(ctx context.Context) error {
 	return nil
 }
 
-// removeUnfinished deletes the files that interrupted uploads have left in a directory. One that is
-// still being written is not needed any more either.
+// removeUnfinished deletes the files that interrupted uploads have left in a directory. Their entries are
+// already shipped, so this is safe even if an upload is still running.
 func (u *upkeep) removeUnfinished(ctx context.Context, names []string, tip uint64) {
 	_, incarnation := u.o.Member.Applied()
 	for _, text := range names {
 		before, _, _ := strings.Cut(text, ".seg.")
 		name, ok := segment.ParseName(before + ".seg")
-		if ok && strings.HasSuffix(text, ".part") && name.Incarnation == incarnation && name.Last <= tip && (!u.o.Own || name.Member == u.o.ID) {
+		unfinished := ok && strings.HasSuffix(text, ".part")
+		ours := name.Incarnation == incarnation && (!u.o.Own || name.Member == u.o.ID)
+		if unfinished && ours && name.Last <= tip {
 			_ = u.o.Store.DeleteObject(ctx, text) // the next pass tries again
 		}
 	}

@@ -78,7 +78,8 @@ func (c Config) validateChallengePort() error {
 	} {
 		for _, u := range urls {
 			everywhere := host == "" || net.ParseIP(host).IsUnspecified() || net.ParseIP(u.Hostname()).IsUnspecified()
-			if !IsSocket(u) && u.Port() == port && (everywhere || u.Hostname() == host) {
+			sameHost := everywhere || u.Hostname() == host
+			if !IsSocket(u) && u.Port() == port && sameHost {
 				return fmt.Errorf("--acme-challenge %s listens on %s, which conflicts with --%s %s: use the other challenge, or choose another port with --listen-acme",
 					a.Challenge, listen, flag, u.String())
 			}

@@ -27,14 +27,17 @@ var ValidZone = regexp.MustCompile(`^[A-Za-z0-9._/-]{0,63}$`)
 
 func (c Config) validateAutopilot() error {
 	const sources = "--discovery-dns, --discovery-exec, --discovery-srv or --initial-cluster"
-	switch s := PeerSourceOf(c); {
+	s := PeerSourceOf(c)
+	listMayBePartial := s.ListsAddresses || c.Autopilot && c.DiscoverySRV != ""
+	mayFound := c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == ""
+	switch {
 	case !ValidZone.MatchString(c.Zone):
 		return fmt.Errorf("--zone %.80q: use up to 63 letters, digits, dots, slashes, hyphens and underscores, such as eu-west-1a", c.Zone)
 	case c.ClusterSize > autopilot.MaxSize:
 		return fmt.Errorf("--cluster-size %d is above the maximum of %d; most clusters need 3 or 5 voters", c.ClusterSize, autopilot.MaxSize)
 	case c.ClusterSize > 0 && !s.ListsMembers:
 		return errors.New("--cluster-size requires " + sources)
-	case (s.ListsAddresses || c.Autopilot && c.DiscoverySRV != "") && c.ClusterSize == 0 && c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == "":
+	case listMayBePartial && mayFound && c.ClusterSize == 0:
 		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not found a cluster alone; to only join a cluster, set --initial-cluster-state existing", s.Flag)
 	case !c.Autopilot:
 	case c.ServeAsLearner:

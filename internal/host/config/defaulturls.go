@@ -86,7 +86,8 @@ func defaultInterface(table io.Reader) (name string, v4 bool) {
 		}
 		bits, err := strconv.ParseUint(flags, 16, 64)
 		cost, err2 := strconv.ParseUint(metric, base, 64)
-		if err != nil || err2 != nil || strings.Trim(dest+mask, "0") != "" || bits&routeUp == 0 || bits&routeReject != 0 {
+		activeDefault := strings.Trim(dest+mask, "0") == "" && bits&routeUp != 0 && bits&routeReject == 0
+		if err != nil || err2 != nil || !activeDefault {
 			continue
 		}
 		if name == "" || cost < best {
@@ -122,7 +123,7 @@ func ListenURLs(u URLs, h Network) URLs {
 	out := slices.Clone(u)
 	for i, v := range out {
 		addr, err := netip.ParseAddr(v.Hostname())
-		if IsSocket(v) || isLoopback(v.Hostname()) || err == nil && slices.Contains(h.Addrs, addr.Unmap()) {
+		if IsLocal(v) || err == nil && slices.Contains(h.Addrs, addr.Unmap()) {
 			continue
 		}
 		out[i].Host = ":" + v.Port()

@@ -240,7 +240,7 @@ var tokenPeers = PeerSource{
 	DescribesHost: true,
 }
 
-// tokenSource is never used: joinByToken runs before it.
+// tokenSource is never queried, because package join uses the token before it would ask a source.
 func tokenSource(c Config, _ *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
 	return nil, fmt.Errorf("--join-token-file %q applies only to the first start of a member: use an empty --data-dir", c.JoinTokenFile)
 }

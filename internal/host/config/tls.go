@@ -131,7 +131,8 @@ func (c Config) validateTLSVersions() error {
 		return err
 	}
 	ecdsa := func(id uint16) bool { return strings.Contains(tls.CipherSuiteName(id), "_ECDSA_") }
-	if hi == tls.VersionTLS12 && len(suites) > 0 && !slices.ContainsFunc(suites, ecdsa) && (c.BuiltInCA() || c.SelfSigned()) {
+	noECDSASuite := hi == tls.VersionTLS12 && len(suites) > 0 && !slices.ContainsFunc(suites, ecdsa)
+	if noECDSASuite && (c.BuiltInCA() || c.SelfSigned()) {
 		return errors.New("--cipher-suites has no ECDSA suite, so with --tls-max-version TLS1.2 no client could use this member's ECDSA certificate: add TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256")
 	}
 	return nil

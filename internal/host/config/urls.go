@@ -78,7 +78,7 @@ func parseURL(s string) (url.URL, error) {
 	if strings.ContainsAny(host, " \t") {
 		return url.URL{}, fmt.Errorf("URL %q: the host must not contain spaces", s)
 	}
-	if u.Path != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
+	if u.Path != "" || hasQueryOrUser(*u) {
 		return url.URL{}, fmt.Errorf("URL must not contain a path, a query or a user: %q; use %s://%s", s, u.Scheme, u.Host)
 	}
 	return *u, nil
@@ -90,7 +90,7 @@ const maxSocketPath = 103
 
 func socketURL(u url.URL, text string) (url.URL, error) {
 	switch path := SocketPath(u); {
-	case u.RawQuery != "" || u.Fragment != "" || u.User != nil || u.Opaque != "":
+	case hasQueryOrUser(u) || u.Opaque != "":
 		return url.URL{}, fmt.Errorf("URL must not contain a query or a user: %q; use %s:///path/to/socket", text, u.Scheme)
 	case strings.Trim(path, "/") == "" || strings.HasSuffix(path, "/"):
 		return url.URL{}, fmt.Errorf("URL %q has no socket path; use %s:///path/to/socket", text, u.Scheme)
@@ -102,6 +102,8 @@ func socketURL(u url.URL, text string) (url.URL, error) {
 
 // IsSocket reports whether a URL names a socket file.
 func IsSocket(u url.URL) bool { return u.Scheme == "unix" || u.Scheme == "unixs" }
+
+func hasQueryOrUser(u url.URL) bool { return u.RawQuery != "" || u.Fragment != "" || u.User != nil }
 
 // SocketPath returns the name of the socket file in a URL.
 func SocketPath(u url.URL) string { return u.Host + u.Path }

@@ -48,6 +48,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
+func isFileName(s string) bool { return !strings.ContainsAny(s, `/\`) && s != "." && s != ".." }
+
 func (c Config) validateName() error {
 	switch {
 	case strings.ContainsAny(c.Name, "=,"):
@@ -56,7 +58,7 @@ func (c Config) validateName() error {
 		return fmt.Errorf("--name %q must not contain spaces or control characters", c.Name)
 	case len(c.Name) > maxNameBytes:
 		return fmt.Errorf("--name is %d bytes long; use at most %d", len(c.Name), maxNameBytes)
-	case c.DataDir == "" && (strings.ContainsAny(c.Name, `/\`) || c.Name == "." || c.Name == ".."):
+	case c.DataDir == "" && !isFileName(c.Name):
 		return fmt.Errorf("--name %q cannot be used in the name of the default data directory: choose another name or set --data-dir", c.Name)
 	}
 	return nil

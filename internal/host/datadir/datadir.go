@@ -159,8 +159,8 @@ func (d *Dir) CheckState() error {
 	return err
 }
 
-// Save writes the identity, so that the directory belongs to this member. It does so first: all
-// later files then have an owner.
+// Save writes the identity, which assigns the directory to this member. The identity is written before any
+// other file, so that no file is ever without an owner.
 func (d *Dir) Save(id Identity) error {
 	raw, err := json.MarshalIndent(id, "", "  ")
 	if err != nil {
@@ -181,7 +181,7 @@ func (d *Dir) Save(id Identity) error {
 	return nil
 }
 
-// Discard undoes save after a refused start. It keeps a directory that has a log or a state
+// Discard undoes Save after a refused start. It keeps a directory that has a log or a state
 // file, because a member uses it.
 func (d *Dir) Discard() (gone bool) {
 	if d.HasLog() {

@@ -16,7 +16,7 @@ import (
 const Format = 1
 
 // ChecksumFormat is the version of a data directory whose state file may be checksummed. Earlier
-// versions would report such a file as damaged, and advise rebuilding the member. This makes them
+// versions would report such a file as damaged, and advise replacing the member. This makes them
 // refuse the directory before they open the file.
 const ChecksumFormat = 2
 

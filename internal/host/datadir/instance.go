@@ -11,36 +11,35 @@ import (
 // NewInstance returns a random ID for a data directory.
 func NewInstance() string { return rand.Text() }
 
-// The instance ID of a restored directory says what it was restored from. So the initial members
-// of a cluster cannot begin with different states.
+// The instance ID of a restored directory ends with OriginMark and a hash of its state. So initial members
+// that were restored from different snapshots reject each other.
 const (
 	OriginMark   = "-"
 	originDigits = 16
 )
 
-// Origin returns what a data directory was restored from, empty for nothing.
+// Origin returns the part of an instance ID that describes the initial state, or "" if there is none.
 func Origin(instance string) string {
 	_, from, _ := strings.Cut(instance, OriginMark)
 	return from
 }
 
-// FirstStateMark begins the origin of a directory whose cluster begins with --first-state. The
-// file's digest follows. Initial members compare their origins. So a released version that does
-// not know the flag forms no cluster with a member that uses it.
+// FirstStateMark begins the origin of a directory whose cluster begins with --first-state. The file's digest
+// follows. Initial members compare their origins, so even a version that does not know the flag refuses to
+// found a cluster with a member that uses it.
 const FirstStateMark = "first-state:"
 
 // FirstStateDigest returns the digest of the file with which a directory's cluster began, empty for
 // none.
 func FirstStateDigest(instance string) string {
-	digest, ok := strings.CutPrefix(Origin(instance), FirstStateMark)
-	if !ok {
-		return ""
+	if digest, ok := strings.CutPrefix(Origin(instance), FirstStateMark); ok {
+		return digest
 	}
-	return digest
+	return ""
 }
 
-// In an instance ID, the revision and the log index of a state that was etcd's follow the
-// origin. An ID without an origin may say that its directory gets its state from other members.
+// After a takeover, the origin ends with etcdMark, and the revision and log index of the etcd's state.
+// JoinMark ends the instance ID of a directory that gets its state from a running cluster.
 const (
 	etcdMark = "+"
 	JoinMark = "+joins"

@@ -41,7 +41,8 @@ func (d *Dir) recoverySwap(kept string) swap {
 // CheckRecoverable refuses a log directory that cannot be renamed.
 func (d *Dir) CheckRecoverable() error {
 	var wal, parent syscall.Stat_t
-	if d.walFlag != "" && syscall.Stat(d.WAL, &wal) == nil && syscall.Stat(filepath.Join(d.WAL, ".."), &parent) == nil && wal.Dev != parent.Dev {
+	found := d.walFlag != "" && syscall.Stat(d.WAL, &wal) == nil && syscall.Stat(filepath.Join(d.WAL, ".."), &parent) == nil
+	if found && wal.Dev != parent.Dev {
 		return fmt.Errorf("--wal-dir %q is a mount point and cannot be renamed: move its contents into a subdirectory, and use that as --wal-dir here and for the member", d.WAL)
 	}
 	return nil

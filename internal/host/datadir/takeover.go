@@ -24,7 +24,8 @@ func (d *Dir) takeOverSwap() swap {
 // NeedsTakeOver reports whether TakeOver has anything to do.
 func (d *Dir) NeedsTakeOver() bool {
 	s := d.takeOverSwap()
-	return s.committed() && exists(s.oldMember) || !exists(d.identityPath()) && d.HoldsEtcd()
+	interrupted := s.committed() && exists(s.oldMember)
+	return interrupted || !exists(d.identityPath()) && d.HoldsEtcd()
 }
 
 // TakeOver converts the directory of a stopped etcd, or one that `etcdutl snapshot restore` has

@@ -26,7 +26,8 @@ func (c *Candidate) identify(ctx context.Context) (err error) {
 	} else {
 		err = c.resolve(ctx)
 	}
-	// The members of a removed or unfinished member may be long gone. The host's record has the later ones.
+	// The peers in the directory of a removed or unfinished member may be long gone. The host's record has
+	// newer ones.
 	e.Settings.Name, e.Settings.PeerURLs, e.Dir.Peers, e.Dir.MovedFrom = c.self.Name, c.self.PeerURLs, nil, nil
 	return err
 }
@@ -101,7 +102,7 @@ func (c *Candidate) loadTicket() error {
 		return err
 	}
 	c.record = old.Resume(datadir.NewInstance(), c.self.Name, c.self.PeerURLs)
-	if e.RefusedID != 0 || e.Dir.Content == start.Joining || e.Dir.Content == start.Removed {
+	if e.HadMemberID() {
 		c.record, _ = c.record.Apply(formation.Decision{Action: formation.Join})
 	}
 	return c.record.Save(e.Dir.FormationPath)

@@ -42,7 +42,7 @@ type Options struct {
 	FirstState string
 	// Listen opens the peer port.
 	Listen func(context.Context, config.URLs) ([]net.Listener, error)
-	// Missing is told why the host is waiting.
+	// Missing is called with the reason why the host is waiting.
 	Missing func(string)
 }
 
@@ -143,7 +143,7 @@ func (c *Candidate) watching(ctx context.Context, f func() error) (err error) {
 	return f()
 }
 
-// dropCertificates deletes those of a removed member, which all members refuse permanently.
+// dropCertificates deletes the certificates of a removed member, which all members refuse permanently.
 func (c *Candidate) dropCertificates() error {
 	c.h.Log.Info().Str("member-id", hex(c.h.ID.MemberID)).Str("removed", c.h.ID.Removed).
 		Msg("this member was removed from the cluster; waiting until the cluster adds this host again")
@@ -172,9 +172,10 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 		case step.Action != start.Wait:
 			return step, nil
 		}
-		// With a fixed list, a host that only joins must look absent, or the founders would wait for it.
-		// One that waits because of a record must show it to them.
-		if cause := step.Problem.Cause; listen && (c.watcher != nil || cause == start.SilentHosts || cause == start.WrongData) {
+		// With a fixed list, a host that only joins must not listen, or the founders would wait for it. A host
+		// that waits because of a record must listen, so that they see the record.
+		waitsForRecord := step.Problem.Cause == start.SilentHosts || step.Problem.Cause == start.WrongData
+		if listen && (c.watcher != nil || waitsForRecord) {
 			stop, err := c.listen(ctx)
 			if err != nil {
 				return step, err
@@ -251,7 +252,7 @@ func (c *Candidate) Record() *start.Record {
 	return nil
 }
 
-// request asks only the cluster that the last round has chosen to add this host.
+// request returns the request for a peer. It asks to join only at the cluster that the last round has chosen.
 func (c *Candidate) request(peerURL string) (r host.Request) {
 	i := slices.IndexFunc(c.last.Cluster, func(p start.Peer) bool { return p.URL == peerURL })
 	if cfg := c.h.Config; cfg.Autopilot && i >= 0 {
@@ -261,7 +262,8 @@ func (c *Candidate) request(peerURL string) (r host.Request) {
 	return r
 }
 
-// enough reports whether one answer suffices. A host that has been added does not wait for the member that it replaces.
+// enough reports whether this answer alone lets the host join. Then the host does not wait for the other
+// addresses, one of which may be that of the dead member that it replaces.
 func (c *Candidate) enough(p start.Peer) bool {
 	e := c.evidence
 	e.Peers = []start.Peer{p}

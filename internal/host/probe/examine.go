@@ -26,7 +26,7 @@ import (
 	"github.com/conclave-kv/conclave/pki"
 )
 
-// lookupTimeout bounds the search for peers of an Result.
+// lookupTimeout bounds the search for peers.
 const lookupTimeout = 1500 * time.Millisecond
 
 // Result checks this host as a start with the same configuration would. It changes
@@ -49,7 +49,7 @@ type Result struct {
 
 var _ doctor.Host = (*Result)(nil)
 
-// Run returns an Result, whose requests are canceled with ctx. Set remote if this host is not a member
+// Run returns a Result, whose requests are canceled with ctx. Set remote if this host is not a member
 // of the cluster, and the settings only lead to the members.
 func Run(ctx context.Context, cfg config.Config, remote bool) *Result {
 	e := &Result{ctx: ctx, remote: remote}
@@ -289,8 +289,9 @@ func (e *Result) checkOwnDirectory(id datadir.Identity) error {
 	_, _ = e.peers() // it changes the host, and checks run concurrently; Peers reports its error
 	h := e.host
 	for _, m := range id.Members {
-		same := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(h.Given.AdvertisePeerURLs.Strings(), u) })
-		if m.ID != id.MemberID && (same || h.Given.Name != "" && m.Name == h.Given.Name) {
+		sameURL := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(h.Given.AdvertisePeerURLs.Strings(), u) })
+		sameName := h.Given.Name != "" && m.Name == h.Given.Name
+		if m.ID != id.MemberID && (sameURL || sameName) {
 			return fmt.Errorf("--data-dir %q belongs to member %s (%s), but the settings are for %s (%s): start %s with its own directory; if that is lost, run \"conclave member readmit %[4]s\", and start with an empty one and --initial-cluster-state existing",
 				h.Dir.Path, id.Name, strings.Join(id.PeerURLs, ","), m.Name, strings.Join(m.PeerURLs, ","), m.Name)
 		}

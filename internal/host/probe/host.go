@@ -83,7 +83,7 @@ func (e *Result) Ports(ctx context.Context) (failed []error) {
 // at its address.
 func (e *Result) runsHere() (bool, error) {
 	for _, a := range e.survey().answers {
-		if !a.Own || a.State != doctor.Serves && a.State != doctor.Waits && a.State != doctor.Refuses {
+		if !a.Own || !slices.Contains([]doctor.State{doctor.Serves, doctor.Waits, doctor.Refuses}, a.State) {
 			continue
 		}
 		if id := strconv.FormatUint(e.host.ID.MemberID, 16); a.Member != nil && a.Member.Raft.MemberId != id {

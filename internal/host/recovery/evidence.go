@@ -94,7 +94,8 @@ func addSurvivor(r *start.Recovery, s start.Survivor) {
 
 // askPeers asks the known members and the hosts in discovery, and adds those that may be members.
 func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
-	if own, err := m.UsesBuiltInCA(); err == nil && !own && config.AllSecure(m.ID.PeerURLs) && !m.Config.PeerTLS.Given() {
+	lacksFlags := config.AllSecure(m.ID.PeerURLs) && !m.Config.PeerTLS.Given()
+	if builtIn, err := m.UsesBuiltInCA(); err == nil && !builtIn && lacksFlags {
 		return errors.New("they use TLS: set --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls, as for the member")
 	}
 	client, err := m.Client(m.ID.Plan())
@@ -110,9 +111,10 @@ func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
 		if i := slices.IndexFunc(e.Dir.Peers, func(k bootstrap.Member) bool { return slices.Contains(k.PeerURLs, p.URL) }); i >= 0 && s.Member == 0 {
 			s.Member = e.Dir.Peers[i].ID
 		}
-		// Whatever accepts connections counts, unless it shows that it is something else. So a member
-		// that hangs, or does not trust this one's certificate, does not count as lost.
-		if p.Reach < start.Mute || s.Member == 0 || s.Identified && m.isImpostor(s.Member, p) {
+		// Any process that accepts connections is a survivor, unless it shows that it is something else. So a
+		// member that hangs, or does not trust this one's certificate, does not count as lost.
+		somethingElse := s.Member == 0 || s.Identified && m.isImpostor(s.Member, p)
+		if p.Reach < start.Mute || somethingElse {
 			continue
 		}
 		if s.Identified {

@@ -102,7 +102,7 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	if err := m.Dir.CheckRecoverable(); err != nil {
 		return r, err
 	}
-	// Finish an install that a crash interrupted first, as any start does.
+	// Like any start, first finish a snapshot install that a crash has interrupted.
 	if err := raftstore.Recover(m.Dir.WAL, m.Dir.StatePath(), m.Log); err != nil {
 		return r, fmt.Errorf("--data-dir %q: %w", m.Dir.Path, err)
 	}

@@ -13,7 +13,7 @@ var (
 	// blankRules are for a host without a member to resume; see join.go and found.go.
 	blankRules = []rule{useToken, keepRemovedData, joinIfAdded, awaitAddition, awaitMembers, respectSilence, found}
 	// memberRules are for a member that starts or runs; see member.go.
-	memberRules = []rule{restoredForOthers, stopCopy, awaitAcceptance, leaveIfRemoved, yieldToSuccessor, misplaced, rejected, resume}
+	memberRules = []rule{restoredForOthers, stopCopy, awaitAcceptance, leaveIfRemoved, yieldToSuccessor, stopIfMisplaced, explainRejection, resume}
 	// recoveryRules are for conclave recover; see recover.go.
 	recoveryRules = []rule{needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, recoverMember}
 )
@@ -38,16 +38,17 @@ func Decide(e Evidence) Step {
 	panic("start: the last rule must always apply")
 }
 
-// Local is the part of Decide that needs only the settings and the data directory. A host calls it
-// before it asks anybody. It returns TakeOver, Refuse or the zero Step.
+// Local is the part of Decide that needs only the settings and the data directory. A host calls it before it
+// contacts other hosts. It returns TakeOver, Refuse or the zero Step.
 func Local(e Evidence) Step {
 	s, d := e.Settings, e.Dir
+	mayRejoin := e.Recovery == nil && (s.Auto || s.Rejoins)
 	switch {
 	case d.Content == Etcd:
 		return Step{Action: TakeOver}
-	case d.Content == Removed && (e.Recovery != nil || !s.Auto && !s.Rejoins):
+	case d.Content == Removed && !mayRejoin:
 		return RemovedMember(e).refuse()
-	case e.Recovery != nil:
+	case e.Recovery != nil: // the refusals below apply only to a start
 	case d.Content == Lost:
 		return problem(WrongData, "--data-dir %q has lost the database of member %s (%x), and its log", d.Path, s.Name, d.Member).
 			or(FixSettings, "check that its volume is mounted").
@@ -75,8 +76,8 @@ func (e Evidence) addCommand() string {
 	return "conclave member add " + cmp.Or(e.Settings.Name, "NAME") + " --peer-urls=" + cmp.Or(strings.Join(e.Settings.PeerURLs, ","), "URL")
 }
 
-// joinAgain says how a host whose data directory is of no use joins a cluster. command adds the host
-// without autopilot.
+// joinAgain returns the advice for a host that must join a cluster with an empty data directory. command is
+// the one that adds the host if autopilot does not.
 func (e Evidence) joinAgain(command string) string {
 	const start = "move the directory aside, and start this host with an empty data directory and --initial-cluster-state existing"
 	switch {

@@ -16,9 +16,9 @@ type Evidence struct {
 	// Record is the host's record of a cluster, or nil. It outlasts the data directory.
 	Record    *Record
 	Discovery Discovery
-	// Peers has an entry for each of Targets.
+	// Peers has an entry for each URL that Targets returns.
 	Peers []Peer
-	// Ticket is this host's part in founding a cluster. It is only used with Settings.Consent.
+	// Ticket is this host's status in package formation. With a fixed list of members, only its Phase is used.
 	Ticket formation.Status
 	// Refusal is why the other founders refused the previous attempt to start, or "".
 	Refusal string
@@ -33,7 +33,7 @@ type Evidence struct {
 type Settings struct {
 	Name     string
 	PeerURLs []string
-	// Existing and Auto are the values of --initial-cluster-state besides "new".
+	// Existing and Auto report that --initial-cluster-state is "existing" or "auto".
 	Existing, Auto bool
 	// Consent: founding needs the consent of all founders, as with --cluster-size.
 	Consent   bool
@@ -68,26 +68,26 @@ const (
 type Directory struct {
 	Path    string
 	Content Content
-	// FormationPath is the file that has Evidence.Ticket.
+	// FormationPath is the file that stores Evidence.Ticket.
 	FormationPath string
 
-	// The remaining fields describe the member in it.
+	// The remaining fields describe the member in the directory.
 	Cluster Cluster
 	Member  uint64
-	// Peers are the other members that it knows.
+	// Peers are the other members that the directory lists.
 	Peers []bootstrap.Member
-	// Initial lists the members with which it began, for messages.
+	// Initial lists the initial members, for messages.
 	Initial string
 	// Starts and Copies are described in package copies.
 	Starts string
 	Copies []copies.Rejection
 	// RejectedAs is Step.RejectedAs of an earlier start, unless the member has resumed since.
 	RejectedAs string
-	// MovedFrom has the peer URLs of its last start, if they have changed since.
+	// MovedFrom has the peer URLs of the member's last start, if they have changed since.
 	MovedFrom []string
-	// Discovery is the flag by which it last found its peers, without the dashes.
+	// Discovery is the flag with which the member last found its peers, without the dashes.
 	Discovery string
-	// RemovedAt is when it learned of its removal.
+	// RemovedAt is when the member learned of its removal.
 	RemovedAt string
 }
 
@@ -100,8 +100,8 @@ type Cluster struct {
 	Ancestors []string `json:"ancestors,omitempty"`
 }
 
-// Is reports whether both are the same cluster. An empty cluster can reproduce a cluster ID, so that
-// only decides if an incarnation is unknown.
+// Is reports whether c and o are the same cluster. It compares cluster IDs only if an incarnation is unknown,
+// because an empty cluster can reproduce a cluster ID.
 func (c Cluster) Is(o Cluster) bool {
 	if c.Incarnation != "" && o.Incarnation != "" {
 		return c.Incarnation == o.Incarnation
@@ -125,15 +125,16 @@ func (c Cluster) Lineage() []string {
 type Record struct {
 	Cluster
 	Peers []bootstrap.Member `json:"peers"` // the other members
-	// Path is its file.
+	// Path is the file that stores the record.
 	Path string `json:"path,omitempty"`
-	// Unused is the recorded data directory, if the host runs with another one although the member is still there.
+	// Unused is the recorded data directory if that still contains the member, but --data-dir names another
+	// one.
 	Unused string `json:"unused,omitempty"`
 }
 
 // Discovery is the answer of the discovery source.
 type Discovery struct {
-	// Flag names the source in messages. It is empty if none was asked.
+	// Flag names the source in messages. It is empty if no source was queried.
 	Flag string
 	// URLs are the peer URLs that it lists, including this host's.
 	URLs []string
@@ -166,10 +167,10 @@ type Peer struct {
 	Failure   string
 	SilentFor time.Duration
 	Answer
-	// Seat is the member that its cluster lists at this host's peer URLs. Its ID is 0 if there is none,
-	// and its name is empty if it has never started.
+	// Seat is the member that the peer's cluster lists at this host's peer URLs. Its ID is 0 if there is no
+	// such member, and its name is empty if that member has never started.
 	Seat bootstrap.Member
-	// Mismatch is why this host's list of members does not fit that cluster, or "".
+	// Mismatch is why this host's list of members does not match the peer's, or "".
 	Mismatch string
 }
 
@@ -185,32 +186,32 @@ type Answer struct {
 	Member uint64 `json:"member,omitempty"`
 	// Members is empty until the member runs. Those that have never started have no name.
 	Members []bootstrap.Member `json:"members,omitempty"`
-	// HasRun: it has run as this member, now or in an earlier process. Founding: it has not, and is
+	// HasRun: the sender has run as this member, now or in an earlier process. Founding: it has not, and is
 	// waiting for the other founders.
 	HasRun   bool `json:"has_run,omitempty"`
 	Founding bool `json:"founding,omitempty"`
-	// Serving: it serves clients, and has a leader.
+	// Serving: the sender serves clients, and has a leader.
 	Serving bool `json:"serving,omitempty"`
-	// Abstains: it cannot vote until its damaged log or vote is repaired.
+	// Abstains: the sender cannot vote until its damaged log or vote is repaired.
 	Abstains bool `json:"abstains,omitempty"`
-	// QuorumAt is the last time at which it knows that its cluster had a quorum.
+	// QuorumAt is the last time at which the sender's cluster is known to have had a quorum.
 	QuorumAt time.Time          `json:"quorum_at,omitzero"`
 	Starts   string             `json:"starts,omitempty"`
 	Copies   []copies.Rejection `json:"copies,omitempty"`
-	// Removed: the member that asks was removed from the cluster.
+	// Removed: the member that sent the request was removed from the cluster.
 	Removed bool `json:"removed,omitempty"`
 	// Waiting says why a request to join has not been granted.
 	Waiting string `json:"waiting,omitempty"`
 
-	// Recovered and Directory, the instance ID of its data directory, come from the headers. Refusals
-	// have Recovered too.
+	// Recovered and Directory come from the HTTP headers. Directory is the sender's instance ID. Recovered is
+	// set even if the sender rejects the request.
 	Recovered bootstrap.Recovered `json:"-"`
 	Directory string              `json:"-"`
 }
 
 // Running describes a member whose process runs.
 type Running struct {
-	// Ready: it has begun to serve clients. HasLeader: it knows a leader now.
+	// Ready: the member has begun to serve clients. HasLeader: it knows a leader now.
 	Ready, HasLeader bool
 	// QuorumAt is as in Answer.
 	QuorumAt time.Time
@@ -218,7 +219,8 @@ type Running struct {
 	Voters []bootstrap.Member
 	// Foreign has an error for each of Directory.Peers whose address leads to another cluster.
 	Foreign []string
-	// Duplicate is set if its peers keep refusing it, because another process has its ID.
+	// Duplicate is the error with which the peers keep refusing this process because another one has its ID,
+	// or "".
 	Duplicate string
 	// Contested are the members that run twice, although the cluster has not rejected either process.
 	Contested []string
@@ -227,7 +229,9 @@ type Running struct {
 // Blank reports whether the host has no member to resume, so that it must found or join a cluster.
 func (e Evidence) Blank() bool {
 	c := e.Dir.Content
-	return e.Running == nil && (c == Empty || c == Joining || c == Removed || c == Founding && e.Refusal != "")
+	noMember := c == Empty || c == Joining || c == Removed
+	refusedFounder := c == Founding && e.Refusal != ""
+	return e.Running == nil && (noMember || refusedFounder)
 }
 
 // Targets returns the peer URLs that a host must ask before it decides: those that discovery lists,
@@ -273,8 +277,11 @@ func (p Peer) silent() bool { return p.Reach < Mute }
 // runs reports whether the peer lists the members of a cluster.
 func (p Peer) runs() bool { return len(p.Members) > 0 }
 
-// isMember reports whether the peer has the data of a cluster. It may still be loading it.
-func (p Peer) isMember() bool { return p.HasRun || p.Incarnation != "" || p.runs() && !p.Founding }
+// runsFormed reports whether the peer lists the members of a cluster that no longer waits for its founders.
+func (p Peer) runsFormed() bool { return p.runs() && !p.Founding }
+
+// isMember reports whether the peer has the data of a cluster. It may still be loading that data.
+func (p Peer) isMember() bool { return p.HasRun || p.Incarnation != "" || p.runsFormed() }
 
 // succeeds reports whether the peer's cluster was restored or recovered from c.
 func (p Peer) succeeds(c Cluster) bool {
@@ -309,9 +316,9 @@ func filter(peers []Peer, keep func(Peer) bool) (kept []Peer) {
 	return kept
 }
 
-func find(peers []Peer, match func(Peer) bool) (Peer, bool) {
-	if i := slices.IndexFunc(peers, match); i >= 0 {
-		return peers[i], true
+func find[T any](list []T, match func(T) bool) (first T, ok bool) {
+	if i := slices.IndexFunc(list, match); i >= 0 {
+		return list[i], true
 	}
-	return Peer{}, false
+	return first, false
 }

@@ -15,7 +15,7 @@ const silenceGrace = 10 * time.Second
 // respectSilence keeps hosts from replacing a cluster whose data may be on a host that does not respond.
 func respectSilence(e Evidence) Step {
 	if slices.ContainsFunc(e.Peers, func(p Peer) bool { return e.awaitedBy(p) && !p.Founding }) {
-		return Step{} // the founders have passed this rule, and the cluster exists
+		return Step{} // the other founders have passed this rule, and have founded the cluster
 	}
 	records := e.records()
 	required := slices.Clone(e.Discovery.URLs)
@@ -50,8 +50,8 @@ func respectSilence(e Evidence) Step {
 	return e.orForget(p, records).wait(0)
 }
 
-// unaccounted returns the peers at the URLs, unless they have said that they have no data. A member of an
-// unrelated cluster at a recorded address says nothing about the host that had the address before.
+// unaccounted returns the peers at the URLs, except those that have reported that they have no data. If a
+// member of an unrelated cluster now has a recorded address, the host that had it before is still missing.
 func (e Evidence) unaccounted(urls []string) (missing []Peer) {
 	slices.Sort(urls)
 	for _, u := range slices.Compact(urls) {
@@ -119,13 +119,13 @@ func found(e Evidence) Step {
 		d = formation.Decision{Reason: e.Discovery.Failure}
 	}
 	if d.Action != formation.Found {
-		step = e.forming(d, view).wait(e.patience())
+		step = e.forming(d, view).wait(e.waitLimit())
 	}
 	step.Formation = d
 	return step
 }
 
-// forming returns why package formation waits.
+// forming turns a decision of package formation into the problem for which the host waits.
 func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 	p := problem(Forming, "%s", d.Reason)
 	p.URLs = view.Silent
@@ -146,7 +146,7 @@ func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 	return p
 }
 
-// view sorts the peers for formation.Decide.
+// view classifies the peers for formation.Decide.
 func (e Evidence) view() (v formation.View) {
 	seen := map[string]bool{e.Ticket.Instance: true}
 	v.SilenceLasted = true

@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
-// additionGrace is how long a cluster may deny an addition, which the member that responds may not
-// have applied yet.
+// additionGrace is how long a host waits to appear in a cluster's member list. The member that responds may
+// not have applied the addition yet.
 const additionGrace = 3 * time.Second
 
 // UsesToken reports whether a join token chooses the cluster, so that the host need not ask discovery.
@@ -28,7 +28,7 @@ func useToken(e Evidence) Step {
 // for this host as a founder.
 func (e Evidence) running() []Peer {
 	if e.Settings.Consent && e.Record == nil && slices.ContainsFunc(e.Peers, func(p Peer) bool { return p.HasRun && e.awaitedBy(p) }) {
-		return nil // by its consent, this host belongs to that cluster and to no other
+		return nil // this host has consented to found that cluster, so it must not join any other
 	}
 	return filter(e.Peers, func(p Peer) bool { return p.runs() && !e.awaitedBy(p) })
 }
@@ -39,12 +39,13 @@ func (e Evidence) awaitedBy(p Peer) bool {
 	switch plan := e.Discovery.Plan; {
 	case !p.runs() || e.onlyJoins():
 		return false
-	case e.Settings.Restore: // once it has run, this host gets the state from there
+	case e.Settings.Restore: // once the peer has run, this host must join instead
 		return p.Founding
 	case p.Seat.ID == 0 || p.Seat.Name != "":
 		return false
 	case e.Settings.Consent:
-		return p.Consented && e.Ticket.Consented && p.Plan.Equal(e.Ticket.Plan) && p.Seat.ID == plan.Self
+		sameConsent := p.Consented && e.Ticket.Consented && p.Plan.Equal(e.Ticket.Plan)
+		return sameConsent && p.Seat.ID == plan.Self
 	default:
 		return p.ClusterID == plan.ClusterID && p.Seat.ID == plan.Self
 	}
@@ -52,7 +53,12 @@ func (e Evidence) awaitedBy(p Peer) bool {
 
 // onlyJoins reports whether the host must neither found nor restore a cluster.
 func (e Evidence) onlyJoins() bool {
-	return e.Settings.Existing || e.Ticket.Phase == formation.Joining || e.RefusedID != 0 || e.Dir.Content == Joining || e.Dir.Content == Removed
+	return e.Settings.Existing || e.Ticket.Phase == formation.Joining || e.HadMemberID()
+}
+
+// HadMemberID reports whether a cluster has assigned this host a member ID that is now refused, removed or unused.
+func (e Evidence) HadMemberID() bool {
+	return e.RefusedID != 0 || e.Dir.Content == Joining || e.Dir.Content == Removed
 }
 
 // ownCluster returns the running peers of the cluster that this host belongs to, or of its successor.
@@ -88,8 +94,11 @@ func (e Evidence) mayReturn(successors []Peer) bool {
 	}
 	return e.Record.Unused != "" || slices.ContainsFunc(e.Peers, func(p Peer) bool {
 		reused := slices.ContainsFunc(successors, func(s Peer) bool { return hasURL(urlsOf(s.Members), p.URL) })
-		mayHaveData := p.Reach != Answers || p.isMember() && p.Is(e.Record.Cluster) || p.Record != nil && p.Record.Unused != ""
-		return e.listed(p) && hasURL(urlsOf(e.Record.Peers), p.URL) && !reused && mayHaveData
+		formerPeer := e.listed(p) && hasURL(urlsOf(e.Record.Peers), p.URL) && !reused
+		stillMember := p.isMember() && p.Is(e.Record.Cluster)
+		hasUnusedDir := p.Record != nil && p.Record.Unused != ""
+		mayHaveData := p.Reach != Answers || stillMember || hasUnusedDir
+		return formerPeer && mayHaveData
 	})
 }
 
@@ -99,8 +108,8 @@ func clustersOf(peers []Peer, match func(Peer) bool) []Peer {
 	return filter(peers, func(p Peer) bool { return slices.ContainsFunc(matching, func(m Peer) bool { return m.Is(p.Cluster) }) })
 }
 
-// keepRemovedData refuses to give up the data of a removed member for another cluster. That may have been
-// restored from an older backup.
+// keepRemovedData refuses to delete the data of a removed member in order to join another cluster. That
+// cluster may have been restored from a backup that is older than the data.
 func keepRemovedData(e Evidence) Step {
 	if e.Dir.Content != Removed || len(e.ownCluster()) > 0 {
 		return Step{}
@@ -117,12 +126,13 @@ func keepRemovedData(e Evidence) Step {
 
 // added reports whether the peer's cluster has a member for this host that has never started.
 func (e Evidence) added(p Peer) bool {
-	unused := p.Seat.ID != 0 && p.Seat.Name == "" && p.Seat.ID != e.RefusedID && (e.Dir.Content != Removed || p.Seat.ID != e.Dir.Member)
-	return unused && slices.ContainsFunc(p.Members, func(m bootstrap.Member) bool { return m.Name != "" })
+	neverStarted := p.Seat.ID != 0 && p.Seat.Name == ""
+	unusable := p.Seat.ID == e.RefusedID || e.Dir.Content == Removed && p.Seat.ID == e.Dir.Member
+	return neverStarted && !unusable && slices.ContainsFunc(p.Members, func(m bootstrap.Member) bool { return m.Name != "" })
 }
 
-// joinIfAdded joins the cluster that has added this host. A host only asks its own cluster to do that,
-// so in any other an operator has added it.
+// joinIfAdded joins the cluster that has added this host. A host asks only its own cluster to add it, so if
+// any other cluster lists the host, an operator has added it there.
 func joinIfAdded(e Evidence) Step {
 	peers := e.ownCluster()
 	if e.Dir.Content != Removed && (!e.Settings.Autopilot || len(peers) == 0) {
@@ -146,7 +156,7 @@ func awaitAddition(e Evidence) Step {
 		return e.foreign(listed).wait(0)
 	case len(listed) > 0 && e.Record != nil && !slices.ContainsFunc(listed, func(p Peer) bool { return p.Is(own[0].Cluster) }):
 		step := e.foreign(listed).wait(0)
-		step.Cluster = own // its leader may have other discovery
+		step.Cluster = own // keep asking to join: its leader may use a different discovery source
 		return step
 	}
 	if other, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
@@ -169,15 +179,15 @@ func awaitAddition(e Evidence) Step {
 		p = p.or(StartOver, "if its founders keep waiting for this host and no cluster has ever served, stop all hosts, empty their data directories, and start them again").
 			or(AllowRestore, "if all disks of a former cluster are lost, do the same, and add --restore-from")
 	}
-	step := p.wait(e.patience())
+	step := p.wait(e.waitLimit())
 	step.Cluster, step.Formation = own, formation.Decision{Action: formation.Join}
 	return step
 }
 
 const adviceRecover = `only if the disks of a majority are permanently lost, run "conclave recover" on a member that has its data`
 
-// patience is how long a host waits for others to found a cluster, or to add it.
-func (e Evidence) patience() time.Duration {
+// waitLimit is how long a host waits for others to found a cluster, or to add it. 0 means forever.
+func (e Evidence) waitLimit() time.Duration {
 	if e.Settings.Autopilot {
 		return 0
 	}
@@ -200,7 +210,8 @@ func (e Evidence) foreign(listed []Peer) Problem {
 	return p.or(ForgetCluster, "to move this host to that cluster instead, delete %s", e.Record.Path)
 }
 
-// notAdded returns the step of a host with a fixed list of members, at which a cluster runs.
+// notAdded returns the step of a host with a fixed list of members, if a cluster already runs at their
+// addresses.
 func (e Evidence) notAdded(running []Peer) Step {
 	s, limit := e.Settings, additionGrace
 	if s.Auto { // it may be added at any time
@@ -251,11 +262,11 @@ func (e Evidence) notAdded(running []Peer) Step {
 	return p.wait(limit)
 }
 
-// awaitMembers makes a host wait while it knows that a cluster exists, and no member lists the others.
+// awaitMembers makes a host wait if it knows that a cluster exists, but has not received a member list yet.
 func awaitMembers(e Evidence) Step {
 	s := e.Settings
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.isMember() && !p.runs() && e.concerns(p) }); ok {
-		return problem(NoMember, "%s is a member of a cluster, and is starting or repairing its data", p.URL).at(p).wait(e.patience())
+		return problem(NoMember, "%s is a member of a cluster, and is starting or repairing its data", p.URL).at(p).wait(e.waitLimit())
 	}
 	if !e.onlyJoins() {
 		return Step{}
@@ -266,10 +277,10 @@ func awaitMembers(e Evidence) Step {
 			or(FixSettings, "add the other members of the cluster").refuse()
 	}
 	if unknown := filter(others, Peer.unknown); len(unknown) > 0 {
-		return mayExist(NoMember, unknown).wait(e.patience())
+		return mayExist(NoMember, unknown).wait(e.waitLimit())
 	}
 
-	p, limit := problem(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...), e.patience()
+	p, limit := problem(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...), e.waitLimit()
 	if !s.Consent {
 		p.Reason = "cannot fetch cluster info from peer urls: no member is running at any peer address: " + describe(others)
 		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != Closed }) {
@@ -300,7 +311,7 @@ func (e Evidence) concerns(p Peer) bool {
 	return e.listed(p) || slices.ContainsFunc(e.records(), func(r *Record) bool { return p.Is(r.Cluster) || p.succeeds(r.Cluster) })
 }
 
-// unknown reports whether a process runs at the address, which may have data.
+// unknown reports whether a process runs at the address but has sent no answer. It may have data.
 func (p Peer) unknown() bool { return p.Reach == Mute || p.Reach == Rejects }
 
 func mayExist(cause Cause, unknown []Peer) Problem {

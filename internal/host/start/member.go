@@ -15,8 +15,8 @@ import (
 // one with a quorum.
 const quorumTimeouts = 10
 
-// Fellows returns the peers that are members of the same cluster as the data directory. Copies that
-// it has rejected are not among them, so nothing that they say counts.
+// Fellows returns the peers that are members of the data directory's cluster. It omits the copies that the
+// cluster has rejected, so that the rules ignore their answers.
 func (e Evidence) Fellows() []Peer {
 	same := filter(e.Peers, func(p Peer) bool { return p.isMember() && p.Is(e.Dir.Cluster) })
 	return filter(same, func(p Peer) bool {
@@ -42,7 +42,7 @@ func restoredForOthers(e Evidence) Step {
 	}
 	plan := e.Discovery.Plan
 	p := problem(WrongData, "--data-dir %q was restored for a cluster of %s, but %s lists %s", e.Dir.Path, e.Dir.Initial, e.Discovery.Flag, plan)
-	peer, runs := find(e.Peers, func(p Peer) bool { return p.runs() && !p.Founding })
+	peer, runs := find(e.Peers, Peer.runsFormed)
 	if !runs {
 		p.Reason += ". None of the other members is serving"
 		return p.or(StartHosts, "if any of them still has its data, start it first and then restart this member").
@@ -56,23 +56,24 @@ func restoredForOthers(e Evidence) Step {
 	return p.at(peer).or(SetAside, "do not restore it, but add this member to it again: %s", e.joinAgain(command)).refuse()
 }
 
-// stopCopy stops a process whose data directory is a copy of a member that runs elsewhere. The original
-// is the process that a quorum works with, so a process with a leader stops only if its cluster has
-// recorded that, and knows the member at another address.
+// stopCopy stops a process whose data directory is a copy of a member that runs elsewhere. The original is the
+// process that a quorum works with. So a process that has a leader stops only if its cluster has recorded it
+// as a copy, and lists the member at another address.
 func stopCopy(e Evidence) Step {
 	const twoProcesses = "--data-dir %q: two processes run under one member id"
 	for _, p := range filter(e.Fellows(), func(p Peer) bool { return e.known(p) || e.Running == nil }) {
 		r, rejected := copies.Find(p.Copies, e.Dir.Member, e.Dir.Starts)
-		i := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
-		if !rejected || i < 0 || e.hasLeader() && slices.ContainsFunc(p.Members[i].PeerURLs, e.isSelf) {
+		m, isMember := find(p.Members, func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
+		isOriginal := e.hasLeader() && slices.ContainsFunc(m.PeerURLs, e.isSelf)
+		if !rejected || !isMember || isOriginal {
 			continue
 		}
-		step := e.isCopy(problem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(p.Members[i].PeerURLs, ",")))
+		step := e.isCopy(problem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
 		return step.rejectedBy(p, r.Copy)
 	}
 	if twin, ok := e.Twin(); ok && e.Running == nil && len(e.Dir.MovedFrom) > 0 {
 		step := e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
-		if twin.Serving { // the request has told it, and its quorum records the rejection
+		if twin.Serving { // the twin has seen this start's request, and its cluster will record the rejection
 			return step.rejectedBy(twin, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
 		}
 		return step
@@ -83,7 +84,7 @@ func stopCopy(e Evidence) Step {
 	return Step{}
 }
 
-// rejectedBy makes the copy remember its rejection, unless no other member could ever lift that.
+// rejectedBy makes the copy record its rejection, unless the cluster has no other member that could lift it.
 func (s Step) rejectedBy(p Peer, start string) Step {
 	if len(p.Members) > 1 {
 		s.RejectedAs, s.RejectedBy = start, p.Members
@@ -91,8 +92,8 @@ func (s Step) rejectedBy(p Peer, start string) Step {
 	return s
 }
 
-// awaitAcceptance keeps a rejected copy from forming a quorum with members that have missed the rejection.
-// One of half of the members would know it.
+// awaitAcceptance keeps a rejected copy from forming a quorum with members that have missed the rejection. A
+// majority has recorded the rejection, so any half of the members includes one that knows it.
 func awaitAcceptance(e Evidence) Step {
 	others := filter(e.Fellows(), func(p Peer) bool { return p.runs() && p.Member != e.Dir.Member })
 	if e.Dir.RejectedAs == "" || slices.ContainsFunc(others, func(p Peer) bool { return p.Serving || 2*len(others) >= len(p.Members) }) {
@@ -113,8 +114,8 @@ func (e Evidence) isCopy(p Problem) Step {
 		or(RecoverSurvivor, adviceRecover).refuse()
 }
 
-// leaveIfRemoved learns of a removal from members at addresses that this one did not know. Autopilot may
-// have replaced all those that it does know.
+// leaveIfRemoved stops a member without a leader if another member reports its removal. That member may be one
+// that only discovery lists, because autopilot may have replaced all the known ones.
 func leaveIfRemoved(e Evidence) Step {
 	if _, twin := e.Twin(); twin || e.hasLeader() {
 		return Step{}
@@ -161,10 +162,11 @@ func yieldToSuccessor(e Evidence) Step {
 	return p.refuse()
 }
 
-// misplaced stops a starting member if most of its peers belong to another cluster, and none to its own.
-func misplaced(e Evidence) Step {
+// stopIfMisplaced stops a starting member if most of its peers belong to another cluster, and none to its own.
+func stopIfMisplaced(e Evidence) Step {
 	r := e.Running
-	if r == nil || r.Ready || 2*len(r.Foreign) <= len(e.Dir.Peers) || len(e.Fellows()) > 0 {
+	starting := r != nil && !r.Ready
+	if !starting || 2*len(r.Foreign) <= len(e.Dir.Peers) || len(e.Fellows()) > 0 {
 		return Step{}
 	}
 	if peer, ok := e.successor(); ok && e.continuedSince(peer) {
@@ -175,10 +177,12 @@ func misplaced(e Evidence) Step {
 		or(SetAside, "to move this host to their cluster, %s; keep this directory, which may have writes that their cluster lacks", e.joinAgain(e.addCommand())).refuse()
 }
 
-// rejected explains why a member finds no leader, if only hosts that it did not know respond, and reject it.
-func rejected(e Evidence) Step {
+// explainRejection makes a member without a leader wait and say why, if it reaches no other member of its
+// cluster, and listed hosts reject its certificate.
+func explainRejection(e Evidence) Step {
 	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
-	if e.Dir.Content != Member || e.hasLeader() || len(rejecting) == 0 || slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Member != e.Dir.Member }) {
+	isolated := !e.hasLeader() && !slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Member != e.Dir.Member })
+	if e.Dir.Content != Member || !isolated || len(rejecting) == 0 {
 		return Step{}
 	}
 	return problem(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).at(rejecting...).
@@ -210,7 +214,9 @@ func (e Evidence) otherClusters() (all []Problem) {
 		all = append(all, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
 	}
 	others := filter(e.Peers, func(p Peer) bool {
-		return e.listed(p) && p.isMember() && !p.Is(e.Dir.Cluster) && (!claims || p.ClusterID != successor.ClusterID)
+		foreign := p.isMember() && !p.Is(e.Dir.Cluster)
+		reportedAbove := claims && p.ClusterID == successor.ClusterID
+		return e.listed(p) && foreign && !reportedAbove
 	})
 	for len(others) > 0 {
 		first := others[0].Cluster
@@ -219,8 +225,10 @@ func (e Evidence) otherClusters() (all []Problem) {
 		all = append(all, problem(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one", first.ClusterID, describe(same)).at(same...).
 			or(UnlistHosts, "remove those hosts from discovery"))
 	}
-	// Each cluster has its own CAs, even if two share a secret, so most do not answer at all.
-	strangers := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) && !e.known(p) && p.URL != successor.URL })
+	// Each cluster has its own CAs, even if two share a secret. So another cluster usually rejects the
+	// request.
+	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
+	strangers := filter(rejecting, func(p Peer) bool { return !e.known(p) && p.URL != successor.URL })
 	if len(strangers) > 0 {
 		all = append(all, problem(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.at(strangers...).URLs, ", ")).at(strangers...).
 			or(UnlistHosts, "remove them from discovery").

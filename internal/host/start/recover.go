@@ -15,7 +15,8 @@ type Recovery struct {
 	SkipDiscovery bool
 	// Log is the end of this member's log.
 	Log Position
-	// Voters has the voters of its newest membership, and those of the committed one if that differs.
+	// Voters has one list of voters for the newest membership, and one for the committed membership if that
+	// differs.
 	Voters [][]bootstrap.Member
 	// Survivors are the other members that may still exist.
 	Survivors []Survivor
@@ -30,8 +31,8 @@ func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.Term, q.Term), cmp.Compare(p.Index, q.Index))
 }
 
-// Survivor is another member whose directory was given, or at whose address a process accepts
-// connections without proving to be something else.
+// Survivor is another member that may still exist. Either --survivor names its data directory, or a process
+// accepts connections at its address and has not shown that it is something else.
 type Survivor struct {
 	Member uint64
 	// URL is its address if it is running. Otherwise Dir is its data directory.
@@ -76,7 +77,8 @@ func stillRuns(e Evidence) Step {
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Member == e.Dir.Member }); ok {
 		return e.isCopy(problem(Copy, "--data-dir %q is a copy of the member that is running at %s", e.Dir.Path, p.URL).at(p))
 	}
-	// Among the members that this one knows, quorumLeft counts. A member believes in a lost leader for a few seconds.
+	// A member still reports a lost leader for a few seconds. So a leader is proof of a quorum only if the
+	// cluster has members that this one does not know. For the known members, quorumLeft decides.
 	stranger := func(m bootstrap.Member) bool {
 		return m.ID != e.Dir.Member && !slices.ContainsFunc(e.Dir.Peers, func(k bootstrap.Member) bool { return k.ID == m.ID })
 	}
@@ -93,11 +95,7 @@ func stillRuns(e Evidence) Step {
 }
 
 func (e Evidence) survivor(member uint64) (Survivor, bool) {
-	i := slices.IndexFunc(e.Recovery.Survivors, func(s Survivor) bool { return s.Member == member })
-	if i < 0 {
-		return Survivor{}, false
-	}
-	return e.Recovery.Survivors[i], true
+	return find(e.Recovery.Survivors, func(s Survivor) bool { return s.Member == member })
 }
 
 // unresolved refuses to count a member as lost because its name has no address.
@@ -184,6 +182,7 @@ func newerSurvivor(e Evidence) Step {
 	return Step{}
 }
 
+// recoverMember permits the recovery, and says whether the logs of a majority were compared.
 func recoverMember(e Evidence) Step {
 	step := Step{Action: Recover, Complete: true}
 	for _, voters := range e.Recovery.Voters {

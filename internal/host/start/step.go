@@ -32,14 +32,14 @@ type Cause string
 
 // The causes.
 const (
-	Forming       Cause = "forming"         // the founders are not complete
+	Forming       Cause = "forming"         // the founders have not all consented yet
 	SilentHosts   Cause = "silent-hosts"    // a host that may have the data does not respond
 	NoMember      Cause = "no-member"       // the host only joins, and no member responds
 	NoPeer        Cause = "no-peer"         // the same, and every address refuses connections
 	NotAdded      Cause = "not-added"       // a cluster runs, and has not added this host
 	OtherCluster  Cause = "other-cluster"   // another cluster is where this one should be
 	Disagreement  Cause = "disagreement"    // the other founders have refused this host
-	WrongData     Cause = "wrong-data"      // the data directory does not fit the settings
+	WrongData     Cause = "wrong-data"      // the data directory does not match the settings
 	WasRemoved    Cause = "removed"         // the cluster has removed the member
 	Rejected      Cause = "rejected"        // the other hosts do not accept the member's certificate
 	Superseded    Cause = "superseded"      // the cluster was recovered without the member
@@ -56,7 +56,7 @@ const (
 // check. The text of the Remedy states it.
 type Fix int
 
-// The fixes. "The hosts" are Step.URLs.
+// The fixes. "The hosts" are those in Problem.URLs.
 const (
 	StartHosts      Fix = iota + 1 // start the hosts, if they still exist
 	StopHosts                      // stop the processes on the hosts, and try again
@@ -65,7 +65,7 @@ const (
 	UnlistHosts                    // remove the hosts from discovery, if they are lost or belong to another cluster
 	AddHost                        // add or readmit this host, and start it with --initial-cluster-state existing
 	SetAside                       // move this data directory aside, then as AddHost
-	SetOthersAside                 // do that on the hosts
+	SetOthersAside                 // move the data directories of the hosts aside
 	OnlyJoin                       // start the hosts without data with --initial-cluster-state existing
 	RecoverSurvivor                // run conclave recover on a survivor, if a majority of the disks is lost
 	RestoreBackup                  // start the hosts with --restore-from, if all disks are lost
@@ -90,7 +90,7 @@ type Problem struct {
 	Reason string
 	// URLs are the peer URLs of the hosts that it concerns.
 	URLs []string
-	// Remedies are alternatives, the safest first. A wait without any ends without an operator.
+	// Remedies are alternatives, the safest first. A wait that has none needs no operator.
 	Remedies []Remedy
 }
 
@@ -108,7 +108,7 @@ type Step struct {
 	Action Action
 	// Problem explains Wait, Refuse and Leave.
 	Problem Problem
-	// Limit is how long a Wait may last with the same cause before it is a refusal. 0: forever.
+	// Limit is how long a Wait may last with the same cause before it becomes a refusal. 0 means forever.
 	Limit time.Duration
 	// Conflicts accompany Resume.
 	Conflicts []Problem
@@ -116,11 +116,12 @@ type Step struct {
 	// Cluster has the members of the cluster that this host may join. With Join, the first one lists
 	// this host as added. With Wait, the host may ask them to add it.
 	Cluster []Peer
-	// Formation must be stored before the host publishes its ticket again.
+	// Formation is the decision of package formation. The host must store it before it publishes its ticket
+	// again.
 	Formation formation.Decision
 	// All: Found needs every planned member, and not only a majority.
 	All bool
-	// RejectedAs is the start as which the cluster has rejected this copy, or "". RejectedBy are the
+	// RejectedAs is the start ID under which the cluster has rejected this copy, or "". RejectedBy are the
 	// cluster's members, which a later start must ask.
 	RejectedAs string
 	RejectedBy []bootstrap.Member
@@ -155,7 +156,8 @@ type Timer struct {
 	since time.Time
 }
 
-// Expired must be called with each step.
+// Expired reports whether s has waited beyond its Limit. Call it with every step, so that it sees each new
+// cause.
 func (t *Timer) Expired(s Step, now time.Time) bool {
 	if s.Problem.Cause != t.cause {
 		t.cause, t.since = s.Problem.Cause, now
