@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/base/durable"
-
 	"github.com/dustin/go-humanize"
+
+	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
 // directory keeps backups as files.

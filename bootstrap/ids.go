@@ -24,7 +24,8 @@ func MemberID(peerURLs []string, token string) uint64 {
 
 // ClusterID returns the id that etcd computes for a cluster from the ids of its bootstrap set,
 // in any order: the first 8 bytes, big endian, of SHA-1 over the sorted ids, 8 bytes big endian
-// each. It never changes when members join or leave.
+// each. It never changes when members join or leave. An empty cluster with the same settings gets the
+// same ID, so only the random incarnation ID identifies a cluster.
 func ClusterID(ids []uint64) uint64 {
 	sorted := slices.Sorted(slices.Values(ids))
 	text := make([]byte, 0, 8*len(sorted))

@@ -125,7 +125,7 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 	if errors.Is(err, raftstore.ErrDiverged) {
 		err = errors.Join(err, a.host.Record(func(id *datadir.Identity) { id.Diverged = true }))
 	}
-	removed := a.isReady() && isRemoval(err)
+	removed := a.isReady() && start.CauseOf(err) == start.WasRemoved
 	stoppedBetweenAttempts := !hung && errors.Is(err, errAgain)
 	if next == nil && (removed || stoppedBetweenAttempts) {
 		err = nil // both are graceful exits
@@ -185,7 +185,7 @@ func (a *attempt) start(ctx context.Context) error {
 // exit.
 func (a *attempt) next(err error) *handover {
 	h := a.host
-	refused := errors.Is(err, raftstore.ErrClaimed) || errors.Is(err, raftstore.ErrRemoved) || isRemoval(err)
+	refused := errors.Is(err, raftstore.ErrClaimed) || errors.Is(err, raftstore.ErrRemoved) || start.CauseOf(err) == start.WasRemoved
 	switch {
 	case errors.Is(err, errAgain), a.repairer.needsRepair(err):
 		return &handover{}

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// segmentLevel is the feature level from which segments are written.
+// segmentLevel is the feature level from which continuous backup writes segments.
 const segmentLevel = 6
 
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.

@@ -11,7 +11,6 @@ import (
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // issuer is the certificate service, with a check of the quorum before an eviction.

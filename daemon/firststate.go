@@ -46,7 +46,7 @@ func (a *attempt) prepareFirstState() (err error) {
 	return err
 }
 
-// checkFirstLogin refuses a first state with which nobody could ever log in as root.
+// checkFirstLogin refuses a first state in which root needs a client certificate, if the port accepts none.
 func (a *attempt) checkFirstLogin() error {
 	if a.first.want == nil || a.security.certificateUser() != nil || !a.first.want.NeedsCertificates() {
 		return nil

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"errors"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -40,10 +39,4 @@ func (w *watcher) leave() {
 			w.fail(start.RemovedMember(w.host.Evidence()))
 		}
 	})
-}
-
-// isRemoval reports whether err says that the cluster has removed this member.
-func isRemoval(err error) bool {
-	p, ok := errors.AsType[start.Problem](err)
-	return ok && p.Cause == start.WasRemoved
 }

@@ -47,7 +47,6 @@ func (a *attempt) listener(ctx context.Context) func(network, addr string) (net.
 	}
 }
 
-// listenForPeers opens the peer port.
 func (a *attempt) listenForPeers(ctx context.Context, urls URLs) (all []net.Listener, _ error) {
 	for _, u := range urls {
 		network, addr := "tcp", u.Host

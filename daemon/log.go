@@ -21,7 +21,6 @@ func (a *attempt) introduce(context.Context) error {
 	return nil
 }
 
-// logLeaders logs each change of the leader.
 func (a *attempt) logLeaders() {
 	var last raftstore.Leadership
 	for {

@@ -149,14 +149,7 @@ func (c pkiCluster) ProposeTrust(ctx context.Context, cmd []byte) error {
 	return c.member.ProposeTrust(ctx, cmd)
 }
 
-// peerServer, peerClient and refusal return settings of the peer port; nil means plaintext.
-func (sec *security) peerServer() func() *tls.Config {
-	if sec.settings == nil || sec.settings.PeerServer() == nil {
-		return nil
-	}
-	return sec.settings.PeerServer
-}
-
+// peerClient returns the TLS settings for dialing peers, or nil for plaintext.
 func (sec *security) peerClient() func(uint64) *tls.Config {
 	if sec.settings == nil || sec.settings.PeerClient(0) == nil {
 		return nil
@@ -200,10 +193,10 @@ func (sec *security) certificates() conclavepb.PKIServer {
 // peerPortTLS returns the TLS settings of the peer port. The port uses TLS if any of its URLs
 // requires it. As in etcd, certificates are ignored for plain URLs, with a warning.
 func (sec *security) peerPortTLS() func() *tls.Config {
-	if _, ok := config.FirstSecure(sec.host.Config.ListenPeerURLs); !ok {
+	if _, secure := config.FirstSecure(sec.host.Config.ListenPeerURLs); !secure || sec.settings == nil || sec.settings.PeerServer() == nil {
 		return nil
 	}
-	return sec.peerServer()
+	return sec.settings.PeerServer
 }
 
 // certificateUser returns the function that finds users in clients' certificates, nil if the

@@ -113,7 +113,6 @@ func linkTo(peers []mesh.PeerStatus, id uint64) mesh.PeerStatus {
 
 func connected(p mesh.PeerStatus) bool { return p.Inbound || p.Outbound }
 
-// openMachine opens the state file.
 func (a *attempt) openMachine() (*fsm.Machine, error) {
 	if err := raftstore.Recover(a.host.Dir.WAL, a.host.Dir.StatePath(), a.log); err != nil {
 		return nil, err

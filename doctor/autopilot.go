@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -131,14 +130,12 @@ func zones(all []Member) (f Finding) {
 // a site can offer.
 func (s *summary) zones() {
 	const label = "Zones"
-	if !slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool { return r.GetZone() != "" }) {
-		return
-	}
 	var all []Member
 	for _, r := range s.reports {
 		all = append(all, Member{Raft: r})
 	}
 	switch f := zones(all); {
+	case f.Skipped != "":
 	case len(f.Problems) > 0:
 		s.detail(label, Warning, f.Problems[0])
 	case f.Unknown != "":
@@ -187,7 +184,7 @@ func (s *summary) activity(leader *conclavepb.RaftReport) (state, text string) {
 	}
 	text = cmp.Or(printable(a.GetWaiting()), "idle")
 	if a.GetLastAction() != "" {
-		text += fmt.Sprintf("; %s %s ago", printable(a.GetLastAction()), roughly(time.Duration(a.GetLastActionSeconds()*float64(time.Second))))
+		text += fmt.Sprintf("; %s %s ago", printable(a.GetLastAction()), roughly(inSeconds(a.GetLastActionSeconds())))
 	}
 	return OK, text
 }

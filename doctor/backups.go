@@ -7,22 +7,15 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/backup/restorable"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// longUnsaved is after how long without a snapshot a nightly backup must have failed.
+// longUnsaved is the time without a snapshot after which a nightly backup must have failed.
 const longUnsaved = 26 * time.Hour
 
 // backups finds a cluster that is not backed up: by its members, or else by somebody who
 // saves snapshots.
 func backups(all []Member) Finding {
-	var reports []*conclavepb.RaftReport
-	for _, m := range all {
-		if m.Raft != nil {
-			reports = append(reports, m.Raft)
-		}
-	}
-	a := restorable.Assess(reports)
+	a := restorable.Assess(reportsOf(all))
 	if !a.Enabled {
 		return lastSnapshot(all)
 	}
@@ -61,8 +54,8 @@ func describePoint(p *restorable.Point) string {
 func lastSnapshot(all []Member) (f Finding) {
 	unsaved, saved := time.Duration(math.MaxInt64), false
 	for _, m := range all {
-		if s := m.Raft.GetUnsavedSeconds(); s > 0 { // an older program does not tell
-			unsaved = min(unsaved, time.Duration(s*float64(time.Second)))
+		if s := m.Raft.GetUnsavedSeconds(); s > 0 { // older versions do not report it
+			unsaved = min(unsaved, inSeconds(s))
 			saved = saved || !m.Raft.NeverSaved && s <= longUnsaved.Seconds()
 		}
 	}

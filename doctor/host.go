@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,8 +51,7 @@ type Peers struct {
 	Emptied bool
 	// Joins: the data directory is empty, and the settings say that the cluster exists.
 	Joins bool
-	// Missing names a thing that does not exist yet, which is not a failure. It is empty if
-	// nothing is missing.
+	// Missing describes peers that do not exist yet, which is not a failure. It is empty if there are none.
 	Missing string
 }
 
@@ -139,13 +139,7 @@ func several(errs []error) (f Finding) {
 
 func peers(ctx context.Context, h Host) Finding {
 	known, err := h.Peers(ctx)
-	if err != nil {
-		return one(err, "")
-	}
-	if known.Missing != "" {
-		return Finding{Note: known.Missing}
-	}
-	return Finding{Note: known.String()}
+	return one(err, cmp.Or(known.Missing, known.String()))
 }
 
 func directory(ctx context.Context, h Host) Finding { return one(h.Directory(ctx), "") }
@@ -177,7 +171,7 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 			here++
 		}
 	}
-	refusals := map[string][]string{} // who says so, by the text
+	refusals := map[string][]string{} // the members' names, by error text
 	for _, a := range answers {
 		if a.NoReport != "" {
 			f.Unknown = fmt.Sprintf("%s (%s) is serving but sent no report: %s", a.Name, a.URL, a.NoReport)
@@ -193,7 +187,7 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 			f.add("%s (%s) accepts connections but does not respond: its process is hung or paused, or another process is using the port; check its log and restart it", a.Name, a.URL)
 		case Refuses:
 			refusals[a.Err.Error()] = append(refusals[a.Err.Error()], a.Name)
-		case Serves, Waits, Scheme, Distrust, Nowhere: // other checks tell
+		case Serves, Waits, Scheme, Distrust, Nowhere: // other checks report these
 		}
 	}
 	for _, text := range slices.Sorted(maps.Keys(refusals)) {

@@ -16,32 +16,25 @@ type Member struct {
 	Raft *conclavepb.RaftReport `json:"raft"`         // nil: it did not answer, or is older
 	// Levels are the feature levels as it knows them, nil where unknown.
 	Levels *conclavepb.UpgradeStatusResponse `json:"levels,omitempty"`
-	// NoLevels is why the request for them failed, unless it is an older program.
+	// NoLevels is why the request for them failed, unless it runs an older version.
 	NoLevels string `json:"-"`
-	// Figures are for the console; nil: it is an older program.
+	// Figures are for the console; nil if the member runs an older version.
 	Figures *conclavepb.MemberFigures `json:"figures,omitempty"`
-	// Err is why it does not answer. If both Err and Raft are nil, it is an etcd or an older
-	// program.
+	// Err is why the member does not respond. If Raft is nil without an error, it runs etcd or an older
+	// version.
 	Err     string `json:"error,omitempty"`
 	Advised bool   `json:"-"` // Err says what to do
-	// NoReport is why a member that serves clients sent no report, unless it is an etcd or an
-	// older program.
+	// NoReport is why a serving member sent no report, unless it runs etcd or an older version.
 	NoReport string `json:"no_report,omitempty"`
 	// Endings are the certificates of the member and of the caller that expire soon, one line
 	// each, which says what to do.
 	Endings []string `json:"endings,omitempty"`
-	// Hides is the member that the cluster lists with this URL, if another member answers
-	// there.
+	// Hides is the member that the cluster lists with this URL, if another member responds there.
 	Hides string `json:"hides,omitempty"`
 }
 
 // label returns the member's name for a problem, or its id if it has no name.
-func (m Member) label() string {
-	if m.Raft.GetName() == "" {
-		return m.Raft.GetMemberId()
-	}
-	return m.Raft.GetName()
-}
+func (m Member) label() string { return cmp.Or(m.Raft.GetName(), m.Raft.GetMemberId()) }
 
 // newest returns the report with the newest membership.
 func newest(all []Member) *conclavepb.RaftReport {
@@ -261,24 +254,16 @@ func leader(all []Member) (f Finding) {
 		servers[s.Id] = s
 	}
 	leads, leaderReports := "", false
-	for _, m := range all {
-		if m.Raft == nil {
-			continue
-		}
-		there[m.Raft.MemberId] = true
-		leaderReports = leaderReports || m.Raft.Leader == m.Raft.MemberId
-		for _, p := range m.Raft.Peers {
+	for _, r := range reportsOf(all) {
+		there[r.MemberId] = true
+		leaderReports = leaderReports || r.Leader == r.MemberId
+		for _, p := range r.Peers {
 			there[p.Id] = there[p.Id] || p.Inbound || p.Outbound
 		}
-		if m.Raft.Leader != "" && m.Raft.ContactSeconds < maxContactSeconds {
-			leads = m.Raft.Leader
-		}
+		leads = cmp.Or(currentLeader(r), leads)
 	}
 	voters, missing := 0, []string{}
-	for _, s := range newest(all).GetMembership().GetServers() {
-		if s.Suffrage != "voter" {
-			continue
-		}
+	for _, s := range votersOf(newest(all)) {
 		voters++
 		if !there[s.Id] {
 			missing = append(missing, calledServer(s))

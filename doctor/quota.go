@@ -12,7 +12,7 @@ const copyReserve = 256 << 20
 
 // LargestState returns how large the state of a member can become on its disk, in bytes. size is
 // that of the present state file, and free the rest of the disk. A defragmentation, and a state
-// that comes from the leader, need room for a second file.
+// that comes from the leader, need space for a second file.
 func LargestState(size, free int64) int64 { return max(0, (size+free-copyReserve)/2) }
 
 // quotas finds members whose state is near their quota, or near what their disk holds.

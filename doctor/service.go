@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -24,13 +25,7 @@ type Service interface {
 // Serving lists the checks of /readyz, or with Live those of /livez. They have etcd's names,
 // and fail only if something keeps this member from serving.
 func Serving(reader Reader) []Check {
-	var out []Check
-	for _, c := range All() {
-		if c.Service != nil && c.Readers&reader != 0 {
-			out = append(out, c)
-		}
-	}
-	return out
+	return slices.DeleteFunc(All(), func(c Check) bool { return c.Service == nil || c.Readers&reader == 0 })
 }
 
 func noCorruption(_ context.Context, s Service) error {
@@ -45,7 +40,7 @@ func noCorruption(_ context.Context, s Service) error {
 
 // serializableRead checks whether this member works at all. Reads come from memory and succeed
 // even if the disk hangs, so it checks the disk too. A member whose write takes longer than an
-// election has stopped leading, and soon ends.
+// election has stopped leading, and soon exits.
 func serializableRead(ctx context.Context, s Service) error {
 	if stuck := s.Stuck(); stuck > s.Patience() {
 		return fmt.Errorf("a write to the log has been stalled for %v", stuck.Round(100*time.Millisecond))

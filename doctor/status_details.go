@@ -89,7 +89,7 @@ func (s *summary) backup() {
 
 // backupLag adds the state of continuous backup.
 func (s *summary) backupLag(c *conclavepb.ContinuousReport) {
-	state, text := Warning, time.Duration(c.LagSeconds*float64(time.Second)).Round(time.Second).String()
+	state, text := Warning, inSeconds(c.LagSeconds).Round(time.Second).String()
 	switch {
 	case !c.Shipping:
 		text = "no member is shipping changes"
@@ -125,7 +125,7 @@ func (s *summary) savedSnapshot() {
 	case s.newest.GetCas() == nil: // 0.2.0 reports its start like a snapshot
 		s.detail(label, Unknown, "no --backup-to; this version does not report snapshots")
 	case len(saved) > 0:
-		age := time.Duration(slices.Min(saved) * float64(time.Second))
+		age := inSeconds(slices.Min(saved))
 		s.detail(label, state, "snapshot saved "+roughly(age)+" ago").Time = timestamp(s.Now.Add(-age))
 	case state == Warning:
 		s.detail(label, Warning, "none for over a day; set --backup-to (docs/backup.md)")

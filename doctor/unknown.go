@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // ErrAddressUnknown is returned by ProbingHost.Unasked if the member's current port is not known.
@@ -111,28 +113,21 @@ func (p Patient) incomplete(ctx context.Context, members []Member, f Finding) Fi
 		f.Unknown = cmp.Or(f.Unknown, "no report from "+strings.Join(names, ", ")+"; no problem found on the other members")
 		return f
 	}
+	reported := func(s *conclavepb.RaftServer) bool {
+		return slices.ContainsFunc(members, func(m Member) bool { return m.Raft.GetMemberId() == s.GetId() })
+	}
 	var names []string
 	for _, s := range newest(members).GetMembership().GetServers() {
-		if !slices.ContainsFunc(members, func(m Member) bool { return m.Raft.GetMemberId() == s.GetId() }) {
+		if !reported(s) {
 			names = append(names, cmp.Or(s.GetName(), s.GetId()))
 		}
 	}
 	switch {
 	case len(names) == 0:
-	case onlyLearners(members):
+	case !slices.ContainsFunc(votersOf(newest(members)), reported):
 		f.Unknown = cmp.Or(f.Unknown, "not checked on "+strings.Join(names, ", ")+": a learner does not list the members; set --endpoints to a voter")
 	default:
 		f.addNote("skipped " + strings.Join(names, ", ") + " (not started, or an older version)")
 	}
 	return f
-}
-
-// onlyLearners reports whether no voter is among the members that have reported.
-func onlyLearners(members []Member) bool {
-	for _, s := range newest(members).GetMembership().GetServers() {
-		if s.GetSuffrage() == roleVoter && slices.ContainsFunc(members, func(m Member) bool { return m.Raft.GetMemberId() == s.GetId() }) {
-			return false
-		}
-	}
-	return true
 }

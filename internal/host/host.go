@@ -3,7 +3,6 @@ package host
 import (
 	"context"
 	"net"
-	"strconv"
 	"sync"
 	"time"
 
@@ -104,5 +103,3 @@ func (h *Host) Watcher(self bootstrap.Self) (*peerlist.Watcher, error) {
 	source, err := h.Source(true)
 	return peerlist.NewWatcher(source, self, config.PeerSourceOf(h.Config).Interval()), err
 }
-
-func hex(id uint64) string { return strconv.FormatUint(id, 16) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -84,7 +85,7 @@ func (h *Host) completeURLs(ctx context.Context, waiting func(string)) error {
 	case h.Restored(), h.ID.Started && len(h.ID.ClientURLs) == 0 && onlySourceKnows:
 		return h.describeRestored(ctx, waiting)
 	}
-	h.Log.Info().Str("data-dir", h.Dir.Path).Str("member-id", hex(h.ID.MemberID)).Msg("continuing from the data directory; discovery is skipped")
+	h.Log.Info().Str("data-dir", h.Dir.Path).Str("member-id", fmt.Sprintf("%x", h.ID.MemberID)).Msg("continuing from the data directory; discovery is skipped")
 	return h.followAddress(ctx, waiting)
 }
 

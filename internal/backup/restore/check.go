@@ -22,10 +22,7 @@ func Check(ctx context.Context, path string, from segment.Reader, segments segme
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
 	c.At.Revision = c.Revision()
-	err = c.Advance(ctx, segment.Target{})
-	if broken, ok := errors.AsType[*segment.BrokenError](err); ok {
-		err = broken.Err // its last restorable point is not that of the store
-	}
+	err = withoutPoint(c.Advance(ctx, segment.Target{}))
 	if errors.Is(err, offline.ErrDiverged) || errors.Is(err, segment.ErrDamaged) {
 		return fmt.Errorf("%w: %w", backup.ErrDiffers, err)
 	} else if err != nil {

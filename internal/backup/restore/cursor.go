@@ -141,10 +141,15 @@ func (c *Cursor) broken(err error) error {
 	if !permanent(err) {
 		return err
 	}
-	if b, ok := errors.AsType[*segment.BrokenError](err); ok {
-		err = b.Err
+	return &segment.BrokenError{Last: c.verified, Err: withoutPoint(err)}
+}
+
+// withoutPoint unwraps a *segment.BrokenError, for callers to which its last restorable point does not apply.
+func withoutPoint(err error) error {
+	if broken, ok := errors.AsType[*segment.BrokenError](err); ok {
+		return broken.Err
 	}
-	return &segment.BrokenError{Last: c.verified, Err: err}
+	return err
 }
 
 // clockJump is how far the time of entries must go back to show that a leader's clock was wrong.

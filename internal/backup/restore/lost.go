@@ -35,10 +35,7 @@ func (c *Cursor) Finish(ctx context.Context, target segment.Target, windows []se
 			if err == nil {
 				continue
 			}
-			if broken, ok := errors.AsType[*segment.BrokenError](err); ok {
-				err = broken.Err // its last restorable point is not that of the store
-			}
-			if err = fmt.Errorf("search for lost values: %w", err); !permanent(err) {
+			if err = fmt.Errorf("search for lost values: %w", withoutPoint(err)); !permanent(err) {
 				return err // another host may not get this error, and would build another state
 			}
 			c.Skipped = append(c.Skipped, err)

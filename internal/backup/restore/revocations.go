@@ -56,11 +56,8 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, fo
 		if err != nil && !permanent(err) {
 			return err
 		}
-		if broken, ok := errors.AsType[*segment.BrokenError](err); ok {
-			err = broken.Err
-		}
 		if err != nil {
-			r.Unknown = err.Error()
+			r.Unknown = withoutPoint(err).Error()
 		}
 		if c == nil {
 			continue

@@ -14,7 +14,6 @@ import (
 // A store can have hundreds of thousands of segments, and as many delete markers, which a listing
 // must step over. Only List depends on their number. The other functions select by name.
 
-// add adds an object.
 func (c *Catalog) add(text string, size int64) {
 	if name, ok := ParseName(text); ok {
 		c.Segments = append(c.Segments, Stored{name, size})

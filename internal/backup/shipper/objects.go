@@ -43,7 +43,6 @@ type change struct {
 
 func (s *Shipper) path(file string) string { return filepath.Join(s.o.Dir, file) }
 
-// create writes a local file.
 func (s *Shipper) create(file string, write func(io.Writer) error) error {
 	if err := os.MkdirAll(s.o.Dir, 0o700); err != nil {
 		return err

@@ -55,13 +55,7 @@ func (a ACME) validate(port TLSFiles) error {
 	if _, _, err := net.SplitHostPort(a.Listen); a.Listen != "" && err != nil {
 		return fmt.Errorf("--listen-acme %q: expected host:port, such as :8080", a.Listen)
 	}
-	if err := checkHosts("acme-hosts", a.Hosts); err != nil {
-		return err
-	}
-	if err := checkReadable("acme-ca-file", a.CAFile); err != nil {
-		return err
-	}
-	return checkReadable("acme-eab-file", a.EABFile)
+	return cmp.Or(checkHosts("acme-hosts", a.Hosts), checkReadable("acme-ca-file", a.CAFile), checkReadable("acme-eab-file", a.EABFile))
 }
 
 // validateChallengePort refuses a port for challenges that also serves clients: it could not be

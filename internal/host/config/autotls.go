@@ -60,10 +60,7 @@ func (c Config) validateAutoTLSWithSecret() error {
 }
 
 func (c Config) validateValidity() error {
-	if !c.SelfSigned() {
-		return nil
-	}
-	if years := c.SelfSignedCertValidity; years == 0 || years > maxValidity {
+	if years := c.SelfSignedCertValidity; c.SelfSigned() && (years == 0 || years > maxValidity) {
 		return fmt.Errorf("--self-signed-cert-validity %d: must be between 1 and %d years", years, maxValidity)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"slices"
@@ -43,10 +44,7 @@ func (c Config) weakCipherSuites() []string {
 }
 
 func cipherSuite(name string) (suite *tls.CipherSuite, weak bool, err error) {
-	full, ok := shortSuites[strings.ToUpper(name)]
-	if !ok {
-		full = name
-	}
+	full := cmp.Or(shortSuites[strings.ToUpper(name)], name)
 	is := func(s *tls.CipherSuite) bool { return strings.EqualFold(s.Name, full) }
 	if i := slices.IndexFunc(tls.CipherSuites(), is); i >= 0 {
 		return tls.CipherSuites()[i], false, nil

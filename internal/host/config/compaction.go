@@ -31,17 +31,18 @@ const (
 // hours, or revisions; a duration means a period.
 func Compaction(c Config) (keep member.Compaction, err error) {
 	mode, text := cmp.Or(c.AutoCompactionMode, compactPeriodic), cmp.Or(c.AutoCompactionRetention, defaultRetention)
-	number, isNumber := strconv.ParseInt(text, 10, 64)
+	number, err := strconv.ParseInt(text, 10, 64)
+	isNumber := err == nil
 	switch {
 	case mode != compactPeriodic && mode != compactRevision:
 		return keep, fmt.Errorf("--auto-compaction-mode %q: use periodic or revision", mode)
-	case isNumber == nil && number < 0:
+	case isNumber && number < 0:
 		return keep, fmt.Errorf("--auto-compaction-retention %q must not be negative; 0 turns compaction off", text)
-	case mode == compactRevision && isNumber != nil:
+	case mode == compactRevision && !isNumber:
 		return keep, fmt.Errorf("--auto-compaction-retention %q is not a number of revisions, which --auto-compaction-mode revision requires: use a number such as 10000, or 0 to turn compaction off", text)
 	case mode == compactRevision:
 		return member.Compaction{Revisions: number}, nil
-	case isNumber == nil:
+	case isNumber:
 		text += "h"
 	}
 	period, err := duration.Parse(text)

@@ -135,8 +135,7 @@ type Config struct {
 	ClientTLS, PeerTLS TLSFiles
 	// KeyPassphraseFile has the passphrases of encrypted keys among them, one per line.
 	KeyPassphraseFile string
-	// SelfSignedCertValidity is the lifetime of the certificates of AutoTLS, in years, from 1
-	// to 100.
+	// SelfSignedCertValidity is the lifetime of the certificates of AutoTLS, in years, from 1 to 292.
 	SelfSignedCertValidity uint
 	// ClientCertUser says which field of a client's certificate names the user: cn, uri or dns.
 	// Empty means cn.

@@ -70,10 +70,7 @@ func (c Config) validateURLs() error {
 			return err
 		}
 	}
-	if err := c.AdvertisePeerURLs.checkHost("initial-advertise-peer-urls"); err != nil {
-		return err
-	}
-	if err := c.AdvertiseClientURLs.checkHost("advertise-client-urls"); err != nil {
+	if err := cmp.Or(c.AdvertisePeerURLs.checkHost("initial-advertise-peer-urls"), c.AdvertiseClientURLs.checkHost("advertise-client-urls")); err != nil {
 		return err
 	}
 	if len(c.ListenClientURLs) > 0 && len(c.AdvertiseClientURLs) == 0 && !PeerSourceOf(c).DescribesHost {
@@ -171,37 +168,22 @@ func (c Config) validateTLS() error {
 	if c.ClientCertUser != "" && token.CertificateUser(c.ClientCertUser) == nil {
 		return fmt.Errorf("--client-cert-user %q: use cn, uri or dns", c.ClientCertUser)
 	}
-	if err := c.ClientTLS.ACME.validate(c.ClientTLS); err != nil {
+	return cmp.Or(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateChallengePort(), c.validateCertificates(), c.validateTLSVersions(), c.validateSchemes())
+}
+
+// validateCertificates checks the operator's certificate files, or that there are none beside a cluster secret.
+func (c Config) validateCertificates() error {
+	if c.ClusterSecretFile == "" {
+		return cmp.Or(c.PeerTLS.effectiveForPeers().validate("peer-"), c.ClientTLS.effective().validate(""),
+			c.validateValidity(), checkReadable("key-passphrase-file", c.KeyPassphraseFile))
+	}
+	if err := c.validateAutoTLSWithSecret(); err != nil {
 		return err
 	}
-	if err := c.validateChallengePort(); err != nil {
-		return err
+	if c.PeerTLS.Given() || c.ClientTLS.Given() {
+		return fmt.Errorf("--cluster-secret-file %q and certificate flags (--cert-file, --peer-cert-file, ...) are mutually exclusive: remove one of the two", c.ClusterSecretFile)
 	}
-	if c.ClusterSecretFile != "" {
-		if err := c.validateAutoTLSWithSecret(); err != nil {
-			return err
-		}
-		if c.PeerTLS.Given() || c.ClientTLS.Given() {
-			return fmt.Errorf("--cluster-secret-file %q and certificate flags (--cert-file, --peer-cert-file, ...) are mutually exclusive: remove one of the two", c.ClusterSecretFile)
-		}
-	} else {
-		if err := c.PeerTLS.effectiveForPeers().validate("peer-"); err != nil {
-			return err
-		}
-		if err := c.ClientTLS.effective().validate(""); err != nil {
-			return err
-		}
-		if err := c.validateValidity(); err != nil {
-			return err
-		}
-		if err := checkReadable("key-passphrase-file", c.KeyPassphraseFile); err != nil {
-			return err
-		}
-	}
-	if err := c.validateTLSVersions(); err != nil {
-		return err
-	}
-	return c.validateSchemes()
+	return nil
 }
 
 // validateSchemes compares the URLs' schemes with the certificates. Plain client URLs with

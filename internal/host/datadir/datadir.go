@@ -70,25 +70,21 @@ func Open(path, wal string) (*Dir, error) {
 		return nil, err
 	}
 	d := At(path, wal)
-	switch info, err := os.Stat(path); {
-	case errors.Is(err, fs.ErrNotExist):
-		if err := durable.MkdirAll(path, 0o700); err != nil {
-			return nil, fmt.Errorf("--data-dir %q: %w", path, durable.Explain(err, path))
-		}
-		d.created = true
-	case err != nil:
-		return nil, fmt.Errorf("--data-dir %q: %w", path, durable.Explain(err, path))
-	case !info.IsDir():
+	info, err := os.Stat(path)
+	if d.created = errors.Is(err, fs.ErrNotExist); d.created {
+		err = durable.MkdirAll(path, 0o700)
+	} else if err == nil && !info.IsDir() {
 		return nil, fmt.Errorf("--data-dir %q is not a directory; specify another path", path)
 	}
-	lock, err := durable.Lock(path)
-	if errors.Is(err, durable.ErrInUse) {
-		return nil, fmt.Errorf("--data-dir %q: %w; stop that process or use another directory", path, err)
+	if err == nil {
+		d.lock, err = durable.Lock(path)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, durable.ErrInUse):
+		return nil, fmt.Errorf("--data-dir %q: %w; stop that process or use another directory", path, err)
+	case err != nil:
 		return nil, fmt.Errorf("--data-dir %q: %w", path, durable.Explain(err, path))
 	}
-	d.lock = lock
 	return d, nil
 }
 

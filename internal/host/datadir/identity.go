@@ -84,7 +84,7 @@ type Identity struct {
 // Succession is recorded by a member that was made from a survivor, or that joined a survivor's
 // cluster. The latter has no Member and no Kept.
 type Succession struct {
-	// Clusters are the former clusters, the last one last. Their members stop when they meet
+	// Clusters are the former clusters, oldest first. Their members stop when they meet
 	// this member.
 	Clusters []uint64 `json:"clusters"`
 	Member   uint64   `json:"member"` // the member's ID in the last of these clusters
@@ -103,9 +103,7 @@ func (id Identity) Cluster() start.Cluster {
 }
 
 // PlanText returns the plan as shown to a member of another cluster.
-func (id Identity) PlanText() string {
-	return bootstrap.Plan{Members: id.Members}.String()
-}
+func (id Identity) PlanText() string { return id.Plan().String() }
 
 // Plan returns the initial members that the directory knows, or the members at the time when this
 // one was to join.

@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,7 +20,7 @@ type writableDir struct {
 // writableDirs returns those of a member's directories that every user can write to. A missing
 // directory is created private later.
 func writableDirs(path, wal string) (open []writableDir) {
-	for _, d := range []writableDir{{flag: "--data-dir", path: path}, {flag: "--wal-dir", path: cmp.Or(wal, filepath.Join(path, memberDir, "wal"))}} {
+	for _, d := range []writableDir{{flag: "--data-dir", path: path}, {flag: "--wal-dir", path: At(path, wal).WAL}} {
 		if info, err := os.Stat(d.path); err == nil && info.IsDir() && info.Mode().Perm()&0o002 != 0 {
 			d.mode = info.Mode()
 			open = append(open, d)

@@ -105,7 +105,6 @@ func hasURL(m bootstrap.Member, peerURL string) bool {
 	return slices.ContainsFunc(m.PeerURLs, func(u string) bool { return bootstrap.SameURL(u, peerURL) })
 }
 
-// peerProbe asks peers.
 type peerProbe struct {
 	host     *host.Host
 	client   *host.Client
@@ -119,7 +118,7 @@ func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 		a.client = e.host.ClientWith(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // as such members do
 		return a, nil
 	}
-	if e.isCandidate() { // as it does: peers would refuse the ID of a member that had this address
+	if e.isCandidate() { // like package join: peers would refuse the ID of a member that had this address
 		plan.Self = ^plan.Self
 	}
 	settings, err := e.host.PeerTLS(plan)
@@ -221,29 +220,24 @@ func (a *peerProbe) classifyError(ctx context.Context, to *doctor.Answer, err er
 	switch {
 	case errors.Is(err, dnssrv.ErrNotFound), errors.Is(err, dnssrv.ErrUnavailable):
 		to.State = doctor.Nowhere
-		return
 	case errors.Is(err, syscall.ECONNREFUSED):
 		to.State = doctor.Closed
-		return
 	case isNet && timeout.Timeout():
 		to.State, to.Err = doctor.Silent, fmt.Errorf("no response within %s", host.ReportTimeout)
 		if a.connects(ctx, to.URL) {
 			to.State = doctor.Hangs
 		}
-		return
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		to.State = doctor.Silent
-		return
 	case a.usesOtherScheme(ctx, to.URL):
 		to.State = doctor.Scheme
-		return
-	}
-	to.State = doctor.Silent
-	if strings.HasPrefix(to.URL, "https") {
+	case strings.HasPrefix(to.URL, "https"):
 		to.State = doctor.Distrust
 		if a.settings != nil {
 			to.Err = a.settings.Explain(err)
 		}
+	default:
+		to.State = doctor.Silent
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -75,19 +74,16 @@ func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logg
 	if err != nil {
 		return r, err
 	}
-	id, found, err := m.Dir.Load()
-	switch {
+	switch err := m.Load(); {
 	case err != nil:
 		return r, err
-	case !found:
+	case m.Fresh:
 		return r, fmt.Errorf("--data-dir %q contains no member; specify the data directory of a surviving member", path)
 	case finished:
-		r = resultOf(id, path)
+		r = resultOf(m.ID, path)
 		r.Finished = true
 		return r, nil
 	}
-	m.SetIdentity(id)
-	m.Fresh = false
 	if err := m.UseRecordedDiscovery(); err != nil {
 		return r, err
 	}
@@ -155,7 +151,7 @@ func Force(ctx context.Context, h *host.Host) error {
 		return nil
 	}
 	r, err := m.recover(ctx, Options{forced: true})
-	if isOnlyVoter(err) {
+	if start.CauseOf(err) == start.OnlyVoter {
 		m.ID.Forced = time.Now().UTC().Format(time.RFC3339)
 		m.Log.Warn().Str("data-dir", m.Dir.Path).Msg("ignoring --force-new-cluster: this member is already the only voter; remove the flag")
 		return m.Record(func(id *datadir.Identity) { id.Forced = m.ID.Forced })
@@ -163,7 +159,7 @@ func Force(ctx context.Context, h *host.Host) error {
 	if err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
-	m.Log.Warn().Str("cluster-id", hex(r.ClusterID)).Str("member-id", hex(r.MemberID)).Str("kept", r.Kept).
+	m.Log.Warn().Str("cluster-id", fmt.Sprintf("%x", r.ClusterID)).Str("member-id", fmt.Sprintf("%x", r.MemberID)).Str("kept", r.Kept).
 		Int64("complete-revision", r.Agreed).Time("complete-until", r.AgreedAt).
 		Msg("--force-new-cluster created a new single-member cluster; writes after the logged revision may be missing")
 	if r.Warning != "" {
@@ -171,11 +167,3 @@ func Force(ctx context.Context, h *host.Host) error {
 	}
 	return m.Load()
 }
-
-// isOnlyVoter reports whether a recovery was refused because the member is the only voter.
-func isOnlyVoter(err error) bool {
-	p, ok := errors.AsType[start.Problem](err)
-	return ok && p.Cause == start.OnlyVoter
-}
-
-func hex(id uint64) string { return strconv.FormatUint(id, 16) }

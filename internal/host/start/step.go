@@ -1,6 +1,7 @@
 package start
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -101,6 +102,12 @@ func (p Problem) Error() string {
 		parts = append(parts, r.Text)
 	}
 	return strings.Join(parts, "; ")
+}
+
+// CauseOf returns the cause of the Problem in err, or "" if there is none.
+func CauseOf(err error) Cause {
+	p, _ := errors.AsType[Problem](err)
+	return p.Cause
 }
 
 // Step is the result of Decide.
