@@ -50,8 +50,7 @@ func (g *gate) rejections() []copies.Rejection {
 }
 
 // authorizePeer returns an error if a peer may not open a session. The peer must use the data directory with
-// which its member ID first started. If both are initial members, they must also have started with the same
-// state.
+// which its member ID first started. If both are initial members, they must have the same initial state.
 func (g *gate) authorizePeer(h mesh.Hello) error {
 	if err := g.restorer.checkRestorePeer(h); err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki"
@@ -137,9 +138,9 @@ func (e *Result) Files() []doctor.File {
 		flag, path string
 		advertised []string // the hosts it is for
 	}{
-		{"cert-file", c.ClientTLS.CertFile, e.advertised(c.AdvertiseClientURLs)}, {"client-cert-file", c.ClientTLS.ClientCertFile, nil},
+		{"cert-file", c.ClientTLS.CertFile, certificate.HostsOf(c.AdvertiseClientURLs.Strings()...)}, {"client-cert-file", c.ClientTLS.ClientCertFile, nil},
 		{"trusted-ca-file", c.ClientTLS.TrustedCAFile, nil},
-		{"peer-cert-file", c.PeerTLS.CertFile, e.advertised(c.AdvertisePeerURLs)}, {"peer-client-cert-file", c.PeerTLS.ClientCertFile, nil},
+		{"peer-cert-file", c.PeerTLS.CertFile, certificate.HostsOf(c.AdvertisePeerURLs.Strings()...)}, {"peer-client-cert-file", c.PeerTLS.ClientCertFile, nil},
 		{"peer-trusted-ca-file", c.PeerTLS.TrustedCAFile, nil},
 	} {
 		if f.path != "" {
@@ -147,10 +148,6 @@ func (e *Result) Files() []doctor.File {
 		}
 	}
 	return out
-}
-
-func (e *Result) advertised(urls config.URLs) []string {
-	return certificate.HostsOf(urls.Strings()...)
 }
 
 func readCertificates(flag, path string, hosts []string, now time.Time) doctor.File {
@@ -202,12 +199,9 @@ func spaceAt(flag, path string) doctor.Space {
 		}
 		dir = filepath.Dir(dir)
 	}
-	if s.Err = unix.Access(dir, unix.W_OK|unix.X_OK); s.Err != nil {
-		return s
+	if s.Err = unix.Access(dir, unix.W_OK|unix.X_OK); s.Err == nil {
+		s.Free, s.Err = durable.Free(dir)
 	}
-	var disk syscall.Statfs_t
-	s.Err = syscall.Statfs(dir, &disk)
-	s.Free = int64(disk.Bavail) * int64(disk.Bsize) //nolint:unconvert // other systems have other types
 	return s
 }
 
