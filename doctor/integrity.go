@@ -33,7 +33,7 @@ func integrity(all []Member) (f Finding) {
 	}
 	if lost > 0 {
 		slices.Sort(keys)
-		remedy := "restore, overwrite or delete each key, then compact"
+		remedy := "copy each key from a backup, overwrite it or delete it, then compact"
 		if current == 0 {
 			remedy = `only earlier revisions are affected, so run "conclave compaction REVISION" with the current revision, or wait for the automatic compaction`
 		}

@@ -40,8 +40,8 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 	return f
 }
 
-// lacks reports whether the cluster of b should have the changes in o, but does not. It is false for
-// unrelated branches, and between a copy and its original.
+// lacks reports whether the cluster of b has lost the changes in o: it has replaced o, was rolled back, or was
+// created again with the same cluster ID. An unrelated cluster never had those changes.
 func (t *Tree) lacks(b, o *Branch) bool {
 	sameOrigin := b.Copy == o.Copy && t.root(b) == t.root(o)
 	rolledBack := sameOrigin && (b.Cause == Rollback || o.Cause == Rollback)
