@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -77,7 +79,7 @@ func mirrored(t *testing.T, dir string) string {
 	if err := proto.Unmarshal(raw, &m); err != nil {
 		t.Fatal(err)
 	}
-	return hex(m.Member)
+	return fmt.Sprintf("%x", m.Member)
 }
 
 // wholeMember fails unless a directory has a complete member of a cluster of that size, with
@@ -130,7 +132,7 @@ func TestRecover_crashes(t *testing.T) {
 func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 	if again {
 		r, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop())
-		if decided && isOnlyVoter(err) { // it was all done
+		if decided && start.CauseOf(err) == start.OnlyVoter { // it was all done
 			err = nil
 		}
 		if err != nil || !decided && r.Finished {
@@ -141,10 +143,8 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.ResumeRecovery(zerolog.Nop()); err != nil {
-			t.Fatal(err)
-		}
-		if err := m.Close(); err != nil {
+		_, err = m.ResumeRecovery(zerolog.Nop())
+		if err := errors.Join(err, m.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
