@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/override"
 )
 
 // ErrClosed: the log was closed before an awaited entry was durable, or before a call that
@@ -119,7 +121,9 @@ type Options struct {
 	Logger   zerolog.Logger
 }
 
-func (o Options) segmentBytes() uint32 { return uint32(cmp.Or(o.SegmentBytes, defaultSegment)) }
+func (o Options) segmentBytes() uint32 {
+	return uint32(cmp.Or(o.SegmentBytes, override.LogSegmentBytes, defaultSegment))
+}
 
 // Open opens the log in dir and checks all its entries. It creates dir if needed.
 func Open(dir string, opts Options) (*Log, error) {

@@ -14,11 +14,17 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // startTimeout bounds how long a member may take to serve.
 const startTimeout = 2 * time.Minute
+
+func init() {
+	// Reserving, checking and freeing 64 MiB for each member would be a quarter of a test's work.
+	override.LogSegmentBytes = 4 << 20
+}
 
 // Options change how a cluster is made; the zero value is plaintext.
 type Options struct {
