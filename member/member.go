@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/repair"
@@ -182,7 +183,7 @@ type Member struct {
 
 // New makes a Member on an opened Machine. Start begins its work.
 func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
-	cfg.HealthInterval = cmp.Or(cfg.HealthInterval, defaultHealthInterval)
+	cfg.HealthInterval = cmp.Or(cfg.HealthInterval, override.HealthInterval, defaultHealthInterval)
 	if cfg.SameURL == nil {
 		cfg.SameURL = func(a, b string) bool { return a == b }
 	}

@@ -1,7 +1,11 @@
-// Package override lets tests that run whole members in their process replace constants that no
-// setting reaches. Zero means the usual value. Only tests assign these variables, before they start
-// a member. The package owns no goroutine.
+// Package override lets tests replace constants that no setting reaches, before they start members in
+// their own process. Zero means the usual value. The package owns no goroutine.
 package override
 
-// LogSegmentBytes is the size of a new file of the Raft log.
-var LogSegmentBytes int
+import "time"
+
+// See SegmentBytes in wal.Options, and HealthInterval in member.Config.
+var (
+	LogSegmentBytes int
+	HealthInterval  time.Duration
+)

@@ -24,6 +24,8 @@ const startTimeout = 2 * time.Minute
 func init() {
 	// Reserving, checking and freeing 64 MiB for each member would be a quarter of a test's work.
 	override.LogSegmentBytes = 4 << 20
+	// A new cluster would refuse membership changes for five seconds.
+	override.HealthInterval = 200 * time.Millisecond
 }
 
 // Options change how a cluster is made; the zero value is plaintext.
