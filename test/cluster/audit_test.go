@@ -259,8 +259,7 @@ func TestAudit_anchoredByAll(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Members[1].Stop()
-	c.Members[1].Launch()
-	c.Members[1].AwaitReady()
+	launchAll(c.Members[1])
 	c.Members[1].Stop()
 	for _, i := range []int{0, 2} {
 		root := userClient(t, "root", c.Members[i].ClientURL)

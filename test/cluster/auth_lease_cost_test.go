@@ -50,9 +50,7 @@ func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := root.Put(within(t), "other", ""); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, root, "other", "")
 	sent := make(chan error, 1)
 	began := time.Now()
 	go func() { // which writes nothing

@@ -136,12 +136,7 @@ func TestAuth_tokensLast(t *testing.T) {
 		}
 	}
 	c.Stop()
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	for _, m := range c.Members {
 		if err := put(m); err != nil {
 			t.Errorf("after a restart: %v", err)

@@ -122,12 +122,7 @@ func TestRestoreFrom_discovery(t *testing.T) {
 			}})
 			find = method(t, c)
 			start := func() *clientv3.Client {
-				for _, m := range c.Members {
-					m.Launch()
-				}
-				for _, m := range c.Members {
-					m.AwaitReady()
-				}
+				launchAll(c.Members...)
 				return client(t, c.Endpoints()...)
 			}
 			put, err := start().Put(within(t), "k", "v")

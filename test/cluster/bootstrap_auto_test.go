@@ -23,19 +23,14 @@ func TestAuto_formsAndJoins(t *testing.T) {
 			o.Configure = func(_ int, cfg *daemon.Config) { cfg.InitialClusterState = daemon.ClusterStateAuto }
 			c := testcluster.Start(t, 1, o)
 			cl := dialer(t, c)(c.Members[0].ClientURL)
-			if _, err := cl.Put(within(t), "k", "v"); err != nil {
-				t.Fatal(err)
-			}
+			putThrough(t, cl, "k", "v")
 			added := []*testcluster.Member{c.Extend(), c.Extend()}
 			for _, m := range added {
 				m.Launch()
 			}
 			join := func(m *testcluster.Member) {
 				t.Helper()
-				until(t, "add "+m.Name, func(ctx context.Context) error {
-					_, err := cl.MemberAdd(ctx, []string{m.PeerURL})
-					return err
-				})
+				until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 				m.AwaitReady()
 				if r, err := dialer(t, c)(m.ClientURL).Get(within(t), "k"); err != nil || len(r.Kvs) != 1 {
 					t.Errorf("%s reads %v, %v", m.Name, r, err)
@@ -44,10 +39,7 @@ func TestAuto_formsAndJoins(t *testing.T) {
 			join(added[0])
 			join(added[1])
 			gone := added[1]
-			until(t, "remove "+gone.Name, func(ctx context.Context) error {
-				_, err := cl.MemberRemove(ctx, gone.Daemon.ID())
-				return err
-			})
+			until(t, "remove "+gone.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, gone.Daemon.ID())) })
 			if err := gone.AwaitEnd(); err != nil {
 				t.Fatalf("the removed member ended with %v", err)
 			}

@@ -89,8 +89,7 @@ func TestDNS_followsMembers(t *testing.T) {
 		return err
 	})
 	awaitPublished(t, resolverFor(t, "127.0.0.1:"+ports[0]), "etcd-server-ssl", 4)
-	late.Launch()
-	late.AwaitReady()
+	launchAll(late)
 	awaitPublished(t, r, "etcd-client-ssl", 4)
 }
 
@@ -127,12 +126,7 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = first.Close() })
 	for range 2 {
-		for _, m := range c.Members {
-			m.Launch()
-		}
-		for _, m := range c.Members {
-			m.AwaitReady()
-		}
+		launchAll(c.Members...)
 		r := resolverFor(t, at)
 		awaitPublished(t, r, "etcd-server", 3)
 		awaitPublished(t, r, "etcd-client", 3)

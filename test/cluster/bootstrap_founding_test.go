@@ -37,15 +37,6 @@ func awaitLevel(t *testing.T, c *testcluster.Cluster) {
 	}
 }
 
-func launchAll(members ...*testcluster.Member) {
-	for _, m := range members {
-		m.Launch()
-	}
-	for _, m := range members {
-		m.AwaitReady()
-	}
-}
-
 // notFounded fails if a member becomes ready, or exits with an error that lacks want.
 func notFounded(t *testing.T, m *testcluster.Member, want string) {
 	t.Helper()
@@ -120,7 +111,7 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 			change := func(*daemon.Config) {}
 			c := testcluster.Start(t, 3, testcluster.Options{Secure: test.secure, Configure: func(_ int, cfg *daemon.Config) { change(cfg) }})
 			if change = test.change; test.secure {
-				c.SecretFile = otherCluster(t)
+				c.SecretFile = otherSecret(t)
 			}
 			for _, m := range c.Members[1:] {
 				destroy(t, m)

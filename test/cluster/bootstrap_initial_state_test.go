@@ -53,16 +53,12 @@ roles:
 
 // firstLog is a log that says which member first wrote a text.
 type firstLog struct {
-	mu    sync.Mutex
-	all   bytes.Buffer
 	text  string
 	first chan string // with room for one
 }
 
 func (l *firstLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.text != "" && bytes.Contains(p, []byte(l.text)) {
+	if bytes.Contains(p, []byte(l.text)) {
 		var line struct {
 			Of string `json:"log-of"`
 		}
@@ -73,13 +69,7 @@ func (l *firstLog) Write(p []byte) (int, error) {
 			}
 		}
 	}
-	return l.all.Write(p)
-}
-
-func (l *firstLog) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.all.String(), text)
+	return len(p), nil
 }
 
 // checkFirstState looks whether the cluster has exactly what the file asks for, made once.
@@ -134,8 +124,7 @@ func TestFirstState_leaderEnds(t *testing.T) {
 					checkFirstState(t, m)
 				}
 			}
-			leader.Launch()
-			leader.AwaitReady()
+			launchAll(leader)
 			checkFirstState(t, leader)
 			cancel()
 			intruders.Wait()
@@ -193,7 +182,7 @@ func TestFirstState_differs(t *testing.T) {
 func TestFirstState_laterStarts(t *testing.T) {
 	t.Parallel()
 	file := writeFirstState(t, "")
-	log := &firstLog{}
+	log := newLog(t)
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
 	m := c.Members[0]
 	checkFirstState(t, m)
@@ -204,8 +193,7 @@ func TestFirstState_laterStarts(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	users, err := userClient(t, "root", m.ClientURL).UserList(within(t))
 	if err != nil || !slices.Equal(users.Users, []string{"root"}) {
 		t.Errorf("users are %v, error %v", users, err)

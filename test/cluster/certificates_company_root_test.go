@@ -131,19 +131,12 @@ func TestTrust_companyRoot(t *testing.T) {
 
 	cl = clientWith(t, config, c.Endpoints()...)
 	m := c.Extend()
-	until(t, "add "+m.Name, func(ctx context.Context) error {
-		_, err := cl.MemberAdd(ctx, []string{m.PeerURL})
-		return err
-	})
+	until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 	writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	reaches(m)
 	c.Members[0].Stop()
-	c.Members[0].Launch()
-	c.Members[0].AwaitReady()
+	launchAll(c.Members[0])
 	reaches(c.Members[0])
-	if _, err := cl.Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cl, "k", "v")
 }

@@ -93,9 +93,7 @@ func TestSecure_issueNotOverPlaintext(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: plainClients})
 	cli := client(t, strings.Replace(c.Members[0].ClientURL, "https:", "http:", 1))
-	if _, err := cli.Put(within(t), "a", "b"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cli, "a", "b")
 	_, err := conclavepb.NewPKIClient(cli.ActiveConnection()).Issue(context.Background(), &conclavepb.IssueRequest{Profile: "client", Cn: "root"})
 	if status.Code(err) != codes.PermissionDenied {
 		t.Errorf("%v", err)

@@ -61,14 +61,12 @@ func TestTrust_restoredCluster(t *testing.T) {
 	if len(r.Ended()) != 1 || r.Ended()[0].GetSubject() != "alice" {
 		t.Errorf("certificates that end: %v", r.Ended())
 	}
-	fresh.Members[0].Launch()
-	fresh.Members[0].AwaitReady()
+	launchAll(fresh.Members[0])
 	if serves(fresh.Members[0].ClientURL, alice) || !serves(fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
 		t.Error("new CAs: the certificate of before is let in, or one of now is not")
 	}
 	kept, r := again(false)
-	kept.Members[0].Launch()
-	kept.Members[0].AwaitReady()
+	launchAll(kept.Members[0])
 	if len(r.Ended()) != 0 || !serves(kept.Members[0].ClientURL, alice) {
 		t.Errorf("kept CAs: the certificate of before is not let in (%v)", r.Ended())
 	}

@@ -148,12 +148,9 @@ func TestRevoked_memberComesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		if away {
-			m.Launch()
-			m.AwaitReady()
+			launchAll(m)
 		}
-		if _, err := admin.Put(within(t), m.Name, "after"); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, admin, m.Name, "after")
 		// It answers from its own state when that has the write.
 		own := dialer(t, c)(m.ClientURL)
 		if resp, err := own.Get(within(t), m.Name); err != nil || len(resp.Kvs) != 1 {

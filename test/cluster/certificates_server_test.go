@@ -34,8 +34,7 @@ func TestServerCertHosts(t *testing.T) {
 	}
 	name = "other.example.com"
 	m.Stop()
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	deadline := time.Now().Add(time.Minute)
 	for err := handshake(name); err != nil; err = handshake(name) {
 		if time.Now().After(deadline) {

@@ -324,6 +324,7 @@ func certificateFaults() []fault {
 	}}
 }
 
+// otherSecret returns the secret file of a cluster that does not run.
 func otherSecret(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "other.secret")

@@ -38,10 +38,7 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 			awaitFinding(t, m1.Config(), "members", "m3", "connection refused", "start that member")
 			cl := dialer(t, c)(m1.ClientURL)
 			id := idOf(t, cl, m3)
-			until(t, "remove", func(ctx context.Context) error {
-				_, err := cl.MemberRemove(ctx, id)
-				return err
-			})
+			until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
 			awaitFinding(t, m3.Config(), "membership", "permanently removed", "conclave member add m3")
 			m2.Stop()
 			awaitFinding(t, m1.Config(), "leader", "no quorum: 1 of 2 voters are responding", "start m2")

@@ -69,12 +69,7 @@ func TestDoctor_healthy(t *testing.T) {
 			if _, err := os.Stat(c.Members[0].Dir); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("the doctor has made the data directory: %v", err)
 			}
-			for _, m := range c.Members {
-				m.Launch()
-			}
-			for _, m := range c.Members {
-				m.AwaitReady()
-			}
+			launchAll(c.Members...)
 			for _, r := range healthy(t, c.Members[0].Config(), false) {
 				optional := r.Check == "last-snapshot" || r.Check == "memory" || r.Check == "autopilot" || r.Check == "zones" // not in use, or no limit
 				if r.State != doctor.OK && (r.State != doctor.Skipped || !optional) {
@@ -83,8 +78,7 @@ func TestDoctor_healthy(t *testing.T) {
 			}
 			c.Members[0].Stop()
 			healthy(t, c.Members[0].Config(), false)
-			c.Members[0].Launch()
-			c.Members[0].AwaitReady()
+			launchAll(c.Members[0])
 		})
 	}
 }

@@ -100,9 +100,7 @@ func partitionRounds(t *testing.T, first, end uint64) {
 	registers := make([]*register, 4)
 	for i := range registers {
 		registers[i] = &register{key: fmt.Sprintf("register-%d", i)}
-		if _, err := clients[0].Put(within(t), registers[i].key, fmt.Sprintf("%020d", 0)); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, clients[0], registers[i].key, fmt.Sprintf("%020d", 0))
 	}
 	for seed := first; seed < end; seed++ {
 		reads, err := partitionRound(c, clients, registers, rand.New(rand.NewPCG(seed, 0)))
@@ -232,9 +230,7 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: time.Second})
 	clients := perMember(t, c)
-	if _, err := clients[0].Put(within(t), "k", "old"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, clients[0], "k", "old")
 	var old int
 	for old = c.Leader(); old < 0; old = c.Leader() {
 		if within(t).Err() != nil {

@@ -16,9 +16,7 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	clients := perMember(t, c)
-	if _, err := clients[0].Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, clients[0], "k", "v")
 	lead := c.AwaitLeader()
 	f := (lead + 1) % 3
 	before, err := clients[lead].Status(within(t), clients[lead].Endpoints()[0])

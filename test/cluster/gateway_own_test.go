@@ -91,9 +91,7 @@ func TestGateway_auditRecords(t *testing.T) {
 	c, _ := audited(t, 1, "writes", testcluster.Options{})
 	url := c.Members[0].ClientURL
 	for _, key := range []string{"a", "b"} {
-		if _, err := client(t, url).Put(within(t), key, "v"); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, client(t, url), key, "v")
 	}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		code, out := post(t, nil, url, "/v3/conclave/audit/records", "", `{"key":"`+b64("a")+`","method":"KV/Put"}`)

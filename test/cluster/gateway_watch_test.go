@@ -150,9 +150,7 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 	right(grant)
 
 	changed := watch(one)
-	if _, err := root.Put(within(t), "shared", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, root, "shared", "v")
 	both.says(`"events"`)
 	if _, err := root.UserChangePassword(within(t), "alice", "alice"); err != nil {
 		t.Fatal(err)
@@ -212,9 +210,7 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 	if r := <-overGRPC; !r.Created {
 		t.Fatal(r)
 	}
-	if _, err := admin.Put(within(t), "a/lead/1", "old"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, admin, "a/lead/1", "old")
 	watches["alice"].says(`"events"`)
 	watches["poor"].says(`"events"`)
 	watches["stranger"].says(`"events"`)

@@ -34,3 +34,11 @@ func within(t *testing.T) context.Context {
 	t.Cleanup(cancel)
 	return ctx
 }
+
+// putThrough writes a key, or fails the test.
+func putThrough(t *testing.T, cl *clientv3.Client, key, value string) {
+	t.Helper()
+	if _, err := cl.Put(within(t), key, value); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,11 +1,14 @@
 package cluster_test
 
 import (
+	"errors"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -35,3 +38,23 @@ func (s *inProcess) config(members ...int) clientv3.Config {
 func (s *inProcess) leader() int      { return s.Leader() }
 func (s *inProcess) end(member int)   { s.Members[member].Stop() }
 func (s *inProcess) begin(member int) { s.Members[member].Launch() }
+
+// launchAll starts members, and waits until all of them serve.
+func launchAll(members ...*testcluster.Member) {
+	for _, m := range members {
+		m.Launch()
+	}
+	for _, m := range members {
+		m.AwaitReady()
+	}
+}
+
+func awaitEqualHistory(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	testkit.UntilNoError(t, time.Minute, "equal histories", func() error {
+		if equal, state := c.Equal(); !equal {
+			return errors.New(state)
+		}
+		return nil
+	})
+}

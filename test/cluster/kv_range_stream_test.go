@@ -174,9 +174,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 	}
 	other := client(t, c.Endpoints()...)
 	for i := range 200 {
-		if _, err := other.Put(within(t), fmt.Sprint("other-", i), "v"); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, other, fmt.Sprint("other-", i), "v")
 	}
 	if grown := heapInUse() - before; grown > readers*4<<20 {
 		t.Errorf("%d stalled readers of %d MiB hold %d MiB", readers, keys*value>>20, grown>>20)

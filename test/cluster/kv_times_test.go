@@ -41,8 +41,7 @@ func TestTimes_sameAfterLeaderChange(t *testing.T) {
 	c.AwaitLeader()
 	testkit.Until(t, "the next second", func() bool { return time.Now().Unix() > to[0] })
 	write()
-	leader.Launch()
-	leader.AwaitReady()
+	launchAll(leader)
 
 	var first []int64
 	for _, m := range c.Members {

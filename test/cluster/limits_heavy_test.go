@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -89,5 +88,5 @@ func TestCluster_heavyRequests(t *testing.T) {
 		t.Errorf("the longest put took %v", worst)
 	}
 	l.end()
-	testkit.Until(t, "members to be equal", func() bool { equal, _ := c.Equal(); return equal })
+	awaitEqualHistory(t, c)
 }

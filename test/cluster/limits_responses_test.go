@@ -64,9 +64,7 @@ func withLongAnswers(t *testing.T) (m *testcluster.Member, cli *clientv3.Client,
 	m = testcluster.Start(t, 1, testcluster.Options{}).Members[0]
 	cli = client(t, m.ClientURL)
 	for i := range longKeys {
-		if _, err := cli.Put(within(t), fmt.Sprintf("large%02d", i), strings.Repeat("x", longValue)); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, cli, fmt.Sprintf("large%02d", i), strings.Repeat("x", longValue))
 	}
 	return m, cli, func() float64 { return metricSum(t, m, "conclave_answers_bytes") }
 }
@@ -85,9 +83,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	readAll()
 	testkit.Until(t, "an answer that was taken to be forgotten", func() bool { return counted() == 0 })
 	// An election's own reads do not count, since they are not sent.
-	if _, err := cli.Put(within(t), "office/1", strings.Repeat("x", longValue)); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cli, "office/1", strings.Repeat("x", longValue))
 	if _, err := lockpb.NewElectionClient(cli.ActiveConnection()).Leader(within(t), &lockpb.LeaderRequest{Name: []byte("office")}); err != nil {
 		t.Fatal(err)
 	}

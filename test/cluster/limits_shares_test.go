@@ -93,8 +93,7 @@ func TestLimits_onACluster(t *testing.T) {
 		check(m)
 	}
 	c.Members[2].Stop()
-	c.Members[2].Launch()
-	c.Members[2].AwaitReady()
+	launchAll(c.Members[2])
 	check(c.Members[2])
 
 	if _, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1, ReportOnly: true}); err != nil {
@@ -133,9 +132,7 @@ func TestUsage_ofAMember(t *testing.T) {
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 	alice, bob := secureClient(t, c, "alice"), secureClient(t, c, "bob")
 	for n := range 10 {
-		if _, err := alice.Put(within(t), fmt.Sprint("/jobs/a/", n), "12345"); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, alice, fmt.Sprint("/jobs/a/", n), "12345")
 	}
 	if _, err := bob.Get(within(t), "/jobs/a/", clientv3.WithPrefix()); err != nil {
 		t.Fatal(err)
@@ -185,8 +182,7 @@ func TestRestore_keepsLimits(t *testing.T) {
 	file := save(t, cl)
 	restored := testcluster.New(t, 1, testcluster.Options{})
 	restore(t, restored.Members[0], file, 0)
-	restored.Members[0].Launch()
-	restored.Members[0].AwaitReady()
+	launchAll(restored.Members[0])
 	r, err := conclavepb.NewSharesClient(client(t, restored.Endpoints()...).ActiveConnection()).ListLimits(within(t), &conclavepb.ListLimitsRequest{})
 	if err != nil || len(r.GetLimits()) != 1 || !proto.Equal(r.GetLimits()[0].GetLimit(), limit) {
 		t.Errorf("the restored cluster has %v, %v", r, err)

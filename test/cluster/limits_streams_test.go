@@ -37,9 +37,7 @@ func quiet(t *testing.T) (c *testcluster.Cluster, cl *clientv3.Client, goroutine
 	t.Helper()
 	c = testcluster.Start(t, 1, testcluster.Options{})
 	cl = client(t, c.Endpoints()...)
-	if _, err := cl.Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cl, "k", "v")
 	return c, cl, busyGoroutines()
 }
 
@@ -79,9 +77,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 	<-events // created
 	value := strings.Repeat("v", size)
 	for i := range puts {
-		if _, err := cl.Put(within(t), fmt.Sprintf("k%d", i%50), value); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, cl, fmt.Sprintf("k%d", i%50), value)
 		if i%100 == 99 {
 			await(i + 1)
 		}

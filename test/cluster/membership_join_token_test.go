@@ -49,21 +49,15 @@ func TestJoinToken_fourthMember(t *testing.T) {
 	}})
 	cl := secureClient(t, c, "root")
 	m := c.Extend()
-	until(t, "add "+m.Name, func(ctx context.Context) error {
-		_, err := cl.MemberAdd(ctx, []string{m.PeerURL})
-		return err
-	})
+	until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 	writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	own, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: c.ClientTLS("root"), DialTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { own.Close() })
-	if _, err := own.Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, own, "k", "v")
 
 	// A thief of the token has nothing now.
 	thief := filepath.Join(t.TempDir(), "data")
@@ -80,8 +74,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	if got, err := own.Get(within(t), "k"); err != nil || got.Count != 1 {
 		t.Fatalf("after a restart: %v, %v", got, err)
 	}
@@ -110,9 +103,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			t.Fatalf("the member has no certificate after %v was revoked", first)
 		}
 	}
-	if _, err := own.Put(within(t), "k", "v2"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, own, "k", "v2")
 
 	file = filepath.Join(t.TempDir(), "alice.token")
 	writeToken(t, own, file, &conclavepb.CreateJoinTokenRequest{User: "alice"})
@@ -161,10 +152,7 @@ func TestJoinToken_interrupted(t *testing.T) {
 	awaitLevel(t, c)
 	cl := secureClient(t, c, "root")
 	m := c.Extend()
-	until(t, "add "+m.Name, func(ctx context.Context) error {
-		_, err := cl.MemberAdd(ctx, []string{m.PeerURL})
-		return err
-	})
+	until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 	writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
 	token, err := pki.LoadJoinToken(file)
 	if err != nil {
@@ -176,6 +164,5 @@ func TestJoinToken_interrupted(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 }

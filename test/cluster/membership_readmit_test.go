@@ -10,10 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -31,12 +29,7 @@ func through(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) *clien
 	if !strings.HasPrefix(m.ClientURL, "https") || c.SecretFile != "" {
 		return dialer(t, c)(m.ClientURL)
 	}
-	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: &tls.Config{InsecureSkipVerify: true}, DialTimeout: time.Minute, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cl.Close() })
-	return cl
+	return clientWith(t, &tls.Config{InsecureSkipVerify: true}, m.ClientURL)
 }
 
 // refusedReadmission fails unless it is refused with a text.
@@ -57,9 +50,7 @@ func TestReadmit_lostDisk(t *testing.T) {
 			c := testcluster.Start(t, 3, o)
 			lost := c.Members[2]
 			cl := through(t, c, c.Members[0])
-			if _, err := cl.Put(within(t), "k", "v"); err != nil {
-				t.Fatal(err)
-			}
+			putThrough(t, cl, "k", "v")
 			old := idOf(t, cl, lost)
 			refusedReadmission(t, cl, "m3", "the member runs")
 			refusedReadmission(t, cl, "m4", "no member has or had that name")
@@ -74,15 +65,14 @@ func TestReadmit_lostDisk(t *testing.T) {
 				r, err = readmit(ctx, cl, "m3")
 				return err
 			})
-			lost.Launch()
-			lost.AwaitReady()
+			launchAll(lost)
 			if id := idOf(t, cl, lost); r.Removed != old || id != r.Added || id == old || lost.Daemon.ID() != id {
 				t.Errorf("%x was %x, and is %x: %v", lost.Daemon.ID(), old, id, r)
 			}
 			if list, err := cl.MemberList(within(t)); err != nil || len(list.Members) != 3 {
 				t.Errorf("%v, %v", list, err)
 			}
-			testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+			awaitEqualHistory(t, c)
 		})
 	}
 }
@@ -102,9 +92,7 @@ var discoveryMethods = map[string]func(*testing.T, *testcluster.Cluster) func(*d
 	},
 	"discovery token": func(t *testing.T, c *testcluster.Cluster) func(*daemon.Config) {
 		registry := testcluster.Start(t, 1, testcluster.Options{}).Endpoints()
-		if _, err := client(t, registry...).Put(within(t), "/_etcd/registry/t/_config/size", fmt.Sprint(len(c.Members))); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, client(t, registry...), "/_etcd/registry/t/_config/size", fmt.Sprint(len(c.Members)))
 		return func(cfg *daemon.Config) {
 			cfg.InitialCluster, cfg.DiscoveryCluster.Token, cfg.DiscoveryCluster.Endpoints = "", "t", registry
 		}
@@ -120,25 +108,19 @@ func TestReadmit_foundPeers(t *testing.T) {
 			var find func(*daemon.Config)
 			c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { find(cfg) }})
 			find = way(t, c)
-			for _, m := range c.Members {
-				m.Launch()
-			}
-			for _, m := range c.Members {
-				m.AwaitReady()
-			}
+			launchAll(c.Members...)
 			lost := c.Members[2]
 			old := lost.Daemon.ID()
 			destroy(t, lost)
 			refusedStart(t, lost, "member remove", "conclave member readmit m3")
 			cl := client(t, c.Members[0].ClientURL)
 			until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, "m3")) })
-			lost.Launch()
-			lost.AwaitReady()
+			launchAll(lost)
 			list, err := cl.MemberList(within(t))
 			if err != nil || len(list.Members) != 3 || lost.Daemon.ID() == old {
 				t.Errorf("%x is %x, and the members are %v, %v", old, lost.Daemon.ID(), list, err)
 			}
-			testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+			awaitEqualHistory(t, c)
 		})
 	}
 }
@@ -172,11 +154,10 @@ func TestReadmit_allInTurn(t *testing.T) {
 				cl := through(t, c, c.Members[(i+1)%3])
 				destroy(t, lost)
 				until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, lost.Name)) })
-				lost.Launch()
-				lost.AwaitReady()
+				launchAll(lost)
 				awaitVotes(t, cl, 3)
 			}
-			testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+			awaitEqualHistory(t, c)
 		})
 	}
 }
@@ -194,12 +175,7 @@ func TestReadmit_interrupted(t *testing.T) {
 	}})
 	lost := c.Members[2]
 	first = lost.Config().InitialCluster
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	cl := dialer(t, c)(c.Members[0].ClientURL)
 	later := c.Extend()
 	until(t, "add "+later.Name, func(ctx context.Context) error {
@@ -208,10 +184,7 @@ func TestReadmit_interrupted(t *testing.T) {
 	})
 	old := idOf(t, cl, lost)
 	destroy(t, lost)
-	until(t, "remove", func(ctx context.Context) error {
-		_, err := cl.MemberRemove(ctx, old)
-		return err
-	})
+	until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, old)) })
 	again := func(removed uint64) uint64 {
 		t.Helper()
 		var r *conclavepb.ReadmitResponse
@@ -252,8 +225,7 @@ func TestReadmit_interrupted(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(left), 0o700), os.WriteFile(left, text, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		lost.Launch()
-		lost.AwaitReady()
+		launchAll(lost)
 		if lost.Daemon.ID() != id {
 			t.Fatalf("%x has joined, and not %x", lost.Daemon.ID(), id)
 		}
@@ -271,8 +243,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 	}
 	survivor.Stop()
 	recovered(t, survivor, daemon.RecoverOptions{})
-	survivor.Launch()
-	survivor.AwaitReady()
+	launchAll(survivor)
 	for _, m := range lost {
 		m.Launch()
 	}
@@ -286,11 +257,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 		}
 	}
 	for _, m := range lost {
-		until(t, "add "+m.Name, func(ctx context.Context) error {
-			_, err := cl.MemberAdd(ctx, []string{m.PeerURL})
-			return err
-		})
-		m.Launch()
-		m.AwaitReady()
+		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+		launchAll(m)
 	}
 }

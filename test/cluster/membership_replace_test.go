@@ -28,8 +28,7 @@ func TestReplaceDead_flag(t *testing.T) {
 		_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
 		return err
 	})
-	standby.Launch()
-	standby.AwaitReady()
+	launchAll(standby)
 	dead.Stop()
 	testkit.Until(t, "the learner to have a vote", func() bool {
 		list, err := cl.MemberList(within(t))
@@ -61,8 +60,7 @@ func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 		_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
 		return err
 	})
-	standby.Launch()
-	standby.AwaitReady()
+	launchAll(standby)
 	lead := c.AwaitLeader()
 	lost := (lead + 1) % 3
 	c.Cut(lead, lost)

@@ -27,7 +27,7 @@ func dialer(t *testing.T, c *testcluster.Cluster) func(endpoints ...string) *cli
 // clientWith makes a client with these certificates.
 func clientWith(t *testing.T, settings *tls.Config, endpoints ...string) *clientv3.Client {
 	t.Helper()
-	cl, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: settings, DialTimeout: time.Minute})
+	cl, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: settings, DialTimeout: time.Minute, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,18 +80,12 @@ func TestMembership_growAndLeave(t *testing.T) {
 			first := c.Members[0]
 			cl := dial(first.ClientURL)
 			for i := range 100 {
-				if _, err := cl.Put(within(t), fmt.Sprintf("k%d", i), "v"); err != nil {
-					t.Fatal(err)
-				}
+				putThrough(t, cl, fmt.Sprintf("k%d", i), "v")
 			}
 			for range 2 {
 				m := c.Extend()
-				until(t, "add "+m.Name, func(ctx context.Context) error {
-					_, err := cl.MemberAdd(ctx, []string{m.PeerURL})
-					return err
-				})
-				m.Launch()
-				m.AwaitReady()
+				until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+				launchAll(m)
 				if _, err := dial(m.ClientURL).Put(within(t), "by "+m.Name, "v"); err != nil {
 					t.Fatal(err)
 				}
@@ -128,10 +122,7 @@ func TestMembership_removedWhileOff(t *testing.T) {
 			off := c.Members[2]
 			id := idOf(t, cl, off)
 			off.Stop()
-			until(t, "remove", func(ctx context.Context) error {
-				_, err := cl.MemberRemove(ctx, id)
-				return err
-			})
+			until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
 			off.Launch()
 			if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
 				t.Fatalf("started: %v", err)
@@ -155,8 +146,7 @@ func TestMembership_learner(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	own := client(t, m.ClientURL)
 	if _, err := own.Get(within(t), "k", clientv3.WithSerializable()); err != nil {
 		t.Errorf("serializable read: %v", err)
@@ -164,10 +154,7 @@ func TestMembership_learner(t *testing.T) {
 	if _, err := own.Get(within(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
 		t.Errorf("linearizable read: %v", err)
 	}
-	until(t, "promote", func(ctx context.Context) error {
-		_, err := cl.MemberPromote(ctx, added.Member.ID)
-		return err
-	})
+	until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
 	until(t, "write through the promoted one", func(ctx context.Context) error { // once it has heard of it
 		_, err := own.Put(ctx, "k", "v")
 		return err
@@ -205,8 +192,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 		t.Fatalf("one too many: %v", err)
 	}
 	c.Drop(other)
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 }
 
 // A joining member that is stopped again and again gets there with the same
@@ -216,9 +202,7 @@ func TestMembership_interruptedJoin(t *testing.T) {
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	cl := client(t, c.Members[0].ClientURL)
 	for i := range 200 {
-		if _, err := cl.Put(within(t), fmt.Sprint(i), strings.Repeat("v", 1000)); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, cl, fmt.Sprint(i), strings.Repeat("v", 1000))
 	}
 	m := c.Extend()
 	if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
@@ -229,8 +213,7 @@ func TestMembership_interruptedJoin(t *testing.T) {
 		time.Sleep(time.Duration(i*7) * time.Millisecond) // the length of the fault
 		m.Stop()
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	resp, err := client(t, m.ClientURL).Get(within(t), "", withAll()...)
 	if err != nil || resp.Count != 200 {
 		t.Fatalf("%d keys, %v", resp.Count, err)
@@ -246,19 +229,13 @@ func TestMembership_moved(t *testing.T) {
 	one := c.Members[2]
 	one.Stop()
 	one.Relocate()
-	one.Launch()
-	one.AwaitReady()
+	launchAll(one)
 	awaitURL(t, cl[0], one)
 	c.Stop()
 	for _, m := range c.Members {
 		m.Relocate()
 	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	for _, m := range c.Members {
 		awaitURL(t, cl[0], m)
 	}
@@ -290,9 +267,7 @@ func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	leader := c.AwaitLeader()
 	cl := client(t, c.Members[leader].ClientURL)
-	if _, err := cl.Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cl, "k", "v")
 	c.Isolate(leader)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()

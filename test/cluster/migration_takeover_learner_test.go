@@ -34,8 +34,7 @@ func TestTakeOver_beforeTheLearnerStarts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	cl := client(t, c.Endpoints()...)
 	got, err := cl.Get(t.Context(), "a")
 	if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "2" || got.Kvs[0].Version != 2 || got.Header.Revision != 4 {

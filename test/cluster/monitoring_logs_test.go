@@ -3,10 +3,6 @@ package cluster_test
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -15,29 +11,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
-
-// failedSends is how many messages to peers a member could not send.
-func failedSends(t *testing.T, m *testcluster.Member) int {
-	t.Helper()
-	resp, err := http.Get(m.ClientURL + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	sum := 0
-	for _, found := range regexp.MustCompile(`(?m)^etcd_network_peer_sent_failures_total\{.*\} (\d+)$`).FindAllSubmatch(text, -1) {
-		n, err := strconv.Atoi(string(found[1]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		sum += n
-	}
-	return sum
-}
 
 // repeatedKeys are the keys of a JSON object that stand in it more than once.
 func repeatedKeys(line string) (twice []string, err error) {
@@ -75,10 +48,9 @@ func TestLogs_peerOff(t *testing.T) {
 	first := c.AwaitLeader()
 	leader, follower, off := c.Members[first], c.Members[(first+1)%3], c.Members[(first+2)%3]
 	client := client(t, leader.ClientURL) // a client does not repeat a compaction that it sent to the stopped member
-	if _, err := client.Put(within(t), "a", "b"); err != nil {
-		t.Fatal(err)
-	}
-	failures := func() int { return failedSends(t, leader) + failedSends(t, follower) } // either may lead later
+	putThrough(t, client, "a", "b")
+	const sends = "etcd_network_peer_sent_failures_total"
+	failures := func() float64 { return metricSum(t, leader, sends) + metricSum(t, follower, sends) } // either may lead later
 	began, failed, offID := len(log.String()), failures(), fmt.Sprintf("%x", off.Daemon.ID())
 	off.Stop()
 	if _, err := client.Compact(within(t), 2); err != nil {
@@ -108,8 +80,7 @@ func TestLogs_peerOff(t *testing.T) {
 		t.Errorf("no line names the stopped peer:\n%s", text)
 	}
 	began = len(log.String())
-	off.Launch()
-	off.AwaitReady()
+	launchAll(off)
 	testkit.Until(t, "a line that the peer is back", func() bool {
 		return strings.Contains(log.String()[began:], "established connection with peer")
 	})

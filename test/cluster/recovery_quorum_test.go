@@ -147,8 +147,7 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 
 func checkRecovered(t *testing.T, m *testcluster.Member, written []acked) {
 	r := recovered(t, m, daemon.RecoverOptions{})
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	cl := client(t, m.ClientURL)
 	put, err := cl.Put(within(t), "after", "")
 	if err != nil {
@@ -200,8 +199,7 @@ func TestRecover_refusedWithQuorum(t *testing.T) {
 				}
 				c.Members[1].Stop()
 			}
-			m.Launch()
-			m.AwaitReady()
+			launchAll(m)
 		})
 	}
 }
@@ -215,12 +213,7 @@ func TestRecover_namesUnknown(t *testing.T) {
 		cfg.DiscoverySRV, cfg.DiscoverySRVServer = "conclave.test", server
 	}})
 	server = inDNS(t, c.Members)
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	m := c.Members[0]
 	m.Stop()
 	forgotten := m.Config() // the data directory has the domain and the server
@@ -247,9 +240,7 @@ func TestRecover_newerSurvivor(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 5, testcluster.Options{})
 	c.Members[0].Stop()
-	if _, err := client(t, c.Members[1].ClientURL).Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, client(t, c.Members[1].ClientURL), "k", "v")
 	for _, m := range c.Members[2:] {
 		destroy(t, m)
 	}
@@ -270,8 +261,7 @@ func TestRecover_newerSurvivor(t *testing.T) {
 	if r.Whole {
 		t.Error("two logs of five are called whole")
 	}
-	newer.Launch()
-	newer.AwaitReady()
+	launchAll(newer)
 	if got, err := client(t, newer.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -287,16 +277,13 @@ func TestRecover_oldMembersStop(t *testing.T) {
 			c := testcluster.Start(t, 3, o)
 			m, old, last := c.Members[0], c.Members[1], c.Members[2]
 			cl := through(t, c, m)
-			if _, err := cl.Put(within(t), "k", "v"); err != nil {
-				t.Fatal(err)
-			}
+			putThrough(t, cl, "k", "v")
 			c.Stop()
 			r := recovered(t, m, daemon.RecoverOptions{})
 			if r.ClusterID == r.OldCluster || r.MemberID == r.OldMember {
 				t.Errorf("old ids: %+v", r)
 			}
-			m.Launch()
-			m.AwaitReady()
+			launchAll(m)
 			old.Launch()
 			if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), "member add m2") {
 				t.Errorf("the old member said %v", err)
@@ -356,8 +343,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 	}
 	c.Stop()
 	recovered(t, m, daemon.RecoverOptions{})
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	// A new leader adds two seconds, which others may have promised, and one without an entry.
 	if a, b := left(kept), left(renewed); a > ttl-6 || b <= ttl-6 {
 		t.Errorf("the leases have %d and %d seconds left", a, b)
@@ -387,8 +373,7 @@ func TestRecover_byMistake(t *testing.T) {
 	c.Isolate(0)
 	c.Members[0].Stop()
 	recovered(t, c.Members[0], daemon.RecoverOptions{})
-	c.Members[0].Launch()
-	c.Members[0].AwaitReady()
+	launchAll(c.Members[0])
 	c.Cut(1, 2)
 	for _, m := range c.Members[1:] {
 		cl := client(t, m.ClientURL)
@@ -451,12 +436,7 @@ func TestRecover_wayBack(t *testing.T) {
 	}
 	r := recovered(t, m, daemon.RecoverOptions{})
 	m.Dir = r.Kept
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 }
 
 // --force-new-cluster acts once for a data directory.
@@ -464,12 +444,7 @@ func TestForceNewCluster_once(t *testing.T) {
 	t.Parallel()
 	force := false
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	before := c.Members[0].Daemon.ID()
 	force = true
 	m := c.Members[0]
@@ -481,8 +456,7 @@ func TestForceNewCluster_once(t *testing.T) {
 	c.Stop()
 	var ids []uint64
 	for range 2 {
-		m.Launch()
-		m.AwaitReady()
+		launchAll(m)
 		ids = append(ids, m.Daemon.ID())
 		m.Stop()
 	}

@@ -31,8 +31,7 @@ func addLearner(t *testing.T, c *testcluster.Cluster) *testcluster.Member {
 	until(t, "add a learner", func(ctx context.Context) error {
 		return second(voter.MemberAddAsLearner(ctx, []string{m.PeerURL}))
 	})
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	return m
 }
 
@@ -55,13 +54,6 @@ var linearizableReads = map[string]func(context.Context, *clientv3.Client, strin
 		}
 		return (*clientv3.GetResponse)(resp.Responses[0].GetResponseRange()), nil
 	},
-}
-
-func putThrough(t *testing.T, cl *clientv3.Client, key, value string) {
-	t.Helper()
-	if _, err := cl.Put(within(t), key, value); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // readsLatest checks that each kind of read returns a value that was written just before it.
@@ -385,12 +377,7 @@ func TestReplica_leftRunningDuringRestore(t *testing.T) {
 	refusedStart(t, voters[0], "snapshot restore", "left from before the restore")
 
 	replica.Stop()
-	for _, m := range voters {
-		m.Launch()
-	}
-	for _, m := range voters {
-		m.AwaitReady()
-	}
+	launchAll(voters...)
 	if got, err := client(t, c.Endpoints()...).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "saved" {
 		t.Errorf("got %v, %v", got, err)
 	}

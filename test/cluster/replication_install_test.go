@@ -117,8 +117,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	l := startLoad(t, cli, 8)
 	alone, worstAlone := l.during(func() { time.Sleep(3 * time.Second) }) // what is measured
 	with, worstWith := l.during(func() {
-		away.Launch()
-		away.AwaitReady()
+		launchAll(away)
 		testkit.Until(t, "the install", func() bool { return metricSum(t, away, "etcd_network_snapshot_receive_success") >= 1 })
 	})
 	after, worstAfter := l.during(func() { time.Sleep(3 * time.Second) })
@@ -128,7 +127,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 		t.Errorf("the install takes the writes from %.0f to %.0f a second", after, with)
 	}
 	l.end()
-	testkit.Until(t, "equal members", func() bool { equal, _ := c.Equal(); return equal })
+	awaitEqualHistory(t, c)
 	sent := 0.0
 	for _, m := range c.Members {
 		sent += metricSum(t, m, "etcd_network_snapshot_send_success")

@@ -18,9 +18,7 @@ func TestMember_readyIsLevel(t *testing.T) {
 	m := c.Members[0]
 	for round := range 3 {
 		for i := range 3 {
-			if _, err := client(t, m.ClientURL).Put(within(t), "k", fmt.Sprint(round, i)); err != nil {
-				t.Fatal(err)
-			}
+			putThrough(t, client(t, m.ClientURL), "k", fmt.Sprint(round, i))
 		}
 		before, _, err := m.Daemon.HashKV()
 		if err != nil {
@@ -31,8 +29,7 @@ func TestMember_readyIsLevel(t *testing.T) {
 		if err := os.Remove(filepath.Join(m.Dir, "member", "snap", "db")); err != nil {
 			t.Fatal(err)
 		}
-		m.Launch()
-		m.AwaitReady()
+		launchAll(m)
 		after, _, err := m.Daemon.HashKV()
 		if err != nil {
 			t.Fatal(err)

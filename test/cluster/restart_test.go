@@ -70,8 +70,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 	awaitMore(50)
 	stop()
 	wg.Wait()
-	c.Members[leader].Launch()
-	c.Members[leader].AwaitReady()
+	launchAll(c.Members[leader])
 	resp, err := clients[leader].Get(within(t), "", withAll()...)
 	if err != nil {
 		t.Fatal(err)
@@ -89,9 +88,7 @@ func TestCluster_restartKeepsEverything(t *testing.T) {
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	clients := perMember(t, c)
 	for i := range 30 {
-		if _, err := clients[i%3].Put(within(t), fmt.Sprint(i%7), fmt.Sprint(i)); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, clients[i%3], fmt.Sprint(i%7), fmt.Sprint(i))
 	}
 	before, err := clients[0].Get(within(t), "", withAll()...)
 	if err != nil {
@@ -171,8 +168,7 @@ func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 	t.Parallel()
 	c := testcluster.New(t, 1, testcluster.Options{})
 	m := c.Members[0]
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	m.Stop()
 	identity := filepath.Join(m.Dir, "member", "identity.json")
 	raw, err := os.ReadFile(identity)
@@ -192,11 +188,8 @@ func TestCluster_startThatMadeAnEmptyFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.Launch()
-	m.AwaitReady()
-	if _, err := client(t, m.ClientURL).Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	launchAll(m)
+	putThrough(t, client(t, m.ClientURL), "k", "v")
 }
 
 // Any start order, one of them late.
@@ -204,14 +197,10 @@ func TestCluster_lateMember(t *testing.T) {
 	t.Parallel()
 	c := testcluster.New(t, 3, testcluster.Options{})
 	c.Members[2].Launch()
-	c.Members[0].Launch()
-	c.Members[0].AwaitReady()
+	launchAll(c.Members[0])
 	c.Members[2].AwaitReady()
-	if _, err := client(t, c.Members[0].ClientURL).Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
-	c.Members[1].Launch()
-	c.Members[1].AwaitReady()
+	putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
+	launchAll(c.Members[1])
 	resp, err := client(t, c.Members[1].ClientURL).Get(within(t), "k")
 	if err != nil || len(resp.Kvs) != 1 {
 		t.Fatalf("the late member read %v, %v", resp, err)

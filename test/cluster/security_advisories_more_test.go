@@ -99,7 +99,7 @@ func TestGHSA5x4gq5rc36jp_weakCiphers(t *testing.T) {
 // not in any log line, page, or file, the replicated log among them.
 func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 	t.Parallel()
-	var log lines
+	var log lockedBuffer
 	c := testcluster.Start(t, 1, testcluster.Options{Log: &log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.EnablePprof, cfg.LogLevel = true, "debug"
 	}})

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -407,22 +406,4 @@ func TestCVE202015115_leastLengthOfPasswords(t *testing.T) {
 	if _, err := cl.UserChangePassword(within(t), "u12345678", "short"); err == nil {
 		t.Error("a short password took the place of one that is long enough")
 	}
-}
-
-// lines is a log that may be written and read at once.
-type lines struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
 }

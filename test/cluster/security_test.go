@@ -23,24 +23,15 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
-	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 // secureClient is a client with a certificate of its own.
 func secureClient(t *testing.T, c *testcluster.Cluster, user string) *clientv3.Client {
 	t.Helper()
-	cli, err := clientv3.New(clientv3.Config{
-		Endpoints: c.Endpoints(), DialTimeout: time.Minute, Logger: zap.NewNop(), TLS: c.ClientTLS(user),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cli.Close() })
-	return cli
+	return clientWith(t, c.ClientTLS(user), c.Endpoints()...)
 }
 
 // forger signs what conclave itself never would, with a CA key read from a file
@@ -161,20 +152,6 @@ func memberURI(domain string, id uint64) string {
 	return fmt.Sprintf("conclave://%s/member/%016x", domain, id)
 }
 
-// otherCluster is the trust domain of a cluster that does not run.
-func otherCluster(t *testing.T) (secretFile string) {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "other.secret")
-	secret, err := vault.NewSecret(time.Now())
-	if err == nil {
-		err = secret.Write(path)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 // The client port is for users: the handshake refuses every other certificate, wherever it came
 // from.
 func TestSecure_clientPortRefuses(t *testing.T) {
@@ -205,7 +182,7 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 		"expired":              showing(ending),
 		"admission":            showing(admission.sign(t, "member", memberURI(domain, one.Daemon.ID()))),
 		"user by admission CA": showing(admission.sign(t, "root", rootURI)),
-		"another trust domain": showing(admissionForger(t, otherCluster(t)).sign(t, "root", rootURI)),
+		"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "root", rootURI)),
 		"a CA of that name":    showing(strangerForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -240,7 +217,7 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 		"user by the peer CA":  showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
 		"server":               showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: two, Hosts: []string{"127.0.0.1"}})),
 		"user, admission":      showing(admission.sign(t, "root", "conclave://"+domain+"/user/root")),
-		"another trust domain": showing(admissionForger(t, otherCluster(t)).sign(t, "member", memberURI(domain, two))),
+		"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, two))),
 		"a CA of that name":    showing(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, two))),
 		"two names in one":     showing(admission.sign(t, "member", memberURI(domain, two)+"?"+domain)),
 	} {
@@ -328,8 +305,7 @@ func TestSecure_noSecretInLogs(t *testing.T) {
 	_, _ = knock(t, one.ClientURL, showing())
 	_, _ = knock(t, one.PeerURL, showing())
 	one.Stop()
-	one.Launch()
-	one.AwaitReady()
+	launchAll(one)
 	secrets := []string{"secret-value"}
 	for _, path := range []string{c.SecretFile, filepath.Join(one.Dir, "pki", "peer.pem"), filepath.Join(one.Dir, "pki", "server.pem")} {
 		lines := keyMaterial(t, path)

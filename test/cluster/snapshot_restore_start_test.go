@@ -147,8 +147,7 @@ func replace(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
 		t.Fatal(err)
 	}
 	m.Joins = true
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 }
 
 // One member that was restored as a cluster of its own does not begin beside the
@@ -180,12 +179,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 		m.Stop()
 	}
 	refusedStart(t, lost, "member readmit", "None of the other members is serving", "start it first", "--initial-cluster m1=")
-	for _, m := range others {
-		m.Launch()
-	}
-	for _, m := range others {
-		m.AwaitReady()
-	}
+	launchAll(others...)
 	replace(t, c, lost)
 }
 
@@ -210,12 +204,7 @@ func TestRestore_aloneByDNS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, m := range c.Members[:2] {
-		m.Launch()
-	}
-	for _, m := range c.Members[:2] {
-		m.AwaitReady()
-	}
+	launchAll(c.Members[:2]...)
 	refusedStart(t, lost, "peer-urls=http://localhost", "--discovery-srv conclave.test lists m1=", "conclave member readmit m3")
 }
 
@@ -235,8 +224,7 @@ func TestRestore_aloneBesideRegistry(t *testing.T) {
 	}
 	refusedStart(t, m, "member add", "was restored for a single-member cluster (m1="+m.PeerURL+")", "conclave member readmit m1", "remove --discovery")
 	registry = ""
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 }
 
 // Members that were restored together and wait for each other hold nothing that one of
@@ -280,12 +268,7 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 	for _, m := range c.Members {
 		restore(t, m, file, 0)
 	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	lost := c.Members[2]
 	lost.Stop()
 	for _, c := range []struct {
@@ -319,9 +302,8 @@ func TestRestore_oneMemberWithoutURLs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Launch()
-	m.AwaitReady()
-	cl := clientTLS(t, c, c.ClientTLS("alice"))
+	launchAll(m)
+	cl := clientWith(t, c.ClientTLS("alice"), c.Endpoints()...)
 	testkit.Until(t, "the new peer URL", func() bool {
 		list, err := cl.MemberList(within(t))
 		if err != nil {

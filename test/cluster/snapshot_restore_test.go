@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -81,12 +79,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 		}
 	}
 	for range 2 {
-		for _, m := range c.Members {
-			m.Launch()
-		}
-		for _, m := range c.Members {
-			m.AwaitReady()
-		}
+		launchAll(c.Members...)
 		got, err := client(t, c.Endpoints()...).Get(t.Context(), "k")
 		if err != nil || got.Header.Revision != 21 || len(got.Kvs) != 1 || got.Kvs[0].Version != 20 {
 			t.Fatalf("got %v, %v", got, err)
@@ -95,12 +88,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 			m.Stop()
 		}
 	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	cl := client(t, c.Endpoints()...)
 	added := c.Extend()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -112,8 +100,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	added.Launch()
-	added.AwaitReady()
+	launchAll(added)
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		revision, _, err := added.Daemon.HashKV()
 		if err == nil && revision == 21 {
@@ -186,8 +173,7 @@ func TestRestore_interrupted(t *testing.T) {
 		t.Fatalf("a start on what is left: %v", err)
 	}
 	restore(t, m, file, 0)
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	if got, err := client(t, c.Endpoints()...).Get(t.Context(), "k"); err != nil || len(got.Kvs) != 1 {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -232,7 +218,7 @@ func TestRestore_clientCertificatesStayGood(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 	settings := c.ClientTLS("alice")
-	cl := clientTLS(t, c, settings)
+	cl := clientWith(t, settings, c.Endpoints()...)
 	if _, err := cl.Put(t.Context(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
@@ -242,24 +228,9 @@ func TestRestore_clientCertificatesStayGood(t *testing.T) {
 		m.Dir += "-restored"
 		restore(t, m, file, 0)
 	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
-	got, err := clientTLS(t, c, settings).Get(t.Context(), "k")
+	launchAll(c.Members...)
+	got, err := clientWith(t, settings, c.Endpoints()...).Get(t.Context(), "k")
 	if err != nil || len(got.Kvs) != 1 {
 		t.Errorf("got %v, %v", got, err)
 	}
-}
-
-func clientTLS(t *testing.T, c *testcluster.Cluster, settings *tls.Config) *clientv3.Client {
-	t.Helper()
-	cl, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), TLS: settings, DialTimeout: time.Minute, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cl.Close() })
-	return cl
 }

@@ -16,12 +16,10 @@ import (
 // Members that replay their logs have checksums again, although a voter is down.
 func TestRebuild_keepsChecksums(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Log: log})
 	testkit.Until(t, "checksums", func() bool { return log.count("added checksums") == 3 })
-	if _, err := client(t, c.Members[0].ClientURL).Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
 	c.Stop()
 	if err := errors.Join(os.Truncate(databaseOf(c.Members[0]), 2*4096), os.Remove(databaseOf(c.Members[1]))); err != nil {
 		t.Fatal(err)
@@ -57,7 +55,7 @@ func TestChecksums_pending(t *testing.T) {
 // A member refuses a removed one even if its database is unreadable.
 func TestRebuild_refusesRemovedMembers(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
 		shortLog(i, cfg)
 		cfg.StrictReconfigCheck = false

@@ -34,8 +34,7 @@ func TestDamage_smallFiles(t *testing.T) {
 			})
 			m.Stop()
 			good := flipSmallFiles(t, m.Dir)
-			m.Launch()
-			m.AwaitReady()
+			launchAll(m)
 			for path, want := range good {
 				got, err := os.ReadFile(path)
 				if filepath.Base(path) == "identity.json" { // each start adds its ID

@@ -23,7 +23,7 @@ import (
 // database is still from before that entry, as after a crash. intact is the same file with the value.
 func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 	t.Helper()
-	log, repair := newRebuildLog(t), false
+	log, repair := newLog(t), false
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
 		if cfg.AutoRepair = repair; !repair { // afterwards the log must keep the transaction
 			shortLog(i, cfg)
@@ -31,9 +31,7 @@ func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 	}})
 	m = c.Members[0]
 	value, cli := strings.Repeat(rand.Text(), 400), client(t, m.ClientURL)
-	if _, err := cli.Put(within(t), "account", value); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cli, "account", value)
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 	awaitIdleFiles(t, c, cli)
 	intact, err := os.ReadFile(databaseOf(m))
@@ -44,8 +42,7 @@ func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 	}
 	halted, err := os.ReadFile(databaseOf(m))
 	repair = true
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	m.Stop()
 	if err := errors.Join(err, os.WriteFile(databaseOf(m), halted, 0o600)); err != nil {
 		t.Fatal(err)

@@ -41,17 +41,14 @@ func TestLogRepair_atStart(t *testing.T) {
 	for name, size := range map[string]int{"alone": 1, "withPeers": 3} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			log := newRebuildLog(t)
+			log := newLog(t)
 			c := testcluster.Start(t, size, testcluster.Options{Log: log})
 			m := c.Members[(c.AwaitLeader()+1)%size]
-			if _, err := client(t, m.ClientURL).Put(within(t), "k", "amount=1000"); err != nil {
-				t.Fatal(err)
-			}
+			putThrough(t, client(t, m.ClientURL), "k", "amount=1000")
 			for _, damage := range []struct{ text, kind string }{{"amount=1000", "log"}, {"CurrentTerm", "vote"}} {
 				m.Stop()
 				flipInLog(t, m, damage.text)
-				m.Launch()
-				m.AwaitReady()
+				launchAll(m)
 				got, err := client(t, m.ClientURL).Get(within(t), "k")
 				if err != nil || string(got.Kvs[0].Value) != "amount=1000" || log.count("repaired damaged data", `"kind":"`+damage.kind) != 1 {
 					t.Fatalf("%s: %v, %v", damage.kind, got, err)
@@ -69,19 +66,16 @@ func TestLogRepair_atStart(t *testing.T) {
 // is no longer in memory, it truncates the log.
 func TestLogRepair_whileRunning(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.ScrubInterval = 100 * time.Millisecond }})
 	m := c.Members[0]
 	put := func(value string) {
 		t.Helper()
-		if _, err := client(t, m.ClientURL).Put(within(t), value, value); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, client(t, m.ClientURL), value, value)
 	}
 	put("before the restart")
 	m.Stop()
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	put("in memory")
 	for _, damage := range []struct{ text, repair string }{
 		{"in memory", "from its intact entries and from memory"}, {"before the restart", "truncated the log"}, {"CurrentTerm", "log-meta"},

@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -30,51 +29,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// rebuildLog keeps the log of a cluster.
-type rebuildLog struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *rebuildLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(line)
-}
-
-// count returns how many lines contain all of parts.
-func (l *rebuildLog) count(parts ...string) (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-lines:
-	for line := range strings.Lines(l.text.String()) {
-		for _, part := range parts {
-			if !strings.Contains(line, part) {
-				continue lines
-			}
-		}
-		n++
-	}
-	return n
-}
-
-func newRebuildLog(t *testing.T) *rebuildLog {
-	log := &rebuildLog{}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(log.text.String())
-		}
-	})
-	return log
-}
-
 func databaseOf(m *testcluster.Member) string { return filepath.Join(m.Dir, "member", "snap", "db") }
 
 // shortLog makes a member drop the entries that its state file has.
 func shortLog(_ int, cfg *daemon.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 5, 1 }
 
 // writeUntilTruncated writes until no member's log begins with the first entry.
-func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *rebuildLog, put func(key string) error) {
+func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *lockedBuffer, put func(key string) error) {
 	t.Helper()
 	testkit.Until(t, "checksums", func() bool { return log.count("added checksums to the database") >= len(c.Members) })
 	i := 0
@@ -100,15 +61,10 @@ func httpStatus(ctx context.Context, url string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-func awaitEqualHistory(t *testing.T, c *testcluster.Cluster) {
-	t.Helper()
-	testkit.Until(t, "equal histories", func() bool { equal, _ := c.Equal(); return equal })
-}
-
 // A member whose database is unusable takes another member's, and keeps its ID.
 func TestRebuild_fromAPeer(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: shortLog, Log: log})
 	m := c.Members[(c.AwaitLeader()+1)%3]
 	id, path := m.Daemon.ID(), databaseOf(m)
@@ -117,8 +73,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	cli := secureClient(t, c, "root")
 	truncations := func() int { return log.count(`"log-of":"`+m.Name, "truncated the log") }
 	before := truncations()
@@ -136,8 +91,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 		if err := damage(); err != nil {
 			t.Fatal(err)
 		}
-		m.Launch()
-		m.AwaitReady()
+		launchAll(m)
 		awaitEqualHistory(t, c)
 		aside, err := os.Stat(path + ".damaged")
 		if n := log.count("repaired damaged data", `"source":"member `); n != i+1 || m.Daemon.ID() != id || err != nil || i > 0 && aside.Size() != 2*4096 {
@@ -149,7 +103,7 @@ func TestRebuild_fromAPeer(t *testing.T) {
 // Without a source the member stays up and unready, until one appears.
 func TestRebuild_waitsForAPeer(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 2, testcluster.Options{Configure: shortLog, Log: log})
 	cli := client(t, c.Members[0].ClientURL)
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
@@ -175,15 +129,13 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 // A single member replays its log while that is complete. It keeps ports that the system assigned.
 func TestRebuild_fromTheLog(t *testing.T) {
 	t.Parallel()
-	log, repair := newRebuildLog(t), true
+	log, repair := newLog(t), true
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.AutoRepair = repair
 		cfg.ListenClientURLs = append(daemon.MustParseURLs("http://127.0.0.1:0"), cfg.ListenClientURLs...)
 	}})
 	m := c.Members[0]
-	if _, err := client(t, m.ClientURL).Put(within(t), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, client(t, m.ClientURL), "k", "v")
 	m.Stop()
 	if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
 		t.Fatal(err)
@@ -194,8 +146,7 @@ func TestRebuild_fromTheLog(t *testing.T) {
 		t.Fatalf("without repairs: %v", err)
 	}
 	repair = true
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	if got, err := client(t, m.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || log.count("repaired damaged data", "the log of this member") != 1 {
 		t.Fatalf("got %v, %v", got, err)
 	}
@@ -204,7 +155,7 @@ func TestRebuild_fromTheLog(t *testing.T) {
 // A single member whose log cannot rebuild its database exits, and changes nothing.
 func TestRebuild_withoutASource(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 1, testcluster.Options{Configure: shortLog, Log: log})
 	m := c.Members[0]
 	cli := client(t, m.ClientURL)
@@ -229,9 +180,7 @@ func TestRebuild_withoutASource(t *testing.T) {
 func awaitIdleFiles(t *testing.T, c *testcluster.Cluster, cli *clientv3.Client) {
 	t.Helper()
 	marker := rand.Text()
-	if _, err := cli.Put(within(t), "marker", marker); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cli, "marker", marker)
 	for _, m := range c.Members {
 		testkit.UntilNoError(t, time.Minute, m.Name+" to commit", func() error {
 			file, err := os.ReadFile(databaseOf(m))
@@ -278,12 +227,10 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 	for name, tt := range map[string]struct{ members, damaged int }{"leader": {3, 1}, "all": {3, 3}, "single": {1, 1}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			log := newRebuildLog(t)
+			log := newLog(t)
 			c := testcluster.Start(t, tt.members, testcluster.Options{Configure: shortLog, Log: log})
 			value, all := strings.Repeat(rand.Text(), 400), client(t, c.Endpoints()...)
-			if _, err := all.Put(within(t), "account", value); err != nil {
-				t.Fatal(err)
-			}
+			putThrough(t, all, "account", value)
 			writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(within(t), key, "v"); return err })
 			awaitIdleFiles(t, c, all)
 			first := -1
@@ -326,16 +273,14 @@ func TestRebuild_entryNeedsAValue(t *testing.T) {
 // A value counts as lost at an entry only if the member has a record that it never applied that entry.
 func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 	t.Parallel()
-	log, repair := newRebuildLog(t), false
+	log, repair := newLog(t), false
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
 		shortLog(i, cfg)
 		cfg.AutoRepair = repair
 	}})
 	m := c.Members[0]
 	value, cli := strings.Repeat(rand.Text(), 400), client(t, m.ClientURL)
-	if _, err := cli.Put(within(t), "account", value); err != nil {
-		t.Fatal(err)
-	}
+	putThrough(t, cli, "account", value)
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 	awaitIdleFiles(t, c, cli)
 	flipInPlace(t, m, value)
@@ -358,8 +303,7 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 	if err := durable.WriteChecked(path, note, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.Launch()
-	m.AwaitReady()
+	launchAll(m)
 	if _, err := client(t, m.ClientURL).Get(within(t), "account"); status.Code(err) != codes.DataLoss {
 		t.Errorf("with the record: %v", err)
 	}

@@ -15,7 +15,7 @@ import (
 // A member has lost its log, and its database cannot prove that. It needs its vote repaired too.
 func TestRebuild_logAndDatabaseLost(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Log: log})
 	m := c.Members[(c.AwaitLeader()+1)%3]
 	wal := filepath.Join(m.Dir, "member", "wal")
@@ -24,8 +24,7 @@ func TestRebuild_logAndDatabaseLost(t *testing.T) {
 		if err := errors.Join(os.RemoveAll(wal), os.MkdirAll(filepath.Join(wal, "lost+found"), 0o700), os.Truncate(databaseOf(m), size)); err != nil {
 			t.Fatal(err)
 		}
-		m.Launch()
-		m.AwaitReady()
+		launchAll(m)
 		if n := log.count("repaired damaged data", `"kind":"vote"`); n != i+1 {
 			t.Errorf("database of %d bytes: %d repairs of the vote", size, n)
 		}
@@ -37,7 +36,7 @@ func TestRebuild_logAndDatabaseLost(t *testing.T) {
 // even if the record of that is lost with its vote.
 func TestRebuild_removedAndDiverged(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Log: log})
 	leader := c.AwaitLeader()
 	m, removed := c.Members[leader], c.Members[(leader+1)%3]

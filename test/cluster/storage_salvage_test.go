@@ -16,7 +16,7 @@ import (
 // All members have lost different records, and no log has them any more.
 func TestSalvage_allMembersDamaged(t *testing.T) {
 	t.Parallel()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Configure: shortLog, Log: log})
 	testkit.Until(t, "checksums", func() bool { return log.count("added checksums to the database") == 3 })
 	cli := client(t, c.Members[0].ClientURL)
@@ -24,9 +24,7 @@ func TestSalvage_allMembersDamaged(t *testing.T) {
 	value := func(i int) string { return strings.Repeat(fmt.Sprintf("%02d", i), 100) }
 	for i := range keys {
 		for range 4 {
-			if _, err := cli.Put(within(t), fmt.Sprintf("salvage/%02d", i), value(i)); err != nil {
-				t.Fatal(err)
-			}
+			putThrough(t, cli, fmt.Sprintf("salvage/%02d", i), value(i))
 		}
 	}
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })

@@ -26,9 +26,9 @@ import (
 func valueOnDisk(key string) string { return strings.Repeat("<"+key+">", 1700) }
 
 // startWithValues starts a cluster with checksums, whose logs no longer have the values of keys.
-func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys ...string) (*testcluster.Cluster, *rebuildLog) {
+func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys ...string) (*testcluster.Cluster, *lockedBuffer) {
 	t.Helper()
-	log := newRebuildLog(t)
+	log := newLog(t)
 	c := testcluster.Start(t, n, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
 		shortLog(i, cfg)
 		configure(cfg)
@@ -36,9 +36,7 @@ func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys .
 	testkit.Until(t, "checksums", func() bool { return log.count("added checksums") == n })
 	cli := client(t, c.Members[0].ClientURL)
 	for _, key := range keys {
-		if _, err := cli.Put(within(t), key, valueOnDisk(key)); err != nil {
-			t.Fatal(err)
-		}
+		putThrough(t, cli, key, valueOnDisk(key))
 	}
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 	for _, m := range c.Members {

@@ -71,12 +71,8 @@ func TestAutoTLS_cluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer kv.Close()
-	until(t, "add "+m.Name, func(ctx context.Context) error {
-		_, err := kv.MemberAdd(ctx, []string{m.PeerURL})
-		return err
-	})
-	m.Launch()
-	m.AwaitReady()
+	until(t, "add "+m.Name, func(ctx context.Context) error { return second(kv.MemberAdd(ctx, []string{m.PeerURL})) })
+	launchAll(m)
 	put("c")
 }
 

@@ -39,13 +39,11 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 		m.Stop()
 		change(m)
 		writeThrough(t, c.Members[(i+1)%3], m.Name) // by the two others
-		m.Launch()
-		m.AwaitReady()
+		launchAll(m)
 		writeThrough(t, m, m.Name+" again")
 		if i == 1 { // in the middle of the change
 			m.Stop()
-			m.Launch()
-			m.AwaitReady()
+			launchAll(m)
 		}
 	}
 	awaitLog(t, log, allSpeakTLS, 3)
@@ -82,12 +80,7 @@ func TestPeers_fromHTTPToHTTPSTogether(t *testing.T) {
 	for _, m := range c.Members {
 		change(m)
 	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
+	launchAll(c.Members...)
 	awaitLog(t, log, allSpeakTLS, 3)
 }
 
@@ -103,13 +96,9 @@ func TestPeers_fromHTTPToHTTPSAsWithEtcd(t *testing.T) {
 		kv := client(t, m.ClientURL)
 		id := idOf(t, kv, m)
 		change(m)
-		until(t, "update "+m.Name, func(ctx context.Context) error {
-			_, err := kv.MemberUpdate(ctx, id, []string{m.PeerURL})
-			return err
-		})
+		until(t, "update "+m.Name, func(ctx context.Context) error { return second(kv.MemberUpdate(ctx, id, []string{m.PeerURL})) })
 		m.Stop()
-		m.Launch()
-		m.AwaitReady()
+		launchAll(m)
 		writeThrough(t, m, m.Name)
 	}
 	awaitLog(t, log, allSpeakTLS, 3)
