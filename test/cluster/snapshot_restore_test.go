@@ -120,6 +120,20 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 	}
 }
 
+// A restored cluster holds its first election at once, like a new one.
+func TestRestore_firstElectionDoesNotWait(t *testing.T) {
+	t.Parallel()
+	file, log := smallSnapshot(t), newLog(t)
+	c := testcluster.New(t, 3, testcluster.Options{Log: log, ElectionTimeout: 50 * time.Second})
+	for _, m := range c.Members {
+		restore(t, m, file, 0)
+	}
+	launchAll(c.Members...)
+	if log.count("heartbeat timeout reached") > 0 {
+		t.Error("the members waited for the election timeout")
+	}
+}
+
 // A client that asks for a snapshot and does not read it holds up neither writes
 // nor the end of the member.
 func TestSnapshot_stalledReader(t *testing.T) {
