@@ -147,6 +147,7 @@ func TestCluster_close(t *testing.T) {
 // The test in docs/embed.md passes in another module. A workspace lets it use this module's
 // compiled packages and downloaded dependencies.
 func TestDocs_outsideModule(t *testing.T) {
+	testkit.SkipUnlessLong(t)
 	if testing.Short() {
 		t.Skip("links a second program, which needs packages that were compiled without -race")
 	}

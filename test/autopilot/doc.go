@@ -2,8 +2,9 @@
 // built-in CA, join tokens, backups and recovery. The members, the DNS server that lists them and the
 // operator's commands all run in the test's process.
 //
-//	go test ./test/autopilot        the short scenarios
-//	make soak T=autopilot           all of them
+//	go test ./test/autopilot               the shortest scenarios
+//	TEST_LONG=1 go test ./test/autopilot   those of CI
+//	make soak T=autopilot                  all of them
 //
 // To show that something does not happen, a test waits until a host has logged why, or until a later
 // event has happened instead. A few long scenarios wait for a fixed time. A slow machine can then hide

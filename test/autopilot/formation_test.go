@@ -59,6 +59,7 @@ func TestFormation_surplusHostsAreStandbys(t *testing.T) {
 }
 
 func TestFormation_plaintextWaitsForTheSize(t *testing.T) {
+	medium(t)
 	notShort(t)
 	g := newGroupWith(t, 4, 3, false)
 	g.list("m1")

@@ -41,7 +41,7 @@ const election = time.Second
 
 func TestMain(m *testing.M) {
 	testcluster.SetConfigHome(os.DevNull)
-	atOnce := 4                        // tests for each processor; they mostly wait
+	atOnce := 5                        // tests for each processor; they mostly wait
 	if flag.Parse(); testing.Short() { // as under the race detector, where members need much more time
 		atOnce = 1
 	}
@@ -56,6 +56,14 @@ func long(t *testing.T) {
 	t.Helper()
 	if !*all {
 		t.Skip("a long scenario: run with -all")
+	}
+}
+
+// medium skips a test unless TEST_LONG or -all is set.
+func medium(t *testing.T) {
+	t.Helper()
+	if !*all {
+		testkit.SkipUnlessLong(t)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 )
 
 func TestReplacement_wipedHostReturns(t *testing.T) {
+	medium(t)
 	g := newGroup(t, 3, 3)
 	g.form("m1 m2 m3")
 	before := g.id("m2", "m1")
@@ -60,6 +61,7 @@ func TestReplacement_allKnownPeersAreGone(t *testing.T) {
 
 // The data of a removed member may be the only copy of a cluster that was founded again by mistake.
 func TestReplacement_keepsDataOfAnotherIncarnation(t *testing.T) {
+	medium(t)
 	g := newGroup(t, 2, 1)
 	g.form("m1")
 	g.list("m1 m2")

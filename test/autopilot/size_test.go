@@ -47,6 +47,7 @@ func (g *group) awaitMetrics(name string, lines ...string) {
 }
 
 func TestResize_needsRootAndIsAudited(t *testing.T) {
+	medium(t)
 	notShort(t)
 	g := newGroup(t, 2, 1)
 	audit := g.path("audit.log")

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -19,14 +21,13 @@ import (
 func awaitAnswer(t *testing.T, conn *grpc.ClientConn, token string, want codes.Code) (err error) {
 	t.Helper()
 	ask := &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-		_, err = pb.NewKVClient(conn).Range(bearing(within(t), token), ask)
-		if status.Code(err) == want {
-			return err
+	testkit.UntilNoError(t, time.Minute, "a serializable read", func() error {
+		if _, err = pb.NewKVClient(conn).Range(bearing(within(t), token), ask); status.Code(err) != want {
+			return fmt.Errorf("got %v, want %v", status.Convert(err), want)
 		}
-	}
-	t.Fatalf("serializable reads are answered with %v, not %v", err, want)
-	return nil
+		return nil
+	})
+	return err
 }
 
 // A member that is cut off does not notice when users lose rights. It answers with the rights

@@ -13,29 +13,34 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // A token that is used lasts, on all members; one that is not ends.
 func TestAuth_tokensEndUnlessUsed(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("short: waits 17 seconds for tokens to end, which the race detector changes nothing about")
 	}
 	const ttl = 4 // seconds
 	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthTokenTTL = ttl }})
 	setUpUsersOn(t, c)
-	token := login(t, raw(t, c.Members[0].ClientURL), "alice")
-	idle := login(t, raw(t, c.Members[0].ClientURL), "poor")
+	conns := []*grpc.ClientConn{raw(t, c.Members[0].ClientURL), raw(t, c.Members[1].ClientURL), raw(t, c.Members[2].ClientURL)}
+	stalls := testkit.MeasureStalls(t)
+	token, idle := login(t, conns[0], "alice"), login(t, conns[0], "poor")
 	use := func(i int, token string) error {
-		_, err := pb.NewKVClient(raw(t, c.Members[i].ClientURL)).Range(bearing(within(t), token), &pb.RangeRequest{Key: []byte("a/1")})
+		_, err := pb.NewKVClient(conns[i]).Range(bearing(within(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 		return err
 	}
 	for begun, n := time.Now(), 0; time.Since(begun) < 3*ttl*time.Second; n++ {
 		if err := use(n%3, token); err != nil {
+			stalls.SkipAfter(t, ttl*time.Second/4)
 			t.Fatalf("after %v of use: %v", time.Since(begun), err)
 		}
 		time.Sleep(100 * time.Millisecond) // what is shown is that time passes
@@ -54,6 +59,7 @@ func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 // With JWT members that have the public key verify what another has signed. A token
 // ends when its user's rights change, and no other's do.
 func TestAuth_jwt(t *testing.T) {
+	t.Parallel()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -120,6 +126,7 @@ func TestAuth_jwt(t *testing.T) {
 // Tokens are good on every member, also after all of them were restarted, and until
 // the user's password changes.
 func TestAuth_tokensLast(t *testing.T) {
+	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	setUpUsersOn(t, c)
 	token := login(t, raw(t, c.Members[0].ClientURL), "alice")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -35,11 +36,5 @@ func TestServerCertHosts(t *testing.T) {
 	name = "other.example.com"
 	m.Stop()
 	launchAll(m)
-	deadline := time.Now().Add(time.Minute)
-	for err := handshake(name); err != nil; err = handshake(name) {
-		if time.Now().After(deadline) {
-			t.Fatalf("after the restart: %v", err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	testkit.UntilNoError(t, time.Minute, "the new name after the restart", func() error { return handshake(name) })
 }

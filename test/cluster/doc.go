@@ -44,6 +44,8 @@
 // of conclave and of other projects; `make interop` runs them. A test that is written for a
 // `system` runs on either, and on etcd, which shows that it expects the right behavior.
 //
+// Without the tag, data directories are in /dev/shm if it has room and TMPDIR is not set.
+//
 // The interop tests need the Debian packages in .ci/packages, and etcd, etcdctl and etcdutl
 // (`make interop-programs`). Those with Root in their name need root, because they create network
 // namespaces or mount test/external/faultfs. CONCLAVE_BINARY names a binary to test instead of a new build.

@@ -23,6 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -341,15 +342,13 @@ func otherSecret(t *testing.T) string {
 // answers waits until a member listens for its peers.
 func answers(t *testing.T, m *testcluster.Member) {
 	t.Helper()
-	var err error
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		var conn net.Conn
-		if conn, err = net.Dial("tcp", m.PeerURL[strings.Index(m.PeerURL, "//")+2:]); err == nil {
-			_ = conn.Close()
-			return
+	testkit.UntilNoError(t, time.Minute, m.Name+" to listen", func() error {
+		conn, err := net.Dial("tcp", m.PeerURL[strings.Index(m.PeerURL, "//")+2:])
+		if err != nil {
+			return err
 		}
-	}
-	t.Fatalf("%s does not listen: %v", m.Name, err)
+		return conn.Close()
+	})
 }
 
 // clientCertificate gives the client port a certificate of one day, for a host.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -32,14 +33,14 @@ func examineFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Resul
 
 // healthy runs the doctor until it finds nothing wrong, and returns what it says then: a
 // new cluster raises its feature level a moment later, and a busy machine answers late.
-func healthy(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Result {
+func healthy(t *testing.T, cfg daemon.Config, elsewhere bool) (results []doctor.Result) {
 	t.Helper()
-	results := examineFrom(t, cfg, elsewhere)
-	for deadline := time.Now().Add(time.Minute); problems(results) != ""; results = examineFrom(t, cfg, elsewhere) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the doctor finds:\n%s", problems(results))
+	testkit.UntilNoError(t, time.Minute, "a report without problems", func() error {
+		if results = examineFrom(t, cfg, elsewhere); problems(results) != "" {
+			return errors.New(problems(results))
 		}
-	}
+		return nil
+	})
 	return results
 }
 

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -13,11 +14,12 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 var (
-	rounds = flag.Int("rounds", 10, "rounds of the partition test; at most 4 with -short")
+	rounds = flag.Int("rounds", 0, "rounds of the partition test; the default is 4, or 10 with TEST_LONG and without -short")
 	seed   = flag.Uint64("seed", 1, "seed of the partition test's first round")
 )
 
@@ -77,9 +79,9 @@ func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err e
 // the same history. A failing round is repeated with -seed. Rounds wait more
 // than they compute, so that two clusters run beside each other.
 func TestCluster_partitionRounds(t *testing.T) {
-	n := *rounds
-	if testing.Short() {
-		n = min(n, 4)
+	n := cmp.Or(*rounds, 4)
+	if testkit.Long() && !testing.Short() {
+		n = cmp.Or(*rounds, 10)
 	}
 	half := uint64(n+1) / 2
 	for _, seeds := range [][2]uint64{{*seed, *seed + half}, {*seed + half, *seed + uint64(n)}} {
@@ -214,29 +216,17 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 			}
 		}
 	}
-	for {
-		equal, state := c.Equal()
-		if equal {
-			return
-		}
-		if ctx.Err() != nil {
-			t.Fatalf("members differ after healing: %s", state)
-		}
-	}
+	awaitEqualHistory(t, c)
 }
 
 // A leader that is cut off and does not know it yet confirms no read: what the
 // others agree on meanwhile must never be missed.
 func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
+	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: time.Second})
 	clients := perMember(t, c)
 	putThrough(t, clients[0], "k", "old")
-	var old int
-	for old = c.Leader(); old < 0; old = c.Leader() {
-		if within(t).Err() != nil {
-			t.Fatal("no leader")
-		}
-	}
+	old := c.AwaitLeader()
 	c.Isolate(old)
 	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 	defer cancel()

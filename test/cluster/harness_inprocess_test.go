@@ -19,7 +19,7 @@ type inProcess struct{ *testcluster.Cluster }
 func startInProcess(t *testing.T) *inProcess {
 	t.Helper()
 	return &inProcess{Cluster: testcluster.Start(t, 3, testcluster.Options{
-		Secure: true, ElectionTimeout: kubeElection,
+		Secure: true, ElectionTimeout: 2 * time.Second, // with more, the shortest TTL would exceed that of kubeLease
 		Configure: func(_ int, cfg *daemon.Config) { cfg.WatchProgressInterval = kubeProgress },
 	})}
 }

@@ -11,9 +11,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// system is a running cluster of three members, of conclave or of etcd. Both have
-// an election timeout of kubeElection and tell watches of progress every
-// kubeProgress.
+// system is a running cluster of three members, of conclave or of etcd. Both send watches
+// a progress notification every kubeProgress.
 type system interface {
 	// config is that of a client that knows these members, or all.
 	config(members ...int) clientv3.Config
@@ -26,10 +25,9 @@ type system interface {
 }
 
 const (
-	kubeElection = 500 * time.Millisecond
 	kubeProgress = 200 * time.Millisecond
-	// kubeLimit bounds each case.
-	kubeLimit = time.Minute
+	// kubeLimit bounds each case. Some make hundreds of writes in a row, beside the other tests.
+	kubeLimit = 3 * time.Minute
 )
 
 // kube is the input of one case of the contract. The keys below prefix belong to the
@@ -180,5 +178,6 @@ func (k *kube) events(ch clientv3.WatchChan, n int) (all []*clientv3.Event) {
 
 // A secure cluster of three behaves as kube-apiserver expects.
 func TestKube_contract(t *testing.T) {
+	t.Parallel()
 	kubeContract(t, startInProcess(t))
 }

@@ -60,6 +60,7 @@ func merged(t *testing.T, stream pb.KV_RangeStreamClient) (all *pb.RangeResponse
 
 // A stream merges to what a range answers, through etcd's client and without it.
 func TestRangeStream_mergesToRange(t *testing.T) {
+	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	cl := client(t, c.Endpoints()...)
 	fill(t, cl, 5000, 300)
@@ -108,6 +109,7 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 
 // If a stream is refused, the client gets the error at its first receive.
 func TestRangeStream_refusals(t *testing.T) {
+	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	cl := client(t, c.Endpoints()...)
 	fill(t, cl, 300, 10)

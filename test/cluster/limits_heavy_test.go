@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -40,6 +41,7 @@ func fillHeavy(t *testing.T, c *clientv3.Client, n int) {
 // other clients' puts go on. The timeout is long because three members in one process, on few
 // busy processors, starve each other.
 func TestCluster_heavyRequests(t *testing.T) {
+	testkit.SkipUnlessLong(t)
 	if testing.Short() {
 		t.Skip("writes many records on each member")
 	}

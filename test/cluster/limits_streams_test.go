@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -146,6 +147,7 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 func TestStreams_floods(t *testing.T) {
 	c, cl, before := quiet(t)
 	start := heapInUse()
+	var floods sync.WaitGroup
 	for _, x := range []struct {
 		what, method string
 		msg          proto.Message
@@ -155,25 +157,30 @@ func TestStreams_floods(t *testing.T) {
 		{"progress requests", watchMethod, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}},
 		{"renewals", keepAliveMethod, &pb.LeaseKeepAliveRequest{ID: 77}},
 	} {
-		const n = 100_000
-		raw := dialRaw(t, c.Endpoints()[0])
-		id := raw.open(x.method)
-		if x.method == watchMethod { // without one, progress requests have no answer
-			raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
-		}
-		taken := raw.flood(id, x.msg, n)
-		t.Logf("%s: %d were taken", x.what, taken)
-		if taken == n {
-			t.Errorf("%s: all %d were taken", x.what, n)
-		}
-		if _, err := cl.Put(within(t), "k", x.what); err != nil {
-			t.Fatalf("meanwhile: %v", err)
-		}
-		if grown := heapInUse() - start; grown > 16<<20 {
-			t.Errorf("%s: %d KiB more of heap", x.what, grown>>10)
-		}
-		raw.reset()
+		floods.Go(func() { // at once, because each waits until the server has stopped reading
+			t.Run(x.what, func(t *testing.T) {
+				const n = 100_000
+				raw := dialRaw(t, c.Endpoints()[0])
+				id := raw.open(x.method)
+				if x.method == watchMethod { // without one, progress requests have no answer
+					raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
+				}
+				taken := raw.flood(id, x.msg, n)
+				t.Logf("%d were taken", taken)
+				if taken == n {
+					t.Errorf("all %d were taken", n)
+				}
+				if _, err := cl.Put(within(t), "k", x.what); err != nil {
+					t.Fatalf("meanwhile: %v", err)
+				}
+				if grown := heapInUse() - start; grown > 16<<20 {
+					t.Errorf("%d KiB more of heap", grown>>10)
+				}
+				raw.reset()
+			})
+		})
 	}
+	floods.Wait()
 	goroutinesBack(t, before)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -98,11 +100,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 	if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); len(valid()) == 0; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the member has no certificate after %v was revoked", first)
-		}
-	}
+	testkit.Until(t, fmt.Sprint("a certificate that replaces ", first), func() bool { return len(valid()) > 0 })
 	putThrough(t, own, "k", "v2")
 
 	file = filepath.Join(t.TempDir(), "alice.token")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -35,7 +36,7 @@ func clientWith(t *testing.T, settings *tls.Config, endpoints ...string) *client
 	return cl
 }
 
-// until repeats a change that etcd's health check may refuse for five seconds. A readmission is also
+// until repeats a change that the health check refuses while connections are new. A readmission is also
 // refused until the others notice that the member has stopped.
 func until(t *testing.T, what string, change func(context.Context) error) {
 	t.Helper()

@@ -337,6 +337,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		return r.TTL
 	}
 	kept, renewed := grant("a/kept"), grant("a/renewed")
+	time.Sleep(10 * time.Second) // each poll would log in
 	testkit.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
 	if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(within(t), renewed); err != nil {
 		t.Fatal(err)

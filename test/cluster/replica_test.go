@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -70,14 +71,17 @@ func readsLatest(t *testing.T, writer, reader *clientv3.Client, key string) {
 // readsFail checks that no kind of read succeeds within a second.
 func readsFail(t *testing.T, reader *clientv3.Client, key string) {
 	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	var reads sync.WaitGroup
 	for kind, read := range linearizableReads {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		resp, err := read(ctx, reader, key)
-		cancel()
-		if err == nil || refusedByLearner(err) {
-			t.Errorf("%s: got %v, %v; want a timeout", kind, resp, err)
-		}
+		reads.Go(func() {
+			if resp, err := read(ctx, reader, key); err == nil || refusedByLearner(err) {
+				t.Errorf("%s: got %v, %v; want a timeout", kind, resp, err)
+			}
+		})
 	}
+	reads.Wait()
 }
 
 func refusedByLearner(err error) bool {

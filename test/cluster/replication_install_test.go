@@ -93,6 +93,7 @@ func (l *putLoad) during(f func()) (rate float64, worst time.Duration) {
 // A member that was away for more than the log holds gets the leader's state
 // while writes go on, and is level with the others then.
 func TestCluster_installUnderLoad(t *testing.T) {
+	testkit.SkipUnlessLong(t)
 	if testing.Short() {
 		t.Skip("writes some 200 MiB on each member")
 	}
@@ -115,7 +116,7 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	}
 	wg.Wait()
 	l := startLoad(t, cli, 8)
-	alone, worstAlone := l.during(func() { time.Sleep(3 * time.Second) }) // what is measured
+	alone, worstAlone := l.during(func() { time.Sleep(time.Second) }) // only for the log
 	with, worstWith := l.during(func() {
 		launchAll(away)
 		testkit.Until(t, "the install", func() bool { return metricSum(t, away, "etcd_network_snapshot_receive_success") >= 1 })

@@ -171,7 +171,10 @@ func inside(r *pb.TxnRequest) *pb.RequestOp {
 }
 
 // A nested transaction reached keys that its user had no right to.
-func TestCVE202633343_nestedTransaction(t *testing.T) { nestedTransaction(newAttacked(t, "simple")) }
+func TestCVE202633343_nestedTransaction(t *testing.T) {
+	t.Parallel()
+	nestedTransaction(newAttacked(t, "simple"))
+}
 
 func nestedTransaction(a *attacked) {
 	deep := txnWith(readsOp("secret"))
@@ -188,7 +191,10 @@ func nestedTransaction(a *attacked) {
 }
 
 // A user who may only write a key could read its previous value.
-func TestPR21681_prevKVInTransaction(t *testing.T) { prevKVInTransaction(newAttacked(t, "simple")) }
+func TestPR21681_prevKVInTransaction(t *testing.T) {
+	t.Parallel()
+	prevKVInTransaction(newAttacked(t, "simple"))
+}
 
 func prevKVInTransaction(a *attacked) {
 	a.asRoot(call{pb.Auth_RoleGrantPermission_FullMethodName, "", &pb.AuthRoleGrantPermissionRequest{Name: "a", Perm: &authpb.Permission{PermType: authpb.Permission_WRITE, Key: []byte("blind")}}})
@@ -203,7 +209,10 @@ func prevKVInTransaction(a *attacked) {
 
 // A key could be attached, in a transaction, to a lease whose other keys the user
 // may not write, and the lease then revoked.
-func TestPR21685_leaseInTransaction(t *testing.T) { leaseInTransaction(newAttacked(t, "simple")) }
+func TestPR21685_leaseInTransaction(t *testing.T) {
+	t.Parallel()
+	leaseInTransaction(newAttacked(t, "simple"))
+}
 
 func leaseInTransaction(a *attacked) {
 	a.asRoot(call{pb.Lease_LeaseGrant_FullMethodName, "", &pb.LeaseGrantRequest{ID: 7, TTL: 1000}})
@@ -215,7 +224,10 @@ func leaseInTransaction(a *attacked) {
 }
 
 // LeaseTimeToLive returned the names of keys to everybody.
-func TestCVE202332082_leaseTimeToLive(t *testing.T) { leaseTimeToLive(newAttacked(t, "simple")) }
+func TestCVE202332082_leaseTimeToLive(t *testing.T) {
+	t.Parallel()
+	leaseTimeToLive(newAttacked(t, "simple"))
+}
 
 func leaseTimeToLive(a *attacked) {
 	a.asRoot(call{pb.Lease_LeaseGrant_FullMethodName, "", &pb.LeaseGrantRequest{ID: 8, TTL: 1000}})
@@ -268,7 +280,10 @@ func callsWithoutAuthentication(a *attacked) {
 }
 
 // A user who may read one key could watch all keys from that key on.
-func TestCVE202673499_openEndedWatch(t *testing.T) { openEndedWatch(newAttacked(t, "simple")) }
+func TestCVE202673499_openEndedWatch(t *testing.T) {
+	t.Parallel()
+	openEndedWatch(newAttacked(t, "simple"))
+}
 
 func openEndedWatch(a *attacked) {
 	const nobody = "nobody"

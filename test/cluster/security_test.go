@@ -164,11 +164,7 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 		t.Fatalf("a user's certificate: %d, %v", status, err)
 	}
 	ending := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
-	for time.Now().Before(ending.Leaf.NotAfter.Add(time.Second)) {
-		if _, err := knock(t, one.ClientURL, showing(ending)); err != nil {
-			break // ended
-		}
-	}
+	time.Sleep(time.Until(ending.Leaf.NotAfter.Add(time.Second)))
 	admission := admissionForger(t, c.SecretFile)
 	rootURI := "conclave://" + domain + "/user/root"
 	for name, cfg := range map[string]*tls.Config{

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -91,25 +92,12 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 	launchAll(c.Members...)
 	cl := client(t, c.Endpoints()...)
 	added := c.Extend()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		_, err := cl.MemberAddAsLearner(t.Context(), []string{added.PeerURL})
-		if err == nil {
-			break
-		}
-		if time.Now().After(end) { // until the members have been connected for long enough
-			t.Fatal(err)
-		}
-	}
+	until(t, "add a learner", func(ctx context.Context) error { return second(cl.MemberAddAsLearner(ctx, []string{added.PeerURL})) })
 	launchAll(added)
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	testkit.Until(t, "the added member to reach revision 21", func() bool {
 		revision, _, err := added.Daemon.HashKV()
-		if err == nil && revision == 21 {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the added member is at revision %d: %v", revision, err)
-		}
-	}
+		return err == nil && revision == 21
+	})
 	if equal, state := c.Equal(); !equal {
 		t.Error(state)
 	}

@@ -1,4 +1,4 @@
-// Package trust holds a test that takes its time: all certificates, CAs and secrets of a cluster
-// are replaced while clients write. Apart from the other tests of clusters, it holds up none of
-// them. The package itself is empty, and owns no goroutine.
+// Package trust holds one test: all certificates, CAs and secrets of a cluster are replaced while
+// clients write. Only its long form lasts until the members renew their own certificates. The package
+// itself is empty, and owns no goroutine.
 package trust

@@ -1,11 +1,13 @@
 package trust
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"flag"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,13 +18,24 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 var trustPause = flag.Duration("trustpause", 50*time.Millisecond, "the pause of each writer between two writes")
 
-var trustTime = flag.Duration("trusttime", 2*time.Minute, "how long TestTrust_replacedUnderLoad takes; members' certificates are good for a sixth of it")
+var trustTime = flag.Duration("trusttime", 0, "how long TestTrust_replacedUnderLoad takes; the default is 5s, or 1m with TEST_LONG")
+
+// minLifetime is the shortest lifetime of members' certificates that outlasts a stall of the machine.
+const minLifetime = 20 * time.Second
+
+func duration() time.Duration {
+	if testkit.Long() {
+		return cmp.Or(*trustTime, 3*minLifetime)
+	}
+	return cmp.Or(*trustTime, 5*time.Second)
+}
 
 // holder is a user whose program opens new connections when its certificate was replaced, as
 // `conclave cert renew --then` has it done.
@@ -84,12 +97,35 @@ func (h *holder) write(ctx context.Context, name string, writes *atomic.Int64) {
 	}
 }
 
+// settled returns an error unless every member has a host key, and a certificate of the newest CAs.
+func (h *holder) settled() error {
+	trust, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).Trust(within(h.t), &conclavepb.TrustRequest{})
+	for _, m := range trust.GetMembers() {
+		if !m.GetHostKey() || m.GetGeneration() != uint64(len(trust.GetCas())) {
+			return fmt.Errorf("%v", trust)
+		}
+	}
+	return err
+}
+
+// awaitExpiryAfter waits until a member has a certificate that expires after a time.
+func (h *holder) awaitExpiryAfter(at time.Time) {
+	h.t.Helper()
+	testkit.Until(h.t, "a member to renew its certificate", func() bool {
+		list, _ := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(within(h.t), &conclavepb.ListRequest{})
+		return slices.ContainsFunc(list.GetCertificates(), func(r *conclavepb.CertificateRecord) bool {
+			return r.GetMember() != 0 && r.GetNotAfter() > at.Unix()
+		})
+	})
+}
+
 // Certificates are renewed, both CAs replaced twice, the cluster secret once, and a host is
 // thrown out, while clients write. Nobody is restarted, and no request fails.
 func TestTrust_replacedUnderLoad(t *testing.T) {
+	lifetime := max(duration()/6, minLifetime)
 	c := testcluster.Start(t, 3, testcluster.Options{
 		Secure:    true,
-		Configure: func(_ int, cfg *daemon.Config) { cfg.CertificateLifetime = *trustTime / 6 },
+		Configure: func(_ int, cfg *daemon.Config) { cfg.CertificateLifetime = lifetime },
 	})
 	gone := (c.AwaitLeader() + 1) % 3
 	h := &holder{t: t}
@@ -106,8 +142,10 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 	for i := range 4 {
 		writers.Go(func() { h.write(ctx, fmt.Sprint("writer/", i), &writes) })
 	}
-	// at waits for a part of the time.
-	at := func(part float64) { time.Sleep(time.Until(began.Add(time.Duration(part * float64(*trustTime))))) }
+	at := func(part float64) { // waits for a part of the time, and for the previous step
+		time.Sleep(time.Until(began.Add(time.Duration(part * float64(duration())))))
+		testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
+	}
 	ask := func(what string, do func(context.Context, conclavepb.PKIClient) error) {
 		t.Helper()
 		if err := do(within(t), conclavepb.NewPKIClient(h.client.Load().ActiveConnection())); err != nil {
@@ -143,7 +181,11 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 	h.renew()
 	at(0.8)
 	ask("the CAs of that host are retired", retire)
+	renewedAfter := time.Now().Add(lifetime / 4) // the last step issues certificates too
 	at(1)
+	if duration() > lifetime {
+		h.awaitExpiryAfter(renewedAfter.Add(lifetime))
+	}
 	stop()
 	writers.Wait()
 	list, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(within(t), &conclavepb.ListRequest{})
