@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
@@ -163,7 +164,7 @@ func loadAnchors(tx *bbolt.Tx) (*Anchors, error) {
 	}
 	err := bucket.ForEach(func(k, v []byte) error {
 		if len(k) != anchorKey || len(v) != anchorValue {
-			return damage{-1, fmt.Sprintf("audit log anchor %x is truncated", k)}
+			return boltfile.Damagef("audit log anchor %x is truncated", k)
 		}
 		e := Anchor{
 			Member: binary.BigEndian.Uint64(k), Seq: binary.BigEndian.Uint64(k[8:]),

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
@@ -25,8 +26,6 @@ const (
 	minPinned = 256 << 20
 	// commitRoom is how many bytes of new pages a commit may need beyond twice its size.
 	commitRoom = 64 << 20
-	// mapStep is the step in which bbolt's mapping of a larger file grows, in bytes.
-	mapStep = 1 << 30
 )
 
 // Backup is a copy of the state file as of one Commit. A client may read it at its own pace,
@@ -94,18 +93,12 @@ func (f *stateFile) backup() (*Backup, error) {
 	return b, nil
 }
 
-// readHead lets bbolt write the two meta pages in the form that a copy needs. Then errHeadDone stops
-// it, and Read reads the rest from the file, piece by piece.
-func (b *Backup) readHead(tx *bbolt.Tx) error {
-	head := &headWriter{want: 2 * tx.DB().Info().PageSize}
-	switch _, err := tx.WriteTo(head); {
-	case errors.Is(err, io.EOF):
-		return damage{-1, "the file is truncated"}
-	case !errors.Is(err, errHeadDone):
-		return err
+// readHead prepares the meta pages of the copy. Read takes the other pages from the file.
+func (b *Backup) readHead(tx *bbolt.Tx) (err error) {
+	if b.head, err = boltfile.MetaPages(tx); err == nil {
+		b.checksummed = digest.Enabled(tx)
 	}
-	b.head, b.checksummed = head.data, digest.Enabled(tx)
-	return nil
+	return err
 }
 
 // beginCopy begins a transaction, and opens the file that it reads.
@@ -124,22 +117,6 @@ func (f *stateFile) beginCopy() (*bbolt.Tx, *os.File, error) {
 		return nil, nil, errors.Join(fmt.Errorf("%w: another state takes its place; ask again", ErrBackupEnded), err, tx.Rollback(), file.Close())
 	}
 	return tx, file, nil
-}
-
-// errHeadDone stops bbolt's copy after the meta pages.
-var errHeadDone = errors.New("fsm: both meta pages were read")
-
-type headWriter struct {
-	data []byte
-	want int
-}
-
-func (h *headWriter) Write(p []byte) (int, error) {
-	if len(h.data) == h.want {
-		return 0, errHeadDone
-	}
-	h.data = append(h.data, p...)
-	return len(p), nil
 }
 
 // Size returns the exact size of the copy in bytes.
@@ -279,18 +256,12 @@ func (f *stateFile) makeWay(bytes int64) {
 	if kept > limit && !oldest.install.Load() {
 		f.backups.endOldest(db, fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", kept>>20, limit>>20))
 	}
-	if mapped(max(f.mapped, size))-size < 2*bytes+commitRoom {
+	if f.headroom(size) < 2*bytes+commitRoom {
 		f.backups.endAll(db, "the state file has to be mapped anew, which waits for readers; ask again")
 	}
 }
 
-// mapped returns how many bytes bbolt maps for a file of some size: a power of two up to 1 GiB,
-// and whole steps of 1 GiB beyond that.
-func mapped(size int64) int64 {
-	for n := int64(1 << 15); n <= mapStep; n <<= 1 {
-		if size <= n {
-			return n
-		}
-	}
-	return (size + mapStep - 1) / mapStep * mapStep
+// headroom returns by how many bytes a file of some size can grow before bbolt has to map it again.
+func (f *stateFile) headroom(size int64) int64 {
+	return boltfile.MappedSize(max(f.mapped, size)) - size
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -16,7 +17,7 @@ import (
 // reported to the Machine.
 func (b *Backup) step(s *fileScan) (more bool, err error) {
 	known := len(s.unreadable)
-	err = guarded(func() (err error) {
+	err = boltfile.Guard(func() (err error) {
 		more, err = s.step()
 		return err
 	})
@@ -118,7 +119,7 @@ func (f *stateFile) verifyReceived() error {
 			return nil
 		}
 		values, err := verifyFile(tx)
-		return errors.Join(err, values.of(kv.DamagedValue).err(), forgetPages(tx.DB(), tx.Size()))
+		return errors.Join(err, values.of(kv.DamagedValue).err(), boltfile.Unmap(tx))
 	})
 	if err != nil {
 		return loadError(f.path, err)

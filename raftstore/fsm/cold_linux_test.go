@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -26,7 +27,7 @@ func diskWaits(t *testing.T, m *Machine, read func() error) int64 {
 	defer runtime.UnlockOSThread()
 	var before, after unix.Rusage
 	err = errors.Join(
-		m.file.Load().view(func(tx *bbolt.Tx) error { return forgetPages(tx.DB(), tx.Size()) }),
+		m.file.Load().view(boltfile.Unmap),
 		unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED),
 		unix.Getrusage(unix.RUSAGE_THREAD, &before), read(), unix.Getrusage(unix.RUSAGE_THREAD, &after))
 	if err != nil {

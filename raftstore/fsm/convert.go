@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
@@ -71,7 +72,7 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 	if err := d.write(sets[:at+1]); err != nil {
 		return sum, err
 	}
-	tx, err := beginGuarded(d.to, false)
+	tx, err := boltfile.Begin(d.to, false)
 	if err != nil {
 		return sum, err
 	}
@@ -84,15 +85,11 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 // follow writes the committed changes to the new file while a transaction reads it. It leaves them for
 // later if the file may outgrow its mapping, because bbolt would wait for that transaction.
 func (d *Defrag) follow() error {
-	tx, err := beginGuarded(d.to, false)
-	if err != nil {
+	var size int64
+	if err := boltfile.View(d.to, func(tx *bbolt.Tx) error { size = tx.Size(); return nil }); err != nil {
 		return err
 	}
-	size := tx.Size()
-	if err := tx.Rollback(); err != nil {
-		return err
-	}
-	if mapped(max(d.f.mapped, size))-size < 4*d.m.defrag.kept+commitRoom {
+	if d.f.headroom(size) < 4*d.m.defrag.kept+commitRoom {
 		return nil
 	}
 	sets, err := d.takeChanges()
@@ -104,7 +101,7 @@ func (d *Defrag) follow() error {
 
 // write writes change sets to the new file, and syncs it.
 func (d *Defrag) write(sets []*changeSet) error {
-	err := updateGuarded(d.to, func(tx *bbolt.Tx) error {
+	err := boltfile.Update(d.to, func(tx *bbolt.Tx) error {
 		if err := d.values.Begin(tx, false); err != nil {
 			return err
 		}

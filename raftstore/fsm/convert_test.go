@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -204,15 +205,15 @@ func TestCommit_damagedPage(t *testing.T) {
 		leaf   bool   // the last one; otherwise the root
 		damage func(page []byte)
 	}{
-		"size of a value":  {"key", true, u32(pageHeader+12, 1<<30)},
-		"size of a lease":  {"lease", true, u32(pageHeader+12, 1<<30)},
+		"size of a value":  {"key", true, u32(boltfile.HeaderSize+12, 1<<30)},
+		"size of a lease":  {"lease", true, u32(boltfile.HeaderSize+12, 1<<30)},
 		"small overflow":   {"key", false, u32(12, 1)},
 		"large overflow":   {"lease", false, u32(12, 1<<27)},
 		"zeroed leaf":      {"key", true, func(page []byte) { clear(page) }},
-		"newest meta page": {"", false, u32(pageHeader+20, 77)},
+		"newest meta page": {"", false, u32(boltfile.HeaderSize+20, 77)},
 		"cycle": {"key", false, func(page []byte) {
 			last := int(binary.NativeEndian.Uint16(page[10:])) - 1
-			copy(page[pageHeader+last*elementSize+8:], page[:8])
+			copy(page[boltfile.HeaderSize+last*boltfile.ElementSize+8:], page[:8])
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -239,20 +240,20 @@ func damagePage(t *testing.T, m *Machine, bucket string, leaf bool, damage func(
 	t.Helper()
 	content, err := os.ReadFile(m.Path())
 	succeeds(t, err)
-	meta := newestIn(content)
-	id := meta.txn % 2
-	page := func() []byte { return bytes.Clone(content[int64(id)*meta.pageSize:][:meta.pageSize]) }
+	meta := newest(t, m.Path())
+	id := meta.Txn % 2
+	page := func() boltfile.Page { return bytes.Clone(content[int64(id)*meta.PageSize:][:meta.PageSize]) }
 	if bucket != "" {
 		succeeds(t, m.file.Load().view(func(tx *bbolt.Tx) error { id = uint64(tx.Bucket([]byte(bucket)).Root()); return nil }))
 	}
-	for p := page(); leaf && binary.NativeEndian.Uint16(p[8:]) == flagBranch; p = page() {
-		id = binary.NativeEndian.Uint64(p[pageHeader+(int(binary.NativeEndian.Uint16(p[10:]))-1)*elementSize+8:])
+	for p := page(); leaf && p.Type() == boltfile.Branch; p = page() {
+		id = p.Child(p.Count() - 1)
 	}
 	p := page()
 	damage(p)
 	file, err := os.OpenFile(m.Path(), os.O_WRONLY, 0)
 	succeeds(t, err)
-	_, err = file.WriteAt(p, int64(id)*meta.pageSize)
+	_, err = file.WriteAt(p, int64(id)*meta.PageSize)
 	succeeds(t, errors.Join(err, file.Close()))
 }
 

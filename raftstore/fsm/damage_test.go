@@ -18,6 +18,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -243,19 +244,19 @@ func TestOpen_damagedMeta(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	newest, err := newestMeta(f)
+	newest, err := boltfile.NewestMeta(f)
 	if err != nil {
 		t.Fatal(err)
 	}
 	damage := func(page uint64) {
-		if _, err := f.WriteAt([]byte("damage"), int64(page%2)*newest.pageSize+pageHeader+20); err != nil {
+		if _, err := f.WriteAt([]byte("damage"), int64(page%2)*newest.PageSize+boltfile.HeaderSize+20); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, want := range []uint64{10, 0} {
-		damage(newest.txn)
+		damage(newest.Txn)
 		if want == 0 { // opening the file has written the first one again
-			damage(newest.txn + 1)
+			damage(newest.Txn + 1)
 		}
 		m, err := Open(Options{Path: path, Quota: 1 << 20, Log: zerolog.Nop()})
 		if want == 0 {

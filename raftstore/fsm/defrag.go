@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
@@ -150,7 +151,7 @@ func (d *Defrag) create() (err error) {
 	}
 	d.to.NoSync, d.to.NoGrowSync = true, true // until Finish; steps are synced as a whole
 	err = d.f.view(func(from *bbolt.Tx) error {
-		return updateGuarded(d.to, func(tx *bbolt.Tx) error { return d.createBuckets(from, tx) })
+		return boltfile.Update(d.to, func(tx *bbolt.Tx) error { return d.createBuckets(from, tx) })
 	})
 	if err != nil {
 		return errors.Join(err, d.to.Close(), os.Remove(d.path()))
@@ -194,7 +195,7 @@ func (d *Defrag) Size() int64 { return d.size }
 // 64 MiB may be committed between two steps. Errors: ErrReplaced, ErrOutrun, kv.ErrCorrupt. After
 // an error only Abort may follow.
 func (d *Defrag) Step() (copied int, more bool, err error) {
-	err = guarded(func() error {
+	err = boltfile.Guard(func() error {
 		copied, err = d.copyNext()
 		return err
 	})
@@ -216,7 +217,7 @@ func (d *Defrag) copyNext() (copied int, err error) {
 	}
 	// The sets are committed, so the records read here are at least as new.
 	err = d.f.view(func(from *bbolt.Tx) error {
-		return updateGuarded(d.to, func(to *bbolt.Tx) error {
+		return boltfile.Update(d.to, func(to *bbolt.Tx) error {
 			if err := d.values.Begin(to, true); err != nil {
 				return err
 			}
@@ -284,7 +285,7 @@ func (d *Defrag) Finish() (old *Replaced, err error) {
 	defer d.m.installs.Unlock()
 	d.f.commits.Lock()
 	defer d.f.commits.Unlock()
-	err = guarded(d.complete)
+	err = boltfile.Guard(d.complete)
 	if err == nil {
 		old, err = d.replace()
 	}
@@ -319,7 +320,7 @@ func (d *Defrag) complete() error {
 		return err
 	}
 	var at position
-	err = updateGuarded(d.to, func(tx *bbolt.Tx) error {
+	err = boltfile.Update(d.to, func(tx *bbolt.Tx) error {
 		if err := d.values.Begin(tx, false); err != nil {
 			return err
 		}

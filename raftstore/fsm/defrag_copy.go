@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -36,7 +37,7 @@ func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 	for ; len(d.names) > 0; d.names, d.after = d.names[1:], nil {
 		name, next := d.names[0], d.copyBucket
 		if from.Bucket(name) == nil || to.Bucket(name) == nil {
-			return 0, damage{-1, fmt.Sprintf("bucket %q is missing", name)}
+			return 0, boltfile.Damagef("bucket %q is missing", name)
 		}
 		if bytes.Equal(name, kv.BucketKey) {
 			next = d.copyKeys
@@ -87,7 +88,7 @@ func (d *Defrag) copyBucket(from, to *bbolt.Tx, p *progress) (more bool, err err
 			return false, err
 		}
 		if bytes.Compare(k, d.after) <= 0 {
-			return false, damage{-1, fmt.Sprintf("the records of bucket %q are out of order", name)}
+			return false, boltfile.Damagef("the records of bucket %q are out of order", name)
 		}
 		if err := digest.Put(to, name, k, v); err != nil {
 			return false, fmt.Errorf("copy a record of bucket %s: %w", name, err)
@@ -101,7 +102,7 @@ func (d *Defrag) copyBucket(from, to *bbolt.Tx, p *progress) (more bool, err err
 // checkRecord rejects a record that no state file has, before memory is allocated for it.
 func checkRecord(tx *bbolt.Tx, bucket, k, v []byte) error {
 	if v == nil || len(k) > bbolt.MaxKeySize || int64(len(v)) > tx.Size() {
-		return damage{-1, fmt.Sprintf("bucket %q has a record of an invalid type or size", bucket)}
+		return boltfile.Damagef("bucket %q has a record of an invalid type or size", bucket)
 	}
 	return nil
 }

@@ -2,12 +2,11 @@ package fsm
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"strconv"
 
 	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
 // An EtcdFile is the state file of a stopped etcd. While it is open, etcd cannot start with it.
@@ -22,23 +21,10 @@ type EtcdFile struct {
 }
 
 // OpenEtcdFile opens etcd's state file for reading. Errors: ErrInUse, ErrNotSnapshot.
-func OpenEtcdFile(path string) (*EtcdFile, error) {
-	if err := checkSnapshot(path, false); err != nil {
+func OpenEtcdFile(path string) (f *EtcdFile, err error) {
+	f = &EtcdFile{Members: make(map[uint64]Member), Removed: make(map[uint64]bool)}
+	if f.db, err = openSnapshot(path, f.load); err != nil {
 		return nil, err
-	}
-	f := &EtcdFile{Members: make(map[uint64]Member), Removed: make(map[uint64]bool)}
-	err := guarded(func() (err error) {
-		f.db, err = bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: 1, NoFreelistSync: true})
-		if errors.Is(err, bolterrors.ErrTimeout) {
-			return fmt.Errorf("%w: %s", ErrInUse, path)
-		}
-		if err != nil {
-			return err
-		}
-		return f.db.View(f.load)
-	})
-	if err != nil {
-		return nil, errors.Join(notSnapshot(path, err), f.Close())
 	}
 	return f, nil
 }
@@ -54,14 +40,14 @@ func (f *EtcdFile) Close() error {
 func (f *EtcdFile) load(tx *bbolt.Tx) error {
 	meta := tx.Bucket(bucketMeta)
 	if meta == nil {
-		return damage{-1, fmt.Sprintf("it has no bucket %q", bucketMeta)}
+		return boltfile.Damagef("it has no bucket %q", bucketMeta)
 	}
 	f.Index = number(meta.Get(keyConsistentIndex))
 	if rows := tx.Bucket(bucketMembers); rows != nil {
 		err := rows.ForEach(func(k, v []byte) error {
 			m, err := ParseMember(v)
 			if err != nil {
-				return damage{-1, fmt.Sprintf("member %s cannot be read: %v", k, err)}
+				return boltfile.Damagef("member %s cannot be read: %v", k, err)
 			}
 			f.Members[m.ID] = m
 			return nil
@@ -77,7 +63,7 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 	return gone.ForEach(func(k, _ []byte) error {
 		id, err := strconv.ParseUint(string(k), 16, 64)
 		if err != nil {
-			return damage{-1, fmt.Sprintf("removed member %q has an invalid ID", k)}
+			return boltfile.Damagef("removed member %q has an invalid ID", k)
 		}
 		f.Removed[id] = true
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
@@ -54,17 +55,17 @@ type fileScan struct {
 	records     *kv.RecordReader
 	buf         []byte
 	ahead       readahead.Window
-	mapped      *resident
+	mapped      *boltfile.Resident
 }
 
 // start lists the buckets, and verifies the list.
 func (s *fileScan) start() error {
 	s.checksummed, s.records, s.names = digest.Enabled(s.tx), kv.NewRecordReader(s.tx, &s.values), [][]byte{}
-	s.mapped = residentOf(s.tx)
+	s.mapped = boltfile.ResidentOf(s.tx)
 	c := s.tx.Cursor()
 	for name, _ := c.First(); name != nil; name, _ = c.Next() {
 		if n := len(s.names); s.tx.Bucket(name) == nil || n > 0 && bytes.Compare(name, s.names[n-1]) <= 0 {
-			return damage{-1, "the list of buckets is damaged"}
+			return boltfile.Damagef("the list of buckets is damaged")
 		}
 		if isState(name) || s.form == formNative && !digest.Owns(name) || s.form == formStored {
 			s.names = append(s.names, bytes.Clone(name))
@@ -135,7 +136,7 @@ func (s *fileScan) stepIn(name []byte) (more bool, err error) {
 			err = s.record(name, k, v)
 		}
 		s.after, s.read = append(s.after[:0], k...), s.read+int64(len(k)+len(stored))
-		s.mapped.read(len(k) + len(stored))
+		s.mapped.Read(len(k) + len(stored))
 		left, size = left-1, size+len(k)+len(v)
 		more = left == 0 || size >= stepBytes
 		return !more && err == nil, err
@@ -158,9 +159,9 @@ func (s *fileScan) stepIn(name []byte) (more bool, err error) {
 func (s *fileScan) verified(bucket []byte, keys bool, k, stored []byte) (v []byte, err error) {
 	switch {
 	case stored == nil && !s.tx.Writable():
-		return nil, damage{-1, fmt.Sprintf("bucket %.32q contains a bucket", bucket)}
+		return nil, boltfile.Damagef("bucket %.32q contains a bucket", bucket)
 	case len(k) == 0, int64(len(k)+len(stored)) > s.tx.Size(), bytes.Compare(k, s.after) <= 0:
-		return nil, damage{-1, fmt.Sprintf("bucket %.32q has a record of invalid size, or out of order", bucket)}
+		return nil, boltfile.Damagef("bucket %.32q has a record of invalid size, or out of order", bucket)
 	case !keys:
 		if s.checksummed {
 			s.sum.Add(digest.Hash(k, stored))

@@ -2,11 +2,11 @@ package fsm
 
 import (
 	"bytes"
-	"fmt"
 
 	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -82,7 +82,7 @@ func (p *fingerprinter) otherBuckets(tx *bbolt.Tx) error {
 	return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 		switch {
 		case b == nil:
-			return damage{-1, fmt.Sprintf("bucket %.32q cannot be opened", name)}
+			return boltfile.Damagef("bucket %.32q cannot be opened", name)
 		case !isState(name), bytes.Equal(name, kv.BucketKey):
 			return nil
 		}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -285,7 +286,7 @@ func loadFollowing(tx *bbolt.Tx) (*Following, error) {
 	}
 	var s conclavepb.FollowState
 	if err := proto.Unmarshal(bucket.Get(keyFollowing), &s); err != nil {
-		return nil, damage{-1, "cannot decode the replication state"}
+		return nil, boltfile.Damagef("cannot decode the replication state")
 	}
 	return &Following{
 		Source: s.GetSource(), Incarnation: s.GetIncarnation(), Name: s.GetName(), Phase: s.GetPhase(), Copy: s.GetCopy(), main: s.GetMain(), sub: s.GetSub(), then: s.GetThen(),

@@ -3,12 +3,12 @@ package fsm
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -28,44 +28,32 @@ type Source struct {
 
 // OpenSource checks a snapshot and opens it for reading. Errors: ErrNotSnapshot, fs.ErrNotExist.
 func OpenSource(path string) (s *Source, err error) {
-	if err := checkSnapshot(path, false); err != nil {
+	s = &Source{Compacted: -1}
+	if s.db, err = openSnapshot(path, s.measure); err != nil {
 		return nil, err
 	}
-	s = &Source{Compacted: -1}
-	err = guarded(func() (err error) {
-		if s.db, err = bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: 1, NoFreelistSync: true}); err != nil {
-			return err
-		}
-		if s.tx, err = s.db.Begin(false); err != nil {
-			return errors.Join(err, s.db.Close())
-		}
-		if err := s.measure(); err != nil {
-			return errors.Join(err, s.Close())
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, notSnapshot(path, err)
+	if s.tx, err = boltfile.Begin(s.db, false); err != nil {
+		return nil, notSnapshot(path, errors.Join(err, s.db.Close()))
 	}
 	return s, nil
 }
 
 // measure sets Revision and Compacted.
-func (s *Source) measure() error {
-	if err := isSnapshot(s.tx); err != nil {
+func (s *Source) measure(tx *bbolt.Tx) error {
+	if err := isSnapshot(tx); err != nil {
 		return err
 	}
-	if values, err := verifyFile(s.tx); err != nil || len(values) > 0 {
+	if values, err := verifyFile(tx); err != nil || len(values) > 0 {
 		return errors.Join(err, values.err())
 	}
-	if k, _ := s.tx.Bucket([]byte("key")).Cursor().Last(); k != nil {
+	if k, _ := tx.Bucket(kv.BucketKey).Cursor().Last(); k != nil {
 		r, err := recordOf(k, nil)
 		if err != nil {
 			return err
 		}
 		s.Revision = r.Main
 	}
-	if rev := compactedTo(s.tx); rev > 0 {
+	if rev := compactedTo(tx); rev > 0 {
 		s.Compacted = rev
 	}
 	s.Revision = max(s.Revision, s.Compacted, 1)
@@ -94,7 +82,7 @@ func revisionKey(main int64, sub uint32) []byte {
 func recordOf(k, v []byte) (*conclavepb.FollowRecord, error) {
 	gone := len(k) == recordKey+1 && k[recordKey] == 't'
 	if len(k) != recordKey && !gone || k[8] != '_' {
-		return nil, damage{-1, fmt.Sprintf("the key bucket has the key %x, which is not a valid revision", k)}
+		return nil, boltfile.Damagef("the key bucket has the key %x, which is not a valid revision", k)
 	}
 	return &conclavepb.FollowRecord{
 		Main: int64(binary.BigEndian.Uint64(k)), Sub: uint32(binary.BigEndian.Uint64(k[9:])), Deleted: gone, Value: v,

@@ -9,6 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
 // mappedFiles is how many bytes of files are mapped into this process and in
@@ -80,19 +82,19 @@ func TestMachine_forgetsPages(t *testing.T) {
 		m.Publish()
 		commit(t, m)
 	}
-	write(residentStep + 1<<20)
+	write(boltfile.ResidentStep + 1<<20)
 	before := mappedFiles(t)
 	if _, err := m.Hash(); err != nil {
 		t.Fatal(err)
 	}
-	if grown := mappedFiles(t) - before; grown > residentStep/2 {
+	if grown := mappedFiles(t) - before; grown > boltfile.ResidentStep/2 {
 		t.Errorf("%d MiB stay mapped after a scan", grown>>20)
 	}
 	if _, err := m.View().KV.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}); err != nil {
 		t.Fatal(err)
 	}
 	write(unmapEvery)
-	if grown := mappedFiles(t) - before; grown > residentStep/2 {
+	if grown := mappedFiles(t) - before; grown > boltfile.ResidentStep/2 {
 		t.Errorf("%d MiB stay mapped after a list and more commits", grown>>20)
 	}
 }

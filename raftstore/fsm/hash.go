@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -79,5 +80,5 @@ func (b *Backup) with(fn func(*bbolt.Tx) error) error {
 	case b.tx == nil:
 		return os.ErrClosed
 	}
-	return guarded(func() error { return fn(b.tx) })
+	return boltfile.Guard(func() error { return fn(b.tx) })
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"slices"
 	"strconv"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -119,10 +119,8 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	var values unreadable
 	err = f.view(func(tx *bbolt.Tx) error {
 		found.Auth = auth.EnabledIn(tx)
-		if found.Origin, values, err = originOf(tx, o.Salted); err != nil {
-			return notSnapshot(path, err)
-		}
-		return nil
+		found.Origin, values, err = originOf(tx, o.Salted)
+		return notSnapshot(path, err)
 	})
 	compacted := map[string][]byte{} // no read reaches these records, so their heads can stand in for them
 	values = slices.DeleteFunc(values, func(d *kv.Damage) bool {
@@ -142,82 +140,6 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 		err = RestoreLost(path, compacted)
 	}
 	return found, err
-}
-
-// editSnapshot checks a snapshot and changes it in one synced transaction.
-func editSnapshot(path string, edit func(*bbolt.Tx) error) error {
-	if err := checkSnapshot(path, true); err != nil {
-		return err
-	}
-	err := guarded(func() error {
-		db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 1, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
-		if err != nil {
-			return err
-		}
-		if err = guarded(func() error { return db.View(digest.Verify) }); err == nil {
-			err = db.Update(edit)
-		}
-		if err == nil {
-			err = db.View(eraseFreePages)
-		}
-		return errors.Join(err, db.Close())
-	})
-	if err != nil {
-		return notSnapshot(path, err)
-	}
-	return nil
-}
-
-// eraseFreePages erases the unused pages of a checksummed file. They may have the old cluster's
-// membership, and revisions of an unfinished commit that the new cluster will use for other records.
-// Those verify, so a salvage would take them for its own.
-func eraseFreePages(tx *bbolt.Tx) (err error) {
-	if !digest.Enabled(tx) {
-		return nil
-	}
-	f, err := os.OpenFile(tx.DB().Path(), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	zeros, mapped := make([]byte, tx.DB().Info().PageSize), residentOf(tx)
-	for id := firstPage; int64(id)*int64(len(zeros)) < tx.Size(); id++ {
-		page, err := tx.Page(id)
-		if err == nil && page.Type == "free" {
-			_, err = f.WriteAt(zeros, int64(id)*int64(len(zeros)))
-		}
-		if err != nil {
-			return err
-		}
-		mapped.read(len(zeros))
-	}
-	return errors.Join(f.Truncate(tx.Size()), f.Sync())
-}
-
-// checkSnapshot refuses a file that would crash bbolt. write is as for checkFile.
-func checkSnapshot(path string, write bool) error {
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if info.Size() == 0 {
-		return fmt.Errorf("%w: %s is empty", ErrNotSnapshot, path)
-	}
-	if _, err := checkFile(path, pageCheck{write: write}); err != nil {
-		return notSnapshot(path, err)
-	}
-	return nil
-}
-
-// notSnapshot turns an error about a state file into ErrNotSnapshot.
-func notSnapshot(path string, err error) error {
-	if c, ok := errors.AsType[corruption](err); ok {
-		err = c.cause // without the advice to rebuild a member
-	}
-	if errors.Is(err, ErrNotSnapshot) || errors.Is(err, ErrInUse) || errors.Is(err, ErrNewerFormat) {
-		return err
-	}
-	return fmt.Errorf("%w: %s: %w", ErrNotSnapshot, path, err)
 }
 
 func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
@@ -320,14 +242,14 @@ func originOf(tx *bbolt.Tx, salted bool) (string, unreadable, error) {
 	scan.record = func(name, k, v []byte) (err error) {
 		if salted && string(name) == "authUsers" {
 			if v, err = withoutPassword(v); err != nil {
-				return damage{-1, fmt.Sprintf("user %q cannot be decoded", k)}
+				return boltfile.Damagef("user %q cannot be decoded", k)
 			}
 		}
 		put(k)
 		put(v)
 		return nil
 	}
-	err := guarded(scan.all)
+	err := boltfile.Guard(scan.all)
 	return hex.EncodeToString(h.Sum(nil)), scan.unreadable, err
 }
 

@@ -1,14 +1,9 @@
 package fsm
 
 import (
-	"errors"
-	"fmt"
-
 	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -53,23 +48,4 @@ func editLedger(path string, edit func(*bbolt.Tx) error) error {
 		return refused
 	}
 	return err
-}
-
-func viewSnapshot(path string, read func(*bbolt.Tx) error) error {
-	if err := checkSnapshot(path, false); err != nil {
-		return err
-	}
-	return guarded(func() error {
-		db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: 1, NoFreelistSync: true})
-		if errors.Is(err, bolterrors.ErrTimeout) {
-			return fmt.Errorf("%w: %s", ErrInUse, path)
-		}
-		if err != nil {
-			return notSnapshot(path, err)
-		}
-		if err := db.View(digest.Verify); err != nil {
-			return errors.Join(notSnapshot(path, err), db.Close())
-		}
-		return errors.Join(db.View(read), db.Close())
-	})
 }

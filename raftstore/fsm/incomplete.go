@@ -25,13 +25,11 @@ func incomplete(tx *bbolt.Tx) (bool, error) {
 func (b *Backup) MakeBackup(rest func() error) error {
 	form := formNative
 	err := b.with(func(tx *bbolt.Tx) error {
-		return guarded(func() error {
-			lacks, err := incomplete(tx)
-			if lacks {
-				form = formStored
-			}
-			return err
-		})
+		lacks, err := incomplete(tx)
+		if lacks {
+			form = formStored
+		}
+		return err
 	})
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -105,26 +106,12 @@ func (x *savedIndex) follow(sets []*changeSet) {
 		x.meanwhile = append(x.meanwhile, blocks...)
 	}
 	if x.file != nil {
-		if err := writeSynced(x.file, blocks, x.length); err != nil {
+		if err := durable.WriteAt(x.file, blocks, x.length); err != nil {
 			x.giveUp()
 			return
 		}
 		x.length += int64(len(blocks))
 	}
-}
-
-// checkLeaves checks the leaves that a commit of sets reads. Error: ErrCorrupt.
-func (x *savedIndex) checkLeaves(sets []*changeSet) error {
-	u := x.unread.Load()
-	for _, set := range sets {
-		if u == nil || set.keys == nil {
-			continue
-		}
-		if err := set.keys.EachSpan(u.check); err != nil {
-			return corrupt(u.path, err)
-		}
-	}
-	return nil
 }
 
 // checkAll checks all leaves that were not read yet. It calls rest now and then, and ends if that returns an
@@ -137,13 +124,13 @@ func (x *savedIndex) checkAll(rest func() error) error {
 	if u == nil {
 		return nil
 	}
-	if err := u.all(rest); errors.As(err, new(damage)) {
+	if err := u.CheckAll(rest); boltfile.IsDamage(err) {
 		return corrupt(u.path, err)
 	} else if err != nil {
 		return err
 	}
 	if x.unread.CompareAndSwap(u, nil) {
-		return u.close(nil)
+		return u.Close(nil)
 	}
 	return nil
 }
@@ -152,7 +139,7 @@ func (x *savedIndex) checkAll(rest func() error) error {
 func (x *savedIndex) drop() {
 	x.giveUp()
 	if u := x.unread.Swap(nil); u != nil {
-		_ = u.close(kv.ErrClosed) // of reading only
+		_ = u.Close(kv.ErrClosed) // of reading only
 	}
 }
 
@@ -190,12 +177,12 @@ func lastWrite(tx *bbolt.Tx, id uint64) uint64 {
 }
 
 // indexOf returns name and length of a file's index. The length is 0 if there is none, or if another
-// program has written to the file. If the file is listed, storeFreelist has raised the number of the
+// program has written to the file. If the file is listed, boltfile.Check has raised the number of the
 // transaction.
 func indexOf(tx *bbolt.Tx, listed bool) (name uint64, length int64) {
 	last := uint64(tx.ID())
 	if listed {
-		last -= listStep
+		last -= boltfile.ListStep
 	}
 	if tx.Bucket(bucketOwn).Sequence() != lastWrite(tx, last) {
 		return 0, 0
@@ -232,12 +219,13 @@ func (f *stateFile) openIndex(tx *bbolt.Tx) {
 
 // loadKeys opens the store of keys, with the saved index if that can be used.
 func (f *stateFile) loadKeys(tx *bbolt.Tx, o kv.Options) error {
-	if f.unchecked.Load() {
-		u, err := findUnread(f.path, tx.DB())
+	if f.skipped {
+		path := f.path // an install changes f.path
+		u, err := boltfile.FindUnread(path, string(kv.BucketKey), func() { removeIndex(path) })
 		if err != nil {
 			return err
 		}
-		f.index.unread.Store(u)
+		f.index.unread.Store(&unreadLeaves{Unread: u, db: tx.DB(), path: path})
 	}
 	f.openIndex(tx)
 	err := f.openKeys(tx, o)
@@ -269,7 +257,7 @@ func (f *stateFile) openKeys(tx *bbolt.Tx, o kv.Options) (err error) {
 		o.Index = bufio.NewReaderSize(content, 1<<20)
 	}
 	if u := f.index.unread.Load(); u != nil {
-		if err := u.check(from, math.MaxInt64); err != nil {
+		if err := u.Check(from, math.MaxInt64); err != nil {
 			return err
 		}
 	}
@@ -347,7 +335,7 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 	case len(x.meanwhile) > maxMeanwhile:
 		return fmt.Errorf("%d MiB of keys were removed while the index was being saved", len(x.meanwhile)>>20)
 	}
-	if err := writeSynced(file, x.meanwhile, length); err != nil {
+	if err := durable.WriteAt(file, x.meanwhile, length); err != nil {
 		return err
 	}
 	path := f.path + indexSuffix
@@ -357,7 +345,7 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 	m.reportStep("index renamed")
 	x.giveUp()
 	x.length = length + int64(len(x.meanwhile))
-	err := f.update(func(tx *bbolt.Tx, _ *touched) error {
+	err := f.update(func(tx *bbolt.Tx, _ spanCheck) error {
 		return errors.Join(tx.Bucket(bucketCluster).SetSequence(name), x.mark(tx))
 	})
 	if err != nil {

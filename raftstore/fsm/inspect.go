@@ -2,13 +2,12 @@ package fsm
 
 import (
 	"errors"
-	"fmt"
 	"os"
 
 	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
@@ -35,27 +34,17 @@ func Inspect(path string) (found Inspected, err error) {
 	if info.Size() == 0 { // which bbolt cannot read without writing
 		return Inspected{Members: &Members{}}, nil
 	}
-	if _, err := checkFile(path, pageCheck{}); err != nil {
+	if _, err := checkFile(path, boltfile.CheckOptions{}); err != nil {
 		return found, err
 	}
-	err = guarded(func() error {
-		db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: 1, NoFreelistSync: true})
-		if errors.Is(err, bolterrors.ErrTimeout) {
-			return fmt.Errorf("%w: %s", ErrInUse, path)
-		}
-		if err != nil {
-			return err
-		}
-		return errors.Join(db.View(found.load), db.Close())
-	})
-	switch {
-	case err == nil:
-		return found, nil
-	case errors.Is(err, ErrInUse):
-		return found, err
-	default:
-		return found, loadError(path, err)
+	db, err := boltfile.OpenReadOnly(path, found.load)
+	if err == nil {
+		err = db.Close()
 	}
+	if err == nil || errors.Is(err, ErrInUse) {
+		return found, err
+	}
+	return found, loadError(path, err)
 }
 
 func (i *Inspected) load(tx *bbolt.Tx) error {

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -36,7 +37,7 @@ func (m *Machine) Snapshot() (interface {
 	b.install.Store(true)
 	s := &snapshot{Backup: b, machine: m, known: m.Unreadable()}
 	err = b.with(func(tx *bbolt.Tx) error {
-		err := guarded(func() (err error) { s.position, err = loadPosition(tx); return err })
+		err := boltfile.Guard(func() (err error) { s.position, err = loadPosition(tx); return err })
 		if err != nil && b.checksummed {
 			b.found(err)
 		}

@@ -5,52 +5,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
+	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
-
-// walked checks a file, and returns its free pages.
-func walked(t *testing.T, path string, light bool) ([]uint64, error) {
-	t.Helper()
-	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	m, err := newestMeta(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := syscall.Mmap(int(f.Fd()), 0, int(m.pages)*int(m.pageSize), syscall.PROT_READ, syscall.MAP_SHARED)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer syscall.Munmap(data)
-	w := newWalk(m, data)
-	if light {
-		w.leaves = make([]uint64, m.pages/64+1)
-	}
-	err = w.all()
-	return w.free(), err
-}
-
-// A light check finds the same free pages as one that reads all leaves, with values that go on for
-// several pages and free pages among those in use.
-func TestCheckPages_light(t *testing.T) {
-	path := damageable(t)
-	want, err := walked(t, path, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := walked(t, path, true)
-	if err != nil || !slices.Equal(got, want) || len(want) == 0 {
-		t.Errorf("free pages %v (%v), want %v", got, err, want)
-	}
-}
 
 // An unread is a state file that is large enough for a light check, with a saved index and few newer records.
 type unread struct {
@@ -78,17 +40,25 @@ func newUnread(t *testing.T) *unread {
 		t.Fatal(err)
 	}
 	x.restore(func([]byte) {})
-	u, err := findUnread(x.path, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, l := range u.leaves {
-		x.leaves = append(x.leaves, int64(l.page)*u.walk.pageSize)
-	}
-	if err := u.close(nil); err != nil || len(x.leaves) < 10 {
+	db, err := boltfile.OpenReadOnly(x.path, func(tx *bbolt.Tx) error {
+		x.findLeaves(uint64(tx.Bucket([]byte("key")).Root()), int64(tx.DB().Info().PageSize))
+		return nil
+	})
+	if err != nil || db.Close() != nil || len(x.leaves) < 10 {
 		t.Fatalf("%d leaves, %v", len(x.leaves), err)
 	}
 	return x
+}
+
+func (x *unread) findLeaves(id uint64, pageSize int64) {
+	p := boltfile.Page(x.good[int64(id)*pageSize:])
+	if p.Type() == boltfile.Leaf {
+		x.leaves = append(x.leaves, int64(id)*pageSize)
+		return
+	}
+	for i := range p.Count() {
+		x.findLeaves(p.Child(i), pageSize)
+	}
 }
 
 // restore writes file and index anew, with a change of the file.
@@ -106,17 +76,19 @@ func (x *unread) restore(change func([]byte)) {
 var leafDamages = map[string]func(leaf []byte){
 	"zero":               func(b []byte) { clear(b[:4096]) },
 	"another number":     func(b []byte) { b[0] ^= 1 },
-	"a branch":           func(b []byte) { b[8] = flagBranch },
+	"a branch":           func(b []byte) { b[8] = boltfile.Branch },
 	"no elements":        func(b []byte) { clear(b[10:12]) },
 	"fewer elements":     func(b []byte) { b[10]-- },
 	"too many elements":  func(b []byte) { b[11] = 0xff },
 	"a further page":     func(b []byte) { b[12] = 1 },
 	"many further pages": func(b []byte) { b[15] = 0xff },
-	"another position":   func(b []byte) { b[pageHeader+elementSize+6] ^= 0x7f },
-	"a shorter value":    func(b []byte) { b[pageHeader+elementSize+12] ^= 8 },
-	"a longer value":     func(b []byte) { b[pageHeader+elementSize+15] ^= 0x10 },
-	"an element's kind":  func(b []byte) { b[pageHeader+elementSize] ^= flagBucket },
-	"another revision":   func(b []byte) { b[pageHeader+int(b[pageHeader+4])+int(b[pageHeader+5])<<8+6] ^= 0x40 },
+	"another position":   func(b []byte) { b[boltfile.ElementAt(1)+6] ^= 0x7f },
+	"a shorter value":    func(b []byte) { b[boltfile.ElementAt(1)+12] ^= 8 },
+	"a longer value":     func(b []byte) { b[boltfile.ElementAt(1)+15] ^= 0x10 },
+	"an element's kind":  func(b []byte) { b[boltfile.ElementAt(1)] ^= boltfile.FlagBucket },
+	"another revision": func(b []byte) {
+		b[boltfile.HeaderSize+int(b[boltfile.HeaderSize+4])+int(b[boltfile.HeaderSize+5])<<8+6] ^= 0x40
+	},
 }
 
 // told fails the test unless err tells what is damaged.

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
@@ -93,7 +94,7 @@ func loadLevel(own *bbolt.Bucket, newest uint32) (uint32, error) {
 	case raw == nil:
 		return FirstLevel, nil
 	case len(raw) != 4:
-		return 0, damage{-1, fmt.Sprintf("its feature level is %x", raw)}
+		return 0, boltfile.Damagef("its feature level is %x", raw)
 	}
 	level := binary.BigEndian.Uint32(raw)
 	if level > newest {

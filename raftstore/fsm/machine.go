@@ -11,11 +11,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
 // ErrInUse: another process has the state file open.
-var ErrInUse = errors.New("fsm: state file is in use")
+var ErrInUse = boltfile.ErrInUse
 
 // Options are the options of a Machine.
 type Options struct {

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
 // Members compare their state files at a mark, which is an entry of KindCompare. A member that expects
@@ -129,5 +131,5 @@ func (m *Machine) commitApplied() error {
 
 // direct returns a function that runs guarded steps in a transaction.
 func direct(tx *bbolt.Tx) func(func(*bbolt.Tx) error) error {
-	return func(step func(*bbolt.Tx) error) error { return guarded(func() error { return step(tx) }) }
+	return func(step func(*bbolt.Tx) error) error { return boltfile.Guard(func() error { return step(tx) }) }
 }

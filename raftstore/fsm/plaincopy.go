@@ -2,12 +2,12 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -16,19 +16,15 @@ import (
 // memory. It scans the file twice: first to measure the copy, then to write it.
 type plainCopy struct {
 	from *Backup
-	tree treeWriter
+	tree *boltfile.Writer
 	scan *fileScan
-
-	names [][]byte // of the copied buckets
-	roots []byte   // 16 bytes for each of them: its head
-	root  uint64   // 0 before the end
-	read  int      // bytes of tree.out that were read
+	done bool // the second scan has ended
 }
 
 // begin starts a scan.
 func (c *plainCopy) begin(tx *bbolt.Tx, form recordForm) {
-	c.tree.next, c.names, c.roots, c.root = firstPage, nil, nil, 0
-	c.scan = &fileScan{tx: tx, form: form, record: c.record, end: c.endBucket}
+	c.scan = &fileScan{tx: tx, form: form, record: c.record}
+	c.scan.end = func(name []byte) { c.tree.EndBucket(name, c.scan.tx.Bucket(name).Sequence()) }
 }
 
 func (c *plainCopy) record(bucket, k, v []byte) (err error) {
@@ -36,30 +32,15 @@ func (c *plainCopy) record(bucket, k, v []byte) (err error) {
 	if c.scan.form == formLength && bytes.Equal(bucket, kv.BucketKey) {
 		length, err = kv.PlainLength(v)
 	}
-	c.tree.record(k, v, length, false)
+	c.tree.Record(k, v, length)
 	return err
-}
-
-func (c *plainCopy) endBucket(name []byte) {
-	c.names = append(c.names, name)
-	c.roots = binary.NativeEndian.AppendUint64(c.roots, c.tree.finish())
-	c.roots = binary.NativeEndian.AppendUint64(c.roots, c.scan.tx.Bucket(name).Sequence())
-}
-
-// finish writes the root bucket, which lists the others.
-func (c *plainCopy) finish() {
-	for i, name := range c.names {
-		c.tree.record(name, c.roots[i*bucketHead:(i+1)*bucketHead], bucketHead, true)
-	}
-	c.root = c.tree.finish()
 }
 
 // Read reads the next bytes of the file that is written. The caller knows its end. The last page is
 // the root bucket, which is only written after the whole scan has passed.
 func (c *plainCopy) Read(p []byte) (n int, err error) {
-	for c.read == len(c.tree.out) {
-		c.tree.out, c.read = c.tree.out[:0], 0
-		if c.root != 0 {
+	for c.tree.Out.Len() == 0 {
+		if c.done {
 			return 0, io.ErrUnexpectedEOF // it is shorter than it was measured
 		}
 		more, err := c.from.step(c.scan)
@@ -70,13 +51,11 @@ func (c *plainCopy) Read(p []byte) (n int, err error) {
 			c.from.why = fmt.Errorf("read state file: %w", err)
 			return 0, c.from.why
 		}
-		if !more {
-			c.finish()
+		if c.done = !more; c.done {
+			c.tree.Finish()
 		}
 	}
-	n = copy(p, c.tree.out[c.read:])
-	c.read += n
-	return n, nil
+	return c.tree.Out.Read(p)
 }
 
 // MakePlain turns a copy of a file with checksums or compressed values into one that etcd can read. It
@@ -92,7 +71,7 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 	var c *plainCopy
 	err := b.with(func(tx *bbolt.Tx) error {
 		if b.checksummed || written == formPlain && tx.Bucket(kv.BucketDictionaries) != nil {
-			c = &plainCopy{from: b, tree: treeWriter{pageSize: len(b.head) / firstPage, dry: true}}
+			c = &plainCopy{from: b, tree: boltfile.NewWriter(tx.DB().Info().PageSize)}
 			c.begin(tx, measured)
 		}
 		return nil
@@ -107,11 +86,9 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 		return fmt.Errorf("cannot take a snapshot: %w", err)
 	}
 	return b.with(func(tx *bbolt.Tx) error {
-		c.finish()
-		pages := c.tree.next
-		c.tree.dry, c.tree.out = false, c.tree.metaPages(c.root, pages, uint64(tx.ID()))
+		c.tree.Finish()
+		b.plain, b.length = c, c.tree.Rewind(uint64(tx.ID()))
 		c.begin(tx, written)
-		b.plain, b.length = c, int64(pages)*int64(c.tree.pageSize)
 		return nil
 	})
 }

@@ -3,7 +3,6 @@ package fsm
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -105,80 +104,6 @@ func change(t *testing.T, db *bbolt.DB) {
 			t.Fatal(err)
 		}
 	}
-}
-
-// Any number of records of any size make a valid file.
-func TestTreeWriter_sizes(t *testing.T) {
-	for _, n := range []int{0, 1, 2, 3, 30, 200, 5000} {
-		for _, longest := range []int{1, 50, 3000, 20_000} {
-			rng := rand.New(rand.NewPCG(uint64(n), uint64(longest)))
-			var keys, values [][]byte
-			for i := range n {
-				keys = append(keys, append(fmt.Appendf(nil, "%05d", i), make([]byte, rng.IntN(min(longest, 4000)))...))
-				values = append(values, make([]byte, rng.IntN(min(longest, 1+10_000_000/n))))
-			}
-			w := treeWriter{pageSize: 4096, dry: true}
-			var root, pages uint64
-			for range 2 {
-				w.next = firstPage
-				for i := range keys {
-					w.record(keys[i], values[i], len(values[i]), false)
-				}
-				bucket := w.finish()
-				w.record([]byte("b"), headWithRoot(bucket), bucketHead, true)
-				root = w.finish()
-				if w.dry {
-					w.dry, pages = false, w.next
-					w.out = w.metaPages(root, pages, 5)
-				}
-			}
-			path := filepath.Join(t.TempDir(), "db")
-			if err := os.WriteFile(path, w.out, 0o600); err != nil || len(w.out) != int(pages)*4096 {
-				t.Fatalf("%d bytes in %d pages, %v", len(w.out), pages, err)
-			}
-			if _, err := checkFile(path, pageCheck{}); err != nil {
-				t.Fatalf("%d records up to %d bytes: %v", n, longest, err)
-			}
-			db, err := bbolt.Open(path, 0o600, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			err = db.Update(func(tx *bbolt.Tx) error {
-				for err := range tx.Check() {
-					t.Error(err)
-				}
-				c := tx.Bucket([]byte("b")).Cursor()
-				i := 0
-				for k, v := c.First(); k != nil; k, v = c.Next() {
-					if !bytes.Equal(k, keys[i]) || len(v) != len(values[i]) {
-						t.Fatalf("record %d of %d is another one", i, n)
-					}
-					i++
-				}
-				if i != n {
-					t.Errorf("%d of %d records", i, n)
-				}
-				for i := range keys { // merges pages until none is left
-					if err := tx.Bucket([]byte("b")).Delete(keys[(i*7919)%n]); err != nil {
-						return err
-					}
-				}
-				return nil
-			})
-			if err = errors.Join(err, db.Close()); err != nil {
-				t.Error(err)
-			}
-		}
-	}
-}
-
-// headWithRoot is the head of a bucket with a root page.
-func headWithRoot(root uint64) []byte {
-	b := make([]byte, bucketHead)
-	for i := range 8 {
-		b[i] = byte(root >> (8 * i))
-	}
-	return b
 }
 
 // The limits for slow readers hold for a plain copy, too, while it is measured and while it is read.

@@ -124,14 +124,14 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 	}
 	f.makeWay(0)
 	left := map[string]error{}
-	err = f.update(func(tx *bbolt.Tx, t *touched) error {
+	err = f.update(func(tx *bbolt.Tx, check spanCheck) error {
 		var evidence []damagedRecord
 		for _, id := range ids {
 			if len(id) < revisionBytes {
 				return kv.ErrNoRecord
 			}
 			rev := int64(binary.BigEndian.Uint64([]byte(id)))
-			if err := errors.Join((*pages)(f).Check(rev, rev), t.revisions(rev, rev)); err != nil {
+			if err := errors.Join((*pages)(f).Check(rev, rev), check(rev, rev)); err != nil {
 				return err
 			}
 			old, err := kv.MarkMissing(tx, []byte(id))

@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
 // bigSnapshot writes a file of 64 KiB values.
@@ -85,7 +87,7 @@ func TestInspectSnapshot_takesLittleMemory(t *testing.T) {
 	}
 	grown := peak(t) - before
 	t.Logf("%d MiB for a file of %d MiB", grown>>20, s.Size>>20)
-	if grown > residentStep+64<<20 {
+	if grown > boltfile.ResidentStep+64<<20 {
 		t.Errorf("it took %d MiB for a file of %d MiB", grown>>20, s.Size>>20)
 	}
 }

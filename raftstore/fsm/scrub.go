@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -39,11 +40,11 @@ func (m *Machine) Scrub(pace func(bytes int) error) error {
 }
 
 func (m *Machine) scrubPart(step func(*stateFile) (read int, more bool, err error), pace func(bytes int) error) error {
-	mapped := resident{forget: func() { m.file.Load().unmap() }}
+	mapped := boltfile.Resident{Unmap: func() { m.file.Load().unmap() }}
 	for more := true; more; {
 		var read int
 		err := m.read(func(f *stateFile) error {
-			err := f.classify(guarded(func() (err error) {
+			err := f.classify(boltfile.Guard(func() (err error) {
 				read, more, err = step(f)
 				return err
 			}))
@@ -55,7 +56,7 @@ func (m *Machine) scrubPart(step func(*stateFile) (read int, more bool, err erro
 		if err != nil {
 			return err
 		}
-		mapped.read(read)
+		mapped.Read(read)
 		if err := pace(read); err != nil {
 			return err
 		}
@@ -69,7 +70,7 @@ func (f *stateFile) reread(offset *int64) (read int, more bool, err error) {
 	err = f.view(func(tx *bbolt.Tx) error {
 		end := min(*offset+scrubStep, tx.Size())
 		if *offset < end {
-			reloadPages(f.path, mapping(tx.DB(), end)[*offset:], *offset)
+			boltfile.Reload(tx, f.path, *offset, end)
 			read, more, *offset = int(end-*offset), true, end
 		}
 		return nil
@@ -83,7 +84,7 @@ func (f *stateFile) scrubBuckets() (read int, more bool, err error) {
 		return 0, false, err
 	}
 	err = f.view(func(tx *bbolt.Tx) error {
-		t, err := newTouched(tx)
+		c, err := boltfile.NewChecker(tx)
 		if err != nil {
 			return err
 		}
@@ -91,9 +92,9 @@ func (f *stateFile) scrubBuckets() (read int, more bool, err error) {
 			if bytes.Equal(name, kv.BucketKey) {
 				return nil
 			}
-			return t.keys(name, nil, nil, false)
+			return c.Keys(name, nil, nil, false)
 		})
-		if read = len(t.pages) * int(t.walk.pageSize); err != nil {
+		if read = c.Bytes(); err != nil {
 			return err
 		}
 		return digest.Verify(tx)
@@ -107,41 +108,18 @@ func (f *stateFile) scrubMeta() error {
 	if f.closed {
 		return kv.ErrClosed
 	}
-	return f.checkMeta(f.db.Load())
+	return boltfile.CheckMeta(f.db.Load(), f.txn)
 }
 
 // scrubPages checks the next pages of the key bucket, from the one with the key *from on. A scan of the
 // records does not read the keys in branches, but a lookup does.
 func (f *stateFile) scrubPages(from *[]byte) (read int, more bool, err error) {
 	err = f.view(func(tx *bbolt.Tx) error {
-		t, err := newTouched(tx)
-		if err != nil {
-			return err
+		c, err := boltfile.NewChecker(tx)
+		if err == nil {
+			*from, read, err = c.Scan(kv.BucketKey, *from, scrubStep)
 		}
-		keys := tx.Bucket(kv.BucketKey)
-		if keys == nil || keys.Root() == 0 {
-			return nil
-		}
-		for todo := []step{{id: uint64(keys.Root())}}; len(todo) > 0; {
-			s := todo[len(todo)-1]
-			todo = todo[:len(todo)-1]
-			if read >= scrubStep && bytes.Compare(s.lo, *from) > 0 {
-				*from, more = bytes.Clone(s.lo), true
-				return nil
-			}
-			if _, seen := t.pages[s.id]; seen {
-				return t.walk.damaged(s.from, "it references page %d, which another page also references", s.id)
-			}
-			kids, err := t.page(s)
-			if err != nil {
-				return err
-			}
-			read += int(t.walk.pageSize)
-			for i := len(kids) - 1; i >= 0 && (kids[i].hi == nil || bytes.Compare(kids[i].hi, *from) > 0); i-- {
-				todo = append(todo, kids[i])
-			}
-		}
-		return nil
+		return err
 	})
-	return read, more, err
+	return read, *from != nil, err
 }

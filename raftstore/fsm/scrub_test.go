@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -78,7 +79,7 @@ func TestScrub_haltsOnOtherDamage(t *testing.T) {
 		"a key in a branch": func(m *Machine) {
 			damagePage(t, m, "key", false, func(p []byte) {
 				count := int(p[10]) | int(p[11])<<8
-				p[pageHeader+count*elementSize+2*17-1]++ // the end of the second key, so that the order stays
+				p[boltfile.HeaderSize+count*boltfile.ElementSize+2*17-1]++ // the end of the second key, so that the order stays
 			})
 		},
 		"a leaf": func(m *Machine) { damagePage(t, m, "key", true, func(p []byte) { clear(p) }) },

@@ -1,15 +1,17 @@
 package fsm
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"os"
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -33,27 +35,18 @@ type SnapshotStatus struct {
 // does not change the file, and ignores what follows bbolt's pages. Errors: ErrNotSnapshot,
 // fs.ErrNotExist.
 func InspectSnapshot(path string) (s SnapshotStatus, err error) {
-	if err := checkSnapshot(path, false); err != nil {
+	db, err := openSnapshot(path, s.load)
+	if err != nil {
 		return s, err
 	}
-	err = guarded(func() error {
-		db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: 1, NoFreelistSync: true})
-		if err != nil {
-			return err
-		}
-		return errors.Join(db.View(s.load), db.Close())
-	})
-	if err != nil {
-		return s, notSnapshot(path, err)
-	}
-	return s, nil
+	return s, notSnapshot(path, db.Close())
 }
 
 // isSnapshot refuses a bbolt file of another program.
 func isSnapshot(tx *bbolt.Tx) error {
 	for _, name := range imported {
 		if tx.Bucket([]byte(name)) == nil {
-			return damage{-1, fmt.Sprintf("bucket %q is missing; every etcd or conclave snapshot has it", name)}
+			return boltfile.Damagef("bucket %q is missing; every etcd or conclave snapshot has it", name)
 		}
 	}
 	return nil
@@ -91,19 +84,93 @@ const recordKey = 17
 
 // record counts one record of the key bucket.
 func (s *SnapshotStatus) record(living map[string]struct{}, k, v []byte) error {
-	gone := len(k) == recordKey+1 && k[recordKey] == 't'
-	if len(k) != recordKey && !gone || k[8] != '_' {
-		return damage{-1, fmt.Sprintf("the key bucket has the key %x, which is not a valid revision", k)}
+	id, err := recordOf(k, nil)
+	if err != nil {
+		return err
 	}
 	var r mvccpb.KeyValue
 	if err := proto.Unmarshal(v, &r); err != nil {
-		return damage{-1, fmt.Sprintf("record %x in the key bucket cannot be decoded", k)}
+		return boltfile.Damagef("record %x in the key bucket cannot be decoded", k)
 	}
-	s.Revision = int64(binary.BigEndian.Uint64(k))
-	if gone {
+	s.Revision = id.Main
+	if id.Deleted {
 		delete(living, string(r.Key))
 	} else {
 		living[string(r.Key)] = struct{}{}
 	}
 	return nil
+}
+
+// editSnapshot checks a snapshot and changes it in one synced transaction.
+func editSnapshot(path string, edit func(*bbolt.Tx) error) error {
+	if err := checkSnapshot(path, true); err != nil {
+		return err
+	}
+	db, err := boltfile.Open(path, bbolt.Options{})
+	if err != nil {
+		return notSnapshot(path, err)
+	}
+	if err = boltfile.View(db, digest.Verify); err == nil {
+		err = boltfile.Update(db, edit)
+	}
+	if err == nil {
+		err = boltfile.View(db, eraseFreePages)
+	}
+	return notSnapshot(path, errors.Join(err, db.Close()))
+}
+
+// eraseFreePages erases the unused pages of a checksummed file. They may have the old cluster's
+// membership, and revisions of an unfinished commit that the new cluster will use for other records.
+// Those records pass verification, so a merge would use them.
+func eraseFreePages(tx *bbolt.Tx) error {
+	if !digest.Enabled(tx) {
+		return nil
+	}
+	return boltfile.EraseFreePages(tx)
+}
+
+// openSnapshot checks the pages of a snapshot, opens it for reading, and calls load. Errors: ErrNotSnapshot,
+// ErrInUse, fs.ErrNotExist.
+func openSnapshot(path string, load func(*bbolt.Tx) error) (*bbolt.DB, error) {
+	if err := checkSnapshot(path, false); err != nil {
+		return nil, err
+	}
+	db, err := boltfile.OpenReadOnly(path, load)
+	return db, notSnapshot(path, err)
+}
+
+// viewSnapshot verifies the digests of a snapshot, and calls read. It returns an error of read unchanged.
+func viewSnapshot(path string, read func(*bbolt.Tx) error) error {
+	db, err := openSnapshot(path, digest.Verify)
+	if err != nil {
+		return err
+	}
+	return errors.Join(boltfile.View(db, read), db.Close())
+}
+
+// checkSnapshot refuses a file that would crash bbolt. write is boltfile.CheckOptions.Write.
+func checkSnapshot(path string, write bool) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if info.Size() == 0 {
+		return fmt.Errorf("%w: %s is empty", ErrNotSnapshot, path)
+	}
+	_, err = checkFile(path, boltfile.CheckOptions{Write: write})
+	return notSnapshot(path, err)
+}
+
+// notSnapshot turns an error about a state file into ErrNotSnapshot. It returns nil for nil.
+func notSnapshot(path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if c, ok := errors.AsType[corruption](err); ok {
+		err = c.cause // without the advice to rebuild a member
+	}
+	if errors.Is(err, ErrNotSnapshot) || errors.Is(err, ErrInUse) || errors.Is(err, ErrNewerFormat) {
+		return err
+	}
+	return fmt.Errorf("%w: %s: %w", ErrNotSnapshot, path, err)
 }

@@ -1,11 +1,10 @@
 package fsm
 
 import (
-	"errors"
-
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -22,20 +21,11 @@ type Snapshot struct {
 // OpenSnapshot checks the pages of a snapshot and opens it. Errors: ErrNotSnapshot,
 // fs.ErrNotExist.
 func OpenSnapshot(path string) (*Snapshot, error) {
-	if err := checkSnapshot(path, false); err != nil {
+	db, err := openSnapshot(path, digest.Verify)
+	if err != nil {
 		return nil, err
 	}
-	s := &Snapshot{path: path, sampleEvery: sampleEvery}
-	return s, s.guarded(func() (err error) {
-		s.db, err = bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: 1, NoFreelistSync: true})
-		if err != nil {
-			return err
-		}
-		if err := guarded(func() error { return s.db.View(digest.Verify) }); err != nil {
-			return errors.Join(err, s.db.Close())
-		}
-		return nil
-	})
+	return &Snapshot{path: path, db: db, sampleEvery: sampleEvery}, nil
 }
 
 // Close closes the file.
@@ -62,7 +52,7 @@ func (s *Snapshot) keys(within *pb.RangeRequest) (keys *kv.Store, err error) {
 		return s.db.View(func(tx *bbolt.Tx) (err error) {
 			if err = isSnapshot(tx); err == nil {
 				keys, err = kv.Open(s.db, tx, kv.Options{Within: within})
-				residentOf(tx).forget()
+				_ = boltfile.Unmap(tx) // a failure only costs memory
 			}
 			return err
 		})
@@ -72,8 +62,8 @@ func (s *Snapshot) keys(within *pb.RangeRequest) (keys *kv.Store, err error) {
 // guarded runs fn. It returns ErrNotSnapshot for every error but those that a client's request
 // can cause.
 func (s *Snapshot) guarded(fn func() error) error {
-	err := guarded(fn)
-	if err == nil || kv.IsRequestError(err) {
+	err := boltfile.Guard(fn)
+	if kv.IsRequestError(err) {
 		return err
 	}
 	return notSnapshot(s.path, err)

@@ -2,13 +2,13 @@ package fsm
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -62,17 +62,17 @@ func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 
 func sampleKeys(tx *bbolt.Tx, every int) (samples [][]byte, err error) {
 	i := 0
-	mapped := residentOf(tx)
+	mapped := boltfile.ResidentOf(tx)
 	var ahead readahead.Window
 	err = tx.Bucket([]byte("key")).ForEach(func(k, v []byte) error {
 		ahead.Reach(v)
-		mapped.read(len(k) + len(v))
+		mapped.Read(len(k) + len(v))
 		if i++; i%every != 0 {
 			return nil
 		}
 		key, ok := kv.StoredKey(v)
 		if !ok {
-			return damage{-1, fmt.Sprintf("record %x in the key bucket cannot be decoded", k)}
+			return boltfile.Damagef("record %x in the key bucket cannot be decoded", k)
 		}
 		samples = append(samples, bytes.Clone(key))
 		return nil

@@ -6,7 +6,6 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -14,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -40,8 +40,8 @@ type stateFile struct {
 	minPinned int64 // the constant, less in tests
 	backups   backups
 	index     savedIndex
-	listed    bool        // the file had a list of its free pages when it was opened
-	unchecked atomic.Bool // CheckPages has not read all pages yet
+	listed    bool // the file had a list of its free pages when it was opened
+	skipped   bool // the leaves of the key bucket were not checked when it was opened
 
 	commits    sync.Mutex // held by commit, close, and the end of a defragmentation
 	failed     error      // of the first commit that failed
@@ -76,33 +76,32 @@ type loaded struct {
 // Errors: ErrInUse, ErrCorrupt, ErrNewerFormat.
 func openFile(path string, flag int, quota int64, keys kv.Options, newest uint32) (f *stateFile, l loaded, err error) {
 	f = &stateFile{path: path, mapped: 2 * quota, minPinned: minPinned, readAtMark: readAtMark}
-	check := pageCheck{write: true, light: f.large()}
-	f.unchecked.Store(check.light)
+	check := boltfile.CheckOptions{Write: true}
+	if f.skipped = f.skipsLeaves(); f.skipped {
+		check.Skip = string(kv.BucketKey)
+	}
 	if f.listed, err = checkFile(path, check); err != nil {
 		return nil, l, err
 	}
-	err = guarded(func() error {
-		db, opened, err := openBolt(path, flag, quota)
-		f.db.Store(db)
-		f.opened = opened
-		return err
-	})
+	db, opened, err := openBolt(path, flag, quota)
 	switch {
-	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, l, fmt.Errorf("%w: %s", ErrInUse, path)
-	case errors.As(err, new(damage)):
+	case errors.Is(err, ErrInUse):
+		return nil, l, err
+	case boltfile.IsDamage(err):
 		return nil, l, corrupt(path, err)
 	case err != nil:
 		return nil, l, fmt.Errorf("open state file %s: %w", path, err)
 	}
-	err = guarded(func() error {
+	f.db.Store(db)
+	f.opened = opened
+	err = boltfile.Guard(func() error {
 		if l, err = f.load(keys, newest); err == nil {
 			f.measure()
 		}
 		return err
 	})
 	if err != nil {
-		return nil, l, errors.Join(loadError(path, err), f.db.Load().Close())
+		return nil, l, errors.Join(loadError(path, err), db.Close())
 	}
 	return f, l, nil
 }
@@ -126,10 +125,7 @@ func pageSize(quota int64) int {
 
 // openBolt opens a bbolt file, and returns its os.FileInfo, which identifies the file.
 func openBolt(path string, flag int, quota int64) (db *bbolt.DB, opened os.FileInfo, err error) {
-	options := &bbolt.Options{
-		Timeout:         1, // nanosecond: a file in use is an error, not a wait
-		NoFreelistSync:  true,
-		FreelistType:    bbolt.FreelistMapType,
+	options := bbolt.Options{
 		InitialMmapSize: int(2 * quota),
 		PageSize:        pageSize(quota), // an existing file keeps its own
 		OpenFile: func(path string, flags int, mode os.FileMode) (*os.File, error) {
@@ -141,38 +137,15 @@ func openBolt(path string, flag int, quota int64) (db *bbolt.DB, opened os.FileI
 		},
 	}
 	err = durable.Initialize(path, func() (err error) {
-		db, err = bbolt.Open(path, 0o600, options)
+		db, err = boltfile.Open(path, options)
 		return err
 	})
 	return db, opened, err
 }
 
-// checkFile returns an error if a file has damage that would crash bbolt. A missing or empty
-// file has none. listed reports whether the file has a list of its free pages.
-func checkFile(path string, check pageCheck) (listed bool, err error) {
-	flag, lock := os.O_RDONLY, syscall.LOCK_SH
-	if check.write {
-		flag, lock = os.O_RDWR, syscall.LOCK_EX
-	}
-	f, err := os.OpenFile(path, flag, 0)
-	if errors.Is(err, os.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("open state file: %w", err)
-	}
-	defer f.Close()
-	// A process that writes to the file holds a lock on it. Closing the file releases this one.
-	if err := syscall.Flock(int(f.Fd()), lock|syscall.LOCK_NB); err != nil {
-		return false, fmt.Errorf("%w: %s: %w", ErrInUse, path, err)
-	}
-	err = guarded(func() error {
-		if listed, err = checkPages(f, check); err == nil && check.light && !listed {
-			_, err = checkPages(f, pageCheck{}) // because bbolt will read all pages, too
-		}
-		return err
-	})
-	if errors.As(err, new(damage)) {
+// checkFile is boltfile.Check, and returns ErrCorrupt for damage.
+func checkFile(path string, o boltfile.CheckOptions) (listed bool, err error) {
+	if listed, err = boltfile.Check(path, o); boltfile.IsDamage(err) {
 		return false, corrupt(path, err)
 	}
 	return listed, err
@@ -227,7 +200,7 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 		l.incarnation, l.branch = loadIncarnation(tx), loadBranch(tx)
 		at := l.at
 		f.synced.Store(&at)
-		return forgetPages(db, tx.Size())
+		return boltfile.Unmap(tx)
 	})
 	return l, err
 }
@@ -247,7 +220,7 @@ func (f *stateFile) makeBuckets() error {
 	case err != nil || complete:
 		return err
 	case begun:
-		return damage{-1, "a bucket is missing"}
+		return boltfile.Damagef("a bucket is missing")
 	}
 	return db.Update(func(tx *bbolt.Tx) error {
 		return errors.Join(createBuckets(tx), ledger.CreateBuckets(tx))
@@ -303,12 +276,14 @@ func (f *stateFile) commitToMark() (*mark, error) {
 
 // write writes sets in one transaction. The caller holds commits.
 func (f *stateFile) write(sets []*changeSet) error {
-	if err := f.index.checkLeaves(sets); err != nil {
-		return err
+	if u := f.index.unread.Load(); u != nil {
+		if err := checkSpans(sets, u.Check); err != nil {
+			return corrupt(u.path, err)
+		}
 	}
 	f.index.follow(sets)
-	return f.update(func(tx *bbolt.Tx, t *touched) error {
-		if err := t.sets(sets); err != nil {
+	return f.update(func(tx *bbolt.Tx, check spanCheck) error {
+		if err := checkSpans(sets, check); err != nil {
 			return err
 		}
 		page := int64(tx.DB().Info().PageSize)
@@ -335,14 +310,14 @@ func (f *stateFile) view(fn func(*bbolt.Tx) error) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
-	return guarded(func() error { return fn(tx) })
+	return boltfile.Guard(func() error { return fn(tx) })
 }
 
 // beginRead begins a read transaction of the file. The caller rolls it back. Errors: kv.ErrClosed, a damage.
 func (f *stateFile) beginRead() (*bbolt.Tx, error) {
 	for {
 		db := f.db.Load()
-		tx, err := beginGuarded(db, false)
+		tx, err := boltfile.Begin(db, false)
 		if !errors.Is(err, bolterrors.ErrDatabaseNotOpen) || f.db.Load() == db {
 			return tx, closedError(err)
 		}

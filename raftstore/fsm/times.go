@@ -2,11 +2,11 @@ package fsm
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
@@ -100,7 +100,7 @@ func loadTimes(tx *bbolt.Tx) (*timeline.Index, error) {
 	}
 	return times, bucket.ForEach(func(k, v []byte) error {
 		if err := times.Load(k, v); err != nil {
-			return damage{-1, fmt.Sprintf("time index record %.8x: %v", k, err)}
+			return boltfile.Damagef("time index record %.8x: %v", k, err)
 		}
 		return nil
 	})

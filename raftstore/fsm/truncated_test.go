@@ -11,6 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -54,7 +55,7 @@ var truncatedUses = map[string]func(t *testing.T, m *Machine, truncate func()) e
 	"write transaction": func(_ *testing.T, m *Machine, truncate func()) error {
 		truncate()
 		f := m.file.Load()
-		return f.classify(updateGuarded(f.db.Load(), f.index.mark))
+		return f.classify(boltfile.Update(f.db.Load(), f.index.mark))
 	},
 	"repair": func(_ *testing.T, m *Machine, truncate func()) error {
 		truncate()

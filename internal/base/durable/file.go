@@ -138,3 +138,11 @@ func Remove(path string) error {
 	}
 	return nil
 }
+
+// WriteAt writes to an open file at an offset, and syncs the file.
+func WriteAt(f *os.File, b []byte, at int64) error {
+	if _, err := f.WriteAt(b, at); err != nil {
+		return err
+	}
+	return f.Sync()
+}

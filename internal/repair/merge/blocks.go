@@ -91,14 +91,14 @@ func (m *merge) compacted(ctx context.Context, key string) func(item) bool {
 		m.newest[rev] = newest
 		for _, src := range m.sources {
 			heads(ctx, src, 0, blockOf(at), func(it item) {
-				if id := newest[u64(it.Value)]; mainOf(it.Key) <= rev && bytes.Compare(it.Key, id[:]) > 0 {
-					newest[u64(it.Value)] = [idLen]byte(it.Key)
+				if id := newest[binary.BigEndian.Uint64(it.Value)]; mainOf(it.Key) <= rev && bytes.Compare(it.Key, id[:]) > 0 {
+					newest[binary.BigEndian.Uint64(it.Value)] = [idLen]byte(it.Key)
 				}
 			})
 		}
 	}
 	return func(it item) bool {
-		id := newest[u64(it.Value)]
+		id := newest[binary.BigEndian.Uint64(it.Value)]
 		return bytes.Compare(it.Key[:idLen], id[:]) < 0 || len(it.Key) > idLen && mainOf(it.Key) < rev
 	}
 }

@@ -119,7 +119,7 @@ const maxReread = 8 << 10
 func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 	reached := m.own.newSet()
 	for _, header := range m.version.buckets {
-		m.own.walk(header, func(page uint64, _ node) { reached.add(page) })
+		m.own.walk(header, func(page uint64, _ node) { reached.Add(page) })
 	}
 	for _, withReached := range []bool{false, true} { // a wrong pointer of another bucket may reach them
 		all, changes := slices.Clone(leaves), []digest.Sum(nil)
@@ -127,7 +127,7 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 			changes = append(changes, minus(digest.Sum{}, sumOf(rowsOf(n))))
 		}
 		for _, page := range m.own.others {
-			if n := m.own.node(page); withReached || !reached.has(page) {
+			if n := m.own.node(page); withReached || !reached.Has(page) {
 				all, changes = append(all, n), append(changes, sumOf(rowsOf(n)))
 			}
 		}

@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -31,10 +32,10 @@ type file struct {
 	data     []byte
 	pageSize int
 
-	places   []place    // in order of block
-	keyPages pageSet    // leaves with records of keys
-	others   []uint64   // all other leaves, except for those that list buckets
-	versions []*version // the newest first
+	places   []place          // in order of block
+	keyPages boltfile.PageSet // leaves with records of keys
+	others   []uint64         // all other leaves, except for those that list buckets
+	versions []*version       // the newest first
 
 	scratch *bbolt.Tx // has the intact dictionaries, and is never committed
 	reader  *kv.RecordReader
@@ -48,16 +49,11 @@ type place struct{ block, page uint64 }
 type version struct {
 	buckets map[string][]byte // their headers
 	index   uint64            // not verified
-	live    pageSet           // the leaves of its key bucket; nil until they are needed
+	live    boltfile.PageSet  // the leaves of its key bucket; nil until they are needed
 }
 
-type pageSet []uint64
-
-func (s pageSet) has(page uint64) bool { return s[page/64]&(1<<(page%64)) != 0 }
-func (s pageSet) add(page uint64)      { s[page/64] |= 1 << (page % 64) }
-
-func (f *file) pages() uint64   { return uint64((len(f.data) + f.pageSize - 1) / max(f.pageSize, 1)) }
-func (f *file) newSet() pageSet { return make(pageSet, f.pages()/64+1) }
+func (f *file) pages() uint64            { return uint64((len(f.data) + f.pageSize - 1) / max(f.pageSize, 1)) }
+func (f *file) newSet() boltfile.PageSet { return boltfile.NewPageSet(f.pages()) }
 
 // open reads all pages of a file. A file that does not exist is empty.
 func open(ctx context.Context, path string) (*file, error) {
@@ -73,8 +69,8 @@ func open(ctx context.Context, path string) (*file, error) {
 	if f.info, err = fd.Stat(); err != nil || f.info.Size() == 0 {
 		return f, err
 	}
-	if f.data, err = syscall.Mmap(int(fd.Fd()), 0, int(f.info.Size()), syscall.PROT_READ, syscall.MAP_SHARED); err != nil {
-		return nil, fmt.Errorf("map %s: %w", path, err)
+	if f.data, err = boltfile.Map(fd, f.info.Size()); err != nil {
+		return nil, err
 	}
 	f.findPageSize()
 	if err = f.openScratch(filepath.Dir(path)); err == nil {
@@ -103,9 +99,9 @@ func (f *file) findPageSize() {
 	most := 0
 	for size := 1 << 10; size <= 1<<20; size *= 2 {
 		found := 0
-		for page := 1; page < 256 && page*size+pageHeader <= len(f.data); page++ {
+		for page := 1; page < 256 && page*size+boltfile.HeaderSize <= len(f.data); page++ {
 			guard(func() {
-				if u64(f.data[page*size:]) == uint64(page) {
+				if boltfile.Page(f.data[page*size:]).ID() == uint64(page) {
 					found++
 				}
 			})
@@ -154,8 +150,12 @@ func (f *file) node(page uint64) (n node) {
 		return n
 	}
 	guard(func() {
-		p := f.data[int(page)*f.pageSize:]
-		if len(p) > pageHeader && (u16(p[8:]) == flagLeaf || u16(p[8:]) == flagBranch || u64(p) == page && page > 1) {
+		p := boltfile.Page(f.data[int(page)*f.pageSize:])
+		if p.MaxCount() == 0 {
+			return
+		}
+		validType := p.Type() == boltfile.Leaf || p.Type() == boltfile.Branch
+		if validType || p.ID() == page && page >= boltfile.FirstPage {
 			n = parse(p)
 		}
 	})
@@ -175,7 +175,7 @@ func (f *file) scan(ctx context.Context) error {
 			case n.branch:
 				branches = append(branches, page)
 			case n.isBucket(0) && n.isBucket(n.count-1) && n.records(func(_, _ []byte) {}) == 0:
-				lists.add(page)
+				lists.Add(page)
 				roots = append(roots, page)
 			default:
 				page += uint64(max(f.scanLeaf(page, n)-1, 0) / f.pageSize) // values must not pass for pages
@@ -185,7 +185,7 @@ func (f *file) scan(ctx context.Context) error {
 	slices.SortFunc(f.places, func(a, b place) int { return cmp.Or(cmp.Compare(a.block, b.block), cmp.Compare(a.page, b.page)) })
 	for _, page := range branches {
 		guard(func() {
-			if child := f.node(page).child(0); child < f.pages() && lists.has(child) {
+			if child := f.node(page).page.Child(0); child < f.pages() && lists.Has(child) {
 				roots = append(roots, page)
 			}
 		})
@@ -200,9 +200,9 @@ func (f *file) scanLeaf(page uint64, n node) int {
 		if p := (place{blockOf(id), page}); len(f.places) == 0 || f.places[len(f.places)-1] != p {
 			f.places = append(f.places, p)
 		}
-		f.keyPages.add(page)
+		f.keyPages.Add(page)
 	})
-	if !f.keyPages.has(page) {
+	if !f.keyPages.Has(page) {
 		f.others = append(f.others, page)
 		for i := range n.count {
 			f.addDictionary(n.row(i, asStored))
@@ -215,11 +215,12 @@ func (f *file) scanLeaf(page uint64, n node) int {
 func (f *file) findVersions(roots []uint64) {
 	var named []uint64
 	guard(func() {
-		a, b := f.data, f.data[f.pageSize:]
-		if u64(a[metaTxn:]) < u64(b[metaTxn:]) {
+		a, _ := boltfile.ParseMeta(f.data) // a damaged one may still have the right root
+		b, _ := boltfile.ParseMeta(f.data[f.pageSize:])
+		if a.Txn < b.Txn {
 			a, b = b, a
 		}
-		named = slices.Compact([]uint64{u64(a[metaRoot:]), u64(b[metaRoot:])})
+		named = slices.Compact([]uint64{a.Root, b.Root})
 	})
 	for _, root := range named {
 		if v := f.version(root); len(v.buckets) > 0 {
@@ -255,19 +256,19 @@ func (f *file) walk(header []byte, fn func(page uint64, n node)) {
 		return
 	}
 	seen := f.newSet()
-	for next := []uint64{u64(header)}; len(next) > 0; {
+	for next := []uint64{boltfile.BucketRoot(header)}; len(next) > 0; {
 		page := next[len(next)-1]
-		if next = next[:len(next)-1]; page >= f.pages() || page < 2 || seen.has(page) {
+		if next = next[:len(next)-1]; page >= f.pages() || page < boltfile.FirstPage || seen.Has(page) {
 			continue
 		}
-		seen.add(page)
+		seen.Add(page)
 		guard(func() {
 			n := f.node(page)
 			if !n.branch && n.count > 0 {
 				fn(page, n)
 			}
 			for i := n.count - 1; n.branch && i >= 0; i-- {
-				next = append(next, n.child(i))
+				next = append(next, n.page.Child(i))
 			}
 		})
 	}
@@ -275,13 +276,13 @@ func (f *file) walk(header []byte, fn func(page uint64, n node)) {
 
 // leaves returns the leaves of a bucket other than the key bucket. keep may be nil.
 func (f *file) leaves(header []byte, keep func(node) bool) (all []node) {
-	if len(header) > bucketHead { // inline, whatever its root says
-		n := parse(header[bucketHead:])
+	if len(header) > boltfile.BucketHeaderSize { // inline, whatever its root says
+		n := parse(header[boltfile.BucketHeaderSize:])
 		n.branch = false
 		return []node{n}
 	}
 	f.walk(header, func(page uint64, n node) {
-		if !f.keyPages.has(page) && (keep == nil || keep(n)) {
+		if !f.keyPages.Has(page) && (keep == nil || keep(n)) {
 			all = append(all, n)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -26,11 +27,11 @@ func FuzzPage(tf *testing.F) {
 		intact := parse(data).records(func(id, stored []byte) { written[string(id)] = stored })
 		f.Add(data[:intact])
 	}
-	f.Add(pageOf(img.data, int(u64(layout.versions[0].buckets["key"])))) // a branch
+	f.Add(pageOf(img.data, int(boltfile.BucketRoot(layout.versions[0].buckets["key"])))) // a branch
 	f.Fuzz(func(t *testing.T, data []byte) {
 		n := parse(data)
 		for i := range n.count {
-			_, _ = n.child(i), n.isBucket(i)
+			_, _ = n.page.Child(i), n.isBucket(i)
 			if key, value := n.row(i, asStored); len(key)+len(value) > len(data) {
 				t.Errorf("row %d is larger than the page", i)
 			}

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -94,9 +95,9 @@ func TestMerge_aloneAfterAFlipInAHeader(t *testing.T) {
 	img := build(t, plan{24, 0, false})
 	f, clean, r := img.layout(t), img.without(t), rand.New(rand.NewPCG(1, 1))
 	for _, bucket := range []string{"key", "still"} {
-		for _, page := range []int{f.leafPages(bucket)[1], int(u64(f.versions[0].buckets[bucket]))} {
+		for _, page := range []int{f.leafPages(bucket)[1], int(boltfile.BucketRoot(f.versions[0].buckets[bucket]))} {
 			for range *seeds / 2 {
-				data, at, bit := bytes.Clone(clean), r.IntN(pageHeader+2*elementSize), r.IntN(8)
+				data, at, bit := bytes.Clone(clean), r.IntN(boltfile.ElementAt(2)), r.IntN(8)
 				pageOf(data, page)[at] ^= 1 << bit
 				expect(t, fmt.Sprintf("%s, page %d, byte %d, bit %d", bucket, page, at, bit), img.newest(), data)
 			}
@@ -110,7 +111,7 @@ func TestRecords_positionLeadsToAnotherPage(t *testing.T) {
 	leaf := pageOf(img.data, img.layout(t).leafPages("key")[0])
 	data := slices.Concat(leaf, make([]byte, 7*testPage), leaf)
 	first, _, _ := parse(data).element(0, asStored)
-	data[pageHeader+5] ^= 8 * testPage >> 8
+	data[boltfile.HeaderSize+5] ^= 8 * testPage >> 8
 	found := false
 	intact := parse(data).records(func(id, _ []byte) { found = found || &id[0] == &first[0] })
 	if !found || intact == 0 || intact > testPage {
@@ -121,7 +122,7 @@ func TestRecords_positionLeadsToAnotherPage(t *testing.T) {
 func TestMerge_alone(t *testing.T) {
 	img := build(t, plan{24, 0, true})
 	f, dir := img.layout(t), t.TempDir()
-	root := func(bucket string) int { return int(u64(f.versions[0].buckets[bucket])) }
+	root := func(bucket string) int { return int(boltfile.BucketRoot(f.versions[0].buckets[bucket])) }
 	expect(t, "the branch of the keys", img.newest(), img.without(t, root("key")))
 	expect(t, "the branch of another bucket", img.newest(), img.without(t, root("still")))
 	data := bytes.Clone(img.data)

@@ -139,9 +139,9 @@ func (f *file) block(block uint64) []stored {
 func (f *file) isLive(v *version, page uint64) bool {
 	if v.live == nil {
 		v.live = f.newSet()
-		f.walk(v.buckets[string(kv.BucketKey)], func(page uint64, _ node) { v.live.add(page) })
+		f.walk(v.buckets[string(kv.BucketKey)], func(page uint64, _ node) { v.live.Add(page) })
 	}
-	return v.live.has(page)
+	return v.live.Has(page)
 }
 
 func (f *file) heads(v *version, block uint64) (heads []item) {

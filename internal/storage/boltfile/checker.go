@@ -1,0 +1,115 @@
+package boltfile
+
+import (
+	"bytes"
+	"sort"
+
+	"go.etcd.io/bbolt"
+)
+
+// A Checker checks pages of an open transaction before bbolt reads them, each of them once. A page may be
+// damaged at any time after Check. All calls must run within Guard.
+type Checker struct {
+	*image
+	tx      *bbolt.Tx
+	checked map[uint64][]ref // with the children of branches
+}
+
+// NewChecker checks the list of buckets, which includes the content of inline buckets.
+func NewChecker(tx *bbolt.Tx) (*Checker, error) {
+	c := &Checker{image: imageOf(tx), tx: tx, checked: make(map[uint64][]ref)}
+	return c, c.descend(ref{id: uint64(tx.Cursor().Bucket().Root())}, nil, nil, false, 0)
+}
+
+// Bytes returns about how many bytes were checked.
+func (c *Checker) Bytes() int { return len(c.checked) * int(c.PageSize) }
+
+// Keys checks the pages of a bucket that may have keys from lo to hi, or all pages if both are nil. With
+// neighbors it also checks the pages beside them, which bbolt merges after deletions.
+func (c *Checker) Keys(bucket, lo, hi []byte, neighbors bool) error {
+	b := c.tx.Bucket(bucket)
+	if b == nil || b.Root() == 0 {
+		return nil
+	}
+	return c.descend(ref{id: uint64(b.Root())}, lo, hi, neighbors, 0)
+}
+
+func (c *Checker) descend(r ref, lo, hi []byte, neighbors bool, depth int) error {
+	if depth == maxDepth {
+		return c.damaged(r.id, "it is part of a cycle")
+	}
+	kids, err := c.page(r)
+	if err != nil || len(kids) == 0 {
+		return err
+	}
+	holding := func(key []byte) int {
+		return max(sort.Search(len(kids), func(i int) bool { return bytes.Compare(kids[i].lo, key) > 0 })-1, 0)
+	}
+	first, last := holding(lo), len(kids)-1
+	if hi != nil {
+		last = holding(hi)
+	}
+	for i := max(first-1, 0); i <= min(last+1, len(kids)-1) && err == nil; i++ {
+		if i >= first && i <= last {
+			err = c.descend(kids[i], lo, hi, neighbors, depth+1)
+		} else if neighbors {
+			_, err = c.page(kids[i])
+		}
+	}
+	return err
+}
+
+// Scan checks about limit bytes of a bucket's pages, beginning with those for the key from. It returns the
+// key at which to continue, or nil at the end. The Checker must be new.
+func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, err error) {
+	b := c.tx.Bucket(bucket)
+	if b == nil || b.Root() == 0 {
+		return nil, 0, nil
+	}
+	for todo := []ref{{id: uint64(b.Root())}}; len(todo) > 0; read += int(c.PageSize) {
+		r := todo[len(todo)-1]
+		todo = todo[:len(todo)-1]
+		if read >= limit && bytes.Compare(r.lo, from) > 0 {
+			return bytes.Clone(r.lo), read, nil
+		}
+		if _, seen := c.checked[r.id]; seen {
+			return nil, read, c.reachedTwice(r.from, r.id)
+		}
+		kids, err := c.page(r)
+		if err != nil {
+			return nil, read, err
+		}
+		for i := len(kids) - 1; i >= 0 && (kids[i].hi == nil || bytes.Compare(kids[i].hi, from) > 0); i-- {
+			todo = append(todo, kids[i])
+		}
+	}
+	return nil, read, nil
+}
+
+// page checks a page, and returns its children.
+func (c *Checker) page(r ref) ([]ref, error) {
+	if kids, ok := c.checked[r.id]; ok {
+		return kids, nil
+	}
+	p, err := c.extent(r)
+	if err == nil {
+		err = c.node(r, p, func([]byte, ref) {})
+	}
+	if err != nil {
+		return nil, err
+	}
+	if p.overflow() > p.contentEnd()/uint64(c.PageSize) { // bbolt would free the pages after it
+		return nil, c.damaged(r.id, "invalid overflow of %d pages", p.overflow())
+	}
+	kids := r.children(p)
+	c.checked[r.id] = kids
+	return kids, nil
+}
+
+// contentEnd returns the number of bytes that a checked page uses.
+func (p Page) contentEnd() uint64 {
+	if p.Count() == 0 {
+		return HeaderSize
+	}
+	return p.Element(p.Count()-1, p.Type() == Branch).End()
+}
