@@ -25,6 +25,6 @@
 //	mover      move.go move_tls.go                                changed peer URLs
 //	reporter   peerhttp.go answer.go overview.go history.go       HTTP on the peer port, and the console
 //	restorer   restore.go restore_plan.go                         an empty host with --restore-from
-//	repairer   rebuild.go salvage.go repairlog.go                 the repair stage for damaged data
+//	repairer   rebuild.go merge.go repairlog.go                   the repair stage for damaged data
 //	backups    backup*.go                                         scheduled and continuous backups
 package daemon

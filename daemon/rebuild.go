@@ -28,7 +28,7 @@ type repairer struct {
 	*attempt
 	remains *merge.Reader // reads what is intact in the state file, without opening it
 	note    rebuild.Note
-	// unseen is an index from which on this member had never applied an entry when this attempt began; 0: unknown.
+	// unseen is an index at or after which this member had never applied an entry when this attempt began; 0: unknown.
 	unseen uint64
 	// opening is set once errors come from the files of a member that has started; see needsRepair.
 	opening atomic.Bool
@@ -48,7 +48,8 @@ type damage struct {
 // needsRepair reports whether err is damage in the files of a member that has run before. An error of
 // the repair stage itself is final.
 func (rp *repairer) needsRepair(err error) bool {
-	return rp.opening.Load() && (rebuild.StateDamaged(err) || rebuild.LogDamaged(err)) && !errors.Is(err, raftstore.ErrDiverged)
+	damaged := rebuild.StateDamaged(err) || rebuild.LogDamaged(err)
+	return rp.opening.Load() && damaged && !errors.Is(err, raftstore.ErrDiverged)
 }
 
 // handOver returns what the next attempt must know. found is nil unless cause needs a repair.
@@ -177,7 +178,7 @@ func (rp *repairer) stageOptions() rebuild.Options {
 	return rebuild.Options{
 		Cause: rp.from.damage.cause, WAL: rp.host.Dir.WAL, State: rp.host.Dir.StatePath(), Quota: config.StateFileBound(rp.host.Config),
 		Self: rp.host.ID.MemberID, Incarnation: rp.host.ID.Incarnation, Diverged: rp.host.ID.Diverged,
-		Mesh: rp.mesh, History: rp.repairs(), Remains: rp.remains.Value, Salvage: rp.salvage, Logger: rp.log,
+		Mesh: rp.mesh, History: rp.repairs(), Remains: rp.remains.Value, Merge: rp.merge, Logger: rp.log,
 		Initial: rebuild.Membership{Conf: rp.host.ID.Configuration()}, Last: rp.from.damage.membership, Unseen: rp.unseen,
 		Restore: rp.restoreAdvice(), Checksums: rp.checksumLevel(), Corrupt: rp.corrupt(),
 	}

@@ -12,8 +12,8 @@ type ResponseMode uint8
 const (
 	// Full builds the response.
 	Full ResponseMode = iota
-	// None returns a nil response. Members use it to apply requests that another
-	// member answers.
+	// None returns a nil response. Members use it to apply requests whose client
+	// is connected to another member.
 	None
 	// Lazy builds the response without its slow parts, which Batch.Deferred returns.
 	Lazy
@@ -23,7 +23,7 @@ const (
 // the writes of those before it; other goroutines see nothing until Freeze. Only one
 // goroutine may use a batch.
 type Batch struct {
-	state          // of the batch so far; rev includes the open request as soon as that wrote
+	state          // rev includes the open request once that has written a record
 	tree      tree // root is state.root
 	leaseTree tree // root is state.leases
 	ch        *Changes
@@ -147,8 +147,9 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 			lease = leaseIn(e)
 		}
 	}
-	defers := r.PrevKv && a == Lazy && b.quick <= 0 && !r.IgnoreValue
-	if r.IgnoreValue || r.PrevKv && a != None && !defers {
+	returnsPrev, overBudget := r.PrevKv && a != None, a == Lazy && b.quick <= 0
+	defers := returnsPrev && overBudget && !r.IgnoreValue
+	if r.IgnoreValue || returnsPrev && !defers {
 		var err error
 		switch prev, err = b.get(r.Key); {
 		case err == nil && r.PrevKv:
@@ -192,7 +193,7 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 func (b *Batch) put(key, value []byte, lease int64) {
 	rev := b.next()
 	s := b.st
-	let := int64(0)
+	oldLease := int64(0)
 	b.tree.upsert(key, func(old *entry) *entry {
 		rec := record{key: key, value: value, create: rev.main, mod: rev.main, version: 1, lease: lease}
 		if old != nil && !old.dead() {
@@ -201,7 +202,7 @@ func (b *Batch) put(key, value []byte, lease int64) {
 				panic("kv: cannot decode an index entry")
 			}
 			rec.create, rec.version = was.create, was.version+1
-			let = was.lease
+			oldLease = was.lease
 		}
 		s.inline -= old.inlineSize()
 		e := s.entryOf(rev, &rec, old)
@@ -213,7 +214,7 @@ func (b *Batch) put(key, value []byte, lease int64) {
 		return e
 	})
 	b.root = b.tree.root
-	b.moveToLease(key, let, lease)
+	b.moveToLease(key, oldLease, lease)
 }
 
 // entryOf returns the entry of a record that follows prev and is not a deletion. prev may be

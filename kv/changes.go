@@ -141,10 +141,9 @@ func (c *Changes) writeMeta(tx *bbolt.Tx) error {
 // transaction that begins afterwards sees them. The committer calls it after it committed the
 // transaction of Write. Only one goroutine at a time may call it.
 func (c *Changes) Done() {
-	if c.Empty() {
-		return
+	if !c.Empty() {
+		c.st.written(c)
 	}
-	c.st.written(c)
 }
 
 // find returns the encoding of record r.

@@ -66,7 +66,8 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 	prev := lo
 	for i, e := range n.entries {
 		k := e.key()
-		if i > 0 && bytes.Compare(prev, k) >= 0 || bytes.Compare(k, lo) < 0 || hi != nil && bytes.Compare(k, hi) >= 0 {
+		ascending := i == 0 || bytes.Compare(prev, k) < 0
+		if !ascending || !(span{lo: lo, hi: hi}).holds(k) {
 			return fmt.Errorf("%w: key %q is out of order in the index", ErrCorrupt, k)
 		}
 		prev = k
@@ -135,19 +136,16 @@ func (c *checker) record(k, enc []byte, whole bool) error {
 	if e == nil {
 		return fmt.Errorf("%w: key %q of record %v is not in the index", ErrCorrupt, rec.key, r)
 	}
-	if whole && e.rev() == r && e.whole() && !bytes.Equal(e.enc(), enc) {
+	if inMemory := e.rev() == r && e.whole(); whole && inMemory && !bytes.Equal(e.enc(), enc) {
 		return fmt.Errorf("%w: record %v differs between index and file", ErrCorrupt, r)
 	}
 	return nil
 }
 
 func (c *checker) meta(tx *bbolt.Tx) error {
-	scheduled := int64(none)
-	if meta := tx.Bucket(bucketMeta); meta != nil {
-		var err error
-		if scheduled, err = readMetaRev(meta, metaScheduledComp); err != nil {
-			return err
-		}
+	scheduled, err := readMetaRev(tx, metaScheduledComp)
+	if err != nil {
+		return err
 	}
 	if scheduled != c.v.compactRev {
 		return fmt.Errorf("%w: compacted to revision %d in memory, but to %d in the file", ErrCorrupt, c.v.compactRev, scheduled)

@@ -57,7 +57,7 @@ func (b *Batch) scheduleHash(rev int64) {
 	}
 }
 
-// await holds up pruning until the hash of a compaction in view v is computed.
+// await delays pruning until the hash of a compaction in view v is computed.
 func (c *compactionHashes) await(due *dueHash, v *View) {
 	before := due.view.compactRev
 	due.view = *v
@@ -69,7 +69,7 @@ func (c *compactionHashes) await(due *dueHash, v *View) {
 
 // HashCompaction computes the hash of the newest compaction, if it is due. With
 // Options.HashCompactions nothing is removed before that. It reads the file and calls rest as
-// HashKVBeside does. After an error of rest the hash stays due; after any other error there
+// HashKVThrottled does. After an error of rest the hash stays due; after any other error there
 // will be none.
 func (s *Store) HashCompaction(rest func() error) error {
 	c := &s.hashes

@@ -12,8 +12,8 @@ import (
 type DamageKind uint8
 
 const (
-	// DamagedFile is any damage other than that of one value: a record's head, a record that is absent or
-	// should be, a digest, a dictionary or a page. The file must be replaced.
+	// DamagedFile is any damage other than that of one value: a record's head, a missing or surplus
+	// record, a digest, a dictionary or a page. The file must be replaced.
 	DamagedFile DamageKind = iota
 	// DamagedValue means that a value does not match its checksum. The rest of the record is intact.
 	DamagedValue

@@ -60,7 +60,8 @@
 //
 // # Files
 //
-//   - store.go, open.go: the Store, and how it loads its file; check.go compares both.
+//   - store.go, open.go: the Store, and how it loads its file; index_file.go: the saved index;
+//     check.go: compares index and file.
 //   - batch.go, txn.go, compare.go, delete.go: a Batch and its requests; changes.go: what they
 //     changed; overlay.go: changes that are not in the file yet.
 //   - view.go, range.go, scan.go: a View and its responses; deferred.go, budget.go: responses that are
@@ -74,7 +75,7 @@
 //   - envelope.go, blocks.go: checksums and digests; record_reader.go, record_writer.go: all access
 //     to stored records; damage.go, repair.go, lost.go: what cannot be read, and its repair.
 //   - prune.go: compaction. It takes effect at once. The next batches remove the unreachable
-//     records from index and disk in bounded steps, and continue after a crash.
+//     records from index and disk in bounded steps, and resume after a crash.
 //   - lease.go, renewals.go: leases with their keys.
 //   - hash.go, compaction_hash.go: etcd's HashKV.
 //   - hub.go, stream.go, stream_next.go, watch.go, watch_state.go: watches; intervals.go: finds

@@ -75,7 +75,7 @@ func TestEntry_loading(t *testing.T) {
 			e = e.addOlder(revision{main: int64(99 - i), tomb: i%2 == 0})
 			want = append(want, packRev(revision{main: int64(99 - i), tomb: i%2 == 0}))
 		}
-		e.oldestFirst()
+		slices.Reverse(e.old())
 		slices.Reverse(want)
 		if !slices.Equal(e.old(), want) || e.main != 100 || !bytes.Equal(e.enc(), rec.encode()) {
 			t.Errorf("%d older revisions: %v, of %d: %q", n, e.old(), e.main, e.enc())

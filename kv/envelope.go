@@ -18,7 +18,7 @@ import (
 // field for the plain or compressed value. The head is the rest of the body, and the mark. Both
 // checksums are CRC-32C and start from a hash of the revision, so a record only verifies in its own place.
 //
-// To make up for the envelope, the body of a put is usually relative to its revision: it has no mod_revision,
+// To offset the size of the envelope, the body of a put is usually relative to its revision: it has no mod_revision,
 // the distance to create_revision, and the version minus one. All three are zero, and so omitted, for a new key.
 // A record that another program has encoded in another way stays as it is, with its mod_revision.
 //
@@ -188,7 +188,7 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 		b = append(b, 0, 0, 0, 0)
 	}
 	at := len(b)
-	if put && bytes.Equal(e.appendBody(b)[at:], body) { // it will come back byte by byte
+	if put && bytes.Equal(e.appendBody(b)[at:], body) { // decoding restores the same bytes
 		e.create, e.mod, e.version = r.main-e.create, 0, e.version-1
 		b = e.appendBody(b)
 	} else {

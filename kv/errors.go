@@ -2,7 +2,7 @@ package kv
 
 import "errors"
 
-// Errors of requests. IsRequestError reports which of them are answers: they leave no partial write
+// Errors of requests. IsRequestError reports which of them are responses: those leave no partial write
 // behind, and are the same on every member. After any other error this member does not know
 // the state, and must stop.
 var (

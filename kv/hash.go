@@ -24,9 +24,8 @@ const (
 	fewBytes = 2 << 30
 )
 
-// Small reports whether the state is hashed whenever that is of use. A hash reads all records. So a
-// larger state is hashed seldom: otherwise a start and each compaction would take the longer, the larger
-// it is.
+// Small reports whether the state is small enough to hash at each start and each compaction. A hash reads
+// all records, so a larger state is hashed less often.
 func (v *View) Small() bool { return v.small() }
 
 func (s *state) small() bool { return s.root.live <= s.st.opts.fewKeys && s.st.size.Load() <= fewBytes }
@@ -60,7 +59,7 @@ func (s *Store) HashKV(rev int64) (Hash, error) {
 
 // HashKVThrottled hashes the present records up to revision rev, and ignores those that a
 // compaction removed. Members compare these hashes, and some members may have joined after the
-// compaction. It leaves time to others: it calls rest after each thousand records or MiB,
+// compaction. To limit its load, it calls rest after each thousand records or MiB,
 // outside of any transaction, and stops if rest returns an error. Errors as for HashKV.
 func (s *Store) HashKVThrottled(rev int64, rest func() error) (Hash, error) {
 	for try := 0; ; try++ {
@@ -69,7 +68,8 @@ func (s *Store) HashKVThrottled(rev int64, rest func() error) (Hash, error) {
 		if err == nil && s.View().compactRev != v.compactRev {
 			err = ErrCompacted
 		}
-		if !errors.Is(err, ErrCompacted) || try == hashRetries || rev > 0 && rev < s.View().compactRev {
+		gone := rev > 0 && rev < s.View().compactRev
+		if !errors.Is(err, ErrCompacted) || try == hashRetries || gone {
 			return h, err
 		}
 	}
@@ -122,8 +122,7 @@ type hasher struct {
 // file hashes the records in the file, in transactions of bounded length.
 func (h *hasher) file(rest func() error) error {
 	for more := true; more; {
-		err := h.v.st.read(func(tx *bbolt.Tx) error {
-			var err error
+		err := h.v.st.read(func(tx *bbolt.Tx) (err error) {
 			more, err = h.chunk(tx)
 			return err
 		})
@@ -167,7 +166,7 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 	return more, err
 }
 
-// feed hashes one record, unless that only waits for its removal.
+// feed hashes one record, unless it is compacted and not yet pruned.
 func (h *hasher) feed(r revision, k, enc []byte) error {
 	h.last = r
 	var rec record

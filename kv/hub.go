@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Bounds of events that wait for consumers or were handed to them, in bytes of records
-// and in number. An event that many watches share counts once for each. A message that is
+// Limits on the number and size of events that wait for consumers or were handed to
+// them. An event that many watches share counts once for each. A message that is
 // being sent has its own copy of the records and the values of prev_kv; these copies are
 // not counted.
 const (
@@ -17,7 +17,7 @@ const (
 	// prevBytes bounds the previous values in one update, apart from its last revision.
 	prevBytes = 1 << 20
 	// hubBytes bounds all streams together. Beyond it, each stream may still use an equal
-	// share of hubBytes, so that consumers that do not read cost the others nothing. Each
+	// share of hubBytes, so that consumers that do not read do not affect the others. Each
 	// may also have one revision, so that it makes progress.
 	hubBytes = 64 << 20
 	// inboxBytes bounds the changes that wait for Route. Beyond it the hub drops them, and
@@ -37,7 +37,7 @@ type Hub struct {
 	wake     chan struct{}
 	limits   hubLimits
 	archive  archive // history of all keys
-	keys     archive // history of single keys with many watches; apart, so that it evicts nothing from archive
+	keys     archive // history of single keys with many watches; separate, so that it cannot evict from archive
 
 	inbox struct {
 		sync.Mutex
@@ -46,7 +46,7 @@ type Hub struct {
 		lost  int64 // newest revision whose publication was dropped from list; 0: none
 	}
 
-	mu      sync.Mutex // before the mu of streams
+	mu      sync.Mutex // locked before the mu of a Stream
 	singles map[string]*watch
 	ranges  intervals
 	streams map[*Stream]struct{}
@@ -83,8 +83,8 @@ func (h *Hub) bound(l hubLimits) {
 	h.limits, h.archive.limits, h.keys.limits = l, l.replay, l.replay
 }
 
-// Publish hands the hub a frozen batch and the view after it. Batches come in order. It
-// never blocks for long.
+// Publish hands the hub a frozen batch and the view after it. The caller publishes batches in order.
+// Publish never waits for Route or a consumer.
 func (h *Hub) Publish(v *View, c *Changes) {
 	h.newest.Store(v)
 	// The first watch counts itself in watching before it reads newest, so it misses no
@@ -116,7 +116,7 @@ func (h *Hub) Reset(v *View) {
 // Wake returns a channel that receives a signal when Route has work.
 func (h *Hub) Wake() <-chan struct{} { return h.wake }
 
-// signal wakes the receiver of a channel that has room for one signal.
+// signal wakes the receiver of a channel with a buffer of one.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

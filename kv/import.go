@@ -31,8 +31,9 @@ func CheckImport(records []Record, main int64, sub uint32) error {
 		if !rec.decode(r.Value) {
 			return fmt.Errorf("%w: %v cannot be decoded", ErrNoRecord, rev)
 		}
-		// etcd's restore tool writes an empty one to raise the revision.
-		if len(r.Value) > 0 && (len(rec.key) == 0 || !r.Deleted && rec.mod != r.Main) {
+		// etcd's restore tool writes an empty record to raise the revision.
+		wrongRevision := !r.Deleted && rec.mod != r.Main
+		if len(r.Value) > 0 && (len(rec.key) == 0 || wrongRevision) {
 			return fmt.Errorf("%w: %v is of revision %d", ErrNoRecord, rev, rec.mod)
 		}
 		last = rev
@@ -96,7 +97,7 @@ func (b *Batch) ImportCompaction(rev int64) {
 	if b.compactRev > none {
 		b.ch.schedule = b.compactRev
 		b.forgetLost()
-		b.st.prune.start(b.compactRev) // again: its records may have come since
+		b.st.prune.start(b.compactRev) // restart, because records may have been imported since
 	}
 }
 
@@ -115,14 +116,9 @@ func (b *Batch) ImportLease(id, ttl int64) {
 // ForgetLease removes a lease that has expired in another store. It removes no keys: records of
 // that store delete them.
 func (b *Batch) ForgetLease(id int64) {
-	if _, there := b.Lease(id); !there {
-		return
+	if _, there := b.Lease(id); there {
+		b.removeLease(id)
 	}
-	b.leaseTree.remove(leaseKey(id))
-	b.leases = b.leaseTree.root
-	b.granted--
-	b.ch.leases = append(b.ch.leases, LeaseChange{Lease: Lease{ID: id}, Gone: true})
-	b.ch.stored = append(b.ch.stored, leaseRecord{Lease: Lease{ID: id}, gone: true})
 }
 
 // EachLeaseIn calls fn for each lease in a state file of conclave or etcd. Error: ErrCorrupt.

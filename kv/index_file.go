@@ -20,7 +20,7 @@ import (
 // The index may be older than the file, and compactions may have removed records since. The loader
 // leaves out revisions that the newest finished compaction did not keep. Of an unfinished one, the
 // index may list revisions that are gone already; they are removed once more, which does nothing.
-// But a deletion that was compacted leaves no trace in the file. So blocks behind the entries list
+// But a deletion that was compacted leaves no trace in the file. So blocks after the entries list
 // such keys with their deletions. Each must be written before the file loses the deletions, and none may
 // be read with a file that still has them.
 
@@ -36,7 +36,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// SaveIndex writes the index of v to w. It calls rest after each block, and ends if that returns an
+// SaveIndex writes the index of v to w. It calls rest after each block, and stops if that returns an
 // error. The index may be used with a file that has all changes up to v.
 func (v *View) SaveIndex(w io.Writer, rest func() error) error {
 	b := make([]byte, blockHead, blockHead+2*indexBlock)
@@ -79,7 +79,7 @@ type removedKey struct {
 	deletion revision
 }
 
-// Removed returns of how many keys a compaction removes deletions with these changes.
+// Removed returns how many deletion records these changes prune.
 func (c *Changes) Removed() int { return len(c.removed) }
 
 // AppendRemoved appends a block for a saved index, with the deletions that a compaction removes

@@ -154,7 +154,7 @@ func (b *Batch) Grant(id, ttl int64) error {
 	return nil
 }
 
-// Revoke ends a lease and deletes the keys attached to it, in order and in one revision.
+// Revoke removes a lease and deletes the keys attached to it, in order and in one revision.
 // Without keys the revision stays. Error: ErrLeaseNotFound.
 func (b *Batch) Revoke(id int64) error {
 	if b.leases.get(leaseKey(id)) == nil {
@@ -170,12 +170,17 @@ func (b *Batch) Revoke(id int64) error {
 		}
 		b.root = b.tree.root
 	}
+	b.removeLease(id, attached...)
+	return nil
+}
+
+// removeLease removes a lease from the tree, together with some of its attachments.
+func (b *Batch) removeLease(id int64, attached ...[]byte) {
 	b.leaseTree.remove(append([][]byte{leaseKey(id)}, attached...)...)
 	b.leases = b.leaseTree.root
 	b.granted--
 	b.ch.leases = append(b.ch.leases, LeaseChange{Lease: Lease{ID: id}, Gone: true})
 	b.ch.stored = append(b.ch.stored, leaseRecord{Lease: Lease{ID: id}, gone: true})
-	return nil
 }
 
 // AdvanceLeases sets the lease clock, which never goes back. The leases in renewed get their
@@ -214,15 +219,10 @@ func (b *Batch) moveToLease(key []byte, from, to int64) {
 	if from == to || b.leases.live == 0 || len(key) == 0 {
 		return
 	}
-	if from != 0 {
-		if k := attachKey(from, key); b.leases.get(k) != nil {
-			b.leaseTree.remove(k)
-		}
+	if to != 0 && b.leaseTree.root.get(leaseKey(to)) == nil {
+		to = 0
 	}
-	if to != 0 && b.leaseTree.root.get(leaseKey(to)) != nil {
-		attach(&b.leaseTree, to, key)
-	}
-	b.leases = b.leaseTree.root
+	b.reattach(key, from, to)
 }
 
 func attach(t *tree, id int64, key []byte) {

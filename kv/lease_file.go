@@ -86,27 +86,17 @@ func decodeLease(b []byte, clock int64) (l Lease, err error) {
 // writeLeases writes the changes of leases, and the clock, to the file.
 func (c *Changes) writeLeases(tx *bbolt.Tx) error {
 	if c.clock != none {
-		if _, err := digest.Create(tx, bucketMeta); err != nil {
-			return err
-		}
-		if err := digest.Put(tx, bucketMeta, metaLeaseClock, binary.BigEndian.AppendUint64(nil, uint64(c.clock))); err != nil {
+		if err := digest.Set(tx, bucketMeta, metaLeaseClock, binary.BigEndian.AppendUint64(nil, uint64(c.clock))); err != nil {
 			return fmt.Errorf("write the lease clock: %w", err)
 		}
 	}
-	if len(c.stored) > 0 {
-		if _, err := digest.Create(tx, bucketLease); err != nil {
-			return err
+	for _, l := range c.stored {
+		var value []byte
+		if !l.gone {
+			value = l.encode()
 		}
-		for _, l := range c.stored {
-			var err error
-			if l.gone {
-				err = digest.Delete(tx, bucketLease, leaseKey(l.ID))
-			} else {
-				err = digest.Put(tx, bucketLease, leaseKey(l.ID), l.encode())
-			}
-			if err != nil {
-				return fmt.Errorf("write lease %x: %w", l.ID, err)
-			}
+		if err := digest.Set(tx, bucketLease, leaseKey(l.ID), value); err != nil {
+			return fmt.Errorf("write lease %x: %w", l.ID, err)
 		}
 	}
 	return c.writeRenewals(tx)
@@ -120,12 +110,10 @@ type leaseRecord struct {
 // loadLeases loads the tree of leases, without attached keys.
 func (l *loader) loadLeases(tx *bbolt.Tx) error {
 	l.leases = tree{root: newLeaf(l.tree.edit), edit: l.tree.edit}
-	if meta := tx.Bucket(bucketMeta); meta != nil {
-		if v := meta.Get(metaLeaseClock); len(v) == 8 {
-			l.clock = int64(binary.BigEndian.Uint64(v))
-		} else if v != nil {
-			return fmt.Errorf("%w: %s in the meta bucket is %x, which is not a valid time", ErrCorrupt, metaLeaseClock, v)
-		}
+	if v := metaValue(tx, metaLeaseClock); len(v) == 8 {
+		l.clock = int64(binary.BigEndian.Uint64(v))
+	} else if v != nil {
+		return fmt.Errorf("%w: %s in the meta bucket is %x, which is not a valid time", ErrCorrupt, metaLeaseClock, v)
 	}
 	renewed, err := l.loadRenewals(tx)
 	if err != nil {

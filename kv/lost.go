@@ -36,7 +36,7 @@ func (l lostList) search(r revision) (i int, found bool) {
 	return i, i < len(l) && l[i].revision == r
 }
 
-// with returns the list with another record, unless it has that.
+// with returns the list with rec added, unless it contains that revision.
 func (l lostList) with(rec lostRecord) lostList {
 	i, found := l.search(rec.revision)
 	if found {
@@ -45,6 +45,7 @@ func (l lostList) with(rec lostRecord) lostList {
 	return slices.Concat(l[:i], lostList{rec}, l[i:])
 }
 
+// encode returns nil for an empty list.
 func (l lostList) encode() (b []byte) {
 	for _, rec := range l {
 		b = binary.AppendUvarint(b, uint64(rec.main))
@@ -54,22 +55,10 @@ func (l lostList) encode() (b []byte) {
 	return b
 }
 
-func (l lostList) write(tx *bbolt.Tx) error {
-	if _, err := digest.Create(tx, bucketMeta); err != nil {
-		return err
-	}
-	if len(l) == 0 {
-		return digest.Delete(tx, bucketMeta, metaLost)
-	}
-	return digest.Put(tx, bucketMeta, metaLost, l.encode())
-}
+func (l lostList) write(tx *bbolt.Tx) error { return digest.Set(tx, bucketMeta, metaLost, l.encode()) }
 
 func loadLost(tx *bbolt.Tx) (l lostList, err error) {
-	meta := tx.Bucket(bucketMeta)
-	if meta == nil {
-		return nil, nil
-	}
-	for f := (savedFields{b: bytes.Clone(meta.Get(metaLost))}); len(f.b) > 0; {
+	for f := (savedFields{b: bytes.Clone(metaValue(tx, metaLost))}); len(f.b) > 0; {
 		rec := lostRecord{revision{main: int64(f.number()), sub: uint32(f.number())}, f.bytes()}
 		if f.bad || !new(record).decode(rec.head) {
 			return nil, fmt.Errorf("%w: %s in the meta bucket cannot be decoded", ErrCorrupt, metaLost)
@@ -88,9 +77,6 @@ func (s *state) findLost(r revision) *lostRecord {
 
 // lostError returns a *Damage if the value of a record is lost.
 func (s *state) lostError(r revision) error {
-	if len(s.lost) == 0 {
-		return nil
-	}
 	if rec := s.findLost(r); rec != nil {
 		return s.st.report(rec.damage())
 	}
@@ -108,7 +94,7 @@ func (v *View) Lost() []*Damage {
 }
 
 // reachable reports whether r is a record of key that a read or a watch may see. The answer does not depend
-// on how far pruning has come.
+// on the progress of pruning.
 func (s *state) reachable(key []byte, r revision) bool {
 	e := s.root.get(key)
 	if e == nil {
@@ -129,8 +115,12 @@ func (s *state) reachable(key []byte, r revision) bool {
 // reports false, and changes nothing, if the record is lost already, is compacted, or never existed.
 func (b *Batch) MarkLost(id, head []byte) bool {
 	r, err := parseRevKey(id)
+	if err != nil || r.tomb {
+		return false
+	}
 	var rec record
-	if err != nil || r.tomb || !rec.decode(head) || rec.mod != r.main || !b.reachable(rec.key, r) || b.findLost(r) != nil {
+	headMatches := rec.decode(head) && rec.mod == r.main
+	if !headMatches || !b.reachable(rec.key, r) || b.findLost(r) != nil {
 		return false
 	}
 	rec.value = nil

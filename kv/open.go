@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/bbolt"
 
@@ -28,15 +29,13 @@ func Open(db *bbolt.DB, tx *bbolt.Tx, opts Options) (*Store, error) {
 }
 
 func (s *Store) load(tx *bbolt.Tx) error {
-	scheduled, finished := int64(none), int64(none)
-	if meta := tx.Bucket(bucketMeta); meta != nil {
-		var err error
-		if scheduled, err = readMetaRev(meta, metaScheduledComp); err != nil {
-			return err
-		}
-		if finished, err = readMetaRev(meta, metaFinishedComp); err != nil {
-			return err
-		}
+	scheduled, err := readMetaRev(tx, metaScheduledComp)
+	if err != nil {
+		return err
+	}
+	finished, err := readMetaRev(tx, metaFinishedComp)
+	if err != nil {
+		return err
 	}
 	if err := s.records.Check(tx); err != nil {
 		return err
@@ -69,8 +68,8 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	return nil
 }
 
-func readMetaRev(meta *bbolt.Bucket, key []byte) (int64, error) {
-	v := meta.Get(key)
+func readMetaRev(tx *bbolt.Tx, key []byte) (int64, error) {
+	v := metaValue(tx, key)
 	if v == nil {
 		return none, nil
 	}
@@ -79,6 +78,14 @@ func readMetaRev(meta *bbolt.Bucket, key []byte) (int64, error) {
 		return 0, fmt.Errorf("%w: %s in the meta bucket is %x, which is not a valid revision", ErrCorrupt, key, v)
 	}
 	return r.main, nil
+}
+
+// metaValue returns a record of the meta bucket, or nil if the record or the bucket is missing.
+func metaValue(tx *bbolt.Tx, key []byte) []byte {
+	if meta := tx.Bucket(bucketMeta); meta != nil {
+		return meta.Get(key)
+	}
+	return nil
 }
 
 // A loader builds the index. It reads the records backwards, so the first record that it finds
@@ -200,7 +207,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	}
 	l.insert(chunk)
 	l.tree.root.ascend(nil, nil, func(e *entry) bool {
-		e.oldestFirst()
+		slices.Reverse(e.old()) // see addOlder
 		return true
 	})
 	return nil
@@ -270,7 +277,8 @@ func (l *loader) loadEntry(r *unsorted) *entry {
 		rec.resolve(r.rev())
 	}
 	if rev := r.rev(); !rev.tomb && r.bits&bitPacked == 0 {
-		if !l.checksummed || len(rec.value) == 0 || !l.s.keepsWhole(&rec) || valueSum(rev.hash(), rec.value) == r.sum {
+		mustVerify := l.checksummed && len(rec.value) > 0 && l.s.keepsWhole(&rec)
+		if !mustVerify || valueSum(rev.hash(), rec.value) == r.sum {
 			return l.s.entryOf(rev, &rec, nil)
 		}
 		_ = l.s.report(damagedValue(DamagedValue, rev, rec)) // the key is loaded without its value
@@ -289,12 +297,4 @@ func (e *entry) addOlder(r revision) *entry {
 	}
 	old := e.old()
 	return e.withOld(append(old[:len(old):len(old)], packRev(r)))
-}
-
-// oldestFirst puts the older revisions of a loaded entry in order.
-func (e *entry) oldestFirst() {
-	revs := e.old()
-	for i, j := 0, len(revs)-1; i < j; i, j = i+1, j-1 {
-		revs[i], revs[j] = revs[j], revs[i]
-	}
 }

@@ -13,7 +13,7 @@ import (
 // A record in the file is either plain, which is an encoded mvccpb.KeyValue, or packed: packedMark,
 // and then the same fields with the compressed value as field 7 instead of the value. No protobuf
 // message begins with packedMark. So a program that does not know packed records refuses them, and
-// does not take the value for empty.
+// does not mistake the value for an empty one.
 //
 // Only the file has packed records. Reading turns them into plain ones.
 const (
@@ -163,8 +163,8 @@ func (c *Compressor) Begin(tx *bbolt.Tx, learn bool) error {
 }
 
 // Pack returns a record as it should be stored. Records that would hardly shrink stay plain, and so
-// do those of other programs that encode their fields in another way: the plain form must come back
-// byte by byte.
+// do those of other programs that encode their fields in another way: decompression must restore
+// the same bytes.
 func (c *Compressor) Pack(plain []byte) []byte {
 	if c == nil {
 		return plain

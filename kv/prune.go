@@ -4,7 +4,7 @@ package kv
 // the file. It takes bounded steps, one per batch.
 //
 // First it lists the keys that have something to remove. It visits only these parts of the index: each
-// node knows the revision from which that is so. Then it removes their records, the oldest first. That is
+// node knows the first compaction that affects it. Then it removes their records, the oldest first. That is
 // their order in the file, so each page is written about once. In the order of the keys it would be
 // written once for each of its records.
 //

@@ -123,7 +123,8 @@ func (s *state) answerGet(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 		return &a.resp, nil
 	}
 	a.resp.Count = 1
-	if !r.KeysOnly && (!e.whole() || len(s.lost) > 0) || !fill(&a.kv, e.enc()) {
+	valueInIndex := e.whole() && len(s.lost) == 0
+	if !r.KeysOnly && !valueInIndex || !fill(&a.kv, e.enc()) {
 		kv, err := s.loadOne(hit{e, e.rev()}, s.rev)
 		if err != nil {
 			return nil, err
@@ -151,7 +152,8 @@ func (s *state) answerGet(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 // rangeLimit returns how many keys must be read to answer r: one more than the limit, to know
 // whether there are more. 0 means all of them.
 func rangeLimit(r *pb.RangeRequest) int {
-	if r.Limit <= 0 || !keyOrder(r.SortTarget, r.SortOrder) || filtered(r) || r.Limit >= math.MaxInt-1 {
+	unlimited := r.Limit <= 0 || r.Limit >= math.MaxInt-1
+	if unlimited || !keyOrder(r.SortTarget, r.SortOrder) || filtered(r) {
 		return 0
 	}
 	return int(r.Limit) + 1
@@ -225,12 +227,13 @@ func filterKVs(kvs []*mvccpb.KeyValue, r *pb.RangeRequest) []*mvccpb.KeyValue {
 		return kvs
 	}
 	return slices.DeleteFunc(kvs, func(kv *mvccpb.KeyValue) bool {
-		return r.MaxModRevision != 0 && kv.ModRevision > r.MaxModRevision ||
-			r.MinModRevision != 0 && kv.ModRevision < r.MinModRevision ||
-			r.MaxCreateRevision != 0 && kv.CreateRevision > r.MaxCreateRevision ||
-			r.MinCreateRevision != 0 && kv.CreateRevision < r.MinCreateRevision
+		return outside(kv.ModRevision, r.MinModRevision, r.MaxModRevision) ||
+			outside(kv.CreateRevision, r.MinCreateRevision, r.MaxCreateRevision)
 	})
 }
+
+// outside reports whether rev is outside of [lo, hi]. A bound of 0 means none.
+func outside(rev, lo, hi int64) bool { return lo != 0 && rev < lo || hi != 0 && rev > hi }
 
 // sortKVs sorts by the target, and records with equal targets by key. For a target other than KEY,
 // order NONE means ascending.

@@ -36,6 +36,23 @@ func (r *RecordReader) Plain(id, stored, buf []byte) ([]byte, error) {
 	return r.plain(rev, stored, buf)
 }
 
+// Unsealed returns a verified record as a legacy file stores it: without its envelope, but still
+// compressed. The result shares the memory of stored, or replaces the content of buf. Error: *Damage.
+func (r *RecordReader) Unsealed(id, stored, buf []byte) ([]byte, error) {
+	if r.isLegacy(stored) {
+		return stored, nil
+	}
+	rev, err := parseRevKey(id)
+	if err != nil {
+		return nil, asDamage(err)
+	}
+	var e envelope
+	if err := e.verify(rev, stored); err != nil {
+		return nil, err
+	}
+	return e.unsealed(buf), nil
+}
+
 // isLegacy reports whether a record rightly has no envelope. An intact checksummed file never needs the
 // lookup.
 func (r *RecordReader) isLegacy(stored []byte) bool {

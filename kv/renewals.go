@@ -17,7 +17,7 @@ import (
 // beginning are obsolete and are removed. So the lists hold at most the renewals of two sweeps: 64
 // bytes for each lease.
 //
-// All of this follows from the replicated log, so the files of all members stay alike.
+// All of this follows from the replicated log, so the files of all members stay identical.
 
 // In the bucket of lists, the key is the eight bytes of a number. The value has the lease clock,
 // and then the IDs of the leases that got their whole TTL at that time, eight bytes each.
@@ -26,7 +26,7 @@ var (
 	metaRenewals   = []byte("conclaveLeaseSweep")
 )
 
-// renewalsPerRecord is after how many renewals the sweep writes one record.
+// renewalsPerRecord is the number of renewals for each record that the sweep writes.
 const renewalsPerRecord = 4
 
 // renewals is the position of the lists and of the sweep.
@@ -85,10 +85,7 @@ func (c *Changes) writeRenewals(tx *bbolt.Tx) error {
 	if err := forgetLists(bucket, c.forget); err != nil {
 		return fmt.Errorf("remove a list of renewals: %w", err)
 	}
-	if _, err := digest.Create(tx, bucketMeta); err != nil {
-		return err
-	}
-	if err := digest.Put(tx, bucketMeta, metaRenewals, c.renewals.encode()); err != nil {
+	if err := digest.Set(tx, bucketMeta, metaRenewals, c.renewals.encode()); err != nil {
 		return fmt.Errorf("write the position of renewals: %w", err)
 	}
 	return nil
@@ -126,13 +123,11 @@ func (r renewals) encode() []byte {
 
 // loadRenewals reads the lists. It returns, for each lease, the lease clock at its newest renewal.
 func (l *loader) loadRenewals(tx *bbolt.Tx) (map[int64]int64, error) {
-	if meta := tx.Bucket(bucketMeta); meta != nil {
-		switch v := meta.Get(metaRenewals); {
-		case len(v) == 24:
-			l.renewals = renewals{binary.BigEndian.Uint64(v), binary.BigEndian.Uint64(v[8:]), int64(binary.BigEndian.Uint64(v[16:]))}
-		case v != nil:
-			return nil, fmt.Errorf("%w: %s in the meta bucket is %x, which is not a valid position", ErrCorrupt, metaRenewals, v)
-		}
+	switch v := metaValue(tx, metaRenewals); {
+	case len(v) == 24:
+		l.renewals = renewals{binary.BigEndian.Uint64(v), binary.BigEndian.Uint64(v[8:]), int64(binary.BigEndian.Uint64(v[16:]))}
+	case v != nil:
+		return nil, fmt.Errorf("%w: %s in the meta bucket is %x, which is not a valid position", ErrCorrupt, metaRenewals, v)
 	}
 	newest := make(map[int64]int64)
 	bucket := tx.Bucket(bucketRenewals)

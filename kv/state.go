@@ -160,7 +160,9 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 			}
 			// Only the list of lost records may decide a result. A placeholder may have come from a
 			// member that has applied more.
-			if d := damageIn(err); d != nil && d.Kind == LostValue && s.own != nil && s.st.View().findLost(hits[i].rev) == nil {
+			d := damageIn(err)
+			placeholder, inBatch := d != nil && d.Kind == LostValue, s.own != nil
+			if placeholder && inBatch && s.st.View().findLost(hits[i].rev) == nil {
 				d.Kind = MissingValue
 			}
 			if err != nil {
@@ -180,7 +182,7 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 	return n, err
 }
 
-// leastAhead is the number of records from which on a read announces them.
+// leastAhead is the smallest number of records for which a read calls PagesAhead.ReadAhead.
 const leastAhead = 8
 
 // readAhead announces the records that loadChunk may read.

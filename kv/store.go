@@ -57,12 +57,12 @@ const (
 	defaultInlineBudget = 64 << 20
 )
 
-// Pages are the pages of a file that may be damaged. bbolt would end the process, or miss records.
+// Pages protects reads of a file that may be damaged. Otherwise bbolt could crash the process, or skip records.
 type Pages interface {
 	// Check returns an error if records of the revisions from first to last, or those next to them, are on a
 	// damaged page.
 	Check(first, last int64) error
-	// Guard calls read, and returns an error where that would end the process.
+	// Guard calls read, and returns an error instead of crashing.
 	Guard(read func() error) error
 }
 
@@ -122,8 +122,8 @@ type Store struct {
 // View returns the newest view.
 func (s *Store) View() *View { return s.view.Load() }
 
-// UseDB makes the store read from another file with the same content, which may have got checksums.
-// Running reads end on the old file; closing that waits for them.
+// UseDB makes the store read from another file with the same content, which may have gained checksums.
+// Running reads finish on the old file; closing that waits for them.
 func (s *Store) UseDB(db *bbolt.DB) {
 	s.db.Store(db)
 	_ = s.read(func(tx *bbolt.Tx) error { // the next reader meets the same error
@@ -161,7 +161,7 @@ func (s *Store) guard(read func() error) error {
 	return s.opts.Pages.Guard(read)
 }
 
-// check must come before records of a revision, or those next to them, are read from the file. Error:
+// check must be called before the records of a revision, or their neighbors, are read from the file. Error:
 // ErrCorrupt.
 func (s *Store) check(revision int64) error {
 	if s.opts.Pages == nil {

@@ -3,6 +3,8 @@ package kv
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 )
 
@@ -49,7 +51,7 @@ type Update struct {
 
 // A Stream is a set of watches with one consumer. The consumer calls Next until it returns
 // nothing more, and then waits for Wake. Other goroutines may call Create, Cancel and the
-// like. A slow consumer costs others nothing: the stream drops events that it does not take
+// like. A slow consumer does not affect others: the stream drops events that it does not take
 // in time, and reads them from history later.
 type Stream struct {
 	h       *Hub
@@ -151,7 +153,8 @@ func (s *Stream) AwaitCapacity(ctx context.Context) error {
 func (s *Stream) Ready() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || len(s.replies) > 0 || s.progressRequests > 0 || len(s.notifyDue) > 0 || len(s.behind) > 0 {
+	otherUpdates := len(s.replies) > 0 || s.progressAsked() || len(s.behind) > 0
+	if s.closed || otherUpdates {
 		return 0
 	}
 	return len(s.ready)
@@ -219,7 +222,7 @@ func (s *Stream) Create(id int64, spec Watch) (int64, error) {
 	return id, nil
 }
 
-// Refuse reports to the consumer that its own side refused to create a watch.
+// Refuse reports to the consumer that the caller has refused to create a watch.
 func (s *Stream) Refuse(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,11 +258,7 @@ func (s *Stream) End(id int64, why error) {
 func (s *Stream) IDs() []int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ids := make([]int64, 0, len(s.watches))
-	for id := range s.watches {
-		ids = append(ids, id)
-	}
-	return ids
+	return slices.AppendSeq(make([]int64, 0, len(s.watches)), maps.Keys(s.watches))
 }
 
 // Over reports whether the stream has no watch, and no reply that waits.

@@ -6,8 +6,8 @@ import (
 	"sort"
 )
 
-// Next returns the next update, if there is one. The consumer must be done with the update
-// before it. These errors end the stream: ErrClosed, ErrCorrupt, and errors from reading the
+// Next returns the next update, if there is one. The consumer must have finished with the previous
+// update. These errors end the stream: ErrClosed, ErrCorrupt, and errors from reading the
 // state file.
 func (s *Stream) Next() (u Update, ok bool, err error) {
 	s.mu.Lock()
@@ -21,7 +21,7 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 			return u, false, ErrClosed
 		case len(s.replies) > 0:
 			u = s.replies[0]
-			// Mostly one reply waits at a time. Deleting in place lets the next one reuse its slot.
+			// Usually one reply waits at a time. Deleting in place lets the next one reuse its slot.
 			if s.replies = slices.Delete(s.replies, 0, 1); len(s.replies) == 0 && cap(s.replies) > keptReplies {
 				s.replies = nil
 			}
@@ -29,7 +29,7 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 			signal(s.drained)
 			return u, true, nil
 		}
-		asked := s.progressRequests > 0 || len(s.notifyDue) > 0
+		asked := s.progressAsked()
 		s.mu.Unlock()
 		if asked {
 			if u, ok = s.progress(); ok {
@@ -49,13 +49,16 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 	}
 }
 
+// progressAsked reports whether a progress report is due. Called with mu held.
+func (s *Stream) progressAsked() bool { return s.progressRequests > 0 || len(s.notifyDue) > 0 }
+
 func (s *Stream) idle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.closed && len(s.replies) == 0 && len(s.ready) == 0 && len(s.behind) == 0
 }
 
-// poll returns events without waiting. It takes turns between live watches with pending events
+// poll returns events without waiting. It alternates between live watches with pending events
 // and watches that are behind, for which it reads history. It returns nothing while a reply
 // waits, because a client has to learn of a watch before it gets its events.
 func (s *Stream) poll() (u Update, ok bool, err error) {
@@ -176,7 +179,8 @@ func (s *Stream) cancelLost(w *watch, err error) (u Update, ok bool) {
 	return Update{Kind: Canceled, ID: w.id, Err: err, Ended: s.drop(w)}, true
 }
 
-// rewind takes back the last events that a watch was about to get. They begin with a revision.
+// rewind withdraws the last events of an update, so that the watch reads them from history. rest must
+// begin with the first event of a revision.
 func (s *Stream) rewind(w *watch, rest []*Event) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()

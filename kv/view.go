@@ -21,7 +21,7 @@ func (v *View) CompactRev() int64 { return v.compactRev }
 // a restore writes to raise the revision, and which no client can read.
 func (v *View) Len() int { return v.root.count([]byte{0}, nil) }
 
-// Count returns how many keys exist between key and end, which are as in a request. It takes
+// Count returns how many keys exist in the range given by a request's key and range_end. It takes
 // O(log n).
 func (v *View) Count(key, end []byte) int { return v.count(spanOf(key, end), v.rev) }
 
@@ -35,9 +35,9 @@ func (v *View) ValueSize(key []byte) int {
 	return len(kv.Value)
 }
 
-// Range answers r from the state of this view; consistency is the caller's task. Errors:
+// Range serves r from this view. The caller ensures linearizability. Errors:
 // ErrCompacted, ErrFutureRevision, ErrCorrupt. A view older than the newest compaction may return
-// ErrCompacted if a value has left the file meanwhile.
+// ErrCompacted if a value has been pruned from the file.
 func (v *View) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return v.RangeWithin(r, nil)
 }
@@ -50,7 +50,7 @@ func (v *View) RangeWithin(r *pb.RangeRequest, budget *Budget) (*pb.RangeRespons
 	return v.within(budget).readRange(r)
 }
 
-// ReadTxn answers a transaction whose chosen branches only read. Errors as for RangeWithin, and
+// ReadTxn serves a transaction whose chosen branches only read. Errors as for RangeWithin, and
 // ErrTooManyCompares.
 func (v *View) ReadTxn(r *pb.TxnRequest, budget *Budget) (*pb.TxnResponse, error) {
 	budget.reset()

@@ -22,7 +22,7 @@ type liveHub struct {
 
 var liveKeys = []string{"a", "b", "c"}
 
-// write puts some keys, and now and then compacts.
+// write puts some keys, and periodically compacts.
 func (h *liveHub) write(rnd *rand.Rand) (*View, *Changes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -47,7 +47,7 @@ type WatchReport struct {
 	// Key and End are the range, as in Watch.
 	Key, End string
 	State    WatchState
-	// Revision is the revision up to which the consumer is done with all events.
+	// Revision is the revision up to which the consumer has processed all events.
 	Revision int64
 	// Lag is the number of revisions between Revision and the store's newest.
 	Lag int64
@@ -61,7 +61,7 @@ type WatchReport struct {
 	Compacted bool
 }
 
-// Watches returns a report on each watch of the stream, made when the iteration reaches it.
+// Watches returns a report on each watch of the stream, created when the iteration reaches it.
 func (s *Stream) Watches() iter.Seq[WatchReport] {
 	return func(yield func(WatchReport) bool) {
 		for _, id := range s.IDs() {

@@ -12,6 +12,7 @@
 // Damaged is known only in memory, and makes the member unready. Missing is on the member's disk,
 // so it is a fact that others can rely on. Lost is the result of a log entry, and the same on all
 // members. A member that does not respond may have a copy, so nothing is lost until it does.
+// Before its state replaces a peer's, a member asks that peer for the values that it lacks.
 //
 // Files: peers.go is the call between members, which needs no Raft; decide.go chooses the next step
 // for a value; repairer.go is the loop around it; scrub.go paces the scrub.

@@ -17,7 +17,7 @@ import (
 // members.
 const kindValues mesh.Kind = 40
 
-// responseBytes is the size from which on a response leaves the other values to the next call.
+// responseBytes is the size at which a response ends. The next call gets the other values.
 const responseBytes = 4 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -57,6 +57,14 @@ func CopyOf(record []byte, err error) Copy {
 		return Copy{State: [...]State{kv.DamagedFile: Unknown, kv.DamagedValue: Damaged, kv.MissingValue: Missing, kv.LostValue: Lost}[d.Kind]}
 	}
 	return Copy{}
+}
+
+// ValueDamage returns the damage in err if it concerns only one value, and otherwise nil.
+func ValueDamage(err error) *kv.Damage {
+	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
+		return d
+	}
+	return nil
 }
 
 // Reader reads values for other members. Its methods are called concurrently.

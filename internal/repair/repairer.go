@@ -26,7 +26,7 @@ const (
 	healthTimeout = time.Second
 )
 
-// ErrHalted is the error of a Host that has left the repair to the replacement of its whole state.
+// ErrHalted is the error of a Host that has halted, so that a rebuild repairs its values.
 var ErrHalted = errors.New("the member has halted")
 
 // Host is the member that a Repairer works for.
@@ -236,7 +236,7 @@ func (r *Repairer) record(out *outcome) {
 }
 
 // handOver transfers leadership to a member that knows of no damage. Without one this member keeps
-// it, so that leadership does not circle among damaged members.
+// it, so that leadership does not rotate among damaged members.
 func (r *Repairer) handOver(ctx context.Context) {
 	asking, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()

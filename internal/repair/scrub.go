@@ -14,8 +14,8 @@ import (
 const (
 	// scrubRate bounds how many bytes a scrub reads in a second.
 	scrubRate = 32 << 20
-	// scrubIdle is how many times as long as it worked a scrub pauses, so that it takes at most a
-	// tenth of a core, and backs off when the disk is slow.
+	// scrubIdle is the ratio of a pause to the work before it. So a scrub takes at most a tenth of
+	// a core, and backs off when the disk is slow.
 	scrubIdle = 9
 	// maxScrubPause bounds one pause, which is otherwise long after the process was suspended.
 	maxScrubPause = 5 * time.Second

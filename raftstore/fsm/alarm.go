@@ -72,9 +72,11 @@ func (a *Alarms) Get(t pb.AlarmType, member uint64) (Alarm, bool) {
 }
 
 func (a *Alarms) find(t pb.AlarmType, member uint64) (int, bool) {
-	return slices.BinarySearchFunc(a.list, Alarm{Type: t, Member: member}, func(x, y Alarm) int {
-		return cmp.Or(cmp.Compare(x.Type, y.Type), cmp.Compare(x.Member, y.Member))
-	})
+	return slices.BinarySearchFunc(a.list, Alarm{Type: t, Member: member}, compareAlarms)
+}
+
+func compareAlarms(x, y Alarm) int {
+	return cmp.Or(cmp.Compare(x.Type, y.Type), cmp.Compare(x.Member, y.Member))
 }
 
 func newAlarms(list []Alarm) *Alarms {
@@ -150,10 +152,14 @@ func (a *Alarms) check(kind Kind, txn *pb.TxnRequest) error {
 	switch {
 	case a.corrupt && kind != KindLeaseClock:
 		return ErrCorruptCluster
-	case a.noSpace && (kind == KindPut || kind == KindLeaseGrant || kind == KindTxn && Puts(txn)):
+	case a.noSpace && addsData(kind, txn):
 		return ErrNoSpace
 	}
 	return nil
+}
+
+func addsData(kind Kind, txn *pb.TxnRequest) bool {
+	return kind == KindPut || kind == KindLeaseGrant || kind == KindTxn && Puts(txn)
 }
 
 // Puts reports whether a transaction may put a key.
@@ -216,9 +222,7 @@ func loadAlarms(tx *bbolt.Tx) (*Alarms, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(list, func(x, y Alarm) int {
-		return cmp.Or(cmp.Compare(x.Type, y.Type), cmp.Compare(x.Member, y.Member))
-	})
+	slices.SortFunc(list, compareAlarms)
 	return newAlarms(list), nil
 }
 

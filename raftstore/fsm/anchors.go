@@ -138,17 +138,12 @@ func (e *Anchor) value() []byte {
 }
 
 func writeAnchors(tx *bbolt.Tx, changes []anchorChange) error {
-	if _, err := digest.Create(tx, bucketAnchors); err != nil {
-		return err
-	}
 	for _, c := range changes {
-		var err error
-		if c.gone {
-			err = digest.Delete(tx, bucketAnchors, c.key())
-		} else {
-			err = digest.Put(tx, bucketAnchors, c.key(), c.value())
+		var value []byte
+		if !c.gone {
+			value = c.value()
 		}
-		if err != nil {
+		if err := digest.Set(tx, bucketAnchors, c.key(), value); err != nil {
 			return err
 		}
 	}

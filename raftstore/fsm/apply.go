@@ -71,7 +71,7 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 	}
 }
 
-// apply applies one request. Only this function decides by the kind of a request what to do.
+// apply applies one request. It dispatches on the kind of the request.
 func (m *Machine) apply(index uint64, t *task, wanted bool) Result {
 	req := &t.request
 	if err := m.checkFollowing(req.kind); err != nil {
@@ -154,7 +154,7 @@ func (m *Machine) decode(index uint64, body []byte, msg proto.Message) {
 	}
 }
 
-// fatal does not return. All members must apply an entry alike, so none may skip it. Damage in this
+// fatal does not return. All members must apply the same entries, so none may skip it. Damage in this
 // member's file halts the Machine, and any other error stops the process.
 func (m *Machine) fatal(index uint64, err error) {
 	if errors.Is(err, kv.ErrCorrupt) {

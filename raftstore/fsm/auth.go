@@ -8,12 +8,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// authorize returns an error if the caller is not authorized for a request. It decides by the state
-// that the request is applied to. So all members decide alike, and a permission that an earlier entry
+// authorize returns an error if the caller is not authorized for a request. It uses the state
+// that the request is applied to. So all members reach the same decision, and a permission that an earlier entry
 // revoked does not count. A refused request changes nothing.
 func (m *Machine) authorize(method string, req *request, msg any) error {
 	v := m.auth.Current()
-	if !v.Enabled() || len(req.user) == 0 && req.authRevision == ByMember.AuthRevision {
+	byMember := len(req.user) == 0 && req.authRevision == ByMember.AuthRevision
+	if !v.Enabled() || byMember {
 		return nil
 	}
 	if len(req.user) == 0 {
@@ -92,7 +93,7 @@ func deleteUser(m *Machine, index uint64, req *request) Result {
 	return authOp[pb.AuthUserDeleteRequest, pb.AuthUserDeleteResponse](pb.Auth_UserDelete_FullMethodName, remove)(m, index, req)
 }
 
-// applyToken stores a new token, or extends the life of some.
+// applyToken stores a new token, or renews existing ones.
 func (m *Machine) applyToken(index uint64, req *request) Result {
 	if req.kind == KindTokenRenew {
 		var r conclavepb.TokenRenew

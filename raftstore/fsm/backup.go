@@ -76,7 +76,7 @@ func (m *Machine) Backup() (b *Backup, err error) {
 
 // EndBackups ends all copies that clients are reading. They get ErrBackupEnded with why as the
 // text. Copies for other members continue. Safe for concurrent use.
-func (m *Machine) EndBackups(why string) { m.file.Load().backups.endClients(nil, why) }
+func (m *Machine) EndBackups(why string) { m.file.Load().backups.end(nil, (*Backup).forClient, why) }
 
 func (f *stateFile) backup() (*Backup, error) {
 	tx, file, err := f.beginCopy()
@@ -190,9 +190,7 @@ func (s *backups) add(b *Backup) bool {
 func (s *backups) remove(b *Backup) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := slices.Index(s.open, b); i >= 0 {
-		s.open = slices.Delete(s.open, i, i+1)
-	}
+	s.open = slices.DeleteFunc(s.open, func(o *Backup) bool { return o == b })
 }
 
 // oldest returns the oldest copy, which keeps the most pages of a file, or nil.
@@ -205,29 +203,25 @@ func (s *backups) oldest(db *bbolt.DB) *Backup {
 	return nil
 }
 
-func (s *backups) endOldest(db *bbolt.DB, why string) {
-	if b := s.oldest(db); b != nil {
-		s.remove(b)
-		_ = b.release(fmt.Errorf("%w: %s", ErrBackupEnded, why)) // a rollback of reading only
-	}
-}
-
-func (s *backups) endAll(db *bbolt.DB, why string) {
-	for s.oldest(db) != nil {
-		s.endOldest(db, why)
-	}
-}
-
-// endClients is endAll without the copies that other members receive.
-func (s *backups) endClients(db *bbolt.DB, why string) {
+// end ends the copies of db that match.
+func (s *backups) end(db *bbolt.DB, matches func(*Backup) bool, why string) {
 	s.mu.Lock()
 	open := slices.Clone(s.open)
 	s.mu.Unlock()
 	for _, b := range open {
-		if !b.install.Load() && (db == nil || b.db == db) {
+		if (db == nil || b.db == db) && matches(b) {
 			s.remove(b)
-			_ = b.release(fmt.Errorf("%w: %s", ErrBackupEnded, why)) // a rollback of reading only
+			_ = b.release(fmt.Errorf("%w: %s", ErrBackupEnded, why)) // it only rolls back a read transaction
 		}
+	}
+}
+
+func (b *Backup) forClient() bool { return !b.install.Load() }
+
+// endAll ends all copies of db, including any that are opened during the call.
+func (s *backups) endAll(db *bbolt.DB, why string) {
+	for s.oldest(db) != nil {
+		s.end(db, func(*Backup) bool { return true }, why)
 	}
 }
 
@@ -239,8 +233,8 @@ func (s *backups) close() {
 	s.endAll(nil, "the state file was replaced, or this member is stopping; ask again")
 }
 
-// makeWay ends copies that keep too many pages, and those that would delay the next commit, which
-// writes about so many bytes. If the file outgrows its mapping, bbolt maps it again, and waits for
+// makeWay ends copies that pin too many pages, and those that would delay the next commit. bytes is
+// the approximate size of that commit. If the file outgrows its mapping, bbolt maps it again, and waits for
 // all readers first.
 func (f *stateFile) makeWay(bytes int64) {
 	db := f.db.Load()
@@ -253,8 +247,9 @@ func (f *stateFile) makeWay(bytes int64) {
 		return // a closed file has no copies, and the commit reports damage
 	}
 	limit := max(f.minPinned, oldest.size/2)
-	if kept > limit && !oldest.install.Load() {
-		f.backups.endOldest(db, fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", kept>>20, limit>>20))
+	if kept > limit && oldest.forClient() {
+		why := fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", kept>>20, limit>>20)
+		f.backups.end(db, func(b *Backup) bool { return b == oldest }, why)
 	}
 	if f.headroom(size) < 2*bytes+commitRoom {
 		f.backups.endAll(db, "the state file has to be mapped anew, which waits for readers; ask again")

@@ -9,7 +9,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
-	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -115,9 +114,6 @@ func (s *snapshot) content() io.Reader {
 // verifyReceived refuses a received file with any damage. Placeholders are not damage.
 func (f *stateFile) verifyReceived() error {
 	err := f.view(func(tx *bbolt.Tx) error {
-		if !digest.Enabled(tx) {
-			return nil
-		}
 		values, err := verifyFile(tx)
 		return errors.Join(err, values.of(kv.DamagedValue).err(), boltfile.Unmap(tx))
 	})

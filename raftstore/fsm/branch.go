@@ -39,8 +39,6 @@ func (m *Machine) applyBranch(index uint64, body []byte) {
 func (b Branch) row() []byte { return []byte(b.ID + " " + b.Record) }
 
 func loadBranch(tx *bbolt.Tx) (b Branch) {
-	if own := tx.Bucket(bucketOwn); own != nil { // otherwise written by etcd
-		b.ID, b.Record, _ = strings.Cut(string(own.Get(keyBranch)), " ")
-	}
+	b.ID, b.Record, _ = strings.Cut(string(ownValue(tx, keyBranch)), " ")
 	return b
 }

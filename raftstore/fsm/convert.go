@@ -69,17 +69,15 @@ func (d *Defrag) Fingerprint(index uint64, rest func() error) (sum Fingerprint, 
 		return sum, errNoMark
 	}
 	d.later = sets[at+1:]
-	if err := d.write(sets[:at+1]); err != nil {
+	if err := d.writeSynced(sets[:at+1]); err != nil {
 		return sum, err
 	}
-	tx, err := boltfile.Begin(d.to, false)
-	if err != nil {
-		return sum, err
-	}
-	defer func() { err = errors.Join(err, tx.Rollback()) }()
-	return fingerprintOf(sets[at].mark.view, direct(tx), func() error {
-		return errors.Join(d.follow(), rest())
+	err = boltfile.View(d.to, func(tx *bbolt.Tx) (err error) {
+		with := func(step func(*bbolt.Tx) error) error { return step(tx) }
+		sum, err = fingerprintOf(sets[at].mark.view, with, func() error { return errors.Join(d.follow(), rest()) })
+		return err
 	})
+	return sum, err
 }
 
 // follow writes the committed changes to the new file while a transaction reads it. It leaves them for
@@ -96,18 +94,12 @@ func (d *Defrag) follow() error {
 	if err != nil || len(sets) == 0 {
 		return err
 	}
-	return d.write(sets)
+	return d.writeSynced(sets)
 }
 
-// write writes change sets to the new file, and syncs it.
-func (d *Defrag) write(sets []*changeSet) error {
-	err := boltfile.Update(d.to, func(tx *bbolt.Tx) error {
-		if err := d.values.Begin(tx, false); err != nil {
-			return err
-		}
-		return writeSets(tx, sets, d.values)
-	})
-	if err != nil {
+// writeSynced writes change sets to the new file, and syncs it.
+func (d *Defrag) writeSynced(sets []*changeSet) error {
+	if err := d.write(sets, false, nil); err != nil {
 		return err
 	}
 	return d.to.Sync()

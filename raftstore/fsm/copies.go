@@ -53,9 +53,6 @@ func (m *Machine) applyCopy(index uint64, body []byte) {
 
 func writeCopies(tx *bbolt.Tx, all []copies.Rejection) error {
 	if len(all) == 0 {
-		if storedCopies(tx) == nil {
-			return nil
-		}
 		return digest.Delete(tx, bucketOwn, keyCopies)
 	}
 	value, err := json.Marshal(all)
@@ -63,12 +60,4 @@ func writeCopies(tx *bbolt.Tx, all []copies.Rejection) error {
 		return err
 	}
 	return digest.Put(tx, bucketOwn, keyCopies, value)
-}
-
-func storedCopies(tx *bbolt.Tx) []byte {
-	own := tx.Bucket(bucketOwn)
-	if own == nil { // written by etcd
-		return nil
-	}
-	return own.Get(keyCopies)
 }

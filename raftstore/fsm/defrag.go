@@ -64,7 +64,7 @@ type Defrag struct {
 	size  int64       // bytes in use when it began
 	txn   uint64      // ID of the new file's last transaction, once it is complete
 
-	checksummed bool         // the new file is
+	checksummed bool         // the new file has checksums
 	later       []*changeSet // taken from the old file, and not written yet
 
 	values  *kv.Compressor // for the new file; nil: it gets plain values
@@ -217,13 +217,7 @@ func (d *Defrag) copyNext() (copied int, err error) {
 	}
 	// The sets are committed, so the records read here are at least as new.
 	err = d.f.view(func(from *bbolt.Tx) error {
-		return boltfile.Update(d.to, func(to *bbolt.Tx) error {
-			if err := d.values.Begin(to, true); err != nil {
-				return err
-			}
-			if err := writeSets(to, sets, d.values); err != nil {
-				return err
-			}
+		return d.write(sets, true, func(to *bbolt.Tx) (err error) {
 			copied, err = d.copy(from, to)
 			return err
 		})
@@ -232,6 +226,20 @@ func (d *Defrag) copyNext() (copied int, err error) {
 		return 0, err
 	}
 	return copied, d.to.Sync()
+}
+
+// write writes change sets to the new file, and calls more, which may be nil, in the same transaction. With
+// learn, the file may get a new dictionary. write does not sync the file.
+func (d *Defrag) write(sets []*changeSet, learn bool, more func(*bbolt.Tx) error) error {
+	return boltfile.Update(d.to, func(tx *bbolt.Tx) error {
+		if err := d.values.Begin(tx, learn); err != nil {
+			return err
+		}
+		if err := writeSets(tx, sets, d.values); err != nil || more == nil {
+			return err
+		}
+		return more(tx)
+	})
 }
 
 func (d *Defrag) takeChanges() ([]*changeSet, error) {
@@ -311,23 +319,14 @@ func (d *Defrag) complete() error {
 	if err != nil {
 		return err
 	}
-	var index uint64 // the saved index stays valid
-	err = f.view(func(tx *bbolt.Tx) error {
-		index = tx.Bucket(bucketCluster).Sequence()
-		return nil
-	})
-	if err != nil {
-		return err
-	}
 	var at position
-	err = boltfile.Update(d.to, func(tx *bbolt.Tx) error {
-		if err := d.values.Begin(tx, false); err != nil {
-			return err
-		}
-		if err := writeSets(tx, sets, d.values); err != nil {
-			return err
-		}
-		if err := f.view(func(from *bbolt.Tx) error { return sameDigests(from, tx) }); err != nil {
+	err = d.write(sets, false, func(tx *bbolt.Tx) error {
+		var index uint64 // the name of the saved index, which stays valid
+		err := f.view(func(from *bbolt.Tx) error {
+			index = from.Bucket(bucketCluster).Sequence()
+			return sameDigests(from, tx)
+		})
+		if err != nil {
 			return err
 		}
 		d.txn = uint64(tx.ID())
@@ -407,7 +406,7 @@ func (r *Replaced) Close() error {
 }
 
 // EndBackups ends the copies of this file that are being read, as Machine.EndBackups ends all.
-func (r *Replaced) EndBackups(why string) { r.copies.endClients(r.db, why) }
+func (r *Replaced) EndBackups(why string) { r.copies.end(r.db, (*Backup).forClient, why) }
 
 // Abort removes the new file, unless Finish has put it in place. It may be called again.
 func (d *Defrag) Abort() error {
@@ -418,12 +417,4 @@ func (d *Defrag) Abort() error {
 	}
 	d.done, d.f.defragging = true, nil
 	return errors.Join(d.to.Close(), os.Remove(d.path()))
-}
-
-// discardDefrag removes the new file of a defragmentation that a crash interrupted.
-func discardDefrag(path string) error {
-	if err := durable.Remove(path + defragSuffix); err != nil {
-		return fmt.Errorf("remove files left by an interrupted defragmentation: %w", err)
-	}
-	return nil
 }

@@ -10,13 +10,13 @@
 // There is one exception: when the disk is so slow that the queue reaches 256 MiB, applying waits
 // for a commit. Proposers refuse requests at half of that.
 //
-// The file may have compressed values (values.go) and checksums. Other members get it as it is. For
-// clients the copy is written again without them, page by page (plaincopy.go). Everything that reads
-// a whole file does so with a fileScan, which verifies it.
+// The file may have compressed values (values.go) and checksums. Other members receive it unchanged. A copy
+// for a client is rewritten without them (plaincopy.go). A fileScan reads and verifies a whole file.
 //
-// Snapshot writes the state file for another member. There Prepare verifies and loads it, and Install
-// replaces everything in memory at once. When a file is opened, every page is checked before bbolt
-// reads it; see ErrCorrupt.
+// Snapshot sends the state file to another member. There Prepare verifies and loads it, and Install
+// replaces everything in memory at once. Package boltfile checks each page before bbolt reads it. To start
+// quickly with a large file, Open loads a saved key index (index.go) and reads only the later records.
+// CheckPages then verifies the remaining pages while the member serves (leaves.go).
 //
 // The package must be deterministic. It uses no clock, no random numbers and no network, and owns
 // no goroutine. It must not know raft or gRPC. An entry that it cannot read stops the process,

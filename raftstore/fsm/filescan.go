@@ -67,7 +67,8 @@ func (s *fileScan) start() error {
 		if n := len(s.names); s.tx.Bucket(name) == nil || n > 0 && bytes.Compare(name, s.names[n-1]) <= 0 {
 			return boltfile.Damagef("the list of buckets is damaged")
 		}
-		if isState(name) || s.form == formNative && !digest.Owns(name) || s.form == formStored {
+		withDictionaries := s.form == formNative && !digest.Owns(name)
+		if isState(name) || withDictionaries || s.form == formStored {
 			s.names = append(s.names, bytes.Clone(name))
 		}
 	}

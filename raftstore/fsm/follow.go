@@ -47,7 +47,7 @@ type Following struct {
 
 	main int64 // the last record of the copy in progress
 	sub  uint32
-	then conclavepb.FollowPhase // that the copy ends with
+	then conclavepb.FollowPhase // the phase after the copy
 }
 
 // Copying reports whether a copy is incomplete. The state then mixes revisions, and no client may
@@ -56,8 +56,8 @@ func (f *Following) Copying() bool {
 	return f != nil && f.Phase == conclavepb.FollowPhase_FOLLOW_PHASE_COPYING
 }
 
-// Ended reports whether this cluster follows no other one, be it that it never did or that it has
-// ended. f may be nil.
+// Ended reports whether this cluster follows no other one, because it never did or has
+// stopped. f may be nil.
 func (f *Following) Ended() bool {
 	return f == nil || f.Phase == conclavepb.FollowPhase_FOLLOW_PHASE_ENDED
 }
@@ -165,12 +165,14 @@ func (m *Machine) followBegin(source uint64, r *conclavepb.FollowBegin) error {
 	if m.level >= IncarnationLevel { // below it, other members may not know the field
 		incarnation = r.GetIncarnation()
 	}
-	switch f := m.following; {
-	case f != nil && (f.Source != source || f.Incarnation != "" && f.Incarnation != incarnation):
-		return ErrFollowsOther
-	case f != nil && f.Ended():
-		return ErrFollowEnded
-	case f != nil:
+	if f := m.following; f != nil {
+		otherIncarnation := f.Incarnation != "" && f.Incarnation != incarnation
+		switch {
+		case f.Source != source || otherIncarnation:
+			return ErrFollowsOther
+		case f.Ended():
+			return ErrFollowEnded
+		}
 		return nil
 	}
 	m.beginBatch()
@@ -199,11 +201,13 @@ func (m *Machine) followCopy(f *Following, r *conclavepb.FollowCopy) error {
 // followFeed adds records and leases of the source. It skips records that are here already.
 func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 	main, sub := f.main, f.sub
-	switch whole := r.GetCopy() == 0; {
-	case whole && (f.Copying() || r.GetAfter() > m.batch.Rev()), !whole && (!f.Copying() || r.GetCopy() != f.Copy):
-		return ErrFollowStep
-	case whole:
+	if r.GetCopy() == 0 { // the step is not a part of a copy
+		if f.Copying() || r.GetAfter() > m.batch.Rev() {
+			return ErrFollowStep
+		}
 		main, sub = m.batch.Rev(), kv.WholeRevision
+	} else if !f.Copying() || r.GetCopy() != f.Copy {
+		return ErrFollowStep
 	}
 	records := make([]kv.Record, 0, len(r.GetRecords()))
 	for _, e := range r.GetRecords() {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 
@@ -28,7 +29,7 @@ type Source struct {
 
 // OpenSource checks a snapshot and opens it for reading. Errors: ErrNotSnapshot, fs.ErrNotExist.
 func OpenSource(path string) (s *Source, err error) {
-	s = &Source{Compacted: -1}
+	s = &Source{}
 	if s.db, err = openSnapshot(path, s.measure); err != nil {
 		return nil, err
 	}
@@ -47,16 +48,11 @@ func (s *Source) measure(tx *bbolt.Tx) error {
 		return errors.Join(err, values.err())
 	}
 	if k, _ := tx.Bucket(kv.BucketKey).Cursor().Last(); k != nil {
-		r, err := recordOf(k, nil)
-		if err != nil {
+		if _, err := recordOf(k, nil); err != nil {
 			return err
 		}
-		s.Revision = r.Main
 	}
-	if rev := compactedTo(tx); rev > 0 {
-		s.Compacted = rev
-	}
-	s.Revision = max(s.Revision, s.Compacted, 1)
+	s.Revision, s.Compacted = storeRevision(tx), cmp.Or(compactedTo(tx), -1)
 	return nil
 }
 

@@ -31,9 +31,7 @@ func verify(t *testing.T, db *bbolt.DB) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 }
 
 // The file gets its list of free pages before bbolt opens it, so that bbolt does not search for
@@ -49,9 +47,7 @@ func TestOpen_freelist(t *testing.T) {
 	}
 	verify(t, m.file.Load().db.Load())
 	before, err := content(m)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	for range 3 {
 		at, term := m.Synced().Position()
 		m.Command(at+1, term, entryOf(t, term, at+1, KindPut, put("more", strings.Repeat("x", 50_000))))
@@ -78,9 +74,7 @@ func TestStoreFreelist_crash(t *testing.T) {
 	old := newest(t, source)
 	for _, written := range []string{"nothing", "the list", "a part of the meta page"} {
 		path := filepath.Join(t.TempDir(), "db")
-		if err := os.WriteFile(path, good, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, os.WriteFile(path, good, 0o600))
 		if _, err := checkFile(path, boltfile.CheckOptions{Write: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -89,9 +83,7 @@ func TestStoreFreelist_crash(t *testing.T) {
 			t.Fatalf("%d follows %d, of the root %d after %d", m.Txn, old.Txn, m.Root, old.Root)
 		}
 		content, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		slot := int(m.Txn%2) * int(m.PageSize)
 		end, torn := slot+boltfile.HeaderSize+64, slot+boltfile.HeaderSize+36
 		switch written {
@@ -102,9 +94,7 @@ func TestStoreFreelist_crash(t *testing.T) {
 		default:
 			copy(content[torn:end], good[torn:])
 		}
-		if err := os.WriteFile(path, content, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, os.WriteFile(path, content, 0o600))
 		opened := openMachine(t, path)
 		verify(t, opened.file.Load().db.Load())
 		closeMachine(t, opened)

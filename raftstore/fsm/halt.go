@@ -77,7 +77,7 @@ func (m *Machine) haltOnDamage(err error) error {
 	return err
 }
 
-// recoverHalt ends an entry that Machine.fatal has abandoned. It must be deferred.
+// recoverHalt halts the Machine if Machine.fatal has panicked because of damage. It must be deferred.
 func (m *Machine) recoverHalt() {
 	switch p := recover().(type) {
 	case nil:
@@ -100,7 +100,7 @@ func (m *Machine) abandonBatch() {
 }
 
 // writable returns an error if the Machine has halted and its file must stay as it is. A file with
-// one unusable value still takes the changes that were published before.
+// one unusable value still accepts the changes that were published before.
 func (m *Machine) writable() error {
 	err := m.Halted()
 	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {

@@ -3,7 +3,6 @@ package fsm
 import (
 	"bytes"
 	"errors"
-	"hash"
 	"hash/crc32"
 	"os"
 
@@ -29,18 +28,13 @@ func (m *Machine) Hash() (sum uint32, err error) {
 	return sum, err
 }
 
+// hash hashes one copy. A lost record counts without its value, as it does on all members.
 func (m *Machine) hash() (uint32, error) {
 	b, err := m.Backup()
 	if err != nil {
 		return 0, err
 	}
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	err = b.hashAll(h)
-	return h.Sum32(), errors.Join(err, b.Close())
-}
-
-// hashAll hashes the copy. A lost record counts without its value, as it does on all members.
-func (b *Backup) hashAll(h hash.Hash32) error {
 	s := &fileScan{begin: func(name []byte) { h.Write(name) }}
 	s.record = func(name, k, v []byte) error {
 		if bytes.Equal(name, bucketMembersRemoved) {
@@ -52,10 +46,10 @@ func (b *Backup) hashAll(h hash.Hash32) error {
 		}
 		return nil
 	}
-	if err := b.scan(s, func() error { return nil }); err != nil {
-		return err
+	if err = b.scan(s, func() error { return nil }); err == nil {
+		err = s.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
 	}
-	return s.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
+	return h.Sum32(), errors.Join(err, b.Close())
 }
 
 // tellsPosition reports whether a record only tells how far a file is. For etcd's records it

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -146,15 +145,14 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 	if err := isSnapshot(tx); err != nil {
 		return err
 	}
-	var before uint32 // the old cluster's feature level
 	if own := tx.Bucket(bucketOwn); own != nil {
-		if f := own.Get(keyFormat); len(f) != 1 || f[0] > stateFormat {
-			return fmt.Errorf("%w: format %v, this version supports up to %d", ErrNewerFormat, f, stateFormat)
-		}
-		var err error
-		if before, err = loadLevel(own, NewestLevel); err != nil {
+		if err := checkFormat(own); err != nil {
 			return err
 		}
+	}
+	before, err := loadLevel(tx, NewestLevel) // of the old cluster
+	if err != nil {
+		return err
 	}
 	if f, err := loadFollowing(tx); err != nil {
 		return err
@@ -189,16 +187,11 @@ func (o ImportOptions) bump(tx *bbolt.Tx) error {
 	if o.Bump == 0 {
 		return nil
 	}
-	keys := tx.Bucket([]byte("key"))
-	newest := uint64(0)
-	if k, _ := keys.Cursor().Last(); len(k) >= 8 {
-		newest = binary.BigEndian.Uint64(k)
-	}
+	newest := newestRecord(tx)
 	if newest > math.MaxInt64 || o.Bump > math.MaxInt64-newest {
 		return fmt.Errorf("%w: its revision %d cannot be raised by %d", ErrNotSnapshot, newest, o.Bump)
 	}
-	k := binary.BigEndian.AppendUint64(nil, newest+o.Bump)
-	k = append(k, '_', 0, 0, 0, 0, 0, 0, 0, 0)
+	k := revisionKey(int64(newest+o.Bump), 0)
 	w, err := kv.NewRecordWriter(tx, nil)
 	if err != nil {
 		return err

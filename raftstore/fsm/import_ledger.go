@@ -23,10 +23,8 @@ func ReadLedger(path string) (view *ledger.View, err error) {
 // seconds since 1970. See ledger.Replace.
 func ReplaceLedger(path, newer string, now int64) error {
 	return viewSnapshot(newer, func(from *bbolt.Tx) error {
-		if own := from.Bucket(bucketOwn); own != nil {
-			if _, err := loadLevel(own, NewestLevel); err != nil {
-				return err
-			}
+		if _, err := loadLevel(from, NewestLevel); err != nil {
+			return err
 		}
 		return editLedger(path, func(tx *bbolt.Tx) error { return ledger.Replace(tx, from, now) })
 	})

@@ -16,7 +16,7 @@ func incomplete(tx *bbolt.Tx) (bool, error) {
 	if len(lost) == 0 {
 		return false, err
 	}
-	level, err := loadLevel(tx.Bucket(bucketOwn), NewestLevel)
+	level, err := loadLevel(tx, NewestLevel)
 	return level >= IncompleteLevel, err
 }
 

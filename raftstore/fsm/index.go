@@ -19,16 +19,15 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// A saved index of the keys lies beside a large state file, so that a start need not read all
-// records. It may be missing, old or damaged: then the start takes longer. But it must never be used
-// with another file, or with one that another program has written to since. The sequence numbers of
-// three buckets say so. Nothing else uses them, they are in no hash, and they change in the same
-// transaction as the data:
-//   - that of conclave's bucket stands for the last transaction, see lastWrite. Programs that do not know
-//     the index leave it behind.
-//   - that of the cluster bucket is the random name of the index.
-//   - that of the meta bucket is the length of the index. It grows when a compaction removes keys,
-//     see kv.Changes.AppendRemoved.
+// A saved index of the keys is stored next to a large state file, so that a start need not read all
+// records. If it is missing, old or damaged, the start only takes longer. But it must never be used with
+// another file, or with one that another program has written to since. The sequence numbers of three buckets
+// detect both cases. Nothing else uses them, no hash covers them, and they change in the same transaction as
+// the data:
+//   - conclave: identifies the last transaction, see lastWrite. Programs that do not know the index do not
+//     update it.
+//   - cluster: the random name of the index.
+//   - meta: the length of the index. It grows when a compaction removes keys, see kv.Changes.AppendRemoved.
 //
 // An index only grows. If it is longer than its state file says, the rest belongs to a commit that a crash
 // has prevented, or to a newer state that this file has replaced. Then it serves one start, and is saved again.
@@ -56,7 +55,7 @@ const (
 	maxMeanwhile = 64 << 20
 )
 
-// savedIndex is the index beside a stateFile. The file's commits guard all of it but unsaved.
+// savedIndex is the index beside a stateFile. stateFile.commits guards the fields that are not atomic.
 type savedIndex struct {
 	unsaved atomic.Int64 // records that a start would read from the file
 	bytes   atomic.Int64 // of them, since this start
@@ -64,7 +63,7 @@ type savedIndex struct {
 
 	file      *os.File // nil: there is none, or it cannot be used any more
 	length    int64
-	longer    bool   // the file is longer
+	longer    bool   // the file is longer than length
 	saving    bool   // a new one is being written
 	meanwhile []byte // blocks that follow its entries
 
@@ -83,7 +82,7 @@ func (x *savedIndex) count(sets []*changeSet) {
 }
 
 // follow appends the keys that sets remove to the index, before they are committed. If that fails, the
-// index is given up.
+// index is discarded.
 func (x *savedIndex) follow(sets []*changeSet) {
 	if x.file == nil && !x.saving {
 		return
@@ -114,7 +113,7 @@ func (x *savedIndex) follow(sets []*changeSet) {
 	}
 }
 
-// checkAll checks all leaves that were not read yet. It calls rest now and then, and ends if that returns an
+// checkAll checks all leaves that were not read yet. It calls rest periodically, and stops if that returns an
 // error. Errors: ErrCorrupt, kv.ErrClosed, that of rest.
 func (x *savedIndex) checkAll(rest func() error) error {
 	if found := x.found.Load(); found != nil {
@@ -139,7 +138,7 @@ func (x *savedIndex) checkAll(rest func() error) error {
 func (x *savedIndex) drop() {
 	x.giveUp()
 	if u := x.unread.Swap(nil); u != nil {
-		_ = u.Close(kv.ErrClosed) // of reading only
+		_ = u.Close(kv.ErrClosed) // it was only read
 	}
 }
 
@@ -167,7 +166,7 @@ func (x *savedIndex) mark(tx *bbolt.Tx) error {
 }
 
 // lastWrite returns a number that stands for a transaction and the position in the log that it left. The
-// number of the transaction alone would come again, because it begins again in a defragmented file.
+// number of the transaction alone could repeat, because it restarts in a defragmented file.
 func lastWrite(tx *bbolt.Tx, id uint64) uint64 {
 	meta, h := tx.Bucket(bucketMeta), fnv.New64a()
 	h.Write(binary.BigEndian.AppendUint64(nil, id))
@@ -210,7 +209,7 @@ func (f *stateFile) openIndex(tx *bbolt.Tx) {
 		_, err = io.ReadFull(file, head)
 	}
 	if err != nil || info.Size() < length || string(head) != string(encodeIndexHead(name)) {
-		_ = file.Close() // of reading only
+		_ = file.Close() // it was only read
 		return
 	}
 	f.index.file, f.index.length, f.index.longer = file, length, info.Size() > length
@@ -275,7 +274,7 @@ func (m *Machine) IndexDue() bool {
 }
 
 // SaveIndex saves the index of the keys beside the state file, for the next start. name is a random
-// number. SaveIndex calls rest now and then, and ends if that returns an error. Only one goroutine at a
+// number. SaveIndex calls rest periodically, and stops if that returns an error. Only one goroutine at a
 // time may call it. Errors: ErrReplaced, that of rest.
 func (m *Machine) SaveIndex(name uint64, rest func() error) error {
 	f := m.file.Load()
@@ -314,15 +313,14 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error 
 	return nil
 }
 
-// collect begins or ends to keep the blocks for an index that is being saved.
+// collect starts or stops collecting the blocks for an index that is being saved.
 func (f *stateFile) collect(saving bool) {
 	f.commits.Lock()
 	defer f.commits.Unlock()
 	f.index.saving, f.index.meanwhile = saving, nil
 }
 
-// putIndex completes an index and gives it its path. From the commit on, it is the one of the state
-// file.
+// putIndex completes an index and renames it. The state file uses it from the commit on.
 func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int64) error {
 	f.commits.Lock()
 	defer f.commits.Unlock()
@@ -356,22 +354,17 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 	return nil
 }
 
-// writeIndex writes an index to a new file, and syncs it now and then.
+// writeIndex writes an index to a new file, and syncs it periodically.
 func writeIndex(path string, head []byte, v *kv.View, rest func() error) (file *os.File, length int64, err error) {
 	file, err = os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, 0, err
 	}
-	synced := int64(0)
-	w := writerFunc(func(p []byte) (int, error) {
-		n, err := file.Write(p)
-		length += int64(n)
-		return n, err
-	})
-	if _, err = w.Write(head); err == nil {
-		err = v.SaveIndex(w, func() error {
-			if length < synced+indexStep {
-				return nil
+	var synced int64
+	if _, err = file.Write(head); err == nil {
+		err = v.SaveIndex(file, func() (err error) { // it is called after each write
+			if length, err = file.Seek(0, io.SeekCurrent); err != nil || length < synced+indexStep {
+				return err
 			}
 			synced = length
 			if err := file.Sync(); err != nil {
@@ -385,7 +378,3 @@ func writeIndex(path string, head []byte, v *kv.View, rest func() error) (file *
 	}
 	return file, length, nil
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }

@@ -142,9 +142,7 @@ func TestUnreadLeaves_damage(t *testing.T) {
 
 			// With a damaged index, the start reads all records.
 			x.restore(func(b []byte) { damage(b[old:]) })
-			if err := os.Truncate(x.path+indexSuffix, int64(len(x.index)/2)); err != nil {
-				t.Fatal(err)
-			}
+			succeeds(t, os.Truncate(x.path+indexSuffix, int64(len(x.index)/2)))
 			_, err = Open(Options{Path: x.path, Quota: 64 << 20})
 			x.told(err)
 		})

@@ -88,8 +88,8 @@ func writeLevel(tx *bbolt.Tx, level uint32) error {
 }
 
 // loadLevel reads what writeLevel wrote. It refuses a level above newest.
-func loadLevel(own *bbolt.Bucket, newest uint32) (uint32, error) {
-	raw := own.Get(keyLevel)
+func loadLevel(tx *bbolt.Tx, newest uint32) (uint32, error) {
+	raw := ownValue(tx, keyLevel)
 	switch {
 	case raw == nil:
 		return FirstLevel, nil
@@ -102,3 +102,13 @@ func loadLevel(own *bbolt.Bucket, newest uint32) (uint32, error) {
 	}
 	return level, nil
 }
+
+// IncarnationLevel is the lowest feature level at which a cluster has an incarnation ID. The entry
+// that raises the level carries the ID. Import removes it with the level, so a restored or
+// recovered cluster gets a new one.
+const IncarnationLevel = 5
+
+var keyIncarnation = []byte("incarnation")
+
+// loadIncarnation returns the incarnation ID in a state file or snapshot, or "" if it has none.
+func loadIncarnation(tx *bbolt.Tx) string { return string(ownValue(tx, keyIncarnation)) }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
@@ -54,7 +55,7 @@ type Machine struct {
 	keys       kv.Options
 	newest     uint32 // Options.Level
 	compress   bool   // Options.CompressValues
-	maxBacklog int64  // applied bytes in the queue from which on applying waits
+	maxBacklog int64  // applying waits while this many bytes are queued
 	sink       Sink
 	log        zerolog.Logger
 	file       atomic.Pointer[stateFile] // replaced by an install, with applying held
@@ -98,7 +99,7 @@ type delivery struct {
 	first, end  int  // of its results in Machine.results
 }
 
-// keepResults bounds the room for results that is kept for the next publication.
+// keepResults bounds the buffer for results that is kept for the next publication.
 const keepResults = 16 << 10
 
 // deliver passes the results on to the sink and removes them.
@@ -137,7 +138,8 @@ func Open(o Options) (*Machine, error) {
 	keys.OnDamage = new(found.note)
 	newest := cmp.Or(o.Level, NewestLevel)
 	f, l, err := openFile(o.Path, os.O_CREATE, o.Quota, keys, newest)
-	if err == nil && o.Checksums && !f.checksummed.Load() && l.at == (position{}) {
+	emptyLegacy := err == nil && !f.checksummed.Load() && l.at == (position{})
+	if o.Checksums && emptyLegacy {
 		if err = f.recreateChecksummed(o.Quota); err == nil {
 			f, l, err = openFile(o.Path, 0, o.Quota, keys, newest)
 		}
@@ -145,8 +147,8 @@ func Open(o Options) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := discardDefrag(o.Path); err != nil {
-		return nil, errors.Join(err, f.close())
+	if err := durable.Remove(o.Path + defragSuffix); err != nil {
+		return nil, errors.Join(fmt.Errorf("remove files left by an interrupted defragmentation: %w", err), f.close())
 	}
 	m := &Machine{quota: o.Quota, keys: keys, newest: newest, compress: o.CompressValues, maxBacklog: maxBacklog, defrag: defaultDefrag, sink: noSink{}, log: o.Log, loaded: l}
 	f.compress, m.onHalt, m.losses = m.compress, o.Halted, o.Losses
@@ -353,13 +355,13 @@ func (m *Machine) HashKV(revision int64) (h kv.Hash, err error) {
 }
 
 // HashCompaction computes the hash at the newest compaction, unless that is done. It calls rest as
-// HashKVBeside does. Safe for concurrent use.
+// HashKVThrottled does. Safe for concurrent use.
 func (m *Machine) HashCompaction(rest func() error) error {
 	return m.read(func(f *stateFile) error { return f.keys.HashCompaction(rest) })
 }
 
 // HashKVThrottled returns the hash of the history up to a revision, for comparing members. It runs
-// in the background of other work: it calls rest now and then, which may sleep, and ends if rest
+// in the background of other work: it calls rest periodically, which may sleep, and ends if rest
 // returns an error.
 func (m *Machine) HashKVThrottled(revision int64, rest func() error) (h kv.Hash, err error) {
 	err = m.read(func(f *stateFile) error {
@@ -385,8 +387,8 @@ func (m *Machine) Size() (total, inUse int64, err error) {
 	return total, inUse, nil
 }
 
-// Close writes the queued changes, waits until all snapshots of the state file are closed, and
-// closes it. It does not write to a damaged file. No entry may be applied afterwards.
+// Close writes the queued changes, ends all open copies of the state file, and closes
+// it. It does not write to a damaged file. No entry may be applied afterwards.
 func (m *Machine) Close() error {
 	f := m.file.Load()
 	if m.writable() != nil {

@@ -3,10 +3,6 @@ package fsm
 import (
 	"errors"
 	"sync"
-
-	"go.etcd.io/bbolt"
-
-	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
 // Members compare their state files at a mark, which is an entry of KindCompare. A member that expects
@@ -44,13 +40,12 @@ func (m *Machine) ExpectMark() (done func()) {
 	return sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.expected--; s.expected > 0 {
-			return
+		if s.expected--; s.expected == 0 {
+			for _, k := range s.kept {
+				k.close()
+			}
+			s.kept = nil
 		}
-		for _, k := range s.kept {
-			k.close()
-		}
-		s.kept = nil
 	})
 }
 
@@ -65,7 +60,7 @@ func (m *Machine) applyCompare(index uint64) Result {
 }
 
 // keep keeps the file, whose last transaction ended at the mark. It reads a small file at once, so that
-// later commits need not make way for a reader.
+// later commits are not delayed by a reader.
 func (k *mark) keep(f *stateFile) {
 	b, err := f.backup()
 	if err != nil {
@@ -93,13 +88,13 @@ const readAtMark = 16 << 20
 
 func (k *mark) close() {
 	if k.backup != nil {
-		_ = k.backup.Close() // of reading only
+		_ = k.backup.Close() // it was only read
 		k.backup = nil
 	}
 }
 
 // Fingerprint returns the fingerprint of the state file as of the mark at a log index, once for each mark.
-// The Machine must have expected and applied the mark. Fingerprint calls rest from time to time, and
+// The Machine must have expected and applied the mark. Fingerprint calls rest periodically, and
 // stops if that returns an error. Safe for concurrent use. Errors: ErrCopying,
 // ErrBackupEnded, kv.ErrCorrupt.
 func (m *Machine) Fingerprint(index uint64, rest func() error) (Fingerprint, error) {
@@ -127,9 +122,4 @@ func (m *Machine) commitApplied() error {
 		return err
 	}
 	return m.Commit()
-}
-
-// direct returns a function that runs guarded steps in a transaction.
-func direct(tx *bbolt.Tx) func(func(*bbolt.Tx) error) error {
-	return func(step func(*bbolt.Tx) error) error { return boltfile.Guard(func() error { return step(tx) }) }
 }

@@ -163,8 +163,8 @@ func (f Former) row() ([]byte, error) {
 // loadMembers reads the table. The members come from the stored membership, and their attributes
 // from etcd's buckets.
 func loadMembers(tx *bbolt.Tx, conf *conclavepb.Configuration) (*Members, error) {
-	m := &Members{removed: make(map[uint64]Former), size: loadSize(tx)}
-	if raw := storedCopies(tx); raw != nil {
+	m := &Members{removed: make(map[uint64]Former), size: int(number(ownValue(tx, keySize)))}
+	if raw := ownValue(tx, keyCopies); raw != nil {
 		if err := json.Unmarshal(raw, &m.copies); err != nil {
 			return nil, fmt.Errorf("read rejected copies: %w", err)
 		}

@@ -26,9 +26,12 @@ var (
 	bucketOwn            = []byte("conclave")
 )
 
-// otherBuckets are the rest of etcd's buckets. Packages kv and auth write to some of them. Tools
-// that open the file expect all of them.
-var otherBuckets = []string{"key", "auth", "authUsers", "authRoles", "lease"}
+// fixedBuckets are those of every state file. Tools that open the file expect all of etcd's buckets,
+// including those that packages kv and auth write.
+var fixedBuckets = [][]byte{
+	bucketMeta, bucketMembers, bucketMembersRemoved, bucketCluster, bucketAlarm, bucketOwn,
+	[]byte("key"), []byte("auth"), []byte("authUsers"), []byte("authRoles"), []byte("lease"),
+}
 
 var (
 	keyConsistentIndex = []byte("consistent_index")
@@ -63,18 +66,9 @@ func (p position) Membership() (index uint64, conf *conclavepb.Configuration) {
 	return p.confIndex, p.conf
 }
 
-// buckets lists the fixed buckets of a file.
-func buckets() [][]byte {
-	names := [][]byte{bucketMeta, bucketMembers, bucketMembersRemoved, bucketCluster, bucketAlarm, bucketOwn}
-	for _, name := range otherBuckets {
-		names = append(names, []byte(name))
-	}
-	return names
-}
-
 // hasBuckets reports whether createBuckets would change nothing.
 func hasBuckets(tx *bbolt.Tx) bool {
-	for _, name := range buckets() {
+	for _, name := range fixedBuckets {
 		if tx.Bucket(name) == nil {
 			return false
 		}
@@ -82,9 +76,9 @@ func hasBuckets(tx *bbolt.Tx) bool {
 	return tx.Bucket(bucketOwn).Get(keyFormat) != nil
 }
 
-// createBuckets makes the fixed buckets of a new file.
+// createBuckets creates the fixed buckets of a new file.
 func createBuckets(tx *bbolt.Tx) error {
-	for _, name := range buckets() {
+	for _, name := range fixedBuckets {
 		if _, err := digest.Create(tx, name); err != nil {
 			return err
 		}
@@ -95,11 +89,18 @@ func createBuckets(tx *bbolt.Tx) error {
 	return nil
 }
 
+func checkFormat(own *bbolt.Bucket) error {
+	if f := own.Get(keyFormat); len(f) != 1 || f[0] > stateFormat {
+		return fmt.Errorf("%w: format %v, this version supports up to %d", ErrNewerFormat, f, stateFormat)
+	}
+	return nil
+}
+
 // loadPosition reads what position.write wrote.
 func loadPosition(tx *bbolt.Tx) (position, error) {
 	own, meta := tx.Bucket(bucketOwn), tx.Bucket(bucketMeta)
-	if f := own.Get(keyFormat); len(f) != 1 || f[0] > stateFormat {
-		return position{}, fmt.Errorf("%w: format %v, this version supports up to %d", ErrNewerFormat, f, stateFormat)
+	if err := checkFormat(own); err != nil {
+		return position{}, err
 	}
 	p := position{
 		index:     number(meta.Get(keyConsistentIndex)),
@@ -175,4 +176,12 @@ func number(b []byte) uint64 {
 		return 0
 	}
 	return binary.BigEndian.Uint64(b)
+}
+
+// ownValue returns a record of conclave's own bucket. It returns nil if there is none, as in a file from etcd.
+func ownValue(tx *bbolt.Tx, key []byte) []byte {
+	if own := tx.Bucket(bucketOwn); own != nil {
+		return own.Get(key)
+	}
+	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// A plainCopy writes a state file again, page by page, in a recordForm: clients expect a snapshot
-// without checksums and compression. It needs no room on the disk, and keeps a few pages in
+// A plainCopy rewrites a state file, page by page, in a recordForm: clients expect a snapshot
+// without checksums and compression. It needs no disk space, and keeps a few pages in
 // memory. It scans the file twice: first to measure the copy, then to write it.
 type plainCopy struct {
 	from *Backup
@@ -59,7 +59,7 @@ func (c *plainCopy) Read(p []byte) (n int, err error) {
 }
 
 // MakePlain turns a copy of a file with checksums or compressed values into one that etcd can read. It
-// must come before Size and Read. It reads the whole file, and calls rest from time to time; an error
+// must come before Size and Read. It reads the whole file, and calls rest periodically; an error
 // of rest ends it. It fails if a value is damaged, missing or lost, and names the keys. Errors:
 // ErrBackupEnded, kv.ErrCorrupt, kv.ErrLost.
 func (b *Backup) MakePlain(rest func() error) error { return b.rewrite(formLength, formPlain, rest) }
@@ -71,7 +71,7 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 	var c *plainCopy
 	err := b.with(func(tx *bbolt.Tx) error {
 		if b.checksummed || written == formPlain && tx.Bucket(kv.BucketDictionaries) != nil {
-			c = &plainCopy{from: b, tree: boltfile.NewWriter(tx.DB().Info().PageSize)}
+			c = &plainCopy{from: b, tree: boltfile.NewWriter(len(b.head) / boltfile.FirstPage)}
 			c.begin(tx, measured)
 		}
 		return nil

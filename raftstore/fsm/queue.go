@@ -17,7 +17,7 @@ import (
 
 // Bounds on the changes that are applied and not yet in the state file.
 const (
-	// From dueRecords or dueBytes on, the changes should be committed at once. A larger
+	// At dueRecords or dueBytes, the changes should be committed at once. A larger
 	// transaction would only make everyone wait longer.
 	dueRecords = 10_000
 	dueBytes   = 16 << 20
@@ -96,7 +96,7 @@ func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor) error {
 	return errors.Join(errs...)
 }
 
-// records returns how many records the set writes, one for the position included.
+// records returns how many records the set writes, including the position.
 func (c *changeSet) records() int {
 	if c.keys == nil {
 		return 1

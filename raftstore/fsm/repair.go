@@ -72,7 +72,7 @@ func (m *Machine) Found() <-chan struct{} { return m.findings.more }
 func (m *Machine) Unreadable() []*kv.Damage { return m.findings.list() }
 
 // ReadValue is kv.View.ReadRecord on the newest view. It removes a value that is compacted or lost from
-// Unreadable. A state file without checksums vouches for no value, and gives kv.ErrNoRecord. Safe for
+// Unreadable. A state file without checksums cannot verify a value, and returns kv.ErrNoRecord. Safe for
 // concurrent use.
 func (m *Machine) ReadValue(id, key []byte) (record []byte, err error) {
 	if err = kv.ErrNoRecord; m.Checksummed() {
@@ -172,7 +172,7 @@ type damagedRecord struct {
 	Record   []byte `json:"record"` // as it was stored
 }
 
-// maxKept is the size in bytes from which on the file of damaged values replaces its predecessor.
+// maxKept is the size in bytes at which the file of damaged values is rotated.
 const maxKept = 16 << 20
 
 // keepRecords appends records to a file beside the state file, and returns its path.

@@ -31,11 +31,3 @@ func writeSize(tx *bbolt.Tx, size int) error {
 	}
 	return digest.Put(tx, bucketOwn, keySize, binary.BigEndian.AppendUint64(nil, uint64(size)))
 }
-
-func loadSize(tx *bbolt.Tx) int {
-	own := tx.Bucket(bucketOwn)
-	if own == nil { // written by etcd
-		return 0
-	}
-	return int(number(own.Get(keySize)))
-}

@@ -48,13 +48,22 @@ func (s *Snapshot) Range(r *pb.RangeRequest) (resp *pb.RangeResponse, err error)
 
 // keys loads the keys in the range of a request, or all keys if within is nil.
 func (s *Snapshot) keys(within *pb.RangeRequest) (keys *kv.Store, err error) {
-	return keys, s.guarded(func() error {
-		return s.db.View(func(tx *bbolt.Tx) (err error) {
-			if err = isSnapshot(tx); err == nil {
-				keys, err = kv.Open(s.db, tx, kv.Options{Within: within})
-				_ = boltfile.Unmap(tx) // a failure only costs memory
+	err = s.view(func(tx *bbolt.Tx) (err error) {
+		keys, err = kv.Open(s.db, tx, kv.Options{Within: within})
+		_ = boltfile.Unmap(tx) // a failure only costs memory
+		return err
+	})
+	return keys, err
+}
+
+// view runs fn guarded in a transaction, if the file has the buckets of a snapshot.
+func (s *Snapshot) view(fn func(*bbolt.Tx) error) error {
+	return s.guarded(func() error {
+		return s.db.View(func(tx *bbolt.Tx) error {
+			if err := isSnapshot(tx); err != nil {
+				return err
 			}
-			return err
+			return fn(tx)
 		})
 	})
 }

@@ -42,13 +42,9 @@ type SnapshotScan struct {
 func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 	c := &SnapshotScan{s: s, from: key}
 	var samples [][]byte
-	err := s.guarded(func() error {
-		return s.db.View(func(tx *bbolt.Tx) (err error) {
-			if err = isSnapshot(tx); err == nil {
-				samples, err = sampleKeys(tx, s.sampleEvery)
-			}
-			return err
-		})
+	err := s.view(func(tx *bbolt.Tx) (err error) {
+		samples, err = sampleKeys(tx, s.sampleEvery)
+		return err
 	})
 	open := len(end) == 1 && end[0] == 0
 	samples = slices.DeleteFunc(samples, func(at []byte) bool { return bytes.Compare(at, key) <= 0 || !open && bytes.Compare(at, end) >= 0 })

@@ -32,7 +32,7 @@ type stateFile struct {
 	changed atomic.Int64 // see Machine.LastChanged
 	took    atomic.Pointer[CommitTimes]
 
-	checksummed atomic.Bool // a conversion sets it
+	checksummed atomic.Bool // set when the file is loaded or converted
 	readAtMark  int64       // the constant, less in tests
 	marking     sync.Mutex  // held by commit, so that nothing is written before a mark is kept
 
@@ -106,10 +106,9 @@ func openFile(path string, flag int, quota int64, keys kv.Options, newest uint32
 	return f, l, nil
 }
 
-// Pages of a new state file. A record never shares its last page with the next one if both together
-// do not fit, so on pages of 4 KiB a value of 2 KiB takes 4, and on pages of 16 KiB a pod of 8 KiB
-// takes 16. Larger pages waste less, but each commit writes whole ones.
-// So only files for large states have them.
+// Page size of a new state file. Two records share a page only if both fit. So a value of 2 KiB takes a whole
+// page of 4 KiB, and a pod of 8 KiB a whole page of 16 KiB. Larger pages waste less, but each commit writes
+// whole pages. So only files for large states have them.
 const (
 	largeQuota = 8 << 30 // a quota above this is for a large state
 	largePage  = 32 << 10
@@ -166,7 +165,7 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 		if l.at, err = loadPosition(tx); err != nil {
 			return err
 		}
-		if l.level, err = loadLevel(tx.Bucket(bucketOwn), newest); err != nil {
+		if l.level, err = loadLevel(tx, newest); err != nil {
 			return err
 		}
 		if l.members, err = loadMembers(tx, l.at.conf); err != nil {
@@ -211,8 +210,7 @@ func (f *stateFile) makeBuckets() error {
 	complete, begun := false, false
 	db := f.db.Load()
 	err := db.View(func(tx *bbolt.Tx) error {
-		own := tx.Bucket(bucketOwn)
-		begun = own != nil && own.Get(keyFormat) != nil
+		begun = ownValue(tx, keyFormat) != nil
 		complete = hasBuckets(tx) && ledger.HasBuckets(tx)
 		return nil
 	})

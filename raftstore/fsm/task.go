@@ -13,7 +13,7 @@ type task struct {
 	put    pb.PutRequest // msg of a put
 }
 
-// nextTasks decodes the next requests of an entry, none at its end. It has the store look up
+// nextTasks decodes the next requests of an entry, none at its end. The store prefetches
 // the keys of all of them together, because each lookup mostly waits for memory. The tasks are
 // valid until the next call.
 func (m *Machine) nextTasks(index uint64, e *entry) []task {

@@ -1,14 +1,13 @@
 package fsm
 
 import (
-	"encoding/binary"
-
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
+	"github.com/conclave-kv/conclave/kv"
 )
 
 // TimesLevel is the lowest feature level at which the times of revisions are recorded.
@@ -24,17 +23,12 @@ func (v *View) LookupTimes(r *conclavepb.LookupRequest, now int64) *conclavepb.L
 
 // LookupTimes is View.LookupTimes for a snapshot. Errors: ErrNotSnapshot.
 func (s *Snapshot) LookupTimes(r *conclavepb.LookupRequest, now int64) (resp *conclavepb.LookupResponse, err error) {
-	err = s.guarded(func() error {
-		return s.db.View(func(tx *bbolt.Tx) error {
-			if err := isSnapshot(tx); err != nil {
-				return err
-			}
-			times, err := loadTimes(tx)
-			if err == nil {
-				resp = times.Lookup(r, compactedTo(tx), storeRevision(tx), now)
-			}
-			return err
-		})
+	err = s.view(func(tx *bbolt.Tx) error {
+		times, err := loadTimes(tx)
+		if err == nil {
+			resp = times.Lookup(r, compactedTo(tx), storeRevision(tx), now)
+		}
+		return err
 	})
 	return resp, err
 }
@@ -42,6 +36,13 @@ func (s *Snapshot) LookupTimes(r *conclavepb.LookupRequest, now int64) (resp *co
 // timed reports whether new revisions get a time. Those that are copied from a followed cluster do not,
 // because they may have been written there long before.
 func (m *Machine) timed() bool { return m.level >= TimesLevel && m.following.Ended() }
+
+// Revision returns the revision after the applied entries, published or not. Only the goroutine
+// that applies may call it.
+func (m *Machine) Revision() int64 {
+	_, current := m.revisions()
+	return current
+}
 
 // revisions returns the compacted and the current revision, including unpublished changes.
 func (m *Machine) revisions() (compacted, current int64) {
@@ -81,15 +82,7 @@ func (m *Machine) recordTime(wasTimed bool, before, second int64) {
 type timesChange struct{ from, to *timeline.Index }
 
 func (c timesChange) write(tx *bbolt.Tx) error {
-	if _, err := digest.Create(tx, bucketTimes); err != nil {
-		return err
-	}
-	return c.to.Changes(c.from, func(key, value []byte) error {
-		if value == nil {
-			return digest.Delete(tx, bucketTimes, key)
-		}
-		return digest.Put(tx, bucketTimes, key, value)
-	})
+	return c.to.Changes(c.from, func(key, value []byte) error { return digest.Set(tx, bucketTimes, key, value) })
 }
 
 func loadTimes(tx *bbolt.Tx) (*timeline.Index, error) {
@@ -120,10 +113,10 @@ func suspendTimes(tx *bbolt.Tx) error {
 }
 
 // storeRevision returns the current revision of a file.
-func storeRevision(tx *bbolt.Tx) int64 {
-	revision := max(1, compactedTo(tx))
-	if k, _ := tx.Bucket([]byte("key")).Cursor().Last(); len(k) >= 8 {
-		revision = max(revision, int64(binary.BigEndian.Uint64(k)))
-	}
-	return revision
+func storeRevision(tx *bbolt.Tx) int64 { return max(1, compactedTo(tx), int64(newestRecord(tx))) }
+
+// newestRecord returns the revision of the newest record in a file, or 0.
+func newestRecord(tx *bbolt.Tx) uint64 {
+	k, _ := tx.Bucket(kv.BucketKey).Cursor().Last()
+	return number(k[:min(len(k), revisionBytes)])
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// packedTimes is how many times larger values are taken to be than their compressed form. Pods are.
+// packedTimes is the assumed compression ratio of values. It is that of Kubernetes pods.
 const packedTimes = 8
 
 // Used returns how many bytes the state takes: those in use in the state file, and those that

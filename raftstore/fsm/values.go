@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// PackedLevel is the lowest feature level at which a state file may have compressed values. It gets
-// to other members, and programs that do not know the level cannot read such values.
+// PackedLevel is the lowest feature level at which a state file may have compressed values. The file is
+// sent to other members, and programs that do not know the level cannot read such values.
 const PackedLevel = 4
 
 // levelFor sets the feature level of a new cluster, if its file has compressed values or checksums.

@@ -36,7 +36,7 @@ func (m *merge) table(ctx context.Context) ([]item, error) {
 func (m *merge) computeTable() (rows []item) {
 	for name := range m.version.buckets {
 		if digest.Covers([]byte(name)) {
-			rows = append(rows, newItem(digest.RowOf([]byte(name)), digest.Encode(sumOf(m.own.rows(m.version, name)).Plus(digest.Empty())), true))
+			rows = append(rows, newItem(digest.RowOf([]byte(name)), sumOf(m.own.rows(m.version, name)).Plus(digest.Empty()).Encode(), true))
 		}
 	}
 	blocks := map[string]digest.Sum{}
@@ -47,7 +47,7 @@ func (m *merge) computeTable() (rows []item) {
 		return true
 	})
 	for row, sum := range blocks {
-		rows = append(rows, newItem([]byte(row), digest.Encode(sum), true))
+		rows = append(rows, newItem([]byte(row), sum.Encode(), true))
 	}
 	slices.SortFunc(rows, byKey)
 	return rows
@@ -89,7 +89,7 @@ func (m *merge) bucket(ctx context.Context, name string, want digest.Sum, more [
 // rereadElement returns the records of leaves in which the position or a size of one element is damaged.
 func rereadElement(leaves []node, want digest.Sum) (rows []item, ok bool) {
 	rows = rowsOf(leaves...)
-	need := minus(want, sumOf(rows))
+	need := want.Minus(sumOf(rows))
 	for _, n := range leaves {
 		for i := 0; i < n.count && !ok; i++ {
 			guard(func() {
@@ -124,14 +124,14 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 	for _, withReached := range []bool{false, true} { // a wrong pointer of another bucket may reach them
 		all, changes := slices.Clone(leaves), []digest.Sum(nil)
 		for _, n := range leaves {
-			changes = append(changes, minus(digest.Sum{}, sumOf(rowsOf(n))))
+			changes = append(changes, digest.Sum{}.Minus(sumOf(rowsOf(n))))
 		}
 		for _, page := range m.own.others {
 			if n := m.own.node(page); withReached || !reached.Has(page) {
 				all, changes = append(all, n), append(changes, sumOf(rowsOf(n)))
 			}
 		}
-		if chosen, ok := search(changes, minus(want, sumOf(rowsOf(leaves...)))); ok {
+		if chosen, ok := search(changes, want.Minus(sumOf(rowsOf(leaves...)))); ok {
 			var kept []node
 			for i, n := range all {
 				if (i < len(leaves)) != slices.Contains(chosen, i) {

@@ -47,7 +47,7 @@ func FuzzPage(tf *testing.F) {
 	})
 }
 
-// A salvage of a damaged file fails, or yields a state that the member had.
+// A merge of a damaged file fails, or yields a state that the member had.
 func FuzzMerge_damagedFile(tf *testing.F) {
 	f := testfuzz.New(tf, 20)
 	f.MaxAlloc = 256 << 20
@@ -73,7 +73,7 @@ func servePeer(t testing.TB, img image) *wire {
 	return w
 }
 
-// A salvage with damaged responses fails, or yields a state that the member had.
+// A merge with damaged responses fails, or yields a state that the member had.
 func FuzzMerge_damagedResponses(tf *testing.F) {
 	f := testfuzz.New(tf, 20)
 	f.MaxAlloc = 256 << 20
@@ -87,7 +87,7 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, edits []byte, which uint8) {
 		calls, damaged := 0, false
 		o.Mesh = &wire{handlers: map[uint64]mesh.Handler{1: func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
-			raw, err := peer.Call(ctx, 1, kindSalvage, request)
+			raw, err := peer.Call(ctx, 1, kindMerge, request)
 			if calls++; which>>(calls%8)&1 == 1 && len(raw) > 100 && calls < 100 {
 				raw, damaged = testfuzz.Edit(raw, len(raw), edits), true
 			}
@@ -121,7 +121,7 @@ func FuzzServe_query(tf *testing.F) {
 			q.IDs = [][]byte{id}
 		}
 		var resp response
-		check(json.Unmarshal(must(w.Call(t.Context(), 1, kindSalvage, must(json.Marshal(q)))), &resp))
+		check(json.Unmarshal(must(w.Call(t.Context(), 1, kindMerge, must(json.Marshal(q)))), &resp))
 		if !slices.IsSortedFunc(resp.Items, byKey) || len(resp.Items) > 2000/itemOverhead+1 || resp.More && len(resp.Items) == 0 {
 			t.Errorf("response %+v", resp)
 		}

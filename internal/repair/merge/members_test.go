@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -132,7 +133,7 @@ func dump(db *bbolt.DB) string {
 		records := kv.NewRecordReader(tx, &kv.Decompressor{})
 		return kv.WalkRecords(tx, nil, func(id, stored []byte) (bool, error) {
 			plain, err := records.Plain(id, stored, nil)
-			if d := valueDamage(err); d != nil && d.Kind != kv.DamagedValue {
+			if d := repair.ValueDamage(err); d != nil && d.Kind != kv.DamagedValue {
 				plain, err = []byte(strings.ToUpper(d.Kind.String())), nil
 			}
 			fmt.Fprintf(&out, "%x %x\n", id, plain)
@@ -157,7 +158,7 @@ func (w *wire) Call(ctx context.Context, peer uint64, _ mesh.Kind, payload []byt
 	return nil, errors.New("unreachable")
 }
 
-// restore salvages the first of some files with the others as peers, and returns the new state.
+// restore merges the first of some files with the others as peers, and returns the new state.
 func restore(t *testing.T, dir string, o Options, files ...[]byte) (string, error) {
 	w := &wire{handlers: map[uint64]mesh.Handler{}}
 	for i, data := range files {

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
@@ -47,7 +49,7 @@ type Options struct {
 	txBytes int // the constant; less in tests
 }
 
-// A merge restores one version of the member's own file.
+// A merge rebuilds one version of the member's own file.
 type merge struct {
 	Options
 	own     *file
@@ -56,7 +58,7 @@ type merge struct {
 
 	meta   []item                            // the proved meta bucket
 	index  uint64                            // its position in the log
-	lost   map[string][]byte                 // the heads of its lost values, by ID
+	lost   map[string]*kv.Damage             // its lost values, by ID
 	newest map[uint64]map[uint64][idLen]byte // for a compaction, the last record of each key
 
 	db         *bbolt.DB
@@ -89,7 +91,10 @@ func Run(ctx context.Context, o Options) error {
 		if v.buckets[digest.TotalBucket] == nil {
 			continue
 		}
-		m := &merge{Options: o, own: own, version: v, sources: append([]source{own.source(v)}, others...), newest: map[uint64]map[uint64][idLen]byte{}}
+		m := &merge{
+			Options: o, own: own, version: v, sources: append([]source{own.source(v)}, others...),
+			lost: map[string]*kv.Damage{}, newest: map[uint64]map[uint64][idLen]byte{},
+		}
 		err := m.run(ctx)
 		if err == nil {
 			return nil
@@ -122,9 +127,6 @@ func (m *merge) run(ctx context.Context) (err error) {
 		return fmt.Errorf("what is left of the database is older than the log, which continues index %d", m.MinIndex)
 	}
 	m.index = binary.BigEndian.Uint64(index)
-	if m.lost, err = lostHeads(valueOf(m.meta, keyLost)); err != nil {
-		return err
-	}
 	// Dictionaries are not part of the state. The new file learns its own.
 	if i, found := slices.BinarySearchFunc(table, item{Key: digest.RowOf(kv.BucketDictionaries)}, byKey); found {
 		table, m.compressor = slices.Delete(table, i, i+1), kv.NewCompressor()
@@ -146,7 +148,7 @@ func (m *merge) run(ctx context.Context) (err error) {
 		return err
 	}
 	for _, row := range table {
-		if err := cmp.Or(ctx.Err(), m.restore(ctx, row)); err != nil {
+		if err := cmp.Or(ctx.Err(), m.writeRow(ctx, row)); err != nil {
 			return err
 		}
 	}
@@ -157,20 +159,20 @@ func (m *merge) run(ctx context.Context) (err error) {
 }
 
 func (m *merge) proveBucket(ctx context.Context, name string, want digest.Sum) ([]item, error) {
-	rows, ok := m.bucket(ctx, name, minus(want, digest.Empty()), nil)
+	rows, ok := m.bucket(ctx, name, want.Minus(digest.Empty()), nil)
 	if !ok {
 		return nil, fmt.Errorf("no combination of copies matches the digest of bucket %q", name)
 	}
 	return rows, nil
 }
 
-// restore writes what a row of the table covers, and checks that the new file has the same row.
-func (m *merge) restore(ctx context.Context, row item) (err error) {
+// writeRow writes what a row of the table covers, and checks that the new file has the same row.
+func (m *merge) writeRow(ctx context.Context, row item) (err error) {
 	want, ok := digest.Decode(row.Value)
 	if bucket, isBucket := digest.BucketOf(row.Key); ok && isBucket {
-		err = m.restoreBucket(ctx, bucket, want)
+		err = m.writeBucket(ctx, bucket, want)
 	} else if ok && len(row.Key) == 9 {
-		err = m.restoreBlock(ctx, binary.BigEndian.Uint64(row.Key[1:]), want)
+		err = m.writeBlock(ctx, binary.BigEndian.Uint64(row.Key[1:]), want)
 	}
 	if err != nil {
 		return err
@@ -182,7 +184,7 @@ func (m *merge) restore(ctx context.Context, row item) (err error) {
 	return err
 }
 
-func (m *merge) restoreBucket(ctx context.Context, bucket []byte, want digest.Sum) error {
+func (m *merge) writeBucket(ctx context.Context, bucket []byte, want digest.Sum) error {
 	rows, err := m.proveBucket(ctx, string(bucket), want)
 	if err == nil {
 		_, err = digest.Create(m.tx, bucket)
@@ -192,10 +194,17 @@ func (m *merge) restoreBucket(ctx context.Context, bucket []byte, want digest.Su
 			err = m.wrote(rows[i])
 		}
 	}
+	if err != nil || string(bucket) != bucketMeta {
+		return err
+	}
+	lost, err := kv.LostIn(m.tx) // the table lists all buckets before the first block
+	for _, d := range lost {
+		m.lost[string(d.ID)] = d
+	}
 	return err
 }
 
-func (m *merge) restoreBlock(ctx context.Context, block uint64, want digest.Sum) error {
+func (m *merge) writeBlock(ctx context.Context, block uint64, want digest.Sum) error {
 	heads, ok := m.block(ctx, block, want)
 	if !ok {
 		return fmt.Errorf("no combination of copies matches the digest of the %d records in block %d of the revisions", want.Count, block)
@@ -204,7 +213,7 @@ func (m *merge) restoreBlock(ctx context.Context, block uint64, want digest.Sum)
 		values := m.values(ctx, batch)
 		for _, head := range batch {
 			it := values[string(head.Key)]
-			err := m.restoreRecord(head.Key, it)
+			err := m.writeRecord(head.Key, it)
 			if err == nil {
 				err = m.wrote(it)
 			}
@@ -216,25 +225,36 @@ func (m *merge) restoreBlock(ctx context.Context, block uint64, want digest.Sum)
 	return m.records.Flush()
 }
 
-// restoreRecord writes a record from its best copy, which is zero if there is none.
-func (m *merge) restoreRecord(id []byte, best item) (err error) {
+// writeRecord writes a record from its best copy, which is zero if there is none.
+func (m *merge) writeRecord(id []byte, best item) (err error) {
 	w := m.records
-	head, lost := m.lost[string(id)]
+	lost := m.lost[string(id)]
 	givenUp := m.GaveUp != nil && m.GaveUp(id, m.index)
 	switch {
-	case lost:
-		return w.PutPlaceholder(&kv.Damage{Kind: kv.LostValue, ID: id, Head: head})
+	case lost != nil:
+		return w.PutPlaceholder(lost)
 	case best.Good && !givenUp:
 		return w.Put(id, best.Value)
 	case best.Key == nil || bytes.Equal(id, m.Needed) && !givenUp:
 		return fmt.Errorf("found no readable copy of a value at revision %d", mainOf(id))
 	}
-	if head = best.Value; best.Good {
+	head := best.Value
+	if best.Good {
 		if head, err = withoutValue(best.Value); err != nil {
 			return err
 		}
 	}
 	return w.PutPlaceholder(&kv.Damage{Kind: kv.MissingValue, ID: id, Head: head})
+}
+
+// withoutValue returns the head of a plain record.
+func withoutValue(plain []byte) ([]byte, error) {
+	var record mvccpb.KeyValue
+	if err := proto.Unmarshal(plain, &record); err != nil {
+		return nil, err
+	}
+	record.Value = nil
+	return proto.Marshal(&record)
 }
 
 func (m *merge) begin() (err error) {

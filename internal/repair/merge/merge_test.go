@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
@@ -41,7 +42,7 @@ func injure(r *rand.Rand, data []byte) []byte {
 	return data
 }
 
-// Whatever the faults, a salvage yields a state that the member had, or fails. With faults in different
+// Whatever the faults, a merge yields a state that the member had, or fails. With faults in different
 // places, one of three members nearly always succeeds.
 func TestMerge_seededFaults(t *testing.T) {
 	for name, plans := range map[string][]plan{
@@ -244,7 +245,7 @@ func TestMerge_valueThatNobodyHas(t *testing.T) {
 	check(db.Update(func(tx *bbolt.Tx) error {
 		store := must(kv.Open(db, tx, kv.Options{}))
 		b := store.NewBatch()
-		b.MarkLost(victim.id, valueDamage(kv.VerifyRecord(victim.id, tx.Bucket(kv.BucketKey).Get(victim.id))).Head)
+		b.MarkLost(victim.id, repair.ValueDamage(kv.VerifyRecord(victim.id, tx.Bucket(kv.BucketKey).Get(victim.id))).Head)
 		_, changes := b.Freeze()
 		return changes.Write(tx)
 	}))
@@ -255,11 +256,11 @@ func TestMerge_valueThatNobodyHas(t *testing.T) {
 
 	r := NewReader(filepath.Join(dir, "0"), filepath.Join(dir, "aside"))
 	defer r.Close()
-	if got := r.Value(t.Context(), int64(mainOf(victim.id)), 0); got != nil {
+	if got := r.Value(t.Context(), victim.id); got != nil {
 		t.Errorf("read a damaged value: %x", got)
 	}
 	check(os.WriteFile(filepath.Join(dir, "aside"), img.data[:len(img.data)-1], 0o600))
-	if got := r.Value(t.Context(), int64(mainOf(victim.id)), 0); got == nil || !strings.Contains(img.newest(), fmt.Sprintf("%x %x\n", victim.id, got)) {
+	if got := r.Value(t.Context(), victim.id); got == nil || !strings.Contains(img.newest(), fmt.Sprintf("%x %x\n", victim.id, got)) {
 		t.Errorf("read %x from the file that was set aside", got)
 	}
 }

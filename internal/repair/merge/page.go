@@ -1,8 +1,7 @@
 package merge
 
 import (
-	"errors"
-
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -83,7 +82,7 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 			}
 			plausible = true
 			err := kv.VerifyRecord(id, stored)
-			if err != nil && valueDamage(err) == nil {
+			if err != nil && repair.ValueDamage(err) == nil {
 				continue
 			}
 			fn(id, stored)
@@ -97,12 +96,4 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 		}
 	}
 	return intact
-}
-
-// valueDamage returns the Damage in err if the head of its record is intact.
-func valueDamage(err error) *kv.Damage {
-	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
-		return d
-	}
-	return nil
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// kindSalvage sends a query to a member.
-const kindSalvage mesh.Kind = 48
+// kindMerge sends a query to a member.
+const kindMerge mesh.Kind = 48
 
 const (
-	// responseBytes is the size from which on a response leaves the rest to the next call.
+	// responseBytes is the size at which a response ends. The next call gets the rest.
 	responseBytes = 4 << 20
 	itemOverhead  = 64
 	// callTimeout allows for the first query, which reads the peer's whole file.
@@ -76,11 +76,10 @@ func (r *Reader) release() {
 	}
 }
 
-// Value returns a verified record as an encoded mvccpb.KeyValue, or nil if no page has an intact copy.
+// Value returns the verified record with an ID as an encoded mvccpb.KeyValue, or nil if no page has an intact copy.
 // The first call reads the whole files.
-func (r *Reader) Value(ctx context.Context, main int64, sub uint32) []byte {
-	id := idOf(uint64(main), uint64(sub))
-	for i := range r.paths {
+func (r *Reader) Value(ctx context.Context, id []byte) []byte {
+	for i := 0; i < len(r.paths) && len(id) == idLen; i++ { // a deletion has no value
 		if resp, err := r.respond(ctx, query{File: i, IDs: [][]byte{id}}); err == nil && len(resp.Items) == 1 && resp.Items[0].Good {
 			return resp.Items[0].Value
 		}
@@ -88,9 +87,9 @@ func (r *Reader) Value(ctx context.Context, main int64, sub uint32) []byte {
 	return nil
 }
 
-// Serve responds to members that salvage their state.
+// Serve responds to members that merge their files.
 func (r *Reader) Serve(m Mesh) {
-	m.Handle(kindSalvage, func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
+	m.Handle(kindMerge, func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
 		var q query
 		if err := json.Unmarshal(request, &q); err != nil {
 			return nil, err
@@ -141,7 +140,8 @@ func (r *Reader) file(ctx context.Context, i int) (*file, error) {
 	}
 	if f := r.files[i]; f != nil {
 		now, err := os.Stat(r.paths[i])
-		if err == nil && os.SameFile(now, f.info) && (now.ModTime().Equal(f.info.ModTime()) || time.Now().Before(r.rescan[i])) {
+		sameFile := err == nil && os.SameFile(now, f.info)
+		if sameFile && (now.ModTime().Equal(f.info.ModTime()) || time.Now().Before(r.rescan[i])) {
 			return f, nil
 		}
 		f.close()
@@ -189,7 +189,7 @@ func call(ctx context.Context, m Mesh, peer uint64, q query) (resp response, err
 	defer cancel()
 	payload, err := json.Marshal(q)
 	if err == nil {
-		payload, err = m.Call(ctx, peer, kindSalvage, payload)
+		payload, err = m.Call(ctx, peer, kindMerge, payload)
 	}
 	if err == nil {
 		err = json.Unmarshal(payload, &resp)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -187,7 +188,7 @@ func (f *file) value(v *version, id []byte) (best item, found bool) {
 		guard(func() {
 			record := bytes.Clone(copies[i].record) // the file may change, so this comes before verifying
 			err := kv.VerifyRecord(id, record)
-			if d := valueDamage(err); d != nil {
+			if d := repair.ValueDamage(err); d != nil {
 				best, found = newItem(id, d.Head, false), true
 			} else if err == nil {
 				if plain, err := f.reader.Plain(id, record, nil); err == nil {

@@ -13,8 +13,6 @@ const (
 	maxPairs   = 1 << 12 // changes of which all pairs are tried
 )
 
-func minus(a, b digest.Sum) digest.Sum { return a.Plus(digest.Sum{Count: -b.Count, Hash: -b.Hash}) }
-
 func sumOf(items []item) (s digest.Sum) {
 	for _, it := range items {
 		s.Add(it.Hash)
@@ -30,7 +28,7 @@ func search(changes []digest.Sum, need digest.Sum) (chosen []int, ok bool) {
 			if c == need {
 				return []int{i}, true
 			}
-			if j, ok := seen[minus(need, c)]; ok {
+			if j, ok := seen[need.Minus(c)]; ok {
 				return []int{j, i}, true
 			}
 			if len(changes) <= maxPairs {
@@ -45,7 +43,7 @@ func search(changes []digest.Sum, need digest.Sum) (chosen []int, ok bool) {
 		lows[sum] = low
 	}
 	for high, sum := range subsets(changes[half:]) {
-		if low, ok := lows[minus(need, sum)]; ok {
+		if low, ok := lows[need.Minus(sum)]; ok {
 			for i := range changes {
 				if (high<<half|low)>>i&1 != 0 {
 					chosen = append(chosen, i)
@@ -144,7 +142,7 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 		}
 		previous = in
 	}
-	chosen, ok := search(changes, minus(want, have))
+	chosen, ok := search(changes, want.Minus(have))
 	for i := 0; ok && i < len(all); i++ {
 		if (all[i].in&1 != 0) != slices.Contains(chosen, change[i]-1) {
 			items = append(items, all[i].item)

@@ -27,7 +27,7 @@ type peer struct {
 type facts struct {
 	needs      uint64 // the lowest position of a state that fits the log
 	replayable bool   // the log has all entries
-	salvage    bool   // a salvage may still succeed
+	mayMerge   bool   // a merge may still succeed
 	removed    bool   // a member says that this one was removed
 	checksums  bool   // see Options
 	// settled: the others have had time to connect.
@@ -58,7 +58,7 @@ const (
 	await verb = iota
 	pull
 	replay
-	salvage
+	merge
 	markMissing
 	lose
 	stop
@@ -82,21 +82,22 @@ func decide(f facts) action {
 		return decideEntry(f, heard)
 	}
 	source, found := f.source(f.needs)
+	downgrade, untried := found && f.downgrades(source), found && source.failures == 0
 	switch {
 	case f.valueOnly && f.replayable:
 		return action{verb: replay}
-	case found && f.downgrades(source) && !f.replayable && !heard:
+	case downgrade && !f.replayable && !heard:
 		return action{verb: await, why: "waiting for a member with checksums to connect"}
-	case found && source.failures == 0 && (!f.replayable || !f.downgrades(source)):
+	case untried && (!f.replayable || !downgrade):
 		return action{verb: pull, peer: source.id, atLeast: f.needs}
 	case f.replayable && (heard || found):
 		return action{verb: replay}
-	case found && (source.failures%salvageEvery != 0 || !f.salvage):
+	case found && (source.failures%mergeEvery != 0 || !f.mayMerge):
 		return action{verb: pull, peer: source.id, atLeast: f.needs}
 	case !heard && !found:
 		return action{verb: await, why: "waiting for the other members to connect"}
-	case f.salvage:
-		return action{verb: salvage}
+	case f.mayMerge:
+		return action{verb: merge}
 	case len(f.peers) == 0:
 		return action{verb: stop, why: "there is no other member, and the log no longer has all entries"}
 	case f.all(outdated):
@@ -109,10 +110,11 @@ func decide(f facts) action {
 func decideEntry(f facts, heard bool) action {
 	e := f.entry
 	source, found := f.source(max(f.needs, e.index))
+	preferred := source.failures == 0 && !f.downgrades(source)
 	switch {
 	case found && f.downgrades(source) && !heard:
 		return action{verb: await, why: "waiting for a member with checksums to connect"}
-	case found && (source.failures == 0 && !f.downgrades(source) || !f.replayable):
+	case found && (preferred || !f.replayable):
 		return action{verb: pull, peer: source.id, atLeast: max(f.needs, e.index)}
 	case !heard:
 		return action{verb: await, why: "waiting for the other members to connect"}
@@ -128,26 +130,34 @@ func decideEntry(f facts, heard bool) action {
 	return action{verb: await, why: "waiting for a member that has a value that a committed request needs"}
 }
 
-// nobodyApplies reports whether no member has ever applied the entry, or ever can with the value. Then
-// the value can count as lost from that entry on, and no result changes. A log with all entries has the
-// value, even if the state file does not.
-func (f facts) nobodyApplies() bool {
-	e := f.entry
-	if e == nil || !e.first || !e.missing || e.reconfigured || !f.certain || f.replayable {
+// stuck reports whether this member has never applied the entry, and never can with the value. A log with
+// all entries has the value, even if the state file does not.
+func (f facts) stuck() bool {
+	if f.entry == nil {
 		return false
 	}
-	return !slices.ContainsFunc(f.peers, func(p peer) bool { return !p.Stuck })
+	return f.entry.first && f.entry.missing && !f.replayable
 }
 
-// salvageEvery is after how many failed pulls from each source a salvage is tried in between.
-const salvageEvery = 3
+// nobodyApplies reports whether all members are stuck. Then the value can count as lost from that entry on,
+// and no result changes.
+func (f facts) nobodyApplies() bool {
+	if !f.stuck() {
+		return false
+	}
+	allKnown := f.certain && !f.entry.reconfigured
+	return allKnown && !slices.ContainsFunc(f.peers, func(p peer) bool { return !p.Stuck })
+}
+
+// mergeEvery is the number of failed pulls from each source between two attempts to merge.
+const mergeEvery = 3
 
 // downgrades reports whether the state of p lacks checksums that the log or another member may provide.
 // It is the last choice, but must remain one: p may need this member to add its own checksums.
 func (f facts) downgrades(p peer) bool { return f.checksums && !p.Checksums }
 
 // source returns the best member from which to pull a state at index or beyond. It prefers checksums, and
-// spares the leader.
+// avoids the leader.
 func (f facts) source(index uint64) (best peer, found bool) {
 	able := slices.DeleteFunc(slices.Clone(f.peers), func(p peer) bool {
 		return p.presence != running || p.Applied < max(index, 1)

@@ -58,38 +58,38 @@ func TestDecide_stateFile(t *testing.T) {
 	with := func(f facts, peers ...peer) facts { f.peers = peers; return f }
 	early, late := facts{needs: 10, certain: true}, facts{needs: 10, certain: true, settled: true}
 	complete := facts{replayable: true, certain: true}
-	salvageable := facts{needs: 10, certain: true, salvage: true}
+	mergeable := facts{needs: 10, certain: true, mayMerge: true}
 	from := func(id uint64) action { return action{verb: pull, peer: id, atLeast: 10} }
 	checkDecisions(t, map[string]decision{
-		"one healthy member is enough":  {with(early, away, healthy(2, 10)), from(2)},
-		"the leader is spared":          {with(early, leading(healthy(2, 30)), healthy(3, 20)), from(3)},
-		"the newest follower":           {with(early, healthy(2, 20), healthy(3, 30)), from(3)},
-		"another one after a failure":   {with(early, failed(healthy(2, 30), 1), leading(healthy(3, 20))), from(3)},
-		"the only one again":            {with(early, failed(healthy(2, 30), 3)), from(2)},
-		"a state before the log":        {with(late, healthy(2, 9)), action{verb: await}},
-		"an empty state":                {with(complete, healthy(2, 0)), action{verb: replay}},
-		"a member before the log":       {with(complete, healthy(2, 5)), action{verb: pull, peer: 2}},
-		"the log after a failed pull":   {with(complete, failed(healthy(2, 5), 1), away), action{verb: replay}},
-		"the log waits for members":     {with(complete, away), action{verb: await}},
-		"the log without members":       {facts{replayable: true, settled: true, peers: []peer{away}}, action{verb: replay}},
-		"the log of a single member":    {complete, action{verb: replay}},
-		"the log has a value":           {facts{replayable: true, valueOnly: true, peers: []peer{healthy(2, 5)}}, action{verb: replay}},
-		"no salvage beside a member":    {with(salvageable, damaged, healthy(2, 10)), from(2)},
-		"salvage among damaged members": {with(salvageable, damaged), action{verb: salvage}},
-		"salvage between failed pulls":  {with(salvageable, failed(healthy(2, 10), salvageEvery)), action{verb: salvage}},
-		"salvage of a single member":    {salvageable, action{verb: salvage}},
-		"a single member":               {early, action{verb: stop}},
-		"perhaps not a single member":   {facts{needs: 10}, action{verb: await}},
-		"only old versions":             {with(early, old), action{verb: stop}},
-		"a silent member may help":      {with(late, old, away), action{verb: await}},
-		"a damaged member may help":     {with(late, damaged), action{verb: await}},
-		"removed":                       {facts{removed: true, replayable: true, peers: []peer{healthy(2, 5)}}, action{verb: stop}},
+		"one healthy member is enough": {with(early, away, healthy(2, 10)), from(2)},
+		"the leader is spared":         {with(early, leading(healthy(2, 30)), healthy(3, 20)), from(3)},
+		"the newest follower":          {with(early, healthy(2, 20), healthy(3, 30)), from(3)},
+		"another one after a failure":  {with(early, failed(healthy(2, 30), 1), leading(healthy(3, 20))), from(3)},
+		"the only one again":           {with(early, failed(healthy(2, 30), 3)), from(2)},
+		"a state before the log":       {with(late, healthy(2, 9)), action{verb: await}},
+		"an empty state":               {with(complete, healthy(2, 0)), action{verb: replay}},
+		"a member before the log":      {with(complete, healthy(2, 5)), action{verb: pull, peer: 2}},
+		"the log after a failed pull":  {with(complete, failed(healthy(2, 5), 1), away), action{verb: replay}},
+		"the log waits for members":    {with(complete, away), action{verb: await}},
+		"the log without members":      {facts{replayable: true, settled: true, peers: []peer{away}}, action{verb: replay}},
+		"the log of a single member":   {complete, action{verb: replay}},
+		"the log has a value":          {facts{replayable: true, valueOnly: true, peers: []peer{healthy(2, 5)}}, action{verb: replay}},
+		"no merge beside a member":     {with(mergeable, damaged, healthy(2, 10)), from(2)},
+		"merge among damaged members":  {with(mergeable, damaged), action{verb: merge}},
+		"merge between failed pulls":   {with(mergeable, failed(healthy(2, 10), mergeEvery)), action{verb: merge}},
+		"merge of a single member":     {mergeable, action{verb: merge}},
+		"a single member":              {early, action{verb: stop}},
+		"perhaps not a single member":  {facts{needs: 10}, action{verb: await}},
+		"only old versions":            {with(early, old), action{verb: stop}},
+		"a silent member may help":     {with(late, old, away), action{verb: await}},
+		"a damaged member may help":    {with(late, damaged), action{verb: await}},
+		"removed":                      {facts{removed: true, replayable: true, peers: []peer{healthy(2, 5)}}, action{verb: stop}},
 	})
 }
 
 func TestDecide_entry(t *testing.T) {
 	at := func(change func(*facts), peers ...peer) facts {
-		f := facts{needs: 10, certain: true, settled: true, salvage: true, valueOnly: true, peers: peers,
+		f := facts{needs: 10, certain: true, settled: true, mayMerge: true, valueOnly: true, peers: peers,
 			entry: &entryFacts{index: 20, first: true, missing: true, confirmed: true}}
 		if change != nil {
 			change(&f)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -67,13 +68,14 @@ type halt struct {
 // member then does not claim that it never applied an entry.
 func ReadNote(state string) (n Note, err error) {
 	raw, err := durable.ReadChecked(state + noteSuffix)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, durable.ErrDamaged) || err == nil && json.Unmarshal(raw, &n) != nil {
+	damaged := errors.Is(err, durable.ErrDamaged) || err == nil && json.Unmarshal(raw, &n) != nil
+	if damaged || errors.Is(err, fs.ErrNotExist) {
 		return Note{}, nil
 	}
 	return n, err
 }
 
-// Pending returns the error with which the member halted, or nil. It also returns an index from which on
+// Pending returns the error with which the member halted, or nil. It also returns an index at or after which
 // the member has never applied an entry, 0 if the note does not say.
 func (n Note) Pending() (unseen uint64, err error) {
 	h := n.Halt
@@ -87,18 +89,10 @@ func (n Note) Pending() (unseen uint64, err error) {
 	return unseen, &fsm.HaltError{Index: h.Entry.Index, Err: damage}
 }
 
-// valueDamage returns the damage in cause if it concerns only one value, and otherwise nil.
-func valueDamage(cause error) *kv.Damage {
-	if d, ok := errors.AsType[*kv.Damage](cause); ok && d.Kind != kv.DamagedFile {
-		return d
-	}
-	return nil
-}
-
 // haltOf returns the halt that cause describes, or nil. unseen is Options.Unseen.
 func haltOf(cause error, unseen uint64) *halt {
 	entry, ok := errors.AsType[*fsm.HaltError](cause)
-	d := valueDamage(cause)
+	d := repair.ValueDamage(cause)
 	if !ok || d == nil {
 		return nil
 	}

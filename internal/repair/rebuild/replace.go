@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// salvagedSuffix ends the name of the file that a salvage writes.
-const salvagedSuffix = ".salvaged"
+// mergedSuffix ends the name of the file that a merge writes.
+const mergedSuffix = ".salvaged"
 
 // Pull replaces the state file with a verified copy of a peer's, at index atLeast or beyond. It returns
 // where the previous file is kept. The log must be closed and readable; see raftstore.Adopt.
@@ -46,22 +46,23 @@ func (s *Stage) adopt(r *raftstore.Replacement) (aside string, err error) {
 // verify checks a replacement completely, and returns its position.
 func (s *Stage) verify(path string) (index, term uint64, err error) {
 	index, term, incarnation, err := fsm.CheckFile(fsm.Options{Path: path, Quota: s.Quota, Log: s.Logger})
-	if err == nil && incarnation != s.Incarnation && incarnation != "" && s.Incarnation != "" {
+	bothKnown := incarnation != "" && s.Incarnation != ""
+	if err == nil && bothKnown && incarnation != s.Incarnation {
 		err = fmt.Errorf("the copy belongs to another cluster (incarnation %.32q, not %.32q)", incarnation, s.Incarnation)
 	}
 	return index, term, err
 }
 
-// salvage replaces the state file with one from Options.Salvage.
-func (s *Stage) salvage(ctx context.Context) (aside string, err error) {
+// merge replaces the state file with one from Options.Merge.
+func (s *Stage) merge(ctx context.Context) (aside string, err error) {
 	s.report("no healthy member is reachable; combining the intact parts of damaged databases")
 	s.values.close()
 	for id := range s.failures {
 		s.failures[id]++ // so that the next round pulls again
 	}
-	r := &raftstore.Replacement{Path: s.State + salvagedSuffix}
+	r := &raftstore.Replacement{Path: s.State + mergedSuffix}
 	if err = durable.Remove(r.Path); err == nil {
-		err = s.Salvage(ctx, s, r.Path)
+		err = s.Merge(ctx, s, r.Path)
 	}
 	if err == nil {
 		r.Index, r.Term, err = s.verify(r.Path)
@@ -69,11 +70,11 @@ func (s *Stage) salvage(ctx context.Context) (aside string, err error) {
 	if err == nil {
 		return s.adopt(r)
 	}
-	if s.salvageOver = errors.Is(err, ErrHopeless) || s.alone(); s.salvageOver {
-		s.Logger.Warn().Err(err).Msg("cannot salvage the database")
+	if s.mergeOver = errors.Is(err, ErrHopeless) || s.alone(); s.mergeOver {
+		s.Logger.Warn().Err(err).Msg("cannot merge the damaged databases")
 		return "", errors.Join(err, durable.Remove(r.Path))
 	}
-	return "", attemptError{errors.Join(fmt.Errorf("salvage the database: %w", err), durable.Remove(r.Path))}
+	return "", attemptError{errors.Join(fmt.Errorf("merge the damaged databases: %w", err), durable.Remove(r.Path))}
 }
 
 func (s *Stage) alone() bool { return len(s.Members().GetServers()) <= 1 }

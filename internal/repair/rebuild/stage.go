@@ -56,17 +56,17 @@ type Options struct {
 	// Initial is the membership in the member's identity, and Last the one in its state file when the
 	// member halted. Last is zero if the member did not run.
 	Initial, Last Membership
-	// Unseen is an index from which on this member has never applied an entry, 0 if none is known.
+	// Unseen is an index at or after which this member has never applied an entry, 0 if none is known.
 	Unseen  uint64
 	Mesh    *raftstore.Mesh
 	History *repairlog.History
 	// Remains returns a verified record from any page of the state file, even if that does not open, or
 	// nil. It may be slow. May be nil.
-	Remains func(ctx context.Context, main int64, sub uint32) []byte
-	// Salvage writes a new state file to out, from this member's damaged file and those of others. It
+	Remains func(ctx context.Context, id []byte) []byte
+	// Merge writes a new state file to out, from this member's damaged file and those of others. It
 	// is called until it returns nil or ErrHopeless. May be nil.
-	Salvage func(ctx context.Context, s *Stage, out string) error
-	Logger  zerolog.Logger
+	Merge  func(ctx context.Context, s *Stage, out string) error
+	Logger zerolog.Logger
 }
 
 // Stage repairs one member once.
@@ -78,13 +78,13 @@ type Stage struct {
 	stuck      atomic.Bool // see status.Stuck
 	values     valueFile
 
-	log         raftstore.LogExtent
-	logRepair   *raftstore.LogRepair
-	logDamaged  bool
-	certain     bool // see facts
-	salvageOver bool
-	confirmed   bool // see entryFacts
-	failures    map[uint64]int
+	log        raftstore.LogExtent
+	logRepair  *raftstore.LogRepair
+	logDamaged bool
+	certain    bool // see facts
+	mergeOver  bool
+	confirmed  bool // see entryFacts
+	failures   map[uint64]int
 }
 
 // StateDamaged reports whether err says that the state file is damaged, or too old for the log.
@@ -99,7 +99,7 @@ func LogDamaged(err error) bool {
 
 // New returns a Stage that responds to other members.
 func New(o Options) *Stage {
-	s := &Stage{Options: o, failures: map[uint64]int{}, salvageOver: o.Salvage == nil}
+	s := &Stage{Options: o, failures: map[uint64]int{}, mergeOver: o.Merge == nil}
 	s.membership.Store(&o.Initial)
 	s.note.Store(&Note{})
 	s.learn(o.Last)
@@ -142,8 +142,8 @@ func (s *Stage) Run(ctx context.Context) error {
 	for {
 		peers, removed := s.survey(ctx)
 		done, err := s.round(ctx, facts{
-			needs: s.log.After, replayable: s.log.After == 0 && s.log.Last > 0, salvage: !s.salvageOver, removed: removed,
-			settled: time.Since(begun) > connectGrace, certain: s.certain, peers: peers, valueOnly: valueDamage(s.Cause) != nil,
+			needs: s.log.After, replayable: s.log.After == 0 && s.log.Last > 0, mayMerge: !s.mergeOver, removed: removed,
+			settled: time.Since(begun) > connectGrace, certain: s.certain, peers: peers, valueOnly: repair.ValueDamage(s.Cause) != nil,
 			checksums: s.Checksums,
 		})
 		pause := roundInterval
@@ -225,7 +225,7 @@ func (s *Stage) round(ctx context.Context, f facts) (repairlog.Repair, error) {
 	}
 	a := decide(f)
 	s.confirmed = f.nobodyApplies()
-	if err := s.setStuck(f.entry != nil && f.entry.first && f.entry.missing && !f.replayable); err != nil {
+	if err := s.setStuck(f.stuck()); err != nil {
 		return repairlog.Repair{}, err
 	}
 	return s.act(ctx, a)
@@ -254,9 +254,9 @@ func (s *Stage) act(ctx context.Context, a action) (done repairlog.Repair, err e
 		if done.Aside, err = raftstore.SetAside(s.State); err != nil {
 			err = finalError{err}
 		}
-	case salvage:
+	case merge:
 		done.Source = "the intact parts of damaged databases"
-		done.Aside, err = s.salvage(ctx)
+		done.Aside, err = s.merge(ctx)
 	case stop:
 		err = finalError{errors.New(a.why)}
 	case await:

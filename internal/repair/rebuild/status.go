@@ -52,7 +52,7 @@ type Membership struct {
 	Conf  *conclavepb.Configuration `json:"conf"`
 }
 
-// Announce tells peers that this member has not opened its state yet. Without an answer, they would take
+// Announce tells peers that this member has not opened its state yet. Without an answer, they would mistake
 // it for a version that cannot help. Call it before the mesh connects.
 func Announce(m *raftstore.Mesh) {
 	m.Handle(kindRepairStatus, func(context.Context, uint64, []byte) ([]byte, error) { return nil, errBetweenStages })

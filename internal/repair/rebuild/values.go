@@ -2,7 +2,6 @@ package rebuild
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -13,9 +12,6 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
-
-// lossRecord is the record of a value that all members gave up at an entry.
-var lossRecord = repairlog.Repair{Kind: repairlog.Lost, Damage: valueNeeded, Source: "none", Count: 1}
 
 const valueNeeded = "a committed request needed a damaged value"
 
@@ -84,11 +80,10 @@ func (r valueReader) ReadValue(rev repair.Rev) repair.Copy {
 
 // remains calls Options.Remains for the ID of a record, unless this member has given up its value.
 func (s *Stage) remains(ctx context.Context, id []byte) []byte {
-	const idBytes = 8 + 1 + 8 // main revision, separator, sub revision
-	if s.Remains == nil || len(id) != idBytes || s.GaveUp(id, 0) {
+	if s.Remains == nil || s.GaveUp(id, 0) {
 		return nil
 	}
-	return s.Remains(ctx, int64(binary.BigEndian.Uint64(id)), uint32(binary.BigEndian.Uint64(id[9:])))
+	return s.Remains(ctx, id)
 }
 
 // recordHalt loads the note, and records in it the entry at which the member has halted, if any.
@@ -182,5 +177,5 @@ func (s *Stage) markMissing() error {
 func (s *Stage) reportLoss(h *halt) repairlog.Repair {
 	s.Logger.Error().Str("key", fmt.Sprintf("%.1000q", h.Key)).Int64("revision", h.Revision).
 		Msg("no member has an intact copy of a value; restore the key from a backup, overwrite it or delete it")
-	return lossRecord
+	return repairlog.Repair{Kind: repairlog.Lost, Damage: valueNeeded, Source: "none", Count: 1}
 }

@@ -3,5 +3,6 @@
 // bbolt panics if neither meta page is readable, and keeps its locks. A caller that recovers would then
 // block forever in the next transaction, or in Close.
 //
-// The package imports no other package of conclave, and owns no goroutine.
+// Unlike package boltfile, it makes no system calls, so package kv stays portable. It imports no other
+// package of conclave, and owns no goroutine.
 package bolttx

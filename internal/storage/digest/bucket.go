@@ -20,7 +20,11 @@ func Empty() Sum { return Sum{1, Hash(nil, nil)} }
 // Covers reports whether a bucket has a row of its own.
 func Covers(bucket []byte) bool { return !Owns(bucket) && !bytes.Equal(bucket, bucketKey) }
 
-func rowName(bucket []byte) []byte { return append([]byte(bucketPrefix), bucket...) }
+// RowOf returns the name of a bucket's row.
+func RowOf(bucket []byte) []byte { return append([]byte(bucketPrefix), bucket...) }
+
+// BucketOf is the inverse of RowOf. ok is false for the row of a block of revisions.
+func BucketOf(row []byte) (bucket []byte, ok bool) { return bytes.CutPrefix(row, []byte(bucketPrefix)) }
 
 func tracked(tx *bbolt.Tx, bucket []byte) bool { return Covers(bucket) && Enabled(tx) }
 
@@ -36,7 +40,7 @@ func Create(tx *bbolt.Tx, bucket []byte) (*bbolt.Bucket, error) {
 	if !tracked(tx, bucket) {
 		return b, nil
 	}
-	return b, Adjust(tx, rowName(bucket), Empty())
+	return b, Adjust(tx, RowOf(bucket), Empty())
 }
 
 // Drop deletes a bucket if it exists. It verifies the bucket first.
@@ -49,7 +53,7 @@ func Drop(tx *bbolt.Tx, bucket []byte) error {
 		if err != nil {
 			return err
 		}
-		if err := Adjust(tx, rowName(bucket), Sum{-sum.Count, -sum.Hash}); err != nil {
+		if err := Adjust(tx, RowOf(bucket), Sum{}.Minus(sum)); err != nil {
 			return err
 		}
 	}
@@ -69,7 +73,7 @@ func Put(tx *bbolt.Tx, bucket, key, value []byte) error {
 		return err
 	}
 	delta.Add(Hash(key, value))
-	return Adjust(tx, rowName(bucket), delta)
+	return Adjust(tx, RowOf(bucket), delta)
 }
 
 // Delete deletes a record from an existing bucket, if the record exists.
@@ -81,7 +85,18 @@ func Delete(tx *bbolt.Tx, bucket, key []byte) error {
 	if err := b.Delete(key); err != nil {
 		return err
 	}
-	return Adjust(tx, rowName(bucket), delta)
+	return Adjust(tx, RowOf(bucket), delta)
+}
+
+// Set creates a bucket if necessary, and puts a record into it. A nil value deletes the record.
+func Set(tx *bbolt.Tx, bucket, key, value []byte) error {
+	if _, err := Create(tx, bucket); err != nil {
+		return err
+	}
+	if value == nil {
+		return Delete(tx, bucket, key)
+	}
+	return Put(tx, bucket, key, value)
 }
 
 // without returns a bucket, and the difference that removing a record makes to its digest.
@@ -102,12 +117,13 @@ func without(tx *bbolt.Tx, bucket, key []byte, removes bool) (b *bbolt.Bucket, d
 
 // Of returns the stored digest of a bucket of a checksummed file. It is the zero Sum if the bucket
 // should not exist.
-func Of(tx *bbolt.Tx, bucket []byte) (Sum, error) { return Row(tx, rowName(bucket)) }
+func Of(tx *bbolt.Tx, bucket []byte) (Sum, error) { return Row(tx, RowOf(bucket)) }
 
 // Buckets calls fn with the stored digest of each bucket that a checksummed file should have,
 // except for the key bucket.
 func Buckets(tx *bbolt.Tx, fn func(bucket []byte, sum Sum) error) error {
-	return Rows(tx, []byte(bucketPrefix), func(name []byte, sum Sum) error { return fn(name[len(bucketPrefix):], sum) })
+	prefix := []byte(bucketPrefix)
+	return RowsFrom(tx, prefix, prefix, func(name []byte, sum Sum) error { return fn(name[len(prefix):], sum) })
 }
 
 // Compute reads a bucket and returns the digest of its content. It also works in a file without
@@ -194,7 +210,7 @@ func TotalWithout(tx *bbolt.Tx, bucket []byte) (Sum, error) {
 	}
 	row, err := Of(tx, bucket)
 	if row != (Sum{}) {
-		total.Remove(Hash(rowName(bucket), row.encode()))
+		total.Remove(Hash(RowOf(bucket), row.Encode()))
 	}
 	return total, err
 }

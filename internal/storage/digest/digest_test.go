@@ -85,7 +85,7 @@ func TestVerify_findsDamage(t *testing.T) {
 		"missing table":  func(tx *bbolt.Tx) error { return tx.DeleteBucket(bucketRows) },
 		"missing total":  func(tx *bbolt.Tx) error { return tx.DeleteBucket(bucketTotal) },
 		"missing bucket and row": func(tx *bbolt.Tx) error {
-			return errors.Join(tx.DeleteBucket(bucketA), tx.Bucket(bucketRows).Delete(rowName(bucketA)))
+			return errors.Join(tx.DeleteBucket(bucketA), tx.Bucket(bucketRows).Delete(RowOf(bucketA)))
 		},
 	} {
 		inFile(t, func(tx *bbolt.Tx) {

@@ -21,11 +21,16 @@ func (s *Sum) Remove(hash uint64) { s.Count, s.Hash = s.Count-1, s.Hash-hash }
 // Plus returns s with a difference applied.
 func (s Sum) Plus(delta Sum) Sum { return Sum{s.Count + delta.Count, s.Hash + delta.Hash} }
 
-func (s Sum) encode() []byte {
+// Minus returns the difference between two digests.
+func (s Sum) Minus(o Sum) Sum { return Sum{s.Count - o.Count, s.Hash - o.Hash} }
+
+// Encode returns s as the table stores it.
+func (s Sum) Encode() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, sumBytes), s.Count), s.Hash)
 }
 
-func decode(v []byte) (Sum, bool) {
+// Decode is the inverse of Sum.Encode.
+func Decode(v []byte) (Sum, bool) {
 	if len(v) != sumBytes {
 		return Sum{}, false
 	}

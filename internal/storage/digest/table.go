@@ -10,6 +10,11 @@ import (
 
 // The buckets of this package. Either one marks a file as checksummed. Their names sort far apart,
 // so that one damaged name in the list of buckets cannot hide both from a binary search.
+const (
+	RowsBucket  = "checksums" // has the rows
+	TotalBucket = "total"     // has the total as its only record
+)
+
 var (
 	bucketRows  = []byte(RowsBucket)
 	bucketTotal = []byte(TotalBucket)
@@ -51,7 +56,17 @@ func Enable(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
-	return total.Put(keyTotal, Sum{}.encode())
+	return total.Put(keyTotal, Sum{}.Encode())
+}
+
+// NewFile creates an empty checksummed file. A state machine that opens it keeps it checksummed at
+// any feature level, which tests rely on.
+func NewFile(path string) error {
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 1, NoFreelistSync: true})
+	if err != nil {
+		return err
+	}
+	return errors.Join(db.Update(Enable), db.Close())
 }
 
 // Owns reports whether a bucket belongs to this package. Such a bucket is not part of the state.
@@ -70,7 +85,7 @@ func rowsOf(tx *bbolt.Tx) (*bbolt.Bucket, error) {
 // Total returns the stored digest of all rows of a checksummed file.
 func Total(tx *bbolt.Tx) (Sum, error) {
 	if b := tx.Bucket(bucketTotal); b != nil {
-		if sum, ok := decode(b.Get(keyTotal)); ok {
+		if sum, ok := Decode(b.Get(keyTotal)); ok {
 			return sum, nil
 		}
 	}
@@ -91,20 +106,15 @@ func Row(tx *bbolt.Tx, name []byte) (Sum, error) {
 }
 
 func decodeRow(name, v []byte) (Sum, error) {
-	sum, ok := decode(v)
+	sum, ok := Decode(v)
 	if !ok {
 		return Sum{}, &Error{What: fmt.Sprintf("row %.32x has %d bytes", name, len(v))}
 	}
 	return sum, nil
 }
 
-// Rows calls fn for the rows whose names begin with prefix, in order. The name is only valid during
-// the transaction.
-func Rows(tx *bbolt.Tx, prefix []byte, fn func(name []byte, sum Sum) error) error {
-	return RowsFrom(tx, prefix, prefix, fn)
-}
-
-// RowsFrom is Rows, beginning at the first name that is not less than from.
+// RowsFrom calls fn for the rows whose names begin with prefix, in order, from the first name that is not
+// less than from. The name is only valid during the transaction.
 func RowsFrom(tx *bbolt.Tx, prefix, from []byte, fn func(name []byte, sum Sum) error) error {
 	rows, err := rowsOf(tx)
 	if err != nil {
@@ -146,16 +156,16 @@ func Adjust(tx *bbolt.Tx, name []byte, delta Sum) error {
 		return err
 	}
 	if old != (Sum{}) {
-		total.Remove(Hash(name, old.encode()))
+		total.Remove(Hash(name, old.Encode()))
 	}
 	if sum := old.Plus(delta); sum == (Sum{}) {
 		err = tx.Bucket(bucketRows).Delete(name)
 	} else {
-		v := sum.encode()
+		v := sum.Encode()
 		total.Add(Hash(name, v))
 		err = tx.Bucket(bucketRows).Put(name, v)
 	}
-	return errors.Join(err, tx.Bucket(bucketTotal).Put(keyTotal, total.encode()))
+	return errors.Join(err, tx.Bucket(bucketTotal).Put(keyTotal, total.Encode()))
 }
 
 // VerifyRows checks the rows of a checksummed file against their total.
@@ -165,8 +175,8 @@ func VerifyRows(tx *bbolt.Tx) error {
 		return err
 	}
 	var got Sum
-	err = Rows(tx, nil, func(name []byte, sum Sum) error {
-		got.Add(Hash(name, sum.encode()))
+	err = RowsFrom(tx, nil, nil, func(name []byte, sum Sum) error {
+		got.Add(Hash(name, sum.Encode()))
 		return nil
 	})
 	if err == nil && got != want {

@@ -1,4 +1,4 @@
-// Package etcdwal reads the write-ahead log of a stopped etcd, versions 3.4 to 3.7. It tells which
+// Package etcdwal reads the write-ahead log of a stopped etcd, versions 3.4 to 3.7. It reports which
 // member wrote the log, how the membership changed, and whether the log has requests that are not
 // in the state file yet.
 //

@@ -44,7 +44,7 @@ type Log struct {
 	Requests []uint64
 }
 
-// A Change is one of the membership.
+// A Change is a membership change.
 type Change struct {
 	Index  uint64
 	Kind   ChangeKind
@@ -94,43 +94,39 @@ func (l *Log) readFile(path string, chain *checksum, after uint64) error {
 	if err != nil {
 		return err
 	}
-	r := newRecords(f, info.Size(), chain)
-	for r.next() {
+	for r := newRecords(f, info.Size(), chain); ; {
+		more, err := r.read()
+		if err != nil {
+			return fmt.Errorf("%w: %s, byte %d: %w", ErrDamaged, path, r.at, err)
+		}
+		if !more {
+			return nil
+		}
 		if err := l.addRecord(r.kind, r.data, after); err != nil {
 			return fmt.Errorf("%w: %s, before byte %d: %w", ErrDamaged, path, r.at, err)
 		}
 	}
-	if r.err != nil {
-		return fmt.Errorf("%w: %s, byte %d: %w", ErrDamaged, path, r.at, r.err)
-	}
-	return nil
 }
 
-// addRecord adds what a record says.
+// addRecord adds the content of a record.
 func (l *Log) addRecord(kind uint64, data []byte, after uint64) error {
+	if kind == kindSnapshot || kind == kindChecksum {
+		return nil
+	}
+	m, err := parse(data)
+	if err != nil {
+		return err
+	}
 	switch kind {
 	case kindMetadata:
-		m, err := parse(data)
-		if err != nil {
-			return err
-		}
 		if l.Member != 0 && l.Member != m.number(1) {
 			return errors.New("it contains the IDs of two members")
 		}
 		l.Member, l.Cluster = m.number(1), m.number(2)
 	case kindEntry:
-		m, err := parse(data)
-		if err != nil {
-			return err
-		}
 		return l.entry(m.number(1), m.number(3), m.bytes(4), after)
 	case kindState:
-		m, err := parse(data)
-		if err != nil {
-			return err
-		}
 		l.Commit = m.number(3)
-	case kindSnapshot:
 	default:
 		return fmt.Errorf("unknown record type %d", kind)
 	}
@@ -144,8 +140,7 @@ const (
 	entryChangeV2 // of several members at once; etcd writes none
 )
 
-// entry notes an entry. It takes the place of those from its index on: they were never
-// committed.
+// entry adds an entry. It replaces those from its index on, which were never committed.
 func (l *Log) entry(kind, index uint64, data []byte, after uint64) error {
 	for n := len(l.Requests); n > 0 && l.Requests[n-1] >= index; n-- {
 		l.Requests = l.Requests[:n-1]
@@ -178,20 +173,20 @@ func (l *Log) entry(kind, index uint64, data []byte, after uint64) error {
 // only what members publish again when they start.
 var idle = []int32{
 	1, 100, // the request's number, and its header
-	2,                                  // a request of the second API
+	2,                                  // a request of the v2 API
 	3,                                  // a range
 	11,                                 // how much time leases have left
-	1012, 1013, 1102, 1106, 1107, 1202, // a login, and questions about users and roles
+	1012, 1013, 1102, 1106, 1107, 1202, // a login, and reads of users and roles
 	1300, 1301, 1302, 9900, // versions, names and client URLs of members, downgrades
 }
 
 const alarmRequest = 10
 
-// methods are those of requests of the second API, by which members of 3.4 publish their
-// names. They stand in the log as they are, with the method as field 2.
+// methods are those of requests of the v2 API, by which members of 3.4 publish their
+// names. They are not wrapped, with the method as field 2.
 var methods = []string{"PUT", "POST", "GET", "QGET", "DELETE", "SYNC"}
 
-// writes reports whether a request may change what is kept.
+// writes reports whether a request may change the state file.
 func (m message) writes() bool {
 	if slices.Contains(methods, string(m.bytes(2))) {
 		return false
@@ -199,7 +194,7 @@ func (m message) writes() bool {
 	return slices.ContainsFunc(m, func(f field) bool {
 		if f.number == alarmRequest {
 			alarm, err := parse(f.data)
-			return err != nil || alarm.number(1) != 0 // 0 asks which there are
+			return err != nil || alarm.number(1) != 0 // 0 only lists the alarms
 		}
 		return !slices.Contains(idle, f.number)
 	})

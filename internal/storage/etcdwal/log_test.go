@@ -166,7 +166,7 @@ func FuzzRead(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		l := Log{}
 		r := newRecords(bytes.NewReader(data), int64(len(data)), &checksum{})
-		for r.next() {
+		for more, _ := r.read(); more; more, _ = r.read() {
 			if l.addRecord(r.kind, r.data, 3) != nil {
 				return
 			}

@@ -22,7 +22,7 @@ const (
 
 const (
 	frameBytes = 8 // the length before each record
-	// A file grows by pieces of zeros, so that a length of 0 is its end.
+	// A file is preallocated with zeros, so a length of 0 marks its end.
 	lengthBits = 56
 	paddedBit  = 1 << 63
 )
@@ -43,27 +43,14 @@ type records struct {
 
 	at   int64 // where the next record begins
 	kind uint64
-	data []byte // until next is called again
-	err  error
+	data []byte // valid until the next read
 }
 
 func newRecords(r io.Reader, size int64, chain *checksum) *records {
 	return &records{r: bufio.NewReaderSize(r, 1<<20), left: size, chain: chain}
 }
 
-// next reads a record that says something.
-func (r *records) next() bool {
-	for {
-		var more bool
-		if more, r.err = r.read(); !more || r.err != nil {
-			return false
-		}
-		if r.kind != kindChecksum {
-			return true
-		}
-	}
-}
-
+// read reads the next record, and reports whether there was one.
 func (r *records) read() (more bool, err error) {
 	if r.left < frameBytes {
 		return false, nil
@@ -155,21 +142,15 @@ func parse(raw []byte) (message, error) {
 	return m, nil
 }
 
-// number is the last value of a field, 0 if there is none.
-func (m message) number(of int32) (value uint64) {
+// last returns the last occurrence of a field, or the zero field.
+func (m message) last(of int32) (last field) {
 	for _, f := range m {
 		if f.number == of {
-			value = f.value
+			last = f
 		}
 	}
-	return value
+	return last
 }
 
-func (m message) bytes(of int32) (data []byte) {
-	for _, f := range m {
-		if f.number == of {
-			data = f.data
-		}
-	}
-	return data
-}
+func (m message) number(of int32) uint64 { return m.last(of).value }
+func (m message) bytes(of int32) []byte  { return m.last(of).data }

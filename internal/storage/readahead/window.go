@@ -12,14 +12,14 @@ const (
 )
 
 // A Window follows one reader. It grows while the reader continues in the file, forwards or backwards,
-// and shrinks when the reader jumps. So little is read in vain where records lie scattered. At its
+// and shrinks when the reader jumps. So scattered records cause few wasted reads. At its
 // largest, the kernel reads the next one while the reader is in this one. The zero value is ready for use.
 type Window struct {
 	from, size uintptr
 	next       uintptr // beginning of a largest window that was asked for in advance
 }
 
-// Reach says that the reader has come to b. Memory that is not a mapped file does no harm.
+// Reach reports that the reader has reached b. Memory that is not a mapped file does no harm.
 func (w *Window) Reach(b []byte) {
 	if len(b) == 0 {
 		return

@@ -35,7 +35,8 @@ func (x *Index) Add(revision, second int64) *Index {
 	if n := len(x.points); n > 0 {
 		last = x.points[n-1].second
 	}
-	if second == last || second > 0 && second < last && last-second <= skew {
+	withinSkew := second > 0 && second < last && last-second <= skew
+	if second == last || withinSkew {
 		return x
 	}
 	return &Index{x.first, append(x.points, point{revision, second})}
@@ -110,7 +111,9 @@ func (x *Index) Load(key, value []byte) error {
 		}
 		seconds, m := binary.Varint(value[n:])
 		p = point{p.revision + int64(revisions), p.second + seconds}
-		if m <= 0 || count == chunkPoints || p.revision <= 0 || p.second < 0 || len(x.points) > 0 && p.revision < x.points[len(x.points)-1].revision {
+		valid := m > 0 && p.revision > 0 && p.second >= 0
+		ordered := len(x.points) == 0 || p.revision >= x.points[len(x.points)-1].revision
+		if !valid || !ordered || count == chunkPoints {
 			return errMalformed
 		}
 		x.points, value = append(x.points, p), value[n+m:]

@@ -39,7 +39,7 @@ func loadZone(tz string) (*time.Location, bool) {
 // checkZone fails if zone is the UTC that package time silently uses in place of a TZ that it cannot load.
 func checkZone(zone *time.Location) error {
 	tz := strings.TrimPrefix(os.Getenv("TZ"), ":")
-	if zone != time.Local || zone.String() != "UTC" || tz == "" || tz == "UTC" {
+	if wantsUTC := tz == "" || tz == "UTC"; zone != time.Local || zone.String() != "UTC" || wantsUTC {
 		return nil
 	}
 	return fmt.Errorf("TZ=%q is not a known time zone; set TZ to a name such as Asia/Tokyo, or add an offset such as +09:00 or UTC to the time", tz)

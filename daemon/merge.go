@@ -2,13 +2,12 @@ package daemon
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/repair/merge"
 	"github.com/conclave-kv/conclave/internal/repair/rebuild"
-	"github.com/conclave-kv/conclave/kv"
 )
 
 // openRemains prepares to read the intact parts of this member's files. Peers get them once this member
@@ -16,7 +15,7 @@ import (
 func (rp *repairer) openRemains() {
 	rp.remains = merge.NewReader(rp.host.Dir.StatePath(), rp.asidePath())
 	rp.remains.Withhold = rp.corrupt
-	rp.onClose("salvage", rp.remains.Close)
+	rp.onClose("merge", rp.remains.Close)
 }
 
 // corrupt reports whether this member has the CORRUPT alarm, or had it when it last ran.
@@ -33,16 +32,16 @@ func (rp *repairer) remainsOf(ctx context.Context, id []byte) []byte {
 	if note, err := rebuild.ReadNote(rp.host.Dir.StatePath()); err != nil || note.GaveUp(id, 0) {
 		return nil
 	}
-	return rp.remains.Value(ctx, int64(binary.BigEndian.Uint64(id)), binary.BigEndian.Uint32(id[13:]))
+	return rp.remains.Value(ctx, id)
 }
 
 // asidePath returns where the repair stage keeps the newest damaged state file.
 func (rp *repairer) asidePath() string { return rp.host.Dir.StatePath() + ".damaged" }
 
-// salvage is rebuild.Options.Salvage.
-func (rp *repairer) salvage(ctx context.Context, s *rebuild.Stage, out string) error {
+// merge is rebuild.Options.Merge.
+func (rp *repairer) merge(ctx context.Context, s *rebuild.Stage, out string) error {
 	o := merge.Options{State: s.State, Aside: rp.asidePath(), Out: out, MinIndex: s.Needs(), GaveUp: s.GaveUp, Mesh: s.Mesh}
-	if found, ok := errors.AsType[*kv.Damage](s.Cause); ok && found.Kind != kv.DamagedFile {
+	if found := repair.ValueDamage(s.Cause); found != nil {
 		o.Needed = found.ID // with a placeholder the member would halt again
 	}
 	for _, server := range s.Members().GetServers() {
