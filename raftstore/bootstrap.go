@@ -19,9 +19,8 @@ var keyCurrentTerm = []byte("CurrentTerm")
 // firstTerm is the term of the first entry. It has no leader.
 const firstTerm = 1
 
-// bootstrap writes the first entry to an empty log. The entry is the same on every member. A
-// member that joins a running cluster writes nothing, because its first entries come from the
-// leader.
+// bootstrap writes the first entry to an empty log. The entry is the same on every member. A member that
+// joins a running cluster writes nothing, because its first entries come from the leader.
 //
 // bootstrap writes the term before the entry. If it is interrupted in between, the log is still
 // empty and the next start repeats it. A log with an entry but no term would continue in term 0.

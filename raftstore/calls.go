@@ -9,18 +9,16 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// These are the calls that a Node or a Claims answers. The numbers are part of the protocol
-// between members. Other packages define further ones, and a test in test/floorplan lists
-// all.
+// These are the calls that a Node or a Claims handles. The numbers are part of the peer protocol. Other
+// packages define more of them, and a test in test/floorplan lists them all.
 const (
 	// KindConfirm asks a voter for its current term.
 	KindConfirm mesh.Kind = 1
-	// KindReadIndex asks the leader for a confirmed read index. The question has the asking
-	// member's term.
+	// KindReadIndex asks the leader for a confirmed read index. The request carries the sender's term.
 	KindReadIndex mesh.Kind = 2
 	// KindClaim asks a peer to record with which data directory a member starts.
 	KindClaim mesh.Kind = 3
-	// KindLevel asks a member for its Level.
+	// KindLevel asks a member for its Progress.
 	KindLevel mesh.Kind = 5
 	// KindHung tells a follower that its leader's disk hangs.
 	KindHung mesh.Kind = 7
@@ -42,8 +40,8 @@ func (n *Node) handleCalls() {
 // returns it.
 func (n *Node) answerConfirm(uint64, []byte) ([]byte, bool) { return confirmation(n.Term()), true }
 
-// answerReadIndex answers a follower's read with a confirmed index. The term in the question
-// counts as the follower's confirmation.
+// answerReadIndex responds to a follower's read with a confirmed index. The term in the request counts as the
+// follower's confirmation.
 func (n *Node) answerReadIndex(ctx context.Context, asker uint64, payload []byte) ([]byte, error) {
 	lead, ok := n.askedToRead(payload)
 	if !ok {
@@ -78,8 +76,8 @@ func (n *Node) readIndexFor(asker, index uint64) ([]byte, error) {
 	return proto.Marshal(&conclavepb.ReadIndex{Index: index})
 }
 
-// askedToRead returns this member's leadership, and ok if it leads in the term of the question. An
-// asker in an earlier term could not check that its log matches the leader's.
+// askedToRead returns the current leadership. ok is true if this member leads in the term of the request. A
+// follower in an earlier term could not check that its log matches the leader's.
 func (n *Node) askedToRead(payload []byte) (lead Leadership, ok bool) {
 	lead = n.leadership()
 	return lead, lead.Leader == n.cfg.Self && confirms(payload, lead.Term)

@@ -16,13 +16,12 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// ErrClaimed: the member was started with another data directory before. It may have voted with
-// that one. With a new one it could vote again in the same term, and elect a second leader.
+// ErrClaimed: the member was started with another data directory before, and may have voted with it. With a
+// new directory it could vote again in the same term, and elect a second leader.
 var ErrClaimed = errors.New("member was started with another data directory before")
 
-// Claims records with which data directory each member started. The first one that a member
-// claims stays its only one forever. The record is kept in a file. Claims is safe for
-// concurrent use.
+// Claims records in a file which data directory each member started with. A member's first claim is
+// permanent. Claims is safe for concurrent use.
 type Claims struct {
 	mu      sync.Mutex
 	path    string // empty: not kept yet

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -33,10 +34,7 @@ func memberID(id string) (uint64, error) {
 // encodeConfiguration returns a membership in raft's form. It sorts the servers by id, so that
 // every member writes the same first entry.
 func encodeConfiguration(conf *conclavepb.Configuration) raft.Configuration {
-	servers := slices.Clone(conf.Servers)
-	slices.SortFunc(servers, func(a, b *conclavepb.Server) int {
-		return strings.Compare(string(serverID(a.Id)), string(serverID(b.Id)))
-	})
+	servers := slices.SortedFunc(slices.Values(conf.Servers), func(a, b *conclavepb.Server) int { return cmp.Compare(a.Id, b.Id) })
 	var out raft.Configuration
 	for _, s := range servers {
 		suffrage := raft.Voter

@@ -12,11 +12,10 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// confirmLead is the leader's part of a read. It returns the commit index once a majority has
-// confirmed, after the read began, that it is still in this term. So no later term can have
-// committed anything before the read, because its leader would have needed a vote from that
-// majority. If a follower reads, asker is its id, and its question has confirmed the term already.
-// Otherwise asker is 0.
+// confirmLead is the leader's part of a read. It returns the commit index once a majority has confirmed,
+// after the read began, that it is still in this term. No later term can then have committed anything before
+// the read, because its leader would have needed a vote from that majority. asker is the ID of the follower
+// that reads, whose request has already confirmed the term, or 0 for the leader's own read.
 func (n *Node) confirmLead(ctx context.Context, term, asker uint64) (uint64, error) {
 	index, others, need, err := n.beginConfirm(term, asker)
 	if err == nil && need > 0 {
@@ -107,8 +106,8 @@ func (n *Node) stillTerm(term uint64) error {
 	return nil
 }
 
-// confirmation encodes a member's term as a conclavepb.Confirm. Each read needs four of them, and
-// package proto would take a fiftieth of its time.
+// confirmation encodes a member's term as a conclavepb.Confirm. It does so by hand, because each read needs
+// four of them, and package proto would add 2% to its time.
 func confirmation(term uint64) []byte {
 	const termField = 1
 	payload := protowire.AppendTag(make([]byte, 0, 1+binary.MaxVarintLen64), termField, protowire.VarintType)

@@ -60,7 +60,7 @@ type (
 	RefusedError = mesh.RefusedError
 )
 
-// Kinds of calls that package member answers, and that are its own.
+// Kinds of calls that package member defines and handles.
 const (
 	// KindForward carries a batch of requests to the leader of a term.
 	//
@@ -82,7 +82,7 @@ const (
 	//
 	// Deprecated: the number stays; new code leaves this call to package member.
 	KindLeaseRenew mesh.Kind = 10
-	// KindLeaseTTL asks the leader how long a lease has.
+	// KindLeaseTTL asks the leader for the remaining TTL of a lease.
 	//
 	// Deprecated: the number stays; new code leaves this call to package member.
 	KindLeaseTTL mesh.Kind = 11

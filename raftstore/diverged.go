@@ -132,9 +132,8 @@ func (g *commitGuard) checkAppend(a *raft.AppendEntriesRequest, prevTime int64) 
 		return nil // raft rejects a former leader
 	}
 	check := func(index, term uint64, appended int64) error {
-		// Raft takes entries with equal index and term for the same entry.
-		var e raft.Log
-		if appended != 0 && g.node.logs.GetLog(index, &e) == nil && e.Term == term && differentTimes(appended, unixNanos(e.AppendedAt)) {
+		// Raft assumes that entries with equal index and term are the same entry.
+		if appended != 0 && differentTimes(appended, g.appendedAt(index, term)) {
 			return g.halt("leader %s has a different entry %d in term %d", a.ID, index, term)
 		}
 		return g.compare(a.ID, own, entrySpan(index, term))
@@ -176,8 +175,11 @@ func (g *commitGuard) lacksCommitted(last uint64) bool { return g != nil && last
 // appendedAt returns when an entry was appended, in Unix nanoseconds. It returns 0 if the log does
 // not have the entry.
 func (g *commitGuard) appendedAt(index, term uint64) int64 {
+	if g == nil || index == 0 {
+		return 0
+	}
 	var e raft.Log
-	if g == nil || index == 0 || g.node.logs.GetLog(index, &e) != nil || e.Term != term {
+	if g.node.logs.GetLog(index, &e) != nil || e.Term != term {
 		return 0
 	}
 	return unixNanos(e.AppendedAt)

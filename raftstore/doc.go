@@ -9,7 +9,7 @@
 //	node.go          Node: open, propose, close   machine.go        Machine: what a Node asks of the state
 //	instance.go      one run of raft              replay.go         bringing the Machine up to date at a start
 //	bootstrap.go     the first entry of a log     firststart.go     a majority records a first start
-//	claims.go        which ids have started       firstleader.go    the first election of a new cluster
+//	claims.go        which IDs have started       firstleader.go    the first election of a new cluster
 //	leadership.go    who leads, in which term     leader_loss.go    replacing a lost leader at once
 //	transfer.go      handing leadership over      watchdog.go, hung.go   a leader whose disk hangs
 //	reads.go         linearizable reads           confirm.go        a majority confirms a leader's term
@@ -30,35 +30,33 @@
 //
 // # What the library leaves to its user
 //
-// hashicorp/raft leaves a good part of safety and latency to its user. This package does
-// the following about it. Numbers in brackets are the library's issues.
+// hashicorp/raft leaves much of safety and latency to its user. This section lists what this package does
+// about that. Numbers in parentheses are issues of the library.
 //
 // Heartbeats run through raft's main loop like every other message. The transport ignores
-// SetHeartbeatHandler, because that fast path races with the main loop (695). Pre-votes
-// are implemented; without that the library would leave them out silently.
+// SetHeartbeatHandler, because that fast path races with the main loop (695). The transport implements
+// pre-votes, which the library would otherwise skip silently.
 //
-// Reads never use VerifyLeader, which counts answers to messages that were sent before the
-// read began. Node.ReadIndex reads the leader's commit index. Then a majority confirms the
-// term, by messages sent after the read began and answered outside raft's loop. Then the
-// member waits until its own Machine has reached the index. A follower's question to the
-// leader counts as such a message. Reads that come together share a round. A leader answers
-// no read before the first command of its own term was applied.
+// Reads never use VerifyLeader, which counts responses to messages that were sent before the read began.
+// Node.ReadIndex reads the leader's commit index. Then a majority confirms the term, with messages that are
+// sent after the read began and handled outside raft's loop. Then the member waits until its own Machine has
+// reached the index. A follower's request to the leader counts as such a message. Concurrent reads share a
+// round. A leader serves no read until the first command of its own term is applied.
 //
-// To a follower in a pipeline, the library sends 16 entries for each new one. Without new
-// ones it sends 16 at each CommitTimeout, however many the follower lacks. Such a pipeline
-// is ended (errBehind), and the follower gets the entries without one. After a refusal the
-// library reads no further answer, but continues sending, and would wait forever once the
-// pipeline is full. So a refusal ends the pipeline (errRefused).
+// In a pipeline, the library sends a follower up to 16 entries whenever a new one is appended. Without new
+// entries it sends 16 at each CommitTimeout, however many the follower lacks. The transport closes such a
+// pipeline (errBehind), and the follower catches up without one. After a rejected append the library reads no
+// further response but continues sending, and would block forever once the pipeline is full. So a rejection
+// closes the pipeline too (errRefused).
 //
-// AppliedIndex means "handed over", and no-ops never reach the Machine. So this package
-// waits for the Machine's own index. It does not use Barrier, Restore and RecoverCluster.
+// The library's AppliedIndex only means "queued for the Machine", and no-ops never reach the Machine. So this
+// package waits for the Machine's own index. It does not use Barrier, Restore or RecoverCluster.
 //
-// With equal timeouts a failover took twice the election timeout. Here the heartbeat and
-// lease timeouts are half of it. A follower whose leader was silent for that long votes for
-// another member, although its own timer, which is longer by chance, still runs
-// (SilentLeader). A leader whose process ended is replaced at once (followLeaderLoss). When
-// votes split, the next timer is twice as long. So a member that has promised its vote
-// waits before it asks for votes itself (campaign).
+// With equal timeouts a failover would take twice the election timeout, so the heartbeat and lease timeouts
+// are half of it. A follower whose leader has been silent for that long votes for another member, even if its
+// own randomized timer has not fired yet (SilentLeader). A leader whose process has exited is replaced at
+// once (followLeaderLoss). After a split vote the next timer is twice as long, so a member that has granted a
+// pre-vote waits before it asks for votes itself (campaign).
 //
 // The leader's transport sends each new commit index (Mesh.PushCommit): at once to a follower
 // whose clients wait for it, and to the others with the next append or after commitDelay.
@@ -79,10 +77,10 @@
 // in messages and entries, the applied entries, and the responses that say that entries are
 // stored. Membership entries are written at once. A failed write ends the process.
 //
-// A leader whose disk hangs would stay the leader (503). When a write takes longer than a
-// quarter of the election timeout, the member sends no more messages of a leader, and
-// promises no vote (mayLead). After half of it the member tells the others, which stand for
-// election one after the other (tellHung). After ten seconds the process exits (followDisk).
+// A leader whose disk hangs would stay the leader (503). When a write takes longer than a quarter of the
+// election timeout, the member stops sending as a leader, and grants no pre-vote (mayLead). After half of the
+// timeout it tells the others, which stand for election one after the other (tellHung). After ten seconds the
+// process exits (followDisk).
 //
 // A transfer of leadership can get stuck, for later terms too (696). It goes only to a
 // voter that is connected and up to date, and has a deadline. If raft still refuses proposals
@@ -99,21 +97,21 @@
 // the member id. The ServerAddress of a configuration entry has URLs and marks, which the
 // mesh resolves.
 //
-// BootstrapCluster is not atomic, and hides that plans differ. Here the first entry is the
-// same on every member. It is written only after a majority of the planned members has the
-// same plan and none of them knows this member with another data directory (FirstStart,
-// Claims). An empty log with a term is bootstrapped again.
+// BootstrapCluster is not atomic, and does not detect members with different initial configurations. Here the
+// first entry is the same on every member. It is written only after a majority of the planned members has the
+// same plan and none of them knows this member with another data directory (FirstStart, Claims). An empty log
+// with a term is bootstrapped again.
 //
-// The library bounds caches and batches in entries, whose sizes differ much here. So the
-// log's cache, appends, pipelines, the queue of unwritten entries, and the entries kept
-// behind a snapshot are bounded in bytes.
+// The library limits caches and batches by their number of entries, but entries vary widely in size here. So
+// the log's cache, appends, pipelines, the queue of unwritten entries, and the entries kept behind a snapshot
+// are limited in bytes.
 //
-// An outcome is definite or unknown, and Propose says which. Futures of a raft that was stopped
-// may never answer, or report success for an entry that was not applied. So every wait has a
-// deadline, and a success is checked against the Machine.
+// Propose reports whether an outcome is definite or unknown. The futures of a stopped raft may never
+// complete, or may report success for an entry that was not applied. So every wait has a deadline, and a
+// success is checked against the Machine.
 //
-// The library's timeouts do not fit: here votes and heartbeats wait for an election timeout,
-// appends for five seconds, and installs for ten seconds without progress.
+// The transport sets its own timeouts: an election timeout for votes and heartbeats, five seconds for
+// appends, and ten seconds without progress for installs.
 //
 // Each entry records the commit index of the leader that wrote it. Open replays the log up
 // to the highest one recorded before anything is served. So revisions never appear to go
@@ -163,8 +161,8 @@
 //
 // # Goroutines
 //
-// A Node owns raft's own goroutines and one for each of these: the writer of the log, the
-// followers of leadership, the first leader, leader loss, exclusion, pending members, removal,
-// the disk and its space, truncation, one round of reads at a time, and installs. A
-// Transport has three more for each peer and one for each pipeline.
+// A Node owns raft's own goroutines, the writer of the log, and one goroutine each for truncation, installs
+// and the current round of reads. One more watches each of these: leadership, the first election, leader
+// loss, exclusion, pending members, removal, a hanging disk, and free space. A Transport has three goroutines
+// for each peer and one for each pipeline.
 package raftstore

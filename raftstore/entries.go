@@ -42,8 +42,8 @@ func (n *Node) AppliedEntry(index uint64) (e LogEntry, ok bool, err error) {
 	return LogEntry{Index: l.Index, Term: l.Term, Time: l.AppendedAt, Type: uint8(l.Type), Data: l.Data}, true, nil
 }
 
-// retained lowers the index of the first entry that a truncation keeps, for Config.Retain. Clients
-// come first: on a disk that is nearly full, nothing more is kept.
+// retained lowers the index of the first entry that a truncation keeps, for Config.Retain. If the disk is
+// nearly full, it retains nothing extra, so that clients can still write.
 func (n *Node) retained(keep uint64) uint64 {
 	if n.cfg.Retain == nil || n.LowSpace() { // which also updates Left
 		return keep

@@ -11,17 +11,17 @@ import (
 // vote for this member.
 const askVotersEvery = 20 * time.Millisecond
 
-// beginLeading starts the first election without waiting for raft's timers, where no leader can
-// exist yet: in a new cluster, and in a cluster of one member. This member stands for election
-// as soon as all others are connected and would vote for it. Once they have had the time of one
-// turn to connect, a majority is enough. The members of a new cluster do this one after the other, as in
-// followLeaderLoss. If it fails, raft's timers start the election.
+// beginLeading starts the first election without waiting for raft's timers, where no leader can exist yet: in
+// a new cluster, and in a cluster of one member. This member stands for election as soon as all others are
+// connected and would vote for it. After one election slot, a majority is enough. The members of a new
+// cluster take turns, as in followLeaderLoss. If this fails, raft's timers start the election.
 func (n *Node) beginLeading() {
 	ids := voters(n.configuration())
 	slices.Sort(ids)
 	turn := slices.Index(ids, n.cfg.Self)
 	begin := n.leadership()
-	if turn < 0 || begin.Leader != 0 || len(ids) > 1 && begin.Term != firstTerm {
+	mayHaveLeader := begin.Leader != 0 || len(ids) > 1 && begin.Term != firstTerm
+	if turn < 0 || mayHaveLeader {
 		return
 	}
 	others := slices.Delete(slices.Clone(ids), turn, turn+1)

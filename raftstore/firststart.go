@@ -27,7 +27,7 @@ const (
 	// then after pauses that double up to claimRetryMost, or as soon as a connection changes.
 	claimRetry     = 100 * time.Millisecond
 	claimRetryMost = 10 * time.Second
-	// claimTimeout bounds one question to one peer.
+	// claimTimeout bounds one request to one peer.
 	claimTimeout = 5 * time.Second
 )
 
@@ -46,10 +46,10 @@ type FirstStart struct {
 	// already belongs to a cluster, the others cannot form a second one.
 	All      bool
 	Instance string // of the data directory this member starts with
-	// Prepare makes the data directory. It is called once, when a majority has the same
-	// plan and no reached peer objects. A start that fails earlier leaves nothing on disk.
+	// Prepare creates the data directory. It is called once, when a majority has the same plan and no
+	// connected peer objects. A start that fails earlier leaves nothing on disk.
 	Prepare func() error
-	// Undo removes what Prepare made. It is called if a peer objects later.
+	// Undo removes what Prepare created. It is called if a peer objects later.
 	Undo func()
 	// ClaimsPath is the file that keeps the Claims from then on.
 	ClaimsPath string
@@ -68,11 +68,10 @@ func (s FirstStart) reportWaiting(format string, args ...any) {
 	}
 }
 
-// Agree returns when a majority of the planned members, self included, has the same plan and has
-// durably recorded with which data directory this member starts. A peer with a session has the
-// same plan, because sessions open only between members with the same cluster id, which is a hash
-// of the plan. A majority founds no cluster while another planned member answers without accepting
-// this one.
+// Agree returns when a majority of the planned members, self included, has the same plan and has durably
+// recorded which data directory this member starts with. A peer with a session has the same plan, because
+// sessions open only between members with the same cluster ID, which is a hash of the plan. A majority does
+// not found a cluster while another planned member responds but rejects this one.
 func (s FirstStart) Agree(ctx context.Context) error {
 	if err := s.awaitSessions(ctx); err != nil {
 		return err
@@ -102,7 +101,7 @@ func (s FirstStart) Agree(ctx context.Context) error {
 func (s FirstStart) TellAll(ctx context.Context) {
 	payload, err := s.message(true)
 	if err != nil {
-		return // never: the message is two fields of its own
+		return // cannot happen: the message has only scalar fields
 	}
 	told := map[uint64]bool{s.Self: true}
 	retry := wait.Backoff{Min: claimRetry, Max: claimRetryMost}
@@ -199,7 +198,7 @@ func (s FirstStart) doubts(peers []mesh.PeerStatus, rejections map[uint64]string
 	for _, p := range peers {
 		switch {
 		case s.Joining || !slices.Contains(s.Members, p.ID):
-		case p.Inbound || p.Outbound:
+		case connected(p):
 			delete(rejections, p.ID)
 		case s.rejects(p.LastError):
 			rejections[p.ID], rejected = p.WhyMissing(), true
@@ -216,8 +215,23 @@ func (s FirstStart) doubts(peers []mesh.PeerStatus, rejections map[uint64]string
 // rejects reports whether a connection failed because one side does not accept the other.
 func (s FirstStart) rejects(err error) bool {
 	refused, ok := errors.AsType[*mesh.RefusedError](err)
-	return ok && !refused.Passing() || s.Hopeless != nil && s.Hopeless(err)
+	return ok && !refused.Passing() || s.hopeless(err)
 }
+
+func (s FirstStart) hopeless(err error) bool { return s.Hopeless != nil && s.Hopeless(err) }
+
+// objects returns a peer's permanent refusal of this member, or nil. A refusal may also be transient: the peer
+// is shutting down, has not heard of this member yet, or still has connections of an earlier attempt (see
+// Mesh.Duplicate).
+func objects(p mesh.PeerStatus) error {
+	if refused, ok := errors.AsType[*mesh.RefusedError](p.LastError); ok && refused.ByPeer && !refused.Passing() {
+		return fmt.Errorf("%s: %w", strings.Join(p.URLs, ","), refused)
+	}
+	return nil
+}
+
+// connected reports whether a peer has a connection in either direction.
+func connected(p mesh.PeerStatus) bool { return p.Inbound || p.Outbound }
 
 // countReached counts the members that are reached. It fails when a peer objects to this
 // member's start, or when so many peers have another plan that too few are left.
@@ -225,15 +239,14 @@ func (s FirstStart) countReached(peers []mesh.PeerStatus) (reached int, missing 
 	reached = 1
 	var strangers []string
 	for _, p := range peers {
-		var refused *mesh.RefusedError
-		switch {
-		case p.Inbound || p.Outbound:
+		switch objection := objects(p); {
+		case connected(p):
 			reached++
 			continue
-		case errors.Is(p.LastError, mesh.ErrOtherCluster), s.Hopeless != nil && s.Hopeless(p.LastError):
+		case errors.Is(p.LastError, mesh.ErrOtherCluster), s.hopeless(p.LastError):
 			strangers = append(strangers, fmt.Sprintf("%s: %v", strings.Join(p.URLs, ","), p.LastError))
-		case errors.As(p.LastError, &refused) && refused.ByPeer && !refused.Passing():
-			return 0, nil, fmt.Errorf("%s: %w", strings.Join(p.URLs, ","), refused)
+		case objection != nil:
+			return 0, nil, objection
 		case !s.Joining && s.rejects(p.LastError):
 			strangers = append(strangers, p.WhyMissing())
 		}
@@ -245,25 +258,23 @@ func (s FirstStart) countReached(peers []mesh.PeerStatus) (reached int, missing 
 	return reached, missing, nil
 }
 
-// settled reports whether no peer can still object. Each peer must have accepted a connection from
-// this member. If this member joins, a peer may also be unreachable at present. A peer that has
-// only dialled may still refuse this member. And a initial member that does not run yet may have a
-// restored state, and the others must not begin without that.
+// settled reports whether no peer can still object. Each peer must have accepted a connection from this
+// member, because a peer that has only dialed may still refuse it. If this member joins, a peer may also be
+// unreachable. An initial member may not: it may have a restored state, and the others must not begin without
+// that.
 func settled(peers []mesh.PeerStatus, joining bool) bool {
 	return !slices.ContainsFunc(peers, func(p mesh.PeerStatus) bool {
-		return !p.Outbound && (!joining || p.Inbound || p.LastError == nil)
+		unreachable := !p.Inbound && p.LastError != nil
+		excused := joining && unreachable
+		return !p.Outbound && !excused
 	})
 }
 
-// objection returns the refusal of a peer that accepts no connection from this member. A
-// refusal that may be transient is not an objection: the peer is shutting down, has not heard
-// of this member yet, or still has connections of an earlier attempt (see Mesh.Duplicate).
+// objection returns the permanent refusal of a peer that is not connected, or nil.
 func (s FirstStart) objection() error {
 	for _, p := range s.Mesh.Peers() {
-		var refused *mesh.RefusedError
-		if !p.Inbound && !p.Outbound && errors.As(p.LastError, &refused) &&
-			refused.ByPeer && !refused.Passing() {
-			return fmt.Errorf("%s: %w", strings.Join(p.URLs, ","), refused)
+		if err := objects(p); err != nil && !connected(p) {
+			return err
 		}
 	}
 	return nil

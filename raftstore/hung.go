@@ -11,8 +11,8 @@ import (
 // the leader tells the other members, so that they need not wait for their election timers.
 const hungShare = 2
 
-// tellHung tells the voters that the disk of this leader hangs. A voter that does not hear it
-// notices the leader's silence later.
+// tellHung tells the voters that the disk of this leader hangs. A voter that misses the message notices the
+// leader's silence later.
 func (n *Node) tellHung(lead Leadership) {
 	ids := voters(n.configuration())
 	answers := make(chan mesh.Answer, len(ids)) // nobody looks at them

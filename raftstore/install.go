@@ -33,9 +33,9 @@ var (
 //	prepare load the file into the Machine, while the old state still serves reads
 //	swap    stop raft and replace the state, in the steps of swap.steps
 //
-// Until the intent is written the old state is complete, and a crash leaves at most a staged
-// file, with which the next install continues. After that Recover finishes the install, unless the staged file
-// was damaged on the disk.
+// Until the intent is written the old state is complete. A crash then leaves at most a staged file, from
+// which the next install resumes. After that, Recover finishes the install, unless the staged file was
+// damaged on disk.
 type installer struct {
 	node  *Node
 	log   zerolog.Logger

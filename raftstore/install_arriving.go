@@ -3,6 +3,7 @@ package raftstore
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -23,7 +24,7 @@ type incomingSnapshot struct {
 	cancel  context.CancelCauseFunc
 
 	got   atomic.Int64 // bytes written
-	whole bool         // all chunks are here; further end frames only ask for a sign of life; installer.mu
+	whole bool         // all chunks have arrived, so further end frames are only keep-alives; guarded by installer.mu
 	final bool         // its swap has begun; written with installer.mu held
 }
 
@@ -61,7 +62,7 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 	command, err := decodeRequest(f.Kind, f.Payload)
 	req, ok := command.(*raft.InstallSnapshotRequest)
 	history, historyErr := offeredHistory(f.Payload)
-	if err != nil || historyErr != nil || !ok || req.Size < 0 {
+	if errors.Join(err, historyErr) != nil || !ok || req.Size < 0 {
 		p.Refuse(f, mesh.CodeFailed, "malformed request for a snapshot")
 		return
 	}
@@ -127,7 +128,10 @@ func (in *installer) receivePiece(p *mesh.Peer, f mesh.Frame) {
 // find returns the snapshot that a peer sends under an id, or nil. in.mu is held.
 func (in *installer) find(peer, id uint64) *incomingSnapshot {
 	for _, a := range []*incomingSnapshot{in.current, in.next} {
-		if a != nil && a.peer.ID() == peer && a.offer.ID == id && a.ctx.Err() == nil {
+		if a == nil || a.ctx.Err() != nil { // none, or canceled
+			continue
+		}
+		if a.peer.ID() == peer && a.offer.ID == id {
 			return a
 		}
 	}

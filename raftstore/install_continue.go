@@ -13,12 +13,11 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// An install that broke off continues with what the receiver has already. The sender cannot continue
-// with the same file, because its read transaction has ended, and the state has changed. But most
-// pages of a member's state file stay as they are. So both sides compare their files piece by
-// piece, by hashes, and only pieces that differ are sent. That is safe with any leader, but of little use
-// after a change of it: each member commits and defragments at its own time, so their files have the same
-// records on different pages, and nearly everything is sent again.
+// An interrupted install resumes from what the receiver already has. The sender cannot continue with the same
+// copy, because its read transaction has ended and the state has changed. But most pages of a member's state
+// file stay the same. So both sides compare their files piece by piece, by hashes, and only pieces that
+// differ are sent. That is safe with any leader, but saves little after a leader change: each member commits
+// and defragments at its own times, so their files have the same records on different pages.
 //
 // The hashes only save time. The checksum of the whole file decides whether it is installed.
 //
@@ -202,7 +201,7 @@ func mayContinue(a *incomingSnapshot, err error) bool {
 	return errors.Is(err, errSnapshotStalled) || errors.Is(err, errTermOver) || a.ctx.Err() != nil
 }
 
-// forgetPart removes the received part of a state that nobody continued.
+// forgetPart removes a partly received state whose transfer was never resumed.
 func (in *installer) forgetPart() {
 	path := in.node.cfg.State + stagedSuffix
 	switch err := os.Remove(path); {

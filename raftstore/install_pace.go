@@ -5,39 +5,39 @@ import (
 	"time"
 )
 
-// An install competes with writes for disks, processors and the network. How much room there is
-// follows from no constant, so installPace measures it, as LEDBAT does (RFC 6817): what writes
-// take while an install is sent, beside what they take without it. For the latter the install
-// rests for a moment in each round. So a change of the load itself does not count as harm.
+// An install competes with writes for disks, CPUs and the network. No fixed rate suits every host, so
+// installPace measures the spare capacity, as LEDBAT does (RFC 6817). It compares the latency of writes while
+// an install is being sent with their latency during a short pause in each round. Both are measured in the
+// same round, so a change in the load is not blamed on the install.
 //
-// The rate grows by half after a round that harmed nobody, and shrinks by as much otherwise. It
-// therefore follows any disk and network within seconds.
+// The rate is multiplied by paceStep after a round that did not slow writes down, and divided by it
+// otherwise. It therefore adapts to any disk and network within seconds.
 const (
 	// paceFirst is the rate of the first round, in bytes a second.
 	paceFirst = 32 << 20
-	// paceFloor is the lowest rate. While an install lasts, the leader's log keeps all entries, so
-	// it must end some time, even if writes suffer: 30 GiB take an hour.
+	// paceFloor is the lowest rate. The leader's log cannot be truncated during an install, so the install
+	// must finish even if writes suffer. At this rate, 30 GiB take an hour.
 	paceFloor = 8 << 20
 	// paceSend and paceRest are the parts of a round.
 	paceSend = 850 * time.Millisecond
 	paceRest = 150 * time.Millisecond
-	// paceSettle is how long the disks have after the last byte, before writes count as undisturbed.
+	// paceSettle is how long after the last byte writes count as undisturbed.
 	paceSettle = 30 * time.Millisecond
-	// paceHarm is the slowdown of writes from which on the rate shrinks.
+	// paceHarm is the slowdown of writes above which the rate is reduced.
 	paceHarm = 1.5
-	// paceQuick is a time for writes that harms nobody, whatever they took before. On a fast and quiet host
-	// any install makes them take half a millisecond longer, and would be held at paceFloor for it.
+	// paceQuick is a write latency that is always acceptable. On a fast, idle host any install adds half a
+	// millisecond to writes, which would otherwise hold it at paceFloor.
 	paceQuick = 5 * time.Millisecond
 	paceStep  = 1.5
-	// paceFew is how many writes tell whether a rate harms them. Where they are rare, the rate
-	// changes less often. After paceQuiet without writes there are none to harm.
+	// paceFew is how many writes are needed to judge a rate, so the rate changes less often if writes are
+	// rare. After paceQuiet without any write, the rate grows freely.
 	paceFew   = 3
 	paceQuiet = 5 * time.Second
-	// paceMemory is the share of earlier rounds in what undisturbed writes take. With it they are
-	// known from as much time as the others. The latest paceLeast writes count fully.
+	// paceMemory is the weight of earlier rounds in the latency of undisturbed writes. It makes up for the
+	// pause being shorter than the rest of a round. The latest paceLeast writes count fully.
 	paceMemory = 0.85
 	paceLeast  = 10
-	// paceForget is the time without an install after which the next one begins again.
+	// paceForget is the idle time after which the next install starts at paceFirst again.
 	paceForget = 10 * time.Second
 	// paceSlack is how much unused time a sender may make up for later.
 	paceSlack = 20 * time.Millisecond
@@ -67,7 +67,7 @@ func (w *writeTimes) add(took time.Duration) {
 
 func (w writeTimes) mean() float64 { return w.seconds / w.count }
 
-// age has earlier writes count less.
+// age reduces the weight of earlier writes.
 func (w *writeTimes) age() {
 	if left := max(w.count*paceMemory, min(w.count, paceLeast)); left > 0 {
 		w.count, w.seconds = left, w.seconds*left/w.count
@@ -125,11 +125,11 @@ func (p *installPace) adapt() {
 	case float64(p.sent) > p.rate*paceSend.Seconds()/paceStep: // otherwise something else limits it
 		p.rate *= paceStep
 	}
-	p.beside = writeTimes{} // the next ones meet another rate
+	p.beside = writeTimes{} // the next writes are measured at another rate
 	p.alone.age()
 }
 
-// wrote counts a write that began at a time and has just ended.
+// wrote records a write that has just finished.
 func (p *installPace) wrote(began time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -19,9 +19,9 @@ import (
 
 var errNoPosition = errors.New("it contains no log position")
 
-// Recover finishes or discards an install that a crash interrupted. Call it before the state
-// file and the log are opened. dir is the directory of the log, and state the path of the state
-// file. If Recover is interrupted itself, call it again.
+// Recover finishes or discards an install that a crash interrupted. It is unrelated to "conclave recover".
+// Call it before the state file and the log are opened. dir is the directory of the log, and state the path
+// of the state file. If Recover is interrupted itself, call it again.
 func Recover(dir, state string, log zerolog.Logger) error {
 	return recoverInstall(state, func() (*wal.Log, error) {
 		return wal.Open(dir, wal.Options{Logger: log})
@@ -57,7 +57,7 @@ func discardStaged(state string, log zerolog.Logger) error {
 	return discardIntents(state, log, state+stagedSuffix)
 }
 
-// discardIntents removes the temporary files of an interrupted write of an intent, and others.
+// discardIntents removes the given files, and the temporary files of an interrupted write of an intent.
 func discardIntents(state string, log zerolog.Logger, files ...string) error {
 	entries, err := os.ReadDir(filepath.Dir(state))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

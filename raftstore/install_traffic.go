@@ -12,7 +12,7 @@ import (
 // progressEvery is how often a transfer in progress is logged.
 const progressEvery = 5 * time.Second
 
-// progress logs how far a transfer is. One goroutine uses it.
+// progress logs the progress of a transfer. It is not safe for concurrent use.
 type progress struct {
 	log         zerolog.Logger
 	what        string

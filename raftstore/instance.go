@@ -81,10 +81,10 @@ func (l local) Term() uint64 {
 	return 0
 }
 
-// SilentLeader returns the leader that raft still follows although it has been silent for as
-// long as the shortest election timer lasts, or "". A candidate may have such a leader, too. If
-// it was asked to stand for election at once, it stays a candidate even if it hears of a leader
-// of the same term, and raft has no timer by which a candidate forgets its leader.
+// SilentLeader returns the leader that raft still follows although it has been silent for the shortest
+// election timeout, or "". A candidate may have such a leader too: after standForElection it stays a
+// candidate even if it hears from a leader of the same term, and no timer of raft makes a candidate forget
+// its leader.
 func (l local) SilentLeader() raft.ServerAddress {
 	r := l.node.raft()
 	if r == nil || r.State() == raft.Leader || time.Since(r.LastContact()) < l.node.cfg.ElectionTimeout/2 {
@@ -143,7 +143,8 @@ func (n *Node) restart(reason string, between func() error) error {
 		}
 		return err
 	}
-	if index, conf := n.cfg.Machine.Synced().Membership(); index > n.members.at() {
+	applied, _ := n.Membership()
+	if index, conf := n.cfg.Machine.Synced().Membership(); index > applied {
 		n.members.commit(index, conf) // of an installed state
 	}
 	n.namePeers(n.configuration())

@@ -18,20 +18,20 @@ const electionSlots = 4
 // leaderLoss is a lost leader that members can replace without waiting for raft's timers.
 type leaderLoss struct {
 	why string
-	// not are the members that cannot become the leader.
+	// not lists the members that cannot become the leader.
 	not []uint64
 }
 
 // refusal is a candidate for which this member did not vote in a term.
 type refusal struct{ candidate, term uint64 }
 
-// followLeaderLoss makes this member stand for election as soon as the leader is lost. The members
-// stand in the order of their ids, a part of the election timeout apart, so that their votes do
-// not split. A member whose log is too short does not win, and the next one has its turn. Raft
-// gets the same message as at the end of a transfer of leadership, and applies its usual rules.
+// followLeaderLoss makes this member stand for election as soon as the leader is lost. The members stand in
+// the order of their IDs, one election slot apart, so that their votes do not split. If a member loses
+// because its log is too short, the next one tries. Raft gets the same message as at the end of a leadership
+// transfer, and applies its usual rules.
 //
-// If the leader's host or a link is lost, nothing shows that at once, and so there is no leaderLoss.
-// Then raft's timers start the election.
+// The loss of the leader's host or of a link cannot be detected at once. In that case raft's timers start the
+// election.
 func (n *Node) followLeaderLoss() {
 	var tried Leadership
 	var last uint64 // leader
@@ -77,7 +77,7 @@ func (n *Node) leaderLoss(lead Leadership, last uint64) *leaderLoss {
 		return &leaderLoss{"the leader's disk is not responding", []uint64{lead.Leader}}
 	}
 	for _, p := range n.cfg.Mesh.Peers() {
-		if p.ID == lead.Leader && !p.Inbound && !p.Outbound && errors.Is(p.LastError, syscall.ECONNREFUSED) {
+		if p.ID == lead.Leader && !connected(p) && errors.Is(p.LastError, syscall.ECONNREFUSED) {
 			return &leaderLoss{"the leader's process has exited", []uint64{lead.Leader}}
 		}
 	}

@@ -59,7 +59,8 @@ func (l *leadership) wake() { wait.Signal(l.events) }
 func (l *leadership) run() {
 	for {
 		now := l.refresh()
-		if now.Leader == l.node.cfg.Self && l.node.openTerm.Load() != now.Term && l.node.votes() && l.openingTerm.CompareAndSwap(false, true) {
+		mustOpen := now.Leader == l.node.cfg.Self && l.node.openTerm.Load() != now.Term && l.node.votes()
+		if mustOpen && l.openingTerm.CompareAndSwap(false, true) {
 			l.opening.Go(func() { l.openTerm(now.Term) })
 		}
 		select {
@@ -89,8 +90,7 @@ func (l *leadership) refresh() Leadership {
 	return now
 }
 
-// known returns the announced leadership, and since when its leader, or having none, has been
-// the same.
+// known returns the announced leadership, and when the leader last changed or was lost.
 func (l *leadership) known() (Leadership, time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,9 +164,9 @@ func (n *Node) Leadership() (Leadership, <-chan struct{}) {
 // LeaderChanges returns how many changes of the leader this member has seen.
 func (n *Node) LeaderChanges() uint64 { return n.leaders.changes.Load() }
 
-// Silence returns how long ago this member last led or had contact to a leader, exact to an
-// election timeout. Without any contact since the start it counts from the start. A vote for a
-// candidate does not count as contact, because the candidate may be without a majority.
+// Silence returns how long ago this member last led or heard from a leader, to within an election timeout. If
+// it never has, it counts from the start. A vote for a candidate does not count as contact, because the
+// candidate may lack a majority.
 func (n *Node) Silence() time.Duration {
 	now, since := n.leaders.known()
 	switch now.Leader {

@@ -30,11 +30,11 @@ const maxAnchors = 16
 //
 // # Safety
 //
-// Raft relies on two promises of each member: it keeps the entries that it has acknowledged, unless a
-// later leader replaces them, and it votes once in a term. Damage can break both. So the member
-// neither votes nor acknowledges until a repair has restored them, and until then it counts as down.
-// A repair replaces the log in one step, so a crash never leaves a partial log that opens. The
-// cases follow "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
+// Raft relies on two promises of each member: it keeps the entries that it has acknowledged, unless a later
+// leader replaces them, and it votes once in a term. Damage can break both. So the member neither votes nor
+// acknowledges until a repair makes both hold again, and until then it counts as down. A repair replaces the
+// log in one step, so a crash never leaves a partial log that opens. The cases follow "Protocol-Aware
+// Recovery for Consensus-Based Storage" (FAST 2018).
 //
 // Damaged entries that the state file covers are committed, and are dropped as in a truncation.
 //
@@ -146,8 +146,11 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 	for index := s.First; index <= s.Last; index++ {
 		term, intact := s.Term(index)
 		used = max(used, term)
-		var l raft.Log
-		if own.alone && intact && index > own.covered && (s.GetLog(index, &l) != nil || l.Type == raft.LogConfiguration) {
+		if !own.alone || !intact || index <= own.covered {
+			continue
+		}
+		var l raft.Log // an entry after the state, which may have added a member
+		if s.GetLog(index, &l) != nil || l.Type == raft.LogConfiguration {
 			own.alone = l.Type == raft.LogConfiguration && len(raft.DecodeConfiguration(l.Data).Servers) == 1
 		}
 	}
@@ -302,7 +305,8 @@ func (r *LogRepair) fetch(ctx context.Context, first, last uint64, has func(uint
 func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog, error) {
 	all := r.statuses(ctx)
 	peer, status, err := r.chooseSource(own, all)
-	byMajority := errors.Is(err, errNeedsLeader) && (!own.voteLost || own.voteFits) && len(own.members.Servers) > 0
+	termPlausible := !own.voteLost || own.voteFits
+	byMajority := errors.Is(err, errNeedsLeader) && termPlausible && len(own.members.Servers) > 0
 	if byMajority {
 		if _, _, err = newestLog(r.Self, own.members, all); err == nil { // no leader counts on this member any more
 			all = r.statuses(ctx)
@@ -365,7 +369,9 @@ func (r *LogRepair) chooseSource(own *damagedLog, all map[uint64]logStatus) (uin
 		switch {
 		case s.Repairing || s.Last.Index == 0 || s.Last.Term < own.term:
 		case !own.voteLost:
-			if leads || s.Last.Term > own.term || own.endKnown && s.Last.Index >= own.Last {
+			laterTerm := s.Last.Term > own.term
+			atLeastAsLong := own.endKnown && s.Last.Index >= own.Last
+			if leads || laterTerm || atLeastAsLong {
 				return peer, s, nil
 			}
 		case leads && len(s.Settled.Servers) > 0:

@@ -123,12 +123,12 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 		a.apply(l)
 	}
 	a.machine.Publish()
-	if halted(a.machine) != nil { // no read may take these entries for applied
+	if halted(a.machine) != nil { // no read may treat these entries as applied
 		a.memberships = nil
 		return make([]any, len(logs))
 	}
-	// The mesh learns the new peers after the Machine shows which members were removed. Otherwise
-	// it would take a removed member for one that was added later, and let it in.
+	// The mesh learns the new peers only after the Machine shows which members were removed. Otherwise it
+	// would mistake a removed member for a newly added one, and admit it.
 	for _, m := range a.memberships {
 		a.changed(m.index, m.conf)
 	}

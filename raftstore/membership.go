@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -83,17 +84,9 @@ func (m *membership) commit(index uint64, conf *conclavepb.Configuration) {
 
 // leave records that this member was removed. m.mu is held.
 func (m *membership) leave() {
-	select {
-	case <-m.gone:
-	default:
+	if !wait.Passed(m.gone) {
 		close(m.gone)
 	}
-}
-
-func (m *membership) at() uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.index
 }
 
 func (m *membership) now() (uint64, *conclavepb.Configuration, <-chan struct{}) {
@@ -193,7 +186,7 @@ func (n *Node) Change(ctx context.Context, prev uint64, c Change) (uint64, error
 }
 
 func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configuration, c Change) (raft.IndexFuture, error) {
-	id, wait := serverID(c.ID), n.cfg.ElectionTimeout
+	id, timeout := serverID(c.ID), n.cfg.ElectionTimeout
 	known := serverOf(conf, c.ID)
 	urls := c.PeerURLs
 	if c.Op == OpPromote && known != nil {
@@ -207,21 +200,21 @@ func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configur
 	}
 	switch {
 	case c.Op == OpAdd && known == nil:
-		return r.AddNonvoter(id, address+pendingMark, prev, wait), nil
+		return r.AddNonvoter(id, address+pendingMark, prev, timeout), nil
 	case c.Op == OpAddLearner && known == nil:
-		return r.AddNonvoter(id, address, prev, wait), nil
+		return r.AddNonvoter(id, address, prev, timeout), nil
 	case known == nil || c.Op == OpAdd || c.Op == OpAddLearner:
 		return nil, fmt.Errorf("%w: member %x", ErrMembershipChanged, c.ID)
 	case c.Op == OpPromote:
-		return r.AddVoter(id, address, prev, wait), nil
+		return r.AddVoter(id, address, prev, timeout), nil
 	case c.Op == OpUpdate && known.Pending:
-		return r.AddNonvoter(id, address+pendingMark, prev, wait), nil
+		return r.AddNonvoter(id, address+pendingMark, prev, timeout), nil
 	case c.Op == OpUpdate && known.Learner:
-		return r.AddNonvoter(id, address, prev, wait), nil
+		return r.AddNonvoter(id, address, prev, timeout), nil
 	case c.Op == OpUpdate:
-		return r.AddVoter(id, address, prev, wait), nil
+		return r.AddVoter(id, address, prev, timeout), nil
 	case c.Op == OpRemove:
-		return r.RemoveServer(id, prev, wait), nil
+		return r.RemoveServer(id, prev, timeout), nil
 	}
 	return nil, fmt.Errorf("raftstore: unknown membership change %d", c.Op)
 }

@@ -172,7 +172,7 @@ func learnerPromotedOnRequest(t *testing.T) {
 	g.start(2, nil, conf)
 	g.propose("x")
 	testkit.Until(t, "a level learner", func() bool {
-		return g.nodes[1].level(context.Background(), 2, g.nodes[1].CommitIndex())
+		return g.nodes[1].caughtUp(context.Background(), 2, g.nodes[1].CommitIndex())
 	})
 	if s := server(g.nodes[1], 2); !s.Learner {
 		t.Fatal("a learner got a vote by itself")
@@ -282,7 +282,7 @@ func moveLeader(t *testing.T) {
 		t.Fatalf("to a stranger: %v", err)
 	}
 	testkit.Until(t, "a level voter", func() bool {
-		return leader.level(context.Background(), to.cfg.Self, leader.CommitIndex())
+		return leader.caughtUp(context.Background(), to.cfg.Self, leader.CommitIndex())
 	})
 	if err := leader.MoveLeader(context.Background(), to.cfg.Self); err != nil {
 		t.Fatal(err)

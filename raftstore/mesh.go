@@ -44,8 +44,8 @@ func NewMesh(cfg mesh.Config) *Mesh {
 	return m
 }
 
-// GuardState sets the function that decides whether this member's state may replace that of a peer.
-// It is called before a state is sent, and again before the peer may use it.
+// GuardState sets the function that decides whether this member's state may replace that of a peer. It is
+// called before a state is sent, and again before the peer may use it.
 func (m *Mesh) GuardState(mayShare func(ctx context.Context, peer uint64) error) {
 	m.mayShare.Store(&mayShare)
 }
@@ -86,7 +86,7 @@ func (m *Mesh) Watch(alive func() bool) {
 	m.alive.Store(&alive)
 }
 
-// maySend asks the watchdog whether a message of raft may leave.
+// maySend asks the watchdog whether a raft message may be sent.
 func (m *Mesh) maySend(kind mesh.Kind) error {
 	alive := m.alive.Load()
 	if alive == nil || kind == kindTimeoutNow || (*alive)() {

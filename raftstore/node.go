@@ -42,8 +42,8 @@ const (
 	minCommitTimeout = 50 * time.Millisecond
 )
 
-// commitTimeout returns raft's CommitTimeout. Without new entries raft sends a message to each
-// follower after once to twice that time.
+// commitTimeout returns raft's CommitTimeout. Without new entries, raft sends each follower a message at
+// random intervals between that time and twice that time.
 func commitTimeout(election time.Duration) time.Duration {
 	return max(election/4, minCommitTimeout)
 }
@@ -52,7 +52,7 @@ func commitTimeout(election time.Duration) time.Duration {
 // members are limited to 64 MiB.
 const MaxEntry = 62 << 20
 
-// DefaultSlowApply is etcd's.
+// DefaultSlowApply is the default of Config.SlowApply, the same as in etcd.
 const DefaultSlowApply = 100 * time.Millisecond
 
 // Config configures a Node.
@@ -81,7 +81,7 @@ type Config struct {
 	// Zone and LeaderPriority are part of this member's Progress and its report.
 	Zone           string
 	LeaderPriority int64
-	// PreVote asks before an election whether it could be won.
+	// PreVote enables Raft's pre-vote phase.
 	PreVote bool
 	// State is the path of the Machine's state file. A snapshot from the leader is staged beside
 	// it. If State is empty, this member accepts no snapshots.

@@ -67,17 +67,17 @@ func (n *Node) handleProgress(context.Context, uint64, []byte) ([]byte, error) {
 	})
 }
 
-// level reports whether a member answers and has all entries up to bound.
-func (n *Node) level(ctx context.Context, id, bound uint64) bool {
+// caughtUp reports whether a member responds and has all entries up to bound.
+func (n *Node) caughtUp(ctx context.Context, id, bound uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout/2)
 	defer cancel()
 	l, err := n.Progress(ctx, id)
 	return err == nil && l.LastIndex >= bound
 }
 
-// followPending gives added voters their vote while this member leads. It waits until they are
-// up to date. Raft needs a majority of the new membership as soon as its entry is in the log, so
-// a vote for a member that does not run could stop the cluster.
+// followPending gives added voters their vote while this member leads, once they have caught up. Raft needs a
+// majority of the new membership as soon as its entry is in the log, so promoting a member that is not
+// running could stop the cluster.
 func (n *Node) followPending() {
 	for {
 		index, conf, committed := n.members.now()
@@ -117,8 +117,8 @@ func (n *Node) promote(prev, id uint64) {
 	}
 }
 
-// readyFor reports whether an added voter is up to date, and a majority of the membership in
-// which it has a vote is, too.
+// readyFor reports whether an added voter has caught up, and so has a majority of the membership that its
+// promotion would create.
 func (n *Node) readyFor(conf *conclavepb.Configuration, added uint64) bool {
 	var ids []uint64
 	for _, s := range conf.Servers {
@@ -128,17 +128,17 @@ func (n *Node) readyFor(conf *conclavepb.Configuration, added uint64) bool {
 	}
 	bound := n.CommitIndex()
 	type answer struct {
-		id    uint64
-		level bool
+		id       uint64
+		caughtUp bool
 	}
 	answers := make(chan answer, len(ids))
 	for _, id := range ids {
-		go func() { answers <- answer{id, n.level(n.ctx, id, bound)} }()
+		go func() { answers <- answer{id, n.caughtUp(n.ctx, id, bound)} }()
 	}
 	have := 0
 	for range ids {
 		a := <-answers
-		if a.level {
+		if a.caughtUp {
 			have++
 		} else if a.id == added {
 			return false

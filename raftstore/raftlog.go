@@ -145,7 +145,7 @@ func (l *raftLogger) Name() string       { return l.name }
 
 func (l *raftLogger) With(args ...any) hclog.Logger {
 	c := *l
-	c.args = append(append([]any(nil), l.args...), args...)
+	c.args = slices.Concat(l.args, args)
 	return &c
 }
 

@@ -9,17 +9,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// raftMetrics is the bridge from the library's go-metrics to Prometheus. The library reports to
-// one receiver for the whole process. That suits a member, which is a process of its own. Nodes
-// in one process, as in tests, share the statistics.
+// raftMetrics is the bridge from the library's go-metrics to Prometheus. The library reports to one sink for
+// the whole process, so Nodes in the same process, as in tests, share the statistics.
 //
 // Only the statistics in raftSeries are exposed, so that the number of series is bounded. They have
 // no labels, because the mesh has the metrics of each peer. A series appears when raft reports
 // it for the first time.
 var raftMetrics = sync.OnceValue(func() *raftSink {
 	sink := newRaftSink()
-	// TimerGranularity makes raft report seconds. DefaultConfig is not used, because it would
-	// add host names and figures of the Go runtime.
+	// TimerGranularity makes raft report seconds. DefaultConfig would add host names and Go runtime metrics.
 	_, err := metrics.NewGlobal(&metrics.Config{TimerGranularity: time.Second, FilterDefault: true}, sink)
 	if err != nil {
 		panic(err) // the library never returns one

@@ -24,8 +24,8 @@ var (
 // first.
 const retryRead = 20 * time.Millisecond
 
-// After a round of gatherSome reads or more, more reads are likely to follow. The next round
-// waits up to gatherFirst for the first of them.
+// After a round of at least gatherSome reads, more are likely to follow. The next round then waits up to
+// gatherFirst for its first read.
 const gatherSome, gatherFirst = 4, 20 * time.Millisecond
 
 // ReadIndex waits until this member's Machine has applied everything that any member
@@ -46,8 +46,8 @@ func (n *Node) ReadIndex(ctx context.Context) error {
 	return r.err
 }
 
-// readRounds shares confirmations among concurrent reads. A read that comes while a round is
-// in progress waits for the next one, because a round confirms only reads that began before it.
+// readRounds shares confirmations among concurrent reads. A read that arrives during a round waits for the
+// next one, because a round confirms only reads that began before it.
 type readRounds struct {
 	node    *Node
 	running sync.WaitGroup
@@ -104,8 +104,8 @@ func (r *readRounds) join() *readRound {
 	return r.next
 }
 
-// gather waits a moment for the reads of the next round, after one with so many took so long. Its
-// time counts from the first read.
+// gather briefly waits for reads to join the next round. reads and took are the size and duration of the
+// previous round. The wait is measured from the first read that joins.
 func (r *readRounds) gather(reads int, took time.Duration) {
 	var first time.Duration
 	if reads >= gatherSome {
@@ -165,8 +165,8 @@ func (r *readRounds) confirmAlone(ctx context.Context) error {
 	return err
 }
 
-// confirmAtOnce confirms a read if this member leads, and has applied everything. That takes at most
-// little more than an election timeout, and no timer for the request.
+// confirmAtOnce confirms a read if this member leads and has applied everything. That takes little more than
+// an election timeout at most, so it needs no timer for the request.
 func (r *readRounds) confirmAtOnce(ctx context.Context) error {
 	lead, _ := r.node.Leadership()
 	if lead.Leader != r.node.cfg.Self {

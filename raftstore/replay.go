@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// Errors of a log and a state file that do not fit together. One of them is from another time or
+// Errors for a log and a state file that do not match, because one of them is an older copy or belongs to
 // another member.
 var (
 	// ErrLogBehindState: the state file has entries beyond the end of the log.

@@ -10,6 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -79,10 +80,8 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 }
 
 func (n *Node) role(in *instance, newest *conclavepb.Configuration) string {
-	select {
-	case <-n.Gone():
+	if wait.Passed(n.Gone()) {
 		return roleRemoved
-	default:
 	}
 	switch self := serverOf(newest, n.cfg.Self); {
 	case self == nil:

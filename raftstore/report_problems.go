@@ -83,7 +83,7 @@ func voterTroubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus) (voters in
 		}
 		voters++
 		p := known[s.Id]
-		if s.Id == r.MemberId || p.Inbound || p.Outbound {
+		if s.Id == r.MemberId || connected(p) {
 			continue
 		}
 		who := cmp.Or(s.Name, s.Id)

@@ -22,10 +22,10 @@ type Salvaged struct {
 	Last uint64
 }
 
-// Salvage applies all entries of the log in dir to machine, for a cluster whose other members
-// are lost. It also applies entries that are not known to be committed, because those members
-// may have acknowledged them. It calls committed after the last entry that is known to be
-// committed. It changes nothing in dir. No other process may use dir meanwhile.
+// Salvage applies all entries of the log in dir to machine, for the recovery of a cluster whose other members
+// are lost. That includes entries that are not known to be committed, because clients may have seen them
+// acknowledged. It calls committed after the last entry that is known to be committed. It changes nothing in
+// dir. No other process may use dir meanwhile.
 func Salvage(dir string, machine Machine, committed func(), log zerolog.Logger) (s Salvaged, err error) {
 	logs, err := wal.Open(dir, wal.Options{ReadOnly: true, Logger: log})
 	if err != nil {

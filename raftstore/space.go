@@ -11,13 +11,13 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// spaceLook is how often a member asks the others about the space on their disks. Even a fast
-// disk needs a little longer to fill the space that members keep free.
+// spaceLook is how often a member asks the others about their free disk space. Even a fast disk takes longer
+// than that to fill the space that members keep free.
 const spaceLook = 2 * time.Second
 
-// Full reports whether a disk of this member, or of another voter that answers, is nearly full.
-// Then no more should be written, because a member's process ends when it cannot write its log.
-// A voter that is removed or has space again stops counting within two seconds.
+// Full reports whether a disk of this member, or of another voter that responds, is nearly full. Writes
+// should then stop, because a member exits when it cannot write its log. A voter that is removed or has space
+// again stops counting within two seconds.
 func (n *Node) Full() bool { return n.LowSpace() || n.othersLow.Load() }
 
 // LowSpace reports whether the disk of this member's log or state file is nearly full. It is
@@ -42,7 +42,8 @@ func (n *Node) watchState() {
 	n.stateSpace = &wal.Space{}
 	dir := filepath.Dir(n.cfg.State)
 	var state, log syscall.Stat_t
-	if n.cfg.State == "" || syscall.Stat(dir, &state) != nil || syscall.Stat(n.cfg.Dir, &log) != nil || state.Dev == log.Dev {
+	known := n.cfg.State != "" && syscall.Stat(dir, &state) == nil && syscall.Stat(n.cfg.Dir, &log) == nil
+	if !known || state.Dev == log.Dev {
 		return
 	}
 	n.stateSpace = wal.WatchSpace(dir)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,14 +25,8 @@ func (n *Node) MoveLeader(ctx context.Context, to uint64) error {
 	if to == n.cfg.Self {
 		return nil
 	}
-	conf, err := decodeConfiguration(n.configuration())
-	if err != nil {
-		return err
-	}
-	for _, s := range conf.Servers {
-		if s.Id == to && !s.Learner && !s.Pending && n.level(ctx, to, n.CommitIndex()) {
-			return n.transferTo(ctx, to)
-		}
+	if slices.Contains(n.otherVoters(), to) && n.caughtUp(ctx, to, n.CommitIndex()) {
+		return n.transferTo(ctx, to)
 	}
 	return fmt.Errorf("%w: %x", ErrBadTransferee, to)
 }
@@ -75,13 +70,7 @@ func (n *Node) handOver() error {
 }
 
 func (n *Node) otherVoters() []uint64 {
-	var others []uint64
-	for _, id := range voters(n.configuration()) {
-		if id != n.cfg.Self {
-			others = append(others, id)
-		}
-	}
-	return others
+	return slices.DeleteFunc(voters(n.configuration()), func(id uint64) bool { return id == n.cfg.Self })
 }
 
 // firstCaughtUp asks all members in ids at the same time. It returns the first one that has all
@@ -93,7 +82,7 @@ func (n *Node) firstCaughtUp(ctx context.Context, ids []uint64) uint64 {
 	found := make(chan uint64, len(ids))
 	for _, id := range ids {
 		go func() {
-			if !n.level(ctx, id, bound) {
+			if !n.caughtUp(ctx, id, bound) {
 				id = 0
 			}
 			found <- id

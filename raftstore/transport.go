@@ -58,7 +58,6 @@ type Transport struct {
 	mu     sync.Mutex
 	closed bool
 	inbox  map[uint64]*inbox
-	left   bool // leaving is closed
 }
 
 var (
@@ -116,8 +115,7 @@ func (t *Transport) serve() { t.mesh.transport.Store(t) }
 func (t *Transport) abandon() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.left {
-		t.left = true
+	if !wait.Passed(t.leaving) {
 		close(t.leaving)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// campaignShare divides the election timeout. A promised vote counts for that time, and an
-// election is assumed to last as long.
+// campaignShare divides the election timeout. The result is how long a granted pre-vote binds a member, and
+// how long an election is assumed to take.
 const campaignShare = 4
 
 // errYielded: another member asks for votes at the same time. Raft gets this error when this member
@@ -48,8 +48,8 @@ func (c *campaign) recordReply(reply raft.RPCResponse) {
 	}
 }
 
-// awaitTurn is called before this member asks for a pre-vote. It waits while this member's promise
-// to another one counts.
+// awaitTurn is called before this member asks for a pre-vote. It waits while a pre-vote that this member has
+// granted still binds it.
 func (c *campaign) awaitTurn(quit <-chan struct{}) error {
 	c.mu.Lock()
 	wait := time.NewTimer(time.Until(c.promised.Add(c.window)))

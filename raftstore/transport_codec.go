@@ -18,8 +18,8 @@ import (
 
 var errMalformed = errors.New("raftstore: malformed frame")
 
-// memberText returns a member's id in raft's form.
-func memberText(id uint64) string { return fmt.Sprintf("%016x", id) }
+// memberText returns a member's ID in raft's form.
+func memberText(id uint64) string { return string(serverID(id)) }
 
 // entryOverhead is an upper bound of an encoded entry's size without Data and Extensions, in bytes.
 const entryOverhead = 64

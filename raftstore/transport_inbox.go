@@ -84,10 +84,7 @@ func (t *Transport) inboxOf(peer uint64) *inbox {
 		return nil
 	}
 	in, ok := t.inbox[peer]
-	if !ok && len(t.inbox) >= mesh.MaxPeers {
-		return nil
-	}
-	if !ok {
+	if !ok && len(t.inbox) < mesh.MaxPeers {
 		in = &inbox{
 			transport: t,
 			peer:      peer,

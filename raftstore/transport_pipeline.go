@@ -118,8 +118,8 @@ func (p *pipeline) send(f *appendFuture) (id uint64, err error) {
 	}, func(a mesh.Answer) { p.receive(f, a) })
 }
 
-// creeps reports whether the follower would get many missing entries only slowly. That is so if it
-// lacks many after those in args, and raft sends args only because its CommitTimeout is over.
+// creeps reports whether the follower would catch up too slowly: it lacks many entries after those in args,
+// and raft sends args only because its CommitTimeout has expired.
 func (p *pipeline) creeps(args *raft.AppendEntriesRequest) bool {
 	quiet := time.Since(p.idle) >= commitTimeout(p.transport.mesh.cfg.ElectionTimeout)
 	last, _ := lastOf(args)

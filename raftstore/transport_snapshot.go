@@ -24,8 +24,8 @@ import (
 //     state takes longer than any fixed timeout.
 const (
 	chunkBytes   = 256 << 10
-	chunksAtOnce = 4  // without an answer; all that members of version 0.1.0 take
-	mostAtOnce   = 32 // that others take. With a round trip of 50 ms that is 160 MiB/s.
+	chunksAtOnce = 4  // chunks in flight to members of version 0.1.0
+	mostAtOnce   = 32 // chunks in flight to later versions: 160 MiB/s with a round trip of 50 ms
 	chunkHead    = 16 // id of the install, offset
 	endBytes     = 12 // id of the install, checksum
 	// snapshotStall is how long either side waits for a sign of life from the other.

@@ -19,10 +19,10 @@ const (
 	truncateEvery = time.Second
 )
 
-// While a snapshot is sent, and for holdAfter after that, the log keeps the entries after the
-// snapshot. The peer needs them next. Without them it would need one install after the other
-// while writes continue. The log keeps at most holdBytes of them, or twice the size of the snapshot
-// if that is more, because to send more takes longer than another install.
+// While a snapshot is being sent, and for holdAfter after that, the log keeps the entries that follow the
+// snapshot. Without them the peer would need one install after another while writes continue. The log keeps
+// at most holdBytes of them, or twice the size of the snapshot if that is more, because sending more would
+// take longer than another install.
 const (
 	holdAfter = time.Minute
 	holdBytes = 1 << 30
@@ -114,7 +114,7 @@ func keepFrom(log shrinkable, synced, catchUp uint64, held logHold) uint64 {
 	return keep
 }
 
-// logHolds are the positions from which on the log must keep its entries for installs.
+// logHolds records from which indexes the log must keep its entries for installs.
 type logHolds struct {
 	after time.Duration // how long a hold lasts after its install has ended
 

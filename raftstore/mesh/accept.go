@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// acceptLoop owns ln. A failing accept (no file descriptors) is tried again.
+// acceptLoop owns ln. It retries a failed accept, as when file descriptors run out.
 func (m *Mesh) acceptLoop(ln net.Listener) {
 	stop := context.AfterFunc(m.ctx, func() { ln.Close() })
 	defer stop()
@@ -60,7 +60,7 @@ func (m *Mesh) serveAccepted(raw net.Conn, place *list.Element) {
 }
 
 var (
-	// errNotOurs: the connection said nothing, or its end is noted already.
+	// errNotOurs: the connection sent nothing, or its closure is already recorded.
 	errNotOurs = errors.New("not a session")
 	// errHandedOver: the connection now belongs to the HTTP server.
 	errHandedOver = errors.New("not a session but HTTP")
@@ -176,7 +176,7 @@ func withProtocols(cfg *tls.Config) *tls.Config {
 	return cfg
 }
 
-// noDelay: frames are written whole, so there is nothing to wait for.
+// noDelay disables Nagle's algorithm, because frames are written in one piece.
 func noDelay(conn net.Conn) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		tcp.SetNoDelay(true)
@@ -193,9 +193,8 @@ func hostOf(conn net.Conn) string {
 	return host
 }
 
-// halfOpen holds the accepted connections that have not said hello, in the order in which
-// they came. Silent connections must not keep memory, nor keep members out: where there
-// are too many, the oldest is closed.
+// halfOpen holds the accepted connections that have not sent a hello, oldest first. If there are too many,
+// the oldest is closed, so that silent connections can neither exhaust memory nor keep members out.
 type halfOpen struct {
 	mu    sync.Mutex
 	order list.List // of net.Conn

@@ -32,14 +32,13 @@ func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
 	}
 }
 
-// attach makes s the connection of its direction. If there are connections of another
-// process, it returns those instead. The connection that s replaces is closed, since its
-// dialler has given it up, or handed over, if s renews it.
+// attach makes s the connection of its direction. If another process has connections, it returns those
+// instead. The connection that s replaces is handed over if s renews it, and is otherwise closed, because its
+// dialer has abandoned it.
 //
-// The peer's answers come on the connection that we dialled. When there is a new one,
-// pending requests fail: the peer may have answered them on the old one, which it took for
-// open longer than we did, and they would wait forever. From the hello's answer on the
-// peer uses the new one.
+// The peer's responses arrive on the connection that this member dialed. When that is replaced, pending
+// requests fail: the peer may have responded on the old one, which it still considered open, and they would
+// wait forever. The peer uses the new connection once it has responded to the hello.
 func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	p.mu.Lock()
 	if p.removed {
@@ -90,8 +89,8 @@ func (p *Peer) slot(s *session) **session {
 	return &p.out
 }
 
-// detach removes a closed session; it may be called again. Pending requests fail, those
-// on the other connection too: an answer may have been on this one.
+// detach removes a closed session, and is idempotent. Pending requests fail, including those sent on the
+// other connection, because their response may have been on this one.
 func (p *Peer) detach(s *session, cause error) {
 	p.mu.Lock()
 	slot := p.slot(s)
@@ -121,7 +120,7 @@ func (p *Peer) noteLoss() {
 	p.failPendingLocked()
 }
 
-// anyAlive pings on duplicates, which belong to one process, and reports whether it answers
+// anyAlive pings the sessions in duplicates, which belong to one process, and reports whether it responds
 // within half an election timeout. If it does not, they are closed and detached.
 func (m *Mesh) anyAlive(duplicates []*session) bool {
 	timer := time.NewTimer(m.cfg.ElectionTimeout / 2)

@@ -52,10 +52,9 @@ func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte)
 	}
 }
 
-// StartCall sends a call without waiting for anything, not even for room in the peer's
-// queue. The answer, or the reason why there is none, goes to answers, which must have
-// room for it. A caller that stops waiting calls cancel. Errors are definite, as those of
-// Call are.
+// StartCall sends a call without blocking, even if the peer's queue is full. The response or the failure goes
+// to answers, which must have room for it. A caller that stops waiting must call cancel. If StartCall returns
+// an error, nothing was sent.
 func (m *Mesh) StartCall(peer uint64, kind Kind, payload []byte, limit time.Duration, answers chan Answer) (cancel func(), err error) {
 	p := m.Peer(peer)
 	if p == nil {

@@ -2,13 +2,12 @@ package mesh
 
 import "time"
 
-// maxDrift is how far the clocks of two members may be apart before they say so. It is
-// etcd's.
+// maxDrift is how far the clocks of two members may differ before they log a warning, as in etcd.
 const maxDrift = time.Second
 
-// checkClock warns, as etcd does, if the peer's clock is far from ours. The time that the
-// answer took may explain part of the difference, and is left out. One member cannot say
-// which of the two clocks is wrong; the warnings of the other members show it.
+// checkClock warns, as etcd does, if the peer's clock is far from this member's. It ignores the part of the
+// difference that the round-trip time may explain. One member cannot tell which of the two clocks is wrong;
+// the warnings of the other members show it.
 func (p *Peer) checkClock(trip, skew time.Duration) {
 	p.drift.Set(skew.Seconds())
 	if skew.Abs()-trip <= maxDrift {

@@ -38,8 +38,8 @@ type Config struct {
 	// Plan says in one line which cluster this is. It is shown to a member
 	// of another cluster, on both sides. At most 1 KiB is sent.
 	Plan string
-	// ServerTLS gives the settings for accepted connections; nil means
-	// plaintext. It is asked once for each connection.
+	// ServerTLS returns the settings for accepted connections; nil means plaintext. It is called once for
+	// each connection.
 	ServerTLS func() *tls.Config
 	// ClientTLS gives the settings for a connection to that member; nil means
 	// that https URLs cannot be dialled.
@@ -50,15 +50,14 @@ type Config struct {
 	// Refusal may refuse an established TLS connection. The other side gets
 	// the error's text as the reason. Nil refuses none.
 	Refusal func(tls.ConnectionState) error
-	// Revoked returns an error if a certificate was revoked after the other side had
-	// shown it; the session then ends. It is asked at every ping. Nil: none is revoked.
+	// Revoked returns an error if a certificate was revoked after the other side presented it. The session is
+	// then closed. It is called at every ping. Nil means that none is revoked.
 	Revoked func(shown []*x509.Certificate) error
 	// Renew is called when a peer refuses this member's certificate because it was
 	// revoked. Nil: nothing can be done about it.
 	Renew func()
-	// Admit says whether that id may speak from that data directory; it is
-	// asked for both directions, and the text of an error is sent to the
-	// dialling side. Nil admits all.
+	// Admit decides whether that ID may connect with that data directory. It is called for both directions,
+	// and the text of an error is sent to the dialing side. Nil admits all.
 	Admit func(Hello) error
 	// Rejected returns an error for a process that is a known copy. That process gets no session,
 	// its sessions end at the next ping, and its refusals are ignored. It gets the error's text
@@ -82,14 +81,12 @@ type Config struct {
 	HTTPHeader http.Header
 	// Guests speak another protocol on the peer port; nil: there are none.
 	Guests *Guests
-	// Frames gets the frames of kinds from FrameKinds on, in the order in which they
-	// came on a connection. It must not block: it stands between the connection and
-	// every frame that follows. Nil: such requests are refused with CodeNoHandler.
+	// Frames receives the frames of kinds from FrameKinds on, in the order of their arrival on a connection.
+	// It must not block, because it runs on the goroutine that reads the connection. If it is nil, such
+	// requests are refused with CodeNoHandler.
 	Frames func(*Peer, Frame)
-	// ElectionTimeout is how long a member may be silent before the others act. Half
-	// of it is the time that a process has to answer when another one claims its id,
-	// and all of it the least time after which a silent connection is closed, if that
-	// is more than five seconds.
+	// ElectionTimeout is how long a member may be silent before the others act. A process has half of it to
+	// respond when another one claims its ID. It also extends the default of Times.Silence.
 	ElectionTimeout time.Duration
 	// Times are other intervals and limits than the defaults.
 	Times Times
@@ -100,9 +97,8 @@ type Config struct {
 	Registry  prometheus.Registerer
 }
 
-// Guests are connections to the peer port that speak another protocol than sessions do.
-// They come by TLS with settings of their own, and count among the connections that
-// have said no hello: where there are too many, the oldest is closed.
+// Guests are connections to the peer port that use another protocol than sessions. They have their own TLS
+// settings, and count as connections without a hello: if there are too many, the oldest is closed.
 type Guests struct {
 	// Protocol is the protocol that they request in the handshake (ALPN).
 	Protocol string
@@ -111,8 +107,8 @@ type Guests struct {
 	Serve func(context.Context, net.Conn)
 }
 
-// Interceptor returns false to take a frame away. It may put copies of frames back with
-// inject at any later time; no Interceptor sees those again.
+// Interceptor returns false to drop a frame. It may reinsert copies of frames with inject at any later time;
+// no Interceptor sees those again.
 type Interceptor func(to uint64, raw []byte, inject func(raw []byte)) bool
 
 // Times are the intervals and limits of a Mesh. Zero stands for the default.
@@ -123,7 +119,7 @@ type Times struct {
 	// Silence closes a connection on which nothing was heard for that long: five
 	// seconds, or an election timeout if that is more.
 	Silence time.Duration
-	// Write is how long 256 KiB may take to leave: five seconds.
+	// Write is how long sending 256 KiB may take: five seconds.
 	Write time.Duration
 	// Handshake bounds the time from connecting to the hello's answer: five seconds.
 	Handshake time.Duration
@@ -134,11 +130,9 @@ type Times struct {
 	Removed time.Duration
 	// Grace is how long the connections of a removed member stay: an election timeout.
 	Grace time.Duration
-	// Duplicate is for how long peers must have refused this process as a second one
-	// under its id before it believes them: ten seconds.
+	// Duplicate is how long peers must have refused this process as a duplicate before it exits: ten seconds.
 	Duplicate time.Duration
-	// Renewal is how long before the end of a certificate a connection is dialled again,
-	// at most: a minute.
+	// Renewal is how long before a certificate expires a connection is dialed again, at most: a minute.
 	Renewal time.Duration
 }
 

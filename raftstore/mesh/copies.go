@@ -26,8 +26,11 @@ func (m *Mesh) checkRejected(h Hello) error {
 // reportOwnCopy reports a hello under this member's ID, if it is authentic and from another process.
 // A member reaches itself when a peer's address leads to it.
 func (m *Mesh) reportOwnCopy(h handshake, state *tls.ConnectionState) {
-	if m.cfg.Copy != nil && h.nonce != m.nonce && m.checkIncarnation(h.from, h.incarnation) == nil &&
-		(state == nil || m.verifyCertificate(*state, h.from) == nil) {
+	if m.cfg.Copy == nil || h.nonce == m.nonce {
+		return
+	}
+	sameCluster := m.checkIncarnation(h.from, h.incarnation) == nil
+	if sameCluster && (state == nil || m.verifyCertificate(*state, h.from) == nil) {
 		m.cfg.Copy(h.hello())
 	}
 }
@@ -44,7 +47,7 @@ func (m *Mesh) isNamed(peer uint64, target string) bool {
 	})
 }
 
-// discountRemoval turns a refusal with ErrRemoved into a passing one.
+// discountRemoval turns a refusal with ErrRemoved into a transient one.
 func discountRemoval(err error) error {
 	if refused, ok := errors.AsType[*RefusedError](err); ok && errors.Is(err, ErrRemoved) {
 		passing := *refused

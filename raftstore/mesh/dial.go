@@ -72,8 +72,7 @@ func (s *session) awaitEnd(ctx context.Context) bool {
 	return false
 }
 
-// errPlaintext: a member that speaks TLS sends nothing to an http URL, where anybody may
-// answer.
+// errPlaintext: a member that uses TLS sends nothing to an http URL, where anybody could respond.
 var errPlaintext = errors.New("its peer URL uses http, but this member requires TLS for peers; set an https URL (conclave member update)")
 
 // dial opens a session with a peer at one of its URLs, and starts it.
@@ -111,9 +110,9 @@ func (m *Mesh) dial(ctx context.Context, p *Peer, target string) (*session, erro
 	return s, nil
 }
 
-// renewal returns the time at which a connection must be replaced, so that a new one is ready
-// when the first of both certificates expires. Zero means never. It is never for a certificate
-// that expires within a second: a new one would be in use by now.
+// renewal returns when a connection must be replaced, so that a new one is ready when the earlier of its two
+// certificates expires. Zero means never. That includes a certificate that expires within a second, because a
+// replacement would already be in use.
 func renewal(now time.Time, h handshake, before time.Duration) time.Time {
 	end := h.expires
 	if end.IsZero() || !h.ends.IsZero() && h.ends.Before(end) {

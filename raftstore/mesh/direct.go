@@ -7,8 +7,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/tcpconn"
 )
 
-// directConn is a TCP connection, below TLS where there is any, that can write without
-// blocking: it keeps the rest.
+// directConn is a TCP connection, below TLS if that is used, that can write without blocking. It buffers what
+// the socket does not accept.
 type directConn struct {
 	*tcpconn.Conn
 
@@ -50,14 +50,14 @@ func (d *directConn) Write(p []byte) (sent int, err error) {
 	return len(p), nil
 }
 
-// pending says whether a rest is kept.
+// pending reports whether bytes are buffered.
 func (d *directConn) pending() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.rest) > 0
 }
 
-// finish writes the rest, waiting for room until the deadline.
+// finish writes the buffered bytes, and blocks until the deadline if necessary.
 func (d *directConn) finish() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

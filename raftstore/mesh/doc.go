@@ -1,33 +1,31 @@
-// Package mesh holds the sessions between members: each member dials every other one, and
-// everything that they say to each other travels on these connections. So a member that is
-// cut off is cut off for everything.
+// Package mesh is the peer transport. Each member dials every other one, and all traffic between them uses
+// these sessions. So a member that is cut off is cut off completely.
 //
-// The package must never know raft, elections, the log or the state: it carries payloads, and
-// gives them to the functions that Mesh.Handle and Config.Frames name. A Mesh owns the
-// goroutines listed below, and Close waits for all of them.
+// The package must not know raft, elections, the log or the state. It carries payloads, and passes them to
+// the functions in Mesh.Handle and Config.Frames. A Mesh owns the goroutines listed below, and Close waits
+// for all of them.
 //
 // # Which connection a frame takes
 //
-// A frame to a peer travels on the connection which that peer dialled. Only while there
-// is none does it travel on the one dialled here: a member whose listener nobody can reach
-// must not look healthy. Answers follow the same rule, so a request and its answer usually
-// travel on different connections; a Peer joins them by the request's id.
+// A frame to a peer uses the connection that the peer dialed. The connection that this member dialed is only
+// the fallback, because a member whose listener is unreachable must not look healthy. Responses follow the
+// same rule, so a request and its response usually use different connections. A Peer matches them by the
+// request's ID.
 //
-// Only the answer of a QuickHandler returns on the connection of its request. So it carries
-// TCP's acknowledgement too, and a read costs two packets between members instead of four.
+// Only the response of a QuickHandler returns on the connection of its request. It then also carries TCP's
+// acknowledgement, so a read costs two packets between members instead of four.
 //
 // # Who may open a session
 //
-// The first message on a connection, the hello, decides. A removed id is refused for
-// ever, with a code of its own. An id that is in no table here is let in if its certificate
-// is of the running CA: it may belong to the leader, added while this member was away.
+// The first message on a connection, the hello, decides. The ID of a removed member is refused permanently,
+// with its own code. An unknown ID is admitted if its certificate is from the cluster's CA, because it may
+// belong to a leader that was added while this member was down.
 //
-// Each process draws a number when it starts, and its hello carries it. So a member
-// notices a second process under one id, as a copy of a data directory makes. The second
-// one is refused while the first one answers a ping within half an election timeout, and
-// ends after ten seconds of refusals. If the first one does not answer, it has to go. This
-// guards against mistakes. It does not help in a partition that keeps both processes apart,
-// each with some of the peers.
+// Each process picks a random number when it starts, and sends it in its hello. So a member notices a second
+// process with the same ID, such as one that runs on a copy of a data directory. The second process is
+// refused while the first one responds to a ping within half an election timeout, and exits after ten seconds
+// of refusals. If the first one does not respond, it is disconnected. This guards against mistakes. It does
+// not help in a partition in which each process reaches different peers.
 //
 // # Copies
 //
@@ -42,20 +40,19 @@
 //
 // # Replacing a connection
 //
-// A connection is dialled again before a certificate expires, and for other URLs. The new one
-// takes over: both sides send what they had queued on the old one, then a last frame. No
-// call fails.
+// A connection is dialed again before a certificate expires, and when the peer's URLs change. Both sides then
+// send what they had queued on the old connection, followed by a final frame, so no call fails.
 //
 // # Writing
 //
-// The goroutine that queues a small frame also writes it, if the connection is at rest and
-// the write does not block: then a wake-up costs more than the write. All other frames are
-// written by the connection's writer, many at a time.
+// The goroutine that queues a small frame also writes it if the connection is idle and the write does not
+// block, because waking the writer would cost more. The connection's writer writes all other frames, in
+// batches.
 //
 // # Files
 //
-//	mesh.go       a Mesh and its peers           config.go    what it needs, its limits
-//	accept.go     connections that came          dial.go      connections that it makes
+//	mesh.go       a Mesh and its peers           config.go    settings and limits
+//	accept.go     inbound connections            dial.go      outbound connections
 //	hello.go      the first message              attach.go    a session becomes a peer's
 //	duplicate.go  two processes under one id     former.go    members that left
 //	copies.go     copies of a data directory
@@ -63,14 +60,14 @@
 //	queue.go      frames that wait               handover.go  one connection replaces another
 //	keepalive.go  pings and silence              clock.go     clocks that differ
 //	peer.go       both connections with a peer   status.go    what is known about it
-//	frame.go      the wire format                handler.go   who answers which kind
-//	call.go, request.go  asking a peer           respond.go   answering one
+//	frame.go      the wire format                handler.go   the handler for each kind
+//	call.go, request.go  sending requests        respond.go   sending responses
 //	http.go       HTTP on the peer port          metrics.go, errors.go
 //
 // # Goroutines
 //
-// A Mesh owns one goroutine for each listener and accepted connection that has said no
-// hello, one dialler for each peer, a reader and a writer for each session, one that pings
-// on all of them, one for each call that a Handler answers, one for each removed peer whose
-// connections end later, and the HTTP server.
+// A Mesh owns one goroutine for each listener, for each accepted connection until its hello, for each call
+// that a Handler serves, and for each removed peer until its connections close. It also owns a dialer for
+// each peer, a reader and a writer for each session, one goroutine that pings all sessions, and the HTTP
+// server.
 package mesh

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// Duplicate yields an error that wraps ErrDuplicate when this process must end, because
-// another one runs under its id: peers have refused this one for ten seconds in a row, and
-// no more peers than these are connected with it. The error says where the other process
-// is. A process that was replaced because it did not answer pings learns it here too.
-// Only refusals at the addresses of SetPeers count. It yields again while they continue.
+// Duplicate yields an error that wraps ErrDuplicate when this process must exit because another one runs
+// under its ID: peers have refused this one for ten seconds in a row, and they are at least as many as the
+// peers that are connected to it. The error says where the other process is. A process that was replaced
+// because it did not respond to pings also learns that here. Only refusals at the addresses of SetPeers
+// count. Duplicate yields again while they continue.
 func (m *Mesh) Duplicate() <-chan error { return m.duplicate }
 
 func (p *Peer) noteDial(err error) {
@@ -28,8 +28,8 @@ func (p *Peer) noteDial(err error) {
 	}
 }
 
-// checkDuplicate decides whether this process must end. If as many peers are for it as
-// against it, both processes end: two that run are the greater evil.
+// checkDuplicate decides whether this process must exit. If as many peers accept it as refuse it, both
+// processes exit, which is safer than running both.
 func (m *Mesh) checkDuplicate(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,8 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// The texts name raftstore, which this package belongs to: users search their logs for
-// them.
+// The texts keep the prefix raftstore, because users search their logs for them.
 var (
 	// ErrUnreachable: no connection to that member; nothing was sent. It wraps the reason,
 	// if that is known.
@@ -139,7 +138,7 @@ func stableText(err error) string {
 // errClosedByPeer is the usual end of a connection.
 var errClosedByPeer = errors.New("closed by the peer")
 
-// connectionEnd words the usual ends of a connection.
+// connectionEnd describes the usual reasons why a connection closes.
 func connectionEnd(err error) error {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):

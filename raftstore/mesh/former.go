@@ -3,14 +3,13 @@ package mesh
 import (
 	"context"
 
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// KnowRemoved sets the function that knows which ids were removed from the cluster for
-// ever. Their hellos are refused with ErrRemoved, and their connections end after
-// Times.Grace. It may be called at any time; removed must not block.
+// KnowRemoved sets the function that reports which IDs were removed from the cluster. Their hellos are
+// refused with ErrRemoved, and their connections close after Times.Grace. It may be called at any time;
+// removed must not block.
 func (m *Mesh) KnowRemoved(removed func(id uint64) bool) {
 	m.removed.Store(&removed)
 	m.mu.Lock()
@@ -27,10 +26,9 @@ func (m *Mesh) isRemoved(id uint64) bool {
 	return removed != nil && (*removed)(id)
 }
 
-// refuseFormer returns an error for an id that was removed. An id that is not among the peers,
-// and was not removed, is let in: its member may have been added since this one last heard of a
-// change, and may be the only one that can tell it. While a joining member replays the log, that
-// is so for each member that was added after it.
+// refuseFormer returns an error for an ID that was removed. It admits any other unknown ID: that member may
+// have been added since this one last heard of a change, and may be the only one that can report the change.
+// While a joining member replays the log, that applies to every member that was added after it.
 func (m *Mesh) refuseFormer(id uint64) error {
 	if m.isRemoved(id) {
 		return refuse(conclavepb.PeerRefusal_REMOVED, "member %x was removed from the cluster; "+
@@ -40,9 +38,8 @@ func (m *Mesh) refuseFormer(id uint64) error {
 	return nil
 }
 
-// leaveLocked stops dialling a member that SetPeers names no longer. The connections of a
-// removed member stay for Times.Grace, so that it can still learn of its removal. Those of
-// another one stay.
+// leaveLocked stops dialing a member that SetPeers no longer names. The connections of a removed member stay
+// for Times.Grace, so that it can still learn of its removal. Those of any other member stay open.
 func (m *Mesh) leaveLocked(p *Peer) {
 	removed := m.isRemoved(p.id)
 	if !p.listed() && !removed {
@@ -71,8 +68,8 @@ func (m *Mesh) dropLocked(p *Peer) {
 	p.close()
 }
 
-// stopDialling returns the context of the time of grace that begins for a removed peer. It ends
-// early when SetPeers names the peer again. It is nil if none begins.
+// stopDialling returns the context of a removed peer's grace period, or nil if none begins. The context ends
+// early if SetPeers names the peer again.
 func (p *Peer) stopDialling(removed bool) (leave context.Context, connected bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -27,9 +27,8 @@ const (
 
 	// MaxPayload bounds what one frame carries, in bytes.
 	MaxPayload = 64 << 20
-	// smallFrame and largeFrame are the largest buffers kept for the next small
-	// and large frame, in bytes. Without the latter the large frames of a busy member
-	// would be a tenth of all garbage.
+	// smallFrame and largeFrame are the largest buffers that are reused for small and large frames, in bytes.
+	// Without reuse, the large frames of a busy member would be a tenth of all garbage.
 	smallFrame = 16 << 10
 	largeFrame = 512 << 10
 	// readStep is how much memory a frame gets for its announced length, before any of its

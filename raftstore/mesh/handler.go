@@ -15,8 +15,8 @@ const FrameKinds Kind = 1 << 24
 // stops waiting or the Mesh closes. The payload is the handler's to keep.
 type Handler func(ctx context.Context, from uint64, payload []byte) ([]byte, error)
 
-// QuickHandler answers a call at once, or returns false. It must not block: it stands
-// between the connection and every frame that follows.
+// QuickHandler responds to a call at once, or returns false. It must not block, because it runs on the
+// goroutine that reads the connection.
 type QuickHandler func(from uint64, payload []byte) (answer []byte, ok bool)
 
 // Handle sets the handler for calls of a kind. Until then such calls fail with
@@ -30,8 +30,8 @@ func (m *Mesh) Handle(kind Kind, h Handler) {
 	m.handle[kind] = h
 }
 
-// HandleQuickly sets a handler that needs no goroutine for each call, which costs more
-// than a short answer. Calls that h does not answer go to the Handler of that kind.
+// HandleQuickly sets a handler that runs without a goroutine for each call, which would cost more than a
+// short response. Calls that h declines go to the Handler of that kind.
 func (m *Mesh) HandleQuickly(kind Kind, h QuickHandler) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// handover is the end of a session that another one replaced while it was open. Nothing
-// more is queued. Each side sends the queued frames and then a last one that says so. When
-// both have, no frame can have been lost.
+// handover closes a session that another one has replaced. Nothing more is queued. Each side sends its queued
+// frames and then a final frame. Once both have, no frame can have been lost.
 type handover struct {
 	retired bool
 	since   time.Time
@@ -30,7 +29,7 @@ func (s *session) retire() bool {
 	return true
 }
 
-// flushEnd flushes. If the session is retired, it writes our last frame before.
+// flushEnd flushes. If the session is retired, it first writes this side's final frame.
 func (s *session) flushEnd(bw *bufio.Writer) error {
 	s.mu.Lock()
 	last := s.handover.retired && !s.handover.said
@@ -70,13 +69,14 @@ func (s *session) receiveEnd() {
 	}
 }
 
-// endIsLeaving reports whether the peer's last frame came and ours is being sent. The peer
-// closes the connection when it has ours, perhaps before our writer notes that it was sent.
-// Then the writer ends the session.
+// endIsLeaving reports whether the peer's final frame has arrived and this side's is being sent. The peer
+// closes the connection when it receives that frame, possibly before the writer has recorded that it was
+// sent. The writer then closes the session.
 func (s *session) endIsLeaving() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.cause == nil && s.handover.retired && s.handover.heard && !s.handover.said
+	sendingEnd := s.handover.retired && !s.handover.said
+	return s.cause == nil && sendingEnd && s.handover.heard
 }
 
 // overdue says whether the handover takes longer than a write may.

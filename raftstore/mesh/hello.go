@@ -259,7 +259,7 @@ func inBrackets(plan string) string {
 	return " (" + printable(plan) + ")"
 }
 
-// printable makes a text from elsewhere fit for a log line and a terminal.
+// printable sanitizes a peer's text for a log line or a terminal.
 func printable(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
@@ -273,7 +273,7 @@ func printable(text string) string {
 	return text
 }
 
-// expiry is the end of the peer's certificate; zero for none.
+// expiry returns when the peer's certificate expires, zero if it has none.
 func expiry(state *tls.ConnectionState) time.Time {
 	if state == nil || len(state.PeerCertificates) == 0 {
 		return time.Time{}

@@ -9,8 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// startKeepalive has keepaliveLoop check s until stopKeepalive. The first session starts
-// the loop.
+// startKeepalive makes keepaliveLoop check s until stopKeepalive. The first session starts the loop.
 func (m *Mesh) startKeepalive(s *session) {
 	s.conn.heard.Store(int64(time.Since(m.start)))
 	m.keepaliveMu.Lock()
@@ -42,8 +41,8 @@ func (m *Mesh) keepaliveLoop() {
 	}
 }
 
-// keepalive closes a connection that is silent or whose peer is no longer trusted. It
-// pings if we dialled the connection: ping and pong show both sides that the other lives.
+// keepalive closes a connection that is silent or whose peer is no longer trusted. Only the side that dialed
+// pings, because the ping and the pong show both sides that the other is alive.
 func (s *session) keepalive(now time.Time) {
 	heard := time.Duration(s.conn.heard.Load())
 	if revoked := s.mesh.cfg.Revoked; revoked != nil && len(s.shown) > 0 {

@@ -10,26 +10,24 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // ALPN is the protocol of sessions between members, in TLS's negotiation.
 const ALPN = "conclave-peer/1"
 
 const (
-	// farewell is how long a closing Mesh lets queued frames leave.
+	// farewell is how long a closing Mesh waits for queued frames to be sent.
 	farewell = 200 * time.Millisecond
 	// maxHandshakes bounds the connections that have not said hello.
 	maxHandshakes = 1024
-	// MaxPeers bounds the members that a Mesh remembers because they called.
-	// Config.Admit says who may call; this bound holds without one.
+	// MaxPeers bounds the members that a Mesh remembers only because they connected to it. It applies even
+	// without Config.Admit.
 	MaxPeers = 256
 )
 
-// Mesh holds the sessions between this member and its peers over the peer
-// port. Everything that members say to each other travels on them.
+// Mesh holds the sessions between this member and its peers, which carry all traffic on the peer port.
 type Mesh struct {
 	cfg       Config
 	times     Times
@@ -77,8 +75,8 @@ func New(cfg Config) *Mesh {
 		changed:     make(chan struct{}),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	// Ids continue from a random place, so that an answer meant for an earlier
-	// process of this member joins no request of this one.
+	// Request IDs start at a random number, so that a response for an earlier process of this member matches
+	// no request of this one.
 	m.lastID.Store(randomID())
 	m.http = newHTTPServer(m)
 	return m
@@ -102,10 +100,9 @@ func (m *Mesh) Serve(ln net.Listener) {
 	m.wg.Go(func() { m.acceptLoop(ln) })
 }
 
-// SetPeers names the members to dial and their peer URLs. A member whose URLs
-// changed is dialled again, and keeps the connections it has until that worked.
-// A member no longer named is not dialled. If it was removed, its connections
-// end after Times.Grace: see KnowRemoved.
+// SetPeers names the members to dial and their peer URLs. A member whose URLs changed is dialed again, and
+// keeps its connections until that succeeds. A member that is no longer named is not dialed. If it was
+// removed, its connections close after Times.Grace: see KnowRemoved.
 func (m *Mesh) SetPeers(peers map[uint64][]string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

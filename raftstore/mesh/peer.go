@@ -16,9 +16,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
 )
 
-// Peer is another member: the pair of connections with it, and the requests that wait for
-// its answers. They wait here and not at a connection, because a request and its answer
-// may travel on different ones.
+// Peer is another member: the pair of connections with it, and the requests that wait for its responses. They
+// belong to the Peer and not to a connection, because a request and its response may use different ones.
 type Peer struct {
 	mesh *Mesh
 	id   uint64
@@ -128,8 +127,8 @@ func (p *Peer) close() {
 	p.mesh.metrics.removePeer(p)
 }
 
-// noteFailure keeps err as the peer's last error and logs it: at once, then more and more
-// rarely while it stays the same.
+// noteFailure records err as the peer's last error. It logs it at once, and then with backoff while it
+// repeats.
 func (p *Peer) noteFailure(err error) {
 	p.setLastError(err)
 	if p.mesh.ctx.Err() != nil {
@@ -148,8 +147,8 @@ func (p *Peer) logFailure(err error, missed int) {
 	event.Msg("connection with peer failed")
 }
 
-// noteEnd keeps the reason why a connection ended. It logs only an end that the peer did
-// not want: the peer is dialled at once, and a failure of that is logged.
+// noteEnd records why a connection closed. It does not log a close by the peer, because the peer is dialed
+// again at once, and a failure of that is logged.
 func (p *Peer) noteEnd(cause error, gone bool) {
 	p.setLastError(cause)
 	if p.mesh.ctx.Err() != nil || !gone || errors.Is(cause, errClosedByPeer) {
@@ -167,8 +166,8 @@ func (p *Peer) setLastError(err error) {
 	p.mesh.notifyChanged()
 }
 
-// logConnected logs that the peer is connected after it was not at all. The next failure is
-// logged at once again, unless the two take turns.
+// logConnected logs that a disconnected peer has connected. The next failure is logged at once again, unless
+// the peer is flapping.
 func (p *Peer) logConnected(direction string) {
 	missed, ok := p.ups.Due("", flapping, time.Now())
 	if !ok {
@@ -182,8 +181,7 @@ func (p *Peer) logConnected(direction string) {
 	event.Msg("established connection with peer")
 }
 
-// flapping is how often a peer may go and come within a minute before that is counted and
-// no longer logged.
+// flapping is how often a peer may reconnect within a minute before that is only counted, and not logged.
 const flapping = 10
 
 // route returns the connection that a frame to the peer travels on: the one that the peer

@@ -4,7 +4,7 @@ package mesh
 type Lane uint8
 
 const (
-	// Urgent goes first: for small frames that somebody waits for, pings among them.
+	// Urgent is sent first. It is for small, latency-sensitive frames such as pings.
 	Urgent Lane = iota
 	// Bulk is for large frames.
 	Bulk
@@ -17,7 +17,7 @@ const (
 const (
 	laneBytes  = 16 << 20
 	laneFrames = 4096
-	// batchBytes of bulk leave before urgent frames are looked at again.
+	// batchBytes is how much of Bulk is sent before Urgent is checked again.
 	batchBytes = 256 << 10
 	// smallCall is the largest call that may go ahead of Bulk.
 	smallCall = 16 << 10

@@ -109,8 +109,8 @@ func (p *Peer) removePending(id uint64) *pendingRequest {
 	return r
 }
 
-// failPendingLocked fails all requests. p.mu is held, which a function that gets an
-// answer may want: it runs on a goroutine of its own.
+// failPendingLocked fails all requests. p.mu is held. A response callback may need that lock, so it runs on
+// its own goroutine.
 func (p *Peer) failPendingLocked() {
 	lost := Answer{Err: fmt.Errorf("%w: %s", ErrConnectionLost, p.text)}
 	for _, r := range p.pending {

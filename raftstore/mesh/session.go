@@ -26,11 +26,10 @@ var (
 
 // session is one open connection with a peer.
 //
-// Two goroutines serve it: run reads, and writeLoop writes the queued frames. The goroutine
-// that queues a small frame writes it itself if the queue is empty, the connection is at
-// rest and the write does not block: waking writeLoop costs more than the write. So a peer
-// that reads nothing holds up only its own queue, and only as long as one write may take.
-// Mesh.keepaliveLoop pings and notices silence.
+// Two goroutines serve it: run reads, and writeLoop writes the queued frames. The goroutine that queues a
+// small frame writes it itself if the queue is empty, the connection is idle and the write does not block,
+// because waking writeLoop would cost more. So a peer that reads nothing delays only its own queue, and for
+// at most Times.Write. Mesh.keepaliveLoop pings and detects silence.
 type session struct {
 	mesh     *Mesh
 	peer     *Peer
@@ -145,8 +144,7 @@ func (s *session) run() {
 	close(s.ended)
 }
 
-// handleFrame must not block: it stands between the connection and every frame
-// that follows.
+// handleFrame must not block, because it runs on the goroutine that reads the connection.
 func (s *session) handleFrame(f Frame) {
 	switch f.typ {
 	case frameResponse, frameFailure:
@@ -213,8 +211,7 @@ func (s *session) push(l Lane, f *outFrame) (queued bool, room <-chan struct{}) 
 		return false, s.queue.nextRoom()
 	}
 	s.mu.Unlock()
-	// A frame that the next one replaces may be one of many: it is not worth a write of
-	// its own by a goroutine that has other work.
+	// Frames in Latest are often replaced, so they are left to writeLoop and not written by the caller.
 	if l == Latest || !s.writeNow() {
 		s.wakeWriter()
 	}

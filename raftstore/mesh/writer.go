@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// directPause is how long a connection must have been at rest for writeNow. On a busier
-// connection writeLoop puts many frames into one write.
+// directPause is how long a connection must have been idle for writeNow. On a busier connection writeLoop
+// combines many frames into one write.
 const directPause = 100 * time.Microsecond
 
 func (s *session) writeLoop() {
@@ -126,8 +126,8 @@ func (c *timedConn) Write(p []byte) (int, error) {
 	return done, nil
 }
 
-// limitWrite sets the deadline of the next piece. A timer costs about as much as
-// a small write, so one that leaves most of the limit stays.
+// limitWrite sets the deadline of the next piece. Resetting a timer costs about as much as a small write, so
+// a deadline that still has most of the limit left is kept.
 func (c *timedConn) limitWrite() error {
 	now := time.Now()
 	if c.closing() {

@@ -15,11 +15,10 @@ const (
 	// queueBytes bounds the entries that wait to be written. When the queue is full, StoreLogs
 	// waits. The entries of a single call may exceed the bound.
 	queueBytes = 64 << 20
-	// groupBytes bounds one group, unless a single entry is larger. A group is in memory a
-	// second time when it is encoded. And with a long queue, waits for its first entries end
-	// before all of it is written.
+	// groupBytes bounds one group, unless a single entry is larger. Encoding a group copies it in memory, and
+	// the bound lets the first entries of a long queue become durable before the rest.
 	groupBytes = 8 << 20
-	// spareWaits is how many durableWaits are kept to be used again.
+	// spareWaits is how many durableWaits are kept for reuse.
 	spareWaits = 16
 )
 
@@ -32,8 +31,8 @@ func (s *Log) StoreLog(log *raft.Log) error {
 // afterwards. StoreLogs returns when they are on stable storage. After WriteBehind it returns when
 // they are in the queue, unless one of them is a configuration. It waits while the queue is full.
 //
-// After an error it is unknown what is on the disk, and a later sync that succeeds does not tell
-// either. So every further call fails, and the process must exit.
+// After an error, the content of the disk is unknown, even if a later sync succeeds. So every further call
+// fails, and the process must exit.
 func (s *Log) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -103,21 +102,30 @@ func (s *Log) checkContinues(logs []*raft.Log) error {
 	return nil
 }
 
-// write is the writer's goroutine. It writes the queued entries as one group, again and again,
-// until the log is closed and the queue is empty, or a write fails.
+// write is the writer's goroutine. It writes the queued entries in groups until the log is closed and the
+// queue is empty, or a write fails.
 func (s *Log) write() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
-		for s.failed == nil && (s.paused || s.durable.Load() == s.last.Load() && !s.closed) {
+		for s.writerMustWait() {
 			s.work.Wait()
 		}
-		if s.failed != nil || s.durable.Load() == s.last.Load() {
+		if s.failed != nil || s.drained() {
 			return
 		}
 		s.writeGroup(s.cache.from(s.durable.Load()+1, groupBytes))
 	}
 }
+
+// writerMustWait reports whether the writer can neither write nor exit yet. s.mu is held.
+func (s *Log) writerMustWait() bool {
+	idle := s.drained() && !s.closed
+	return s.failed == nil && (s.paused || idle)
+}
+
+// drained reports whether all stored entries are durable.
+func (s *Log) drained() bool { return s.durable.Load() == s.last.Load() }
 
 // writeGroup writes a group. s.mu is held, but released during the write.
 func (s *Log) writeGroup(group []*raft.Log) {
@@ -218,8 +226,8 @@ func (s *Log) AwaitDurable(index uint64, quit <-chan struct{}) error {
 	return s.await(index, false, quit)
 }
 
-// Flush waits until all entries that were stored before the call are on stable storage or
-// removed. Errors as of AwaitDurable.
+// Flush waits until all entries that were stored before the call are on stable storage or removed. It returns
+// the same errors as AwaitDurable.
 func (s *Log) Flush(quit <-chan struct{}) error {
 	last := s.last.Load()
 	if s.durable.Load() >= last {
@@ -276,7 +284,7 @@ func (s *Log) answerWaits() {
 			w.result <- nil
 		case s.failed != nil:
 			w.result <- s.failed
-		case s.closed && s.durable.Load() == s.last.Load():
+		case s.closed && s.drained():
 			w.result <- ErrClosed
 		default:
 			kept = append(kept, w)

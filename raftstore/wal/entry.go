@@ -33,9 +33,8 @@ const (
 // errBadEntry: the bytes are not an encoded entry.
 var errBadEntry = errors.New("raftstore: invalid log entry")
 
-// appendEntry appends the encoding of an entry to b. Each entry records synced, the newest index
-// on stable storage at that time. Recovery needs that to distinguish a torn write from
-// damage to synced entries: see tear.
+// appendEntry appends the encoding of an entry to b. Each entry records synced, the newest index on stable
+// storage at that time. Open needs that to distinguish a torn write from damage to synced entries: see tear.
 func appendEntry(b []byte, l *raft.Log, synced uint64) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0, byte(l.Type))

@@ -242,7 +242,7 @@ func (f *files) DeleteRange(lo, hi uint64) error {
 	defer f.changes.Unlock()
 	first, last := f.span()
 	switch {
-	case first == 0 || lo > hi || hi < first || lo > last:
+	case !overlaps(lo, hi, first, last):
 		return nil
 	case lo <= first && hi >= last:
 		return f.replace(nil, 0)

@@ -129,9 +129,8 @@ func (m *list) replace(segments []segment, nextID uint64) error {
 	return m.write(next)
 }
 
-// recordSynced records that the entries up to index are on stable storage. For the first entries
-// of a segment it also writes that to the file. So recovery can tell a segment that was lost
-// later from one that never got an entry.
+// recordSynced records that the entries up to index are on stable storage. For the first entries of a segment
+// it also writes that to the file, so that Open can tell a lost segment from one that never got an entry.
 func (m *list) recordSynced(index uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -225,7 +224,7 @@ func (m *list) store(next listContent) error {
 	return nil
 }
 
-// close writes to the file how far the log goes, so that recovery notices damage to its end.
+// close records in the file where the log ends, so that Open detects damage to its end.
 func (m *list) close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -127,7 +127,7 @@ func (o Options) segmentBytes() uint32 {
 
 // Open opens the log in dir and checks all its entries. It creates dir if needed.
 func Open(dir string, opts Options) (*Log, error) {
-	r, err := recoverFiles(dir, opts)
+	r, err := openFiles(dir, opts)
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}

@@ -19,7 +19,7 @@ func (s *Log) DeleteRange(lo, hi uint64) error {
 	switch {
 	case err != nil:
 		return err
-	case first == 0 || lo > hi || hi < first || lo > last:
+	case !overlaps(lo, hi, first, last):
 		return nil
 	case lo <= first && hi >= last:
 		return s.empty(first - 1)
@@ -31,6 +31,9 @@ func (s *Log) DeleteRange(lo, hi uint64) error {
 		return fmt.Errorf("%w: entries %d to %d of %d to %d", errMiddle, lo, hi, first, last)
 	}
 }
+
+// overlaps reports whether a log has any entry from lo to hi. first is 0 if the log is empty.
+func overlaps(lo, hi, first, last uint64) bool { return first > 0 && max(lo, first) <= min(hi, last) }
 
 // deleteHead removes the entries up to hi. The writer continues meanwhile.
 func (s *Log) deleteHead(hi uint64) error {
@@ -86,11 +89,10 @@ func (s *Log) cut(lo uint64) {
 	s.answerWaits()
 }
 
-// Reset empties the log, durably. The log then continues after the given index. Reset records
-// that index first, so that New can finish a Reset that a crash interrupts. The caller has put a
-// state file with that index in place before. The log must not begin behind the index. That is
-// always so, because the log is truncated only up to the position of the state file. Reset may
-// be called again.
+// Reset durably empties the log, which then continues after the given index. It records that index first, so
+// that New can finish a Reset that a crash interrupts. The caller must already have put a state file with
+// that index in place. The log must not begin after the index, which holds because it is truncated only up to
+// the position of the state file. Reset is idempotent.
 func (s *Log) Reset(after uint64) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
@@ -174,8 +176,8 @@ type atomicDisk interface {
 	SetAll(settings []Setting) error
 }
 
-// SetAll is Set for several settings. After a crash, a log from Open has all of them or none. So has
-// any Disk with a method SetAll([]Setting) error. Other Disks store them one by one, in order.
+// SetAll is Set for several settings. They are stored atomically in a log from Open, and on any Disk with a
+// method SetAll([]Setting) error. Other Disks store them one by one, in order.
 func (s *Log) SetAll(settings ...Setting) error {
 	s.stables.Lock()
 	defer s.stables.Unlock()

@@ -78,8 +78,8 @@ type scannedEntry struct {
 	size          int
 }
 
-// fault is a frame that differs from what was written. wrong says that a sector that is not zero
-// differs: the one with its header, or one with a flipped bit.
+// fault is a frame that differs from what was written. wrong means that the difference is in a sector that is
+// not blank: the sector of the frame's header, or one with a flipped bit.
 type fault struct {
 	from, to int64
 	wrong    bool
@@ -148,8 +148,8 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 // parseFrame decodes a frame header. For a commit frame, size is the checksum of the batch.
 func parseFrame(head [frameHeaderLen]byte) (kind uint8, size int64, ok bool) {
 	kind, size = head[0], int64(binary.LittleEndian.Uint32(head[4:]))
-	switch {
-	case head[1] != 0 || head[2] != 0 || head[3] != 0 || kind > frameCommit:
+	switch reserved := head[1] | head[2] | head[3]; {
+	case reserved != 0 || kind > frameCommit:
 		return 0, 0, false
 	case kind == frameNone:
 		return kind, 0, size == 0

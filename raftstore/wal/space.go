@@ -39,7 +39,9 @@ func (w *Space) Left() int64 { return w.left.Load() }
 // lowSpaceEvery, and returns the last result otherwise. An error of the check counts as not low.
 func (w *Space) Low() bool {
 	now := int64(time.Since(w.base)) + 1
-	if at := w.looked.Load(); w.free == nil || at > 0 && now-at < int64(lowSpaceEvery) || !w.looking.CompareAndSwap(false, true) {
+	at := w.looked.Load()
+	fresh := at > 0 && now-at < int64(lowSpaceEvery)
+	if w.free == nil || fresh || !w.looking.CompareAndSwap(false, true) {
 		return w.low.Load()
 	}
 	defer w.looking.Store(false)

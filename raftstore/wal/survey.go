@@ -44,7 +44,7 @@ type Survey struct {
 // Examine surveys the log in dir. It changes nothing.
 func Examine(dir string) (*Survey, error) {
 	s := &Survey{dir: dir, places: map[uint64]place{}}
-	r, err := recoverFiles(dir, Options{ReadOnly: true})
+	r, err := openFiles(dir, Options{ReadOnly: true})
 	if errors.Is(err, ErrCorrupt) {
 		s.Damage = err
 	} else if err != nil {
@@ -137,10 +137,12 @@ func (s *Survey) readSegment(info segmentInfo) {
 	if s.ListLost { // a sealed segment may have had a successor
 		s.Complete, s.Unmixed = w.complete && !w.sealed, info.MinIndex
 	} else {
-		unused := len(data) < int(info.SizeLimit) && s.list.kept.Reached < info.BaseIndex // see recovery.tail
+		unused := len(data) < int(info.SizeLimit) && s.list.kept.Reached < info.BaseIndex // see opener.tail
 		s.Complete = w.complete || info.MaxIndex > 0 || unused
 	}
-	if e, ok := errors.AsType[*damageError](s.Damage); ok && e.path == path || !w.complete || slices.Contains(w.places, place{}) {
+	e, ok := errors.AsType[*damageError](s.Damage)
+	blamed := ok && e.path == path
+	if blamed || !w.complete || slices.Contains(w.places, place{}) {
 		s.damaged = append(s.damaged, path)
 	}
 }

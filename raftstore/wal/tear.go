@@ -34,8 +34,8 @@ const sector = 512
 //
 // One kind of damage looks like a torn write, and so those entries are lost: damage to the very
 // last batch that turns whole sectors into zeros, or that changes several bits of an entry with such sectors.
-// Recovery notices even that if the log was closed properly after the batch, or the list of
-// segments was written since.
+// Open detects even that if the log was closed properly after the batch, or the list of segments was written
+// since.
 type tear struct {
 	scan *segmentScan
 	stop scanStop

@@ -58,12 +58,14 @@ func trimZeros(data []byte) []byte {
 
 func (w *segmentWalk) next() uint64 { return w.base + uint64(len(w.places)) }
 
-// frame decodes the frame header at an offset.
+// frame decodes the frame header at an offset. An invalid header has the kind frameNone.
 func (w *segmentWalk) frame(at int64) (kind uint8, size int64, ok bool) {
-	if at+frameHeaderLen > int64(len(w.data)) {
-		return 0, 0, false
+	if at+frameHeaderLen <= int64(len(w.data)) {
+		if kind, size, ok = parseFrame([frameHeaderLen]byte(w.data[at:])); ok {
+			return kind, size, true
+		}
 	}
-	return parseFrame([frameHeaderLen]byte(w.data[at:]))
+	return frameNone, 0, false
 }
 
 // frameEnd returns the offset after a frame whose content has the given size.
@@ -99,16 +101,15 @@ func (w *segmentWalk) follow() int64 {
 			at, inBatch = frameEnd(at, p.size), true
 			continue
 		}
-		kind, size, ok := w.frame(at)
+		kind, size, _ := w.frame(at)
 		switch {
-		case ok && kind == frameEntry && size > entryFields && frameEnd(at, size) <= int64(len(w.data)) &&
-			beginsEntry(w.data[at+frameHeaderLen:][:size], size, w.next()):
+		case kind == frameEntry && w.canSkip(at, size):
 			w.places = append(w.places, place{})
 			at, inBatch = frameEnd(at, size), true
-		case ok && kind == frameIndex && size == int64(4*len(w.places)) && size > 0:
+		case kind == frameIndex && size == int64(4*len(w.places)) && size > 0:
 			w.sealed, w.complete = true, true
 			return at
-		case inBatch && (ok && kind == frameCommit || w.damagedCommit(at)):
+		case inBatch && (kind == frameCommit || w.damagedCommit(at)):
 			at, inBatch = at+frameHeaderLen, false
 		default:
 			w.complete = !inBatch && at >= w.used && at+frameHeaderLen <= int64(len(w.data))
@@ -117,20 +118,27 @@ func (w *segmentWalk) follow() int64 {
 	}
 }
 
+// canSkip reports whether the damaged entry at an offset has the next index, and the size in its frame header.
+func (w *segmentWalk) canSkip(at, size int64) bool {
+	fits := size > entryFields && frameEnd(at, size) <= int64(len(w.data))
+	return fits && beginsEntry(w.data[at+frameHeaderLen:][:size], size, w.next())
+}
+
 // damagedCommit reports whether the frame at an offset can only have been a commit frame: the next
 // entry follows it directly, or it has an invalid header and nothing follows it.
 func (w *segmentWalk) damagedCommit(at int64) bool {
 	_, index, _ := w.entry(at + frameHeaderLen)
 	_, _, valid := w.frame(at)
-	return index == w.next() || !valid && at < w.used && w.used <= at+frameHeaderLen
+	lastFrame := at < w.used && w.used <= at+frameHeaderLen
+	return index == w.next() || !valid && lastFrame
 }
 
 // resume searches for the run of batches that continues to the end of the data, after the position
 // was lost at from. The entries before that run count as damaged.
 func (w *segmentWalk) resume(from int64) {
 	for at, effort := from+frameHeaderLen, int64(0); at < w.used && effort < laterEffort; at += frameHeaderLen {
-		kind, size, ok := w.frame(at)
-		if !ok || kind != frameEntry {
+		kind, size, _ := w.frame(at)
+		if kind != frameEntry {
 			continue
 		}
 		effort += min(size, w.used-at)
@@ -154,13 +162,13 @@ func (w *segmentWalk) resume(from int64) {
 func (w *segmentWalk) batches(at int64, index uint64) (run []place, sealed bool, end, stopped int64) {
 	end, intact, indexed := at, 0, false
 	for !sealed {
-		kind, size, ok := w.frame(at)
+		kind, size, _ := w.frame(at)
 		next := index + uint64(len(run))
-		if p, got, _ := w.entry(at); ok && kind == frameEntry && got == next && p.size == size {
+		if p, got, _ := w.entry(at); kind == frameEntry && got == next && p.size == size {
 			run, at = append(run, p), frameEnd(at, size)
-		} else if ok && kind == frameIndex && size == int64(4*(next-w.base)) {
+		} else if kind == frameIndex && size == int64(4*(next-w.base)) {
 			indexed, at = true, frameEnd(at, size)
-		} else if ok && kind == frameCommit && at > end && uint32(size) == crc32.Checksum(w.data[end:at], castagnoli) {
+		} else if kind == frameCommit && at > end && uint32(size) == crc32.Checksum(w.data[end:at], castagnoli) {
 			at += frameHeaderLen
 			end, intact, sealed = at, len(run), indexed
 		} else {

@@ -43,16 +43,15 @@ func readContents(disk Disk) (contents, error) {
 	return c, nil
 }
 
-// recovery opens the files of a log, and reads every byte of them. Damage that it missed would
-// show later, as a member that answers wrong or stops. Reading all takes a bounded time, because
-// the log is truncated.
-type recovery struct {
+// opener opens the files of a log, and verifies every byte of them. Undetected damage would later make the
+// member return wrong results or stop. The time is bounded, because the log is truncated.
+type opener struct {
 	*files
 	contents contents
 }
 
-// recoverFiles opens the log in a directory. It creates the directory if needed.
-func recoverFiles(dir string, opts Options) (*recovery, error) {
+// openFiles opens the log in a directory. It creates the directory if needed.
+func openFiles(dir string, opts Options) (*opener, error) {
 	if !opts.ReadOnly {
 		if err := durable.MkdirAll(dir, 0o700); err != nil {
 			return nil, fmt.Errorf("create log directory: %w", err)
@@ -66,7 +65,7 @@ func recoverFiles(dir string, opts Options) (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{files: &files{dir: dir, opts: opts, list: list}}
+	r := &opener{files: &files{dir: dir, opts: opts, list: list}}
 	if err := r.run(); err != nil {
 		for _, s := range r.segments {
 			if s.file != nil {
@@ -79,7 +78,7 @@ func recoverFiles(dir string, opts Options) (*recovery, error) {
 }
 
 // run opens all segments, and finishes changes that a crash interrupted.
-func (r *recovery) run() error {
+func (r *opener) run() error {
 	leftovers, err := r.leftovers()
 	if err != nil {
 		return err
@@ -115,7 +114,7 @@ func (r *recovery) run() error {
 // leftovers returns the files in the directory that the list does not name: a crash interrupted
 // their creation or removal. A segment with an id that the list has not given out yet is an
 // error.
-func (r *recovery) leftovers() (paths []string, err error) {
+func (r *opener) leftovers() (paths []string, err error) {
 	names, err := os.ReadDir(r.dir)
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
@@ -144,7 +143,7 @@ func (r *recovery) leftovers() (paths []string, err error) {
 
 // open opens a segment, and returns a scan of it. The scan adds those entries to the contents
 // that are in the log according to the list.
-func (r *recovery) open(s *segment, flag int) (*segmentScan, error) {
+func (r *opener) open(s *segment, flag int) (*segmentScan, error) {
 	path, info := filepath.Join(r.dir, s.fileName()), s.segmentInfo
 	if r.opts.ReadOnly {
 		flag = os.O_RDONLY
@@ -165,7 +164,7 @@ func (r *recovery) open(s *segment, flag int) (*segmentScan, error) {
 }
 
 // full opens a sealed segment. It must be complete.
-func (r *recovery) full(s *segment) error {
+func (r *opener) full(s *segment) error {
 	scan, err := r.open(s, os.O_RDONLY)
 	if err != nil {
 		return err
@@ -184,7 +183,7 @@ func (r *recovery) full(s *segment) error {
 }
 
 // tail opens the last segment, which entries are appended to.
-func (r *recovery) tail(s *segment) error {
+func (r *opener) tail(s *segment) error {
 	reached := r.list.reached
 	scan, err := r.open(s, os.O_RDWR)
 	if errors.Is(err, ErrCorrupt) && reached < s.BaseIndex {
@@ -232,7 +231,7 @@ func (r *recovery) tail(s *segment) error {
 }
 
 // repair erases a torn write. It also writes the last batch again if that may not be durable.
-func (r *recovery) repair(s *segment, scan *segmentScan, torn *tear, stop scanStop) error {
+func (r *opener) repair(s *segment, scan *segmentScan, torn *tear, stop scanStop) error {
 	if torn != nil {
 		r.opts.Logger.Warn().Str("file", scan.path).Int64("offset", scan.end).Int("bytes", len(torn.rest)).Msg("discarding a torn write at the end of the log; it was never acknowledged")
 	}
@@ -251,7 +250,7 @@ func (r *recovery) repair(s *segment, scan *segmentScan, torn *tear, stop scanSt
 }
 
 // empty closes a segment without entries. Its first entry creates the file again.
-func (r *recovery) empty(s *segment) error {
+func (r *opener) empty(s *segment) error {
 	file := s.file
 	s.file, s.IndexStart = nil, 0
 	return file.Close()
