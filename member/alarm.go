@@ -42,8 +42,8 @@ func (m *Member) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmRespon
 	return m.changeAlarm(ctx, fsm.KindAlarm, r)
 }
 
-// RaiseAlarm raises an own alarm of the members, about this member or another one. It does
-// nothing if the alarm is already raised. Errors: those of a write.
+// RaiseAlarm raises an alarm on behalf of the cluster rather than a user, about this member or another one.
+// It does nothing if the alarm is already raised. Errors: those of a write.
 func (m *Member) RaiseAlarm(ctx context.Context, t pb.AlarmType, member uint64) error {
 	if _, raised := m.View().Alarms.Get(t, member); raised {
 		return nil
@@ -64,7 +64,7 @@ func (m *Member) ClearAlarm(ctx context.Context, t pb.AlarmType, member uint64) 
 
 // changeAlarm replicates a change of the alarms. No raised alarm forbids it.
 func (m *Member) changeAlarm(ctx context.Context, kind fsm.Kind, r *pb.AlarmRequest) (*pb.AlarmResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
+	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	resp, err := m.proposer.Propose(ctx, m.origin(ctx), kind, r)
 	if err != nil {

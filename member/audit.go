@@ -12,15 +12,9 @@ import (
 // seq is the record's number. Errors: ErrNotCapable if a member may not understand the request,
 // fsm.ErrAnchorBack, those of a proposal.
 func (m *Member) AnchorAudit(ctx context.Context, seq uint64, hash [32]byte) error {
-	if err := m.checkLevel(fsm.KindAuditAnchor); err != nil {
-		return err
-	}
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	_, err := m.proposer.Propose(ctx, fsm.ByMember, fsm.KindAuditAnchor, &conclavepb.AuditAnchor{
+	return m.proposeOwn(ctx, fsm.KindAuditAnchor, &conclavepb.AuditAnchor{
 		Member: m.cfg.ID, Seq: seq, Hash: hash[:], Time: time.Now().UnixMilli(),
 	})
-	return err
 }
 
 // AuditHead returns the newest anchor of this member's audit log that this member knows, zeros

@@ -15,11 +15,10 @@ import (
 // AuthView returns the users and permissions in this member's state. It does not block.
 func (m *Member) AuthView() *auth.View { return m.machine.View().Auth }
 
-// Authorize returns an error if the caller in ctx is not authorized for a request, or to a message of
-// a stream. It allows a request by this member's own state. Before it refuses one, it makes sure
-// that this member's state is up to date, if a majority can be reached, because the caller may
-// have just been granted the permission. Errors: those of auth.Authorize, ErrNoLeader for a watch and a
-// snapshot.
+// Authorize returns an error if the caller in ctx is not authorized for a request, or for a message of a
+// stream. It allows a request based on this member's own state. Before it denies one, it catches up with the
+// leader if it can, because the caller may have just been granted the permission. Errors: those of
+// auth.Authorize, and ErrNoLeader for a watch or a snapshot.
 func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 	// A member without a leader still gives a snapshot to root, who may need it to save the
 	// data. Other callers may have lost their permissions meanwhile.
@@ -32,21 +31,17 @@ func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 	if err == nil {
 		return nil
 	}
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	if m.linearize(ctx) != nil {
+	if m.linearizeInTime(ctx) != nil {
 		return err
 	}
 	return authorize(ctx, m.View(), method, req)
 }
 
-// Confirm is like Authorize, but always decides by a state that has everything acknowledged
-// before the call, also if it allows the request. It is for requests that other members carry
-// out without knowing the caller. Errors: those of auth.Authorize and of a read.
+// Confirm is like Authorize, but always catches up with the leader first, even to allow a request. It is for
+// requests that other members execute without knowing the caller. Errors: those of auth.Authorize and of a
+// read.
 func (m *Member) Confirm(ctx context.Context, method string, req any) error {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	if err := m.linearize(ctx); err != nil {
+	if err := m.linearizeInTime(ctx); err != nil {
 		return err
 	}
 	return authorize(ctx, m.View(), method, req)
@@ -84,7 +79,7 @@ func (m *Member) origin(ctx context.Context) fsm.Origin {
 	return fsm.Origin{}
 }
 
-// methods are the gRPC methods of the requests in the log. The rules of authorization go by them.
+// methods maps the kinds of log entries to their gRPC methods, which select the authorization rules.
 var methods = map[fsm.Kind]string{
 	fsm.KindPut: pb.KV_Put_FullMethodName, fsm.KindDeleteRange: pb.KV_DeleteRange_FullMethodName,
 	fsm.KindTxn: pb.KV_Txn_FullMethodName, fsm.KindCompact: pb.KV_Compact_FullMethodName,
@@ -180,7 +175,7 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 	return &pb.AuthUserAddResponse{Header: h}, nil
 }
 
-// UserChangePassword gives a user another password. Errors as of UserAdd.
+// UserChangePassword changes a user's password. It returns the same errors as UserAdd.
 func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindUserChangePassword, r); err != nil {
 		return nil, err
@@ -260,8 +255,8 @@ func (m *Member) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokeP
 	return &pb.AuthRoleRevokePermissionResponse{Header: h}, nil
 }
 
-// RoleGrantRight gives a role a right other than a permission on keys. Errors:
-// auth.ErrRightUnknown, ErrNotCapable below feature level 4, those of auth.Store.RoleGrantRight.
+// RoleGrantRight grants a role a privilege, as opposed to a permission on keys. Errors: auth.ErrRightUnknown,
+// ErrNotCapable below feature level 4, those of auth.Store.RoleGrantRight.
 func (m *Member) RoleGrantRight(ctx context.Context, r *conclavepb.GrantRightRequest) (*conclavepb.GrantRightResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindRoleGrantRight, r); err != nil {
 		return nil, err
@@ -273,14 +268,14 @@ func (m *Member) RoleGrantRight(ctx context.Context, r *conclavepb.GrantRightReq
 	return &conclavepb.GrantRightResponse{}, err
 }
 
-// RoleRevokeRight takes a right from a role. Errors: ErrNotCapable below feature level
-// 4, those of auth.Store.RoleRevokeRight.
+// RoleRevokeRight revokes a privilege from a role. Errors: ErrNotCapable below feature level 4, those of
+// auth.Store.RoleRevokeRight.
 func (m *Member) RoleRevokeRight(ctx context.Context, r *conclavepb.RevokeRightRequest) (*conclavepb.RevokeRightResponse, error) {
 	_, err := m.changeAuth(ctx, fsm.KindRoleRevokeRight, r)
 	return &conclavepb.RevokeRightResponse{}, err
 }
 
-// SetLimit makes a limit, or replaces the one for the same user, role or prefix. Errors: ErrNotCapable
+// SetLimit creates a limit, or replaces the one for the same user, role or prefix. Errors: ErrNotCapable
 // below feature level 4, those of auth.Store.SetLimit.
 func (m *Member) SetLimit(ctx context.Context, r *conclavepb.Limit) (*conclavepb.SetLimitResponse, error) {
 	_, err := m.changeAuth(ctx, fsm.KindLimitSet, r)

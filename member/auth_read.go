@@ -12,9 +12,7 @@ import (
 // readAuth returns a state that has everything acknowledged before the call. It returns an error
 // if the request is not allowed by that state.
 func (m *Member) readAuth(ctx context.Context, method string, req any) (*auth.View, *pb.ResponseHeader, error) {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	if err := m.linearize(ctx); err != nil {
+	if err := m.linearizeInTime(ctx); err != nil {
 		return nil, nil, err
 	}
 	v := m.View()
@@ -24,7 +22,7 @@ func (m *Member) readAuth(ctx context.Context, method string, req any) (*auth.Vi
 	return v.Auth, m.Header(v.KV.Rev()), nil
 }
 
-// AuthStatus returns whether authentication is enabled. It needs no rights.
+// AuthStatus returns whether authentication is enabled. It needs no permission.
 func (m *Member) AuthStatus(ctx context.Context, r *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
 	v, h, err := m.readAuth(ctx, pb.Auth_AuthStatus_FullMethodName, r)
 	if err != nil {

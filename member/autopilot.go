@@ -38,13 +38,7 @@ func (m *Member) Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conc
 }
 
 func (m *Member) proposeSize(ctx context.Context, size *conclavepb.ClusterSize) error {
-	if err := m.checkLevel(fsm.KindClusterSize); err != nil {
-		return err
-	}
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	_, err := m.proposer.Propose(ctx, fsm.ByMember, fsm.KindClusterSize, size)
-	return err
+	return m.proposeOwn(ctx, fsm.KindClusterSize, size)
 }
 
 // RequestJoin tells autopilot that a host asks to join. The caller has verified its identity.

@@ -7,7 +7,7 @@ import (
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
-// caller returns who makes a request, among whom this member is divided.
+// caller identifies the client of a request, for fair queuing.
 func (m *Member) caller(ctx context.Context) shares.Caller {
 	switch id := auth.FromContext(ctx); {
 	case auth.IsMember(ctx):

@@ -2,8 +2,8 @@ package member
 
 import "github.com/conclave-kv/conclave/raftstore/mesh"
 
-// These are calls between members. The numbers are part of the protocol between members. Other
-// packages define further ones, and a test in test/floorplan lists all.
+// These are calls between members. The numbers are part of the peer protocol. Other packages define more of
+// them, and a test in test/floorplan lists them all.
 const (
 	// kindForward carries a batch of requests to the leader of a term.
 	kindForward mesh.Kind = 4

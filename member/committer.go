@@ -15,17 +15,19 @@ const (
 	// commitInterval is how long after the first change a commit begins, so that one
 	// transaction writes all changes in between.
 	commitInterval = 100 * time.Millisecond
-	// commitStuck is how long one commit may take before the process exits, because the disk
-	// hangs. So a supervisor of the process notices it. A healthy disk can take half as long, while
-	// the kernel writes gigabytes of other files. The log has its own, shorter limit.
+	// commitStuck is how long one commit may take before the process exits, so that its supervisor notices
+	// the hanging disk. A healthy disk can take half as long while the kernel writes gigabytes of other
+	// files. The log has its own, shorter limit.
 	commitStuck = time.Minute
-	// maxBacklog is how many applied bytes may wait for the state file before callers that write
-	// much are refused. At half as many more all are. At twice as many applying itself would have to wait.
+	// maxBacklog is the first of three limits for applied changes that are not in the state file yet. Above
+	// 128 MiB, the heaviest writers are refused. At 192 MiB all writers are (proposalHost.DiskRoom). At 256
+	// MiB the Machine makes applying wait for the disk.
 	maxBacklog = 128 << 20
 )
 
-// A committer writes what was applied to the state file, in the background. It sleeps while
-// there is nothing to write.
+// A committer writes applied changes to the state file in the background, with the log position in the same
+// transaction. The log has already made them durable, and a restart replays it from that position. The
+// committer sleeps while there is nothing to write.
 type committer struct {
 	ctx      context.Context // ends when the member stops
 	machine  *fsm.Machine
@@ -108,14 +110,14 @@ func (c *committer) run() {
 		}
 		c.announce()
 		c.pace.committed(removed, c.machine.LastChanged())
-		if pause = commitInterval; more { // removing history takes half of the time
+		if pause = commitInterval; more { // pruning uses at most half of the time
 			pause = min(time.Since(start), commitInterval)
 			wait.Signal(c.work)
 		}
 	}
 }
 
-// commit writes what was applied. Nobody can end a write that hangs, so a timer ends the process.
+// commit writes what was applied. A hanging write cannot be canceled, so a timer ends the process.
 func (c *committer) commit() error {
 	// The backlog includes what another goroutine is committing. write waits for that, too.
 	if c.machine.Backlog() == 0 {

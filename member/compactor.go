@@ -1,7 +1,6 @@
 package member
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -110,11 +109,9 @@ func (m *Member) compactHistory() {
 // compactAt compacts at a revision. It returns true if the history is compacted, even if another
 // request has done it.
 func (m *Member) compactAt(rev int64) bool {
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.RequestTimeout)
-	defer cancel()
 	start := time.Now()
 	m.cfg.Log.Info().Int64("revision", rev).Msg("starting auto compaction")
-	_, err := m.proposer.Propose(ctx, fsm.ByMember, fsm.KindCompact, &pb.CompactionRequest{Revision: rev})
+	err := m.proposeOwn(m.ctx, fsm.KindCompact, &pb.CompactionRequest{Revision: rev})
 	if err != nil && !errors.Is(err, kv.ErrCompacted) {
 		if m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Int64("revision", rev).Msg("failed auto compaction; retrying")

@@ -14,6 +14,6 @@ const (
 	DefaultTokenTTL             = 5 * time.Minute
 )
 
-// RequestTimeout returns how long a client's request may take from its proposal to its answer:
-// as in etcd, 5 s for the disk, and the time of two elections.
+// RequestTimeout returns how long a client's request may take from its proposal to its response. As in etcd,
+// that is 5 s for the disk plus two election timeouts.
 func RequestTimeout(election time.Duration) time.Duration { return 5*time.Second + 2*election }

@@ -18,7 +18,7 @@ func newConverter(m *Member) *corruption.Converter {
 type convertHost struct{ corruptionHost }
 
 func (h convertHost) Mark(ctx context.Context) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestTimeout)
+	ctx, cancel := h.withTimeout(ctx)
 	defer cancel()
 	index, err := h.proposer.Propose(ctx, fsm.ByMember, fsm.KindCompare, &emptypb.Empty{})
 	if err != nil {

@@ -118,7 +118,7 @@ func (m *Member) rejectCopy(s sighting) error {
 	if original == "" {
 		return nil
 	}
-	return m.proposeCopy(m.ctx, &conclavepb.CopyRejection{Member: s.id, Copy: newcomer, Original: original})
+	return m.proposeOwn(m.ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: s.id, Copy: newcomer, Original: original})
 }
 
 // originalOf returns the start that a majority of the voters works with. It returns "" if there is
@@ -198,16 +198,9 @@ func (m *Member) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest
 	if resp.Lifted == 0 { // always so below the feature level of KindCopy
 		return nil, ErrNoRejection
 	}
-	if err := m.proposeCopy(ctx, &conclavepb.CopyRejection{Member: resp.Member, Lift: true}); err != nil {
+	if err := m.proposeOwn(ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: resp.Member, Lift: true}); err != nil {
 		return nil, err
 	}
 	m.cfg.Log.Info().Str("member-id", strconv.FormatUint(resp.Member, 16)).Msg("lifted the rejection of a member's copies")
 	return resp, nil
-}
-
-func (m *Member) proposeCopy(ctx context.Context, r *conclavepb.CopyRejection) error {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	_, err := m.proposer.Propose(ctx, fsm.ByMember, fsm.KindCopy, r)
-	return err
 }

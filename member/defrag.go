@@ -54,7 +54,8 @@ func (h defragHost) AskTurn(ctx context.Context, leader uint64, request []byte) 
 
 func (h defragHost) DiskBusy() bool {
 	m := h.m
-	return m.machine.Backlog() > busyBacklog || m.committer.last() > busyCommit || m.node.Stuck() > busyCommit || m.node.Full()
+	slow := m.committer.last() > busyCommit || m.node.Stuck() > busyCommit
+	return slow || m.machine.Backlog() > busyBacklog || m.node.Full()
 }
 
 func (h defragHost) SnapshotsRead() bool { return h.m.snapshots.Load() > 0 }

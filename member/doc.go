@@ -1,13 +1,22 @@
-// Package member is one member of a cluster. It replicates a client's request, waits until its
-// own state contains the result, and answers. It also maintains the state file, its space,
-// the history, and what the member publishes about itself.
+// Package member is one running member of a cluster. It replicates a client's request, waits until its own
+// state contains the result, and responds. It also maintains the state file, its disk space, the history of
+// keys, and the attributes that the member publishes.
 //
 // It must not know gRPC, HTTP, TLS, or how peers were found.
 //
-// A write goes through write.go to package proposal, which returns its outcome. A read goes
-// through read.go. The larger parts are packages below this one. None of them knows the Member:
-// each names what it needs in an interface called Host, and the Member's side of it is in the
-// file of the same name here (lease_host.go, membership.go, ...).
+// A write goes through write.go to package proposal, which returns its outcome. A read goes through read.go.
+// The larger parts are subpackages. None of them knows the Member: each declares what it needs in an
+// interface called Host, which a file named after it implements here (lease_host.go, membership.go, ...).
+//
+// # The cost of a request
+//
+// One goroutine applies all entries, so the work that a request does there is bounded (docs/limits.md). Only
+// the member that received a request builds its response, and it reads long ranges afterwards from an
+// immutable view (kv.Deferred). A batch is full at 10,000 keys read or written, and each member has at most
+// one heavier request in the log at a time. A delete is one revision, so its time is not bounded. Wherever
+// requests wait, package shares queues them fairly.
+//
+// # Goroutines
 //
 // A Member owns these goroutines, from Start until Stop has waited for them. The table in
 // goroutines.go is the same list.
@@ -22,8 +31,8 @@
 //   - space-watch: raises and clears the alarm NOSPACE
 //   - compactor: compacts history as the leader
 //   - compaction-hash: hashes what a compaction leaves, before the history is removed
-//   - pruner: removes compacted history at a pace of its own, if one is set
-//   - index-saver: saves the index of the keys for the next start, and checks what this one left out
+//   - pruner: removes compacted history at the configured pace, if there is one
+//   - index-saver: saves the key index for the next start, and verifies the pages that this start skipped
 //   - defragmenter: returns free space in the state file to the file system
 //   - corruption-check: compares this member's data with the others'
 //   - converter: adds checksums to a state file that has none

@@ -12,11 +12,11 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Downgrade answers as etcd does. VALIDATE checks whether the cluster could go back to a
-// version. ENABLE begins a downgrade. CANCEL ends it, and succeeds even if there is none. Status
-// reports a downgrade in progress. It has no other effect, because there is no older version of
-// conclave to replace the members by. Errors: ErrDowngradeFormat, ErrDowngradeTarget,
-// ErrDowngradeInProgress, ErrNoVersion.
+// Downgrade implements etcd's Downgrade call. VALIDATE checks whether the cluster could go back to a version.
+// ENABLE begins a downgrade. CANCEL ends it, and succeeds even if there is none. Status reports a downgrade
+// in progress, which has no other effect: these are versions of etcd's API. Whether a member can return to an
+// older conclave depends on the feature level instead (docs/upgrade.md). Errors: ErrDowngradeFormat,
+// ErrDowngradeTarget, ErrDowngradeInProgress, ErrNoVersion.
 func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.DowngradeResponse, error) {
 	if r.Action == pb.DowngradeRequest_CANCEL {
 		err := m.proposeDowngrade(ctx, r)
@@ -52,7 +52,7 @@ func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Dow
 }
 
 func (m *Member) proposeDowngrade(ctx context.Context, r *pb.DowngradeRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
+	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	_, err := m.proposer.Propose(ctx, m.origin(ctx), fsm.KindDowngrade, r)
 	return err

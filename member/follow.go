@@ -22,8 +22,8 @@ func (m *Member) Following() *fsm.Following {
 	return nil
 }
 
-// Shown waits until clients may read the state. They may not while this cluster copies another
-// one, because the state then mixes revisions. Errors: ErrCopying, ErrStopped.
+// Shown waits until the state is readable. It is not while this cluster copies another one, because the state
+// then mixes revisions. Errors: ErrCopying, ErrStopped.
 func (m *Member) Shown(ctx context.Context) error {
 	if !m.View().Following.Copying() {
 		return nil
@@ -74,9 +74,7 @@ func (m *Member) followStatus() *conclavepb.FollowStatusResponse {
 // ErrNotEmpty, ErrFollowsOther, ErrFollowStep, ErrFollowEnded, kv.ErrNoRecord, those of a
 // proposal.
 func (m *Member) FollowStep(ctx context.Context, r *conclavepb.FollowStep) (*conclavepb.FollowStatusResponse, error) {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	if _, err := m.proposer.Propose(ctx, fsm.ByMember, fsm.KindFollow, r); err != nil {
+	if err := m.proposeOwn(ctx, fsm.KindFollow, r); err != nil {
 		return nil, err
 	}
 	return m.followStatus(), nil

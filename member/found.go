@@ -1,7 +1,6 @@
 package member
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -64,7 +63,7 @@ func (m *Member) proposeFirstState(term uint64) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.RequestTimeout)
+	ctx, cancel := m.withTimeout(m.ctx)
 	defer cancel()
 	if err := m.node.Propose(ctx, term, entry); err != nil {
 		return err

@@ -9,8 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// saveIndexes lets the next start read less of a large state file, and checks the pages that this start
-// has left out. It leaves half of its time to others. A damaged page ends the process, as at a start.
+// saveIndexes saves the key index, so that the next start reads less of a large state file, and verifies the
+// pages that this start skipped. It runs at half speed. A damaged page ends the process, as it does at a
+// start.
 func (m *Member) saveIndexes() {
 	for wait.For(m.ctx, 5*time.Second) {
 		err := m.machine.CheckPages(wait.HalfSpeed(m.ctx))

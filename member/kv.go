@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Range reads keys. The read is linearizable, unless the request asks for a serializable
-// one. This member answers that from its own state at once.
+// Range reads keys. The read is linearizable unless the request asks for a serializable one, which this
+// member serves from its own state at once.
 func (m *Member) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if err := m.awaitReadable(ctx, r.Serializable); err != nil {
 		return nil, err
@@ -27,8 +27,8 @@ func (m *Member) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 	return resp, nil
 }
 
-// readRange answers r from this member's state. A single key is read before its memory is accounted
-// for, because most values are too short to count.
+// readRange serves r from this member's state. A single key is read before its memory is accounted for,
+// because most values are too small to count.
 func (m *Member) readRange(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if len(r.RangeEnd) == 0 {
 		resp, err := read(m, func(v *fsm.View) (*pb.RangeResponse, error) { return rangeOf(ctx, v, r, nil) })

@@ -17,9 +17,9 @@ import (
 // maxLeaseTTL bounds TTLs, in seconds, as in etcd.
 const maxLeaseTTL = 9_000_000_000
 
-// LeaseGrant creates a lease. A request without an id gets a random one. A TTL below the least
-// one is raised to it. LeaseGrant returns once the next leader would also keep the lease for
-// its TTL. If that took long, the response has the TTL that is left.
+// LeaseGrant creates a lease. A request without an ID gets a random one. A TTL below the minimum is raised to
+// it. LeaseGrant returns once the next leader would also keep the lease for its TTL. If that took long, the
+// response has the remaining TTL.
 func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	if r.TTL > maxLeaseTTL {
 		return nil, ErrLeaseTooLong
@@ -53,7 +53,7 @@ func (m *Member) minLeaseTTL() int64 {
 	return int64((3*election/2 + time.Second - 1) / time.Second)
 }
 
-// LeaseRevoke ends a lease and deletes its keys in one revision.
+// LeaseRevoke revokes a lease and deletes its keys in one revision.
 func (m *Member) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
 	resp, err := write[*pb.LeaseRevokeResponse](ctx, m, fsm.KindLeaseRevoke, r)
 	if err != nil {
@@ -128,7 +128,7 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	return resp, nil
 }
 
-// LeaseLeases lists the leases in this member's state, in the order in which they end.
+// LeaseLeases lists the leases in this member's state, in order of expiry.
 func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, error) {
 	r := &pb.LeaseLeasesRequest{}
 	if err := m.Authorize(ctx, pb.Lease_LeaseLeases_FullMethodName, r); err != nil {

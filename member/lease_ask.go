@@ -14,10 +14,9 @@ import (
 // retryAsk is the pause before the leader is asked again, unless leadership changes first.
 const retryAsk = 10 * time.Millisecond
 
-// askAbout asks the leader about a lease until there is an answer. It returns kv.ErrLeaseNotFound
-// only if this member's own state lacks the lease too. The leader applies an entry only when its
-// own disk has it. So another member may have answered a grant that the leader has not applied
-// yet.
+// askAbout asks the leader about a lease until it responds. It returns kv.ErrLeaseNotFound only if this
+// member's own state lacks the lease too. The leader applies an entry only when its own disk has it, so
+// another member may have acknowledged a grant that the leader has not applied yet.
 func (m *Member) askAbout(ctx context.Context, id int64, ask func(ctx context.Context, leader uint64) error) error {
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
@@ -38,9 +37,9 @@ func (m *Member) askAbout(ctx context.Context, id int64, ask func(ctx context.Co
 	}
 }
 
-// askLeader calls ask until that returns nil, kv.ErrLeaseNotFound or ErrTooManyRequests. So ask may
-// be called more than once for one request, and must do no harm then. As in etcd, askLeader waits
-// while a leader is elected, and returns ErrNoLeader if there is none when the time is over.
+// askLeader calls ask until that returns nil, kv.ErrLeaseNotFound or ErrTooManyRequests, so ask must be
+// idempotent. As in etcd, askLeader waits while a leader is elected, and returns ErrNoLeader if there is none
+// at the deadline.
 func (m *Member) askLeader(ctx context.Context, ask func(ctx context.Context, leader uint64) error) error {
 	for {
 		lead, changed := m.node.Leadership()
@@ -99,6 +98,7 @@ func (m *Member) leaderless(err error) error {
 	return err
 }
 
+// withTimeout returns ctx with the timeout of a request.
 func (m *Member) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, m.cfg.RequestTimeout)
 }
@@ -131,7 +131,7 @@ func (m *Member) coverGrant(ctx context.Context, id int64) (left int64, err erro
 	return left, err
 }
 
-// askTTL returns how many seconds a lease has left, and its TTL. left is -1 if its time is over.
+// askTTL returns how many seconds a lease has left, and its TTL. left is -1 if the lease has expired.
 func (m *Member) askTTL(ctx context.Context, id int64) (left, ttl int64, err error) {
 	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
 		if leader == m.cfg.ID {

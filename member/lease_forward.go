@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// renewCalls bounds the calls with renewals that are in progress to the leader. There are
-	// several, so that one that waits for the end of a lease delays few others.
+	// renewCalls bounds the concurrent calls that carry renewals to the leader. There are several, so that a
+	// call that waits for a lease's expiry delays few other renewals.
 	renewCalls = 8
 	// maxForwarded bounds the renewals of one call.
 	maxForwarded = 1024
@@ -25,8 +25,7 @@ const (
 // errMalformed: another member's request about leases is malformed.
 var errMalformed = errors.New("malformed request of a member")
 
-// renewals sends renewals to the leader, many in one call. If several renewals of the same lease
-// wait for a call, it has only one of them.
+// renewals sends renewals to the leader, many in one call. Waiting renewals of the same lease are combined.
 type renewals struct {
 	host    renewalHost
 	timeout time.Duration // of a request

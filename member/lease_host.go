@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/lease"
@@ -15,9 +13,8 @@ import (
 // leaseHost is the Member as its lease.Lessor sees it.
 type leaseHost struct{ m *Member }
 
-// Term returns 0 until this member has applied the first entry of its own term, and so all
-// entries of earlier terms. It also returns 0 while this cluster follows another one, because
-// that one ends the leases.
+// Term returns 0 until this member has applied the first entry of its own term, and so all entries of earlier
+// terms. It also returns 0 while this cluster follows another one, because leases then expire at the source.
 func (h leaseHost) Term() (term uint64, changed <-chan struct{}) {
 	lead, changed := h.m.node.Leadership()
 	if lead.Leader != h.m.cfg.ID || h.m.Following() != nil || h.m.proposer.OpenedTerm() < lead.Term {
@@ -41,24 +38,17 @@ func (h leaseHost) Keys() *kv.View { return h.m.View().KV }
 func (h leaseHost) Frozen() bool { return h.m.View().Alarms.StopWrites() }
 
 func (h leaseHost) ReplicateClock(ctx context.Context, term uint64, clock int64, renewed []int64) error {
-	return h.replicate(ctx, fsm.KindLeaseClock, &conclavepb.LeaseClock{Term: term, Clock: clock, Renewed: renewed})
+	return h.m.proposeOwn(ctx, fsm.KindLeaseClock, &conclavepb.LeaseClock{Term: term, Clock: clock, Renewed: renewed})
 }
 
 func (h leaseHost) ReplicateExpiry(ctx context.Context, term uint64, ids []int64) error {
-	err := h.replicate(ctx, fsm.KindLeaseExpire, &conclavepb.LeaseExpire{Term: term, Ids: ids})
+	err := h.m.proposeOwn(ctx, fsm.KindLeaseExpire, &conclavepb.LeaseExpire{Term: term, Ids: ids})
 	switch {
 	case errors.Is(err, fsm.ErrDeposed):
 		return nil
 	case errors.Is(err, fsm.ErrCorruptCluster):
 		return lease.ErrFrozen
 	}
-	return err
-}
-
-func (h leaseHost) replicate(ctx context.Context, kind fsm.Kind, msg proto.Message) error {
-	ctx, cancel := h.m.withTimeout(ctx)
-	defer cancel()
-	_, err := h.m.proposer.Propose(ctx, fsm.ByMember, kind, msg)
 	return err
 }
 

@@ -53,16 +53,17 @@ func (m *Member) checkFounded(ctx context.Context, kind fsm.Kind) error {
 	}
 }
 
-// raiseLevel raises the feature level of a new cluster, as the leader, to the highest one that
-// all initial members understand. A running cluster keeps its level until FinishUpgrade, so that
-// each member can go back to its last version.
+// raiseLevel raises the feature level of a new cluster, as the leader, to the highest one that all initial
+// members support. An existing cluster keeps its level until FinishUpgrade, so that each member can be rolled
+// back to its previous version.
 func (m *Member) raiseLevel() {
 	m.repeatOnChange(func() (again time.Duration, done bool) {
 		view := m.View()
 		level := view.Members.Capable()
 		// Only an imported state that has kept its checksums is at this level without an incarnation ID.
 		founding := m.cfg.Founding || view.Level >= fsm.IncarnationLevel && view.Incarnation == ""
-		if view.Level > fsm.FirstLevel && (!founding || level > 0 && level <= view.Level) {
+		highest := level > 0 && level <= view.Level
+		if view.Level > fsm.FirstLevel && (!founding || highest) {
 			return 0, true
 		}
 		if level <= view.Level || m.Leader() != m.cfg.ID {
@@ -76,13 +77,11 @@ func (m *Member) raiseLevel() {
 }
 
 func (m *Member) proposeLevel(level uint32) error {
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.RequestTimeout)
-	defer cancel()
 	raise := &conclavepb.FeatureLevel{Level: level}
 	if level >= fsm.IncarnationLevel {
 		raise.Incarnation = newIncarnation()
 	}
-	_, err := m.proposer.Propose(ctx, fsm.ByMember, fsm.KindFeatureLevel, raise)
+	err := m.proposeOwn(m.ctx, fsm.KindFeatureLevel, raise)
 	if err == nil {
 		m.cfg.Log.Info().Uint32("feature-level", level).Msg("raised the feature level")
 	}

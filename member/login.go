@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -101,12 +102,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	return text, nil
 }
 
-func (m *Member) tokenTTL() time.Duration {
-	if m.cfg.TokenTTL == 0 {
-		return DefaultTokenTTL
-	}
-	return m.cfg.TokenTTL
-}
+func (m *Member) tokenTTL() time.Duration { return cmp.Or(m.cfg.TokenTTL, DefaultTokenTTL) }
 
 // lasts reports whether a token is valid for at least half of its lifetime.
 func (m *Member) lasts(text string) bool {

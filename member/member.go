@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/auth/wanted"
@@ -104,13 +106,13 @@ type Config struct {
 	Passwords *token.Passwords
 	JWT       *token.JWT
 	TokenTTL  time.Duration
-	// Caller returns who makes a request. It does not block, and takes no memory. Nil: the
-	// user in ctx, or the member itself.
+	// Caller identifies the client of a request. It must not block or allocate. Nil means the user in ctx, or
+	// the member itself.
 	Caller func(context.Context) shares.Caller
 	// MinPassword is the least length of a new password, in bytes.
 	MinPassword int
-	// First is the users and roles that a new cluster begins with; nil means none. All first
-	// members must have the same.
+	// First has the users and roles that a new cluster begins with; nil means none. It must be the same on
+	// all initial members.
 	First *wanted.State
 	// Level is the feature level that the member reports to the cluster. Zero means
 	// fsm.NewestLevel. Tests set a lower one, and the same in the Machine.
@@ -122,8 +124,8 @@ type Config struct {
 	// certainly far from the ids of other members, and from those of this member before a
 	// restart.
 	FirstBatch uint64
-	// Fatal ends the process. A goroutine of the Member calls it when the member cannot go
-	// on. It must not block, and may be called again.
+	// Fatal ends the process. A goroutine of the Member calls it when the member cannot continue. It must not
+	// block, and may be called more than once.
 	Fatal    func(error)
 	Log      zerolog.Logger
 	Registry prometheus.Registerer
@@ -181,7 +183,7 @@ type Member struct {
 	changed   chan struct{} // closed when ledger, discovery tokens, members, alarms or rights change
 }
 
-// New makes a Member on an opened Machine. Start begins its work.
+// New creates a Member on an opened Machine. Start begins its work.
 func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	cfg.HealthInterval = cmp.Or(cfg.HealthInterval, override.HealthInterval, defaultHealthInterval)
 	if cfg.SameURL == nil {
@@ -279,7 +281,7 @@ func (m *Member) LeaderChanged() <-chan struct{} {
 // ProposeLedger replicates a command of the certificate ledger and waits until this member
 // has applied it. If the ledger refuses the command, the error wraps ledger.ErrRejected.
 func (m *Member) ProposeLedger(ctx context.Context, cmd []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
+	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	return m.proposer.ProposeEncoded(ctx, fsm.KindLedger, cmd)
 }
@@ -290,12 +292,18 @@ func (m *Member) TrustCapable() bool { return m.checkLevel(fsm.KindTrust) == nil
 // ProposeTrust is ProposeLedger for the commands of later versions. Error:
 // ErrNotCapable while an older member may not understand them.
 func (m *Member) ProposeTrust(ctx context.Context, cmd []byte) error {
-	if err := m.checkLevel(fsm.KindTrust); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
+	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	return m.proposer.ProposeEncoded(ctx, fsm.KindTrust, cmd)
+}
+
+// proposeOwn proposes a request on behalf of this member, and waits up to the request timeout until it is
+// applied. It returns ErrNotCapable if the feature level does not allow the kind.
+func (m *Member) proposeOwn(ctx context.Context, kind fsm.Kind, msg proto.Message) error {
+	ctx, cancel := m.withTimeout(ctx)
+	defer cancel()
+	_, err := m.proposer.Propose(ctx, fsm.ByMember, kind, msg)
+	return err
 }
 
 // OpenTerm makes the command that opens a leader's term.
@@ -352,35 +360,20 @@ func (m *Member) repeatOnChange(do func() (again time.Duration, done bool)) {
 }
 
 func (m *Member) publishOnce() (done bool, err error) {
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.RequestTimeout)
-	defer cancel()
 	view := m.View()
 	self, _ := view.Members.Get(m.cfg.ID)
-	if self.Name != m.cfg.Name || !equal(self.ClientURLs, m.cfg.ClientURLs) || self.Level != m.level() {
-		_, err = m.proposer.Propose(ctx, fsm.ByMember, fsm.KindAttributes, &conclavepb.Attributes{
+	if self.Name != m.cfg.Name || !slices.Equal(self.ClientURLs, m.cfg.ClientURLs) || self.Level != m.level() {
+		return false, m.proposeOwn(m.ctx, fsm.KindAttributes, &conclavepb.Attributes{
 			Member: m.cfg.ID, Name: m.cfg.Name, ClientUrls: m.cfg.ClientURLs, Level: m.level(),
 		})
-		return false, err
 	}
 	if view.ClusterVersion == "" {
 		if m.Leader() == m.cfg.ID && m.cfg.First == nil { // otherwise foundCluster does it
-			_, err = m.proposer.Propose(ctx, fsm.ByMember, fsm.KindClusterVersion, &conclavepb.ClusterVersion{Version: version.Cluster})
+			err = m.proposeOwn(m.ctx, fsm.KindClusterVersion, &conclavepb.ClusterVersion{Version: version.Cluster})
 		}
 		return false, err
 	}
 	return true, nil
-}
-
-func equal(a, b []string) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if a[i] != b[i] {
-			return false
-		}
-	}
-	return true
 }
 
 // Header returns a response header of this member with a revision.
@@ -443,8 +436,10 @@ func (m *Member) publish(view *fsm.View) {
 	if !old.Following.SamePhase(view.Following) {
 		m.lessor.Wake()
 	}
-	if old.Ledger != view.Ledger || old.Discovery != view.Discovery || old.Level != view.Level || old.Members != view.Members || old.Alarms != view.Alarms || old.ClusterVersion != view.ClusterVersion ||
-		old.Auth.Revision() != view.Auth.Revision() || old.Auth.Enabled() != view.Auth.Enabled() || !old.Following.SamePhase(view.Following) {
+	clusterChanged := old.Members != view.Members || old.Alarms != view.Alarms || !old.Following.SamePhase(view.Following)
+	versionChanged := old.Level != view.Level || old.ClusterVersion != view.ClusterVersion
+	accessChanged := old.Ledger != view.Ledger || old.Auth.Revision() != view.Auth.Revision() || old.Auth.Enabled() != view.Auth.Enabled()
+	if clusterChanged || versionChanged || accessChanged || old.Discovery != view.Discovery {
 		close(m.changed)
 		m.changed = make(chan struct{})
 	}

@@ -46,8 +46,7 @@ func (m *Member) MoveLeader(ctx context.Context, to uint64) error {
 	return m.members.MoveLeader(ctx, to)
 }
 
-// Relocate changes the peer URLs of this member. The member itself asks for it, and so needs no
-// rights.
+// Relocate changes the peer URLs of this member. It is the member's own request, and so needs no permission.
 func (m *Member) Relocate(ctx context.Context, peerURLs []string) error {
 	_, err := m.MemberUpdate(auth.AsMember(ctx), &pb.MemberUpdateRequest{ID: m.cfg.ID, PeerURLs: peerURLs})
 	return err

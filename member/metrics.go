@@ -1,10 +1,12 @@
 package member
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -75,10 +77,8 @@ func (m *Member) raftCollectors() []prometheus.Collector {
 			m.running(func() float64 { return truth(m.Leader() != 0) })),
 		gauge("etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.",
 			m.running(func() float64 { return truth(m.Leader() == m.cfg.ID) })),
-		gauge("etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.", func() float64 {
-			self, _ := m.View().Members.Get(m.cfg.ID)
-			return truth(self.Learner)
-		}),
+		gauge("etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.",
+			func() float64 { return truth(m.IsLearner()) }),
 		counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen.",
 			m.running(func() float64 { return float64(m.node.LeaderChanges()) })),
 		gauge("etcd_server_proposals_committed_total", "The total number of consensus proposals committed.",
@@ -145,12 +145,7 @@ func (m *Member) stateCollectors() []prometheus.Collector {
 }
 
 // quota returns the quota in bytes. It is negative if there is none.
-func (m *Member) quota() int64 {
-	if m.cfg.Quota == 0 {
-		return DefaultQuota
-	}
-	return m.cfg.Quota
-}
+func (m *Member) quota() int64 { return cmp.Or(m.cfg.Quota, DefaultQuota) }
 
 // running returns a function that returns 0 until the member has started, and then calls f.
 func (m *Member) running(f func() float64) func() float64 {
@@ -191,14 +186,8 @@ func (c clusterVersion) Collect(out chan<- prometheus.Metric) {
 
 // minor returns a version without the part from its second dot on.
 func minor(v string) string {
-	for i, dots := 0, 0; i < len(v); i++ {
-		if v[i] == '.' {
-			if dots++; dots == 2 {
-				return v[:i]
-			}
-		}
-	}
-	return v
+	parts := strings.Split(v, ".")
+	return strings.Join(parts[:min(len(parts), 2)], ".")
 }
 
 func truth(b bool) float64 {

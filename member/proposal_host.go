@@ -19,7 +19,7 @@ func (h proposalHost) CheckLevel(kind fsm.Kind) error { return h.m.checkLevel(ki
 
 func (h proposalHost) TimeoutError() error { return h.m.timeoutError() }
 
-// DiskRoom ends before applying has to wait for the disk.
+// DiskRoom reaches zero before applying would have to wait for the disk: see maxBacklog.
 func (h proposalHost) DiskRoom() (left int64, behind bool) {
 	backlog, limit := h.m.machine.Backlog(), h.m.backlogLimit
 	return limit/2*3 - backlog, backlog > limit

@@ -25,8 +25,8 @@ func (m *Member) prunesApart() bool { return m.cfg.CompactionSleep > 0 }
 // idleSteps bounds the steps of one call of prune that only search for something to remove.
 const idleSteps = 256
 
-// prune removes about so many compacted records, in steps. It returns how many it has removed, and whether
-// there may be more.
+// prune removes about the given number of compacted records, in steps. It returns how many it has removed,
+// and whether there may be more.
 func (m *Member) prune(records uint64) (removed uint64, more bool) {
 	before := m.machine.Pruned()
 	for idle := 0; removed < records && idle < idleSteps && m.ctx.Err() == nil; {

@@ -29,9 +29,9 @@ func (m *Member) RangeStream(ctx context.Context, r *pb.RangeRequest, send func(
 	}
 }
 
-// streamParts is how many parts of a stream together have the size of the largest request. So a
-// part is small enough that a client reads it while the next one is built, and that a thousand
-// clients that read nothing take little memory.
+// streamParts divides the size of the largest request into the size of one part of a stream. A part is then
+// small enough that a client reads it while the next one is built, and that a thousand stalled clients take
+// little memory.
 const streamParts = 4
 
 // sendPart reads and sends one part, if r is still allowed. It is a function of its own, so that

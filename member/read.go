@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// awaitReadable returns when this member's own state may answer a read.
+// awaitReadable returns when a read may be served from this member's own state.
 func (m *Member) awaitReadable(ctx context.Context, serializable bool) error {
 	if err := m.Shown(ctx); err != nil {
 		return err
@@ -42,13 +42,13 @@ func (m *Member) linearize(ctx context.Context) error {
 
 // linearizeInTime is linearize for a caller whose ctx may have no deadline.
 func (m *Member) linearizeInTime(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
+	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	return m.linearize(ctx)
 }
 
-// silentTimeouts is how many election timeouts a member without contact to a leader still answers
-// from its own state while authentication is on.
+// silentTimeouts is for how many election timeouts a member that has lost contact with the leader still
+// serves reads from its own state while authentication is enabled.
 const silentTimeouts = 10
 
 // requireLeaderContact refuses a serializable read when authentication is on and this member
@@ -64,10 +64,9 @@ func (m *Member) requireLeaderContact(ctx context.Context) error {
 	return nil
 }
 
-// read calls answer with the newest view. The same view decides whether the caller may read.
-// read tries again with a newer view if an installed snapshot replaced the view's file
-// meanwhile, or a compaction removed the revision. If the client asked for a compacted
-// revision, the newer view refuses it too, and the loop ends.
+// read calls serve with the newest view. The same view decides whether the caller may read. read tries again
+// with a newer view if an installed snapshot replaced the view's file meanwhile, or a compaction removed the
+// revision. If the client asked for a compacted revision, the newer view refuses it too, and the loop ends.
 func read[T any](m *Member, serve func(*fsm.View) (T, error)) (resp T, err error) {
 	for {
 		v := m.View()

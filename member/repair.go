@@ -17,7 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// setUpRepairs makes the Repairer and the Scrubber. No state leaves this member before that.
+// setUpRepairs creates the Repairer and the Scrubber. It must run before this member sends its state to a
+// peer.
 func (m *Member) setUpRepairs() {
 	if m.cfg.Repairs == nil {
 		m.cfg.Repairs = repairlog.Open(repairlog.Options{Log: m.cfg.Log})
@@ -36,12 +37,8 @@ func (m *Member) setUpRepairs() {
 			prometheus.Labels{"state": state}, func() float64 { return float64(m.countValues(kind)) })
 	}
 	gauge("conclave_scrub_interval_seconds", "Time between scrubs; 0 if they are disabled.", nil, m.cfg.ScrubInterval.Seconds)
-	gauge("conclave_checksums_active", "1 if this member's database has checksums, 0 otherwise.", nil, func() float64 {
-		if m.machine.Checksummed() {
-			return 1
-		}
-		return 0
-	})
+	gauge("conclave_checksums_active", "1 if this member's database has checksums, 0 otherwise.", nil,
+		func() float64 { return truth(m.machine.Checksummed()) })
 }
 
 // mayShareState returns nil if this member's state may replace that of peer. A second copy of a state
@@ -146,7 +143,8 @@ func (h repairHost) ReadValue(r repair.Rev) repair.Copy {
 }
 
 func (h repairHost) Healthy() bool {
-	return len(h.machine.Unreadable()) == 0 && h.machine.Halted() == nil && !h.cfg.Repairs.Summary().DiskFailing && !h.Damaged()
+	intact := len(h.machine.Unreadable()) == 0 && h.machine.Halted() == nil && !h.Damaged()
+	return intact && !h.cfg.Repairs.Summary().DiskFailing
 }
 
 func (h repairHost) Unreadable() map[repair.Rev]repair.State {
@@ -178,8 +176,8 @@ func (h repairHost) damageOf(revs []repair.Rev, kind kv.DamageKind) (all []*kv.D
 	return all
 }
 
-// SetAside halts the member instead if its log is complete. That has every value, and the repair of
-// the whole state replays it.
+// SetAside marks damaged values as missing. If the log still has all entries, it halts the member instead,
+// because a rebuild can then replay every value.
 func (h repairHost) SetAside(revs []repair.Rev) (string, error) {
 	var ids []string
 	log := h.node.Report(func(uint64) string { return "" }).GetLog()
@@ -193,7 +191,7 @@ func (h repairHost) SetAside(revs []repair.Rev) (string, error) {
 	return h.machine.MarkMissing(ids)
 }
 
-// maxLostEntry is the size in bytes from which on further lost values go into another entry.
+// maxLostEntry is the size in bytes above which further lost values go into another entry.
 const maxLostEntry = 256 << 10
 
 func (h repairHost) DeclareLost(ctx context.Context, revs []repair.Rev) error {

@@ -23,7 +23,7 @@ const (
 	// shortResponse is the size, in bytes, up to which a response never waits for memory. So a
 	// client that reads a long response slowly delays other long responses only.
 	shortResponse = 1 << 20
-	// maxShort is how many short responses may be in memory on those terms. Further ones count as long.
+	// maxShort is how many short responses may be in memory without waiting. Further ones count as long.
 	maxShort = 128
 	// tinyResponse is the size, in bytes, up to which a response does not count towards maxShort.
 	tinyResponse = 64 << 10
@@ -41,12 +41,12 @@ type responseLimiter struct {
 	limit   int64
 	largest int64            // memory that a single response may take, in bytes
 	long    shares.Semaphore // held by the one response that is measured and waits for memory
-	// building is held while a response is built that may be long. More at once would only make
-	// short requests wait for a processor.
+	// building is held while a potentially long response is built. Building more at once would only make
+	// short requests wait for a CPU.
 	building shares.Semaphore
-	// waiting counts the responses that wait for long, or hold it. Meanwhile callers that have a
-	// long response in memory wait with the next one too. Otherwise they would take the memory
-	// that is freed for others.
+	// waiting counts the responses that hold long or wait for it. While there are any, a caller that already
+	// has a long response in memory must wait with its next one. Otherwise it would take the memory that is
+	// freed for others.
 	waiting atomic.Int32
 	used    atomic.Int64
 	short   atomic.Int32 // responses with isShort
@@ -72,9 +72,9 @@ func largestResponse(system, configured int64) int64 {
 // now returns how many bytes are in use.
 func (a *responseLimiter) now() int64 { return a.used.Load() }
 
-// limitFor returns how many bytes may be in use when a response grows. A caller with other long responses
-// in memory leaves a quarter to those that have none, or clients that read slowly would shut out all others.
-// mu is held.
+// limitFor returns how many bytes may be in use when a response grows. A caller with other long responses in
+// memory must leave a quarter to callers that have none, so that slow readers cannot shut out all others. mu
+// is held.
 func (a *responseLimiter) limitFor(of *ResponseMemory) int64 {
 	others := a.has[of.flow.Caller]
 	if of.isLong {
@@ -211,7 +211,7 @@ func (a *ResponseMemory) charge(n int64) bool {
 	if !a.staysShort(a.taken + n) {
 		a.of.mu.Lock()
 		defer a.of.mu.Unlock()
-		if !a.waited && (a.of.used.Load()+more > a.of.limitFor(a) || !a.isLong && a.of.waiting.Load() > 0 && a.of.has[a.flow.Caller] > 0) {
+		if !a.waited && a.mustWait(more) {
 			return false
 		}
 		if !a.isLong {
@@ -223,6 +223,12 @@ func (a *ResponseMemory) charge(n int64) bool {
 	a.left -= reserved
 	a.taken += n
 	return true
+}
+
+// mustWait reports whether a long response must wait before it takes more bytes. a.of.mu is held.
+func (a *ResponseMemory) mustWait(more int64) bool {
+	wouldOvertake := !a.isLong && a.of.waiting.Load() > 0 && a.of.has[a.flow.Caller] > 0
+	return wouldOvertake || a.of.used.Load()+more > a.of.limitFor(a)
 }
 
 // reserve waits until n bytes are free and reserves them. If n is beyond the limit, it waits

@@ -27,11 +27,11 @@ type Snapshot interface {
 	io.ReadCloser
 }
 
-// Snapshot opens a copy of this member's state in etcd's form. It contains every write that any member
-// acknowledged before the call. If no leader can confirm that, the copy has what this member
-// has, so that a backup is possible even from the last member of a cluster. A client that reads
-// slowly loses its snapshot before that harms others: fsm.Backup bounds the space that a copy
-// keeps, and package api bounds the time. Error: ErrTooManySnapshots.
+// Snapshot opens a copy of this member's state in etcd's format. It contains every write that any member
+// acknowledged before the call. If no leader can confirm that, it contains this member's local state, so that
+// even the last member of a cluster can be backed up. A slow reader is cut off before it harms others:
+// fsm.Backup bounds the disk space that a copy pins, and package api bounds the time. Error:
+// ErrTooManySnapshots.
 func (m *Member) Snapshot(ctx context.Context) (Snapshot, error) {
 	return m.snapshotFor(ctx, func(s *snapshot) error { return s.MakePlain(ctx.Err) })
 }

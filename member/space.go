@@ -37,14 +37,13 @@ type spaceHost interface {
 	lowDisk() string
 }
 
-// space keeps this member from being filled. The member is full when the used part of its state
-// file, and what waits to get there, reaches the quota, or when one of its disks is nearly full.
-// Then it raises the alarm NOSPACE, and all members refuse requests that add data. Requests that
-// free space, or that are needed to run the cluster, always pass. The member clears the alarm
-// when there has been space for a while.
+// space enforces the quota. The member is full when the used part of its state file plus its unwritten
+// changes reaches the quota, or when one of its disks is nearly full. It then raises the alarm NOSPACE, and
+// all members refuse requests that add data. Requests that free space, or that are needed to run the cluster,
+// always pass. The member clears the alarm when there has been space for a while.
 //
-// Each member judges for itself, because state files differ. The size of the file does not count,
-// since it stays the same after a compaction, which has to help at once.
+// Each member decides for itself, because state files differ. The size of the file does not count, because a
+// compaction does not shrink it, and must help at once.
 type space struct {
 	host    spaceHost
 	ctx     context.Context // ends when the member stops
@@ -93,8 +92,8 @@ func (s *space) check(ctx context.Context, msg proto.Message) error {
 	return nil
 }
 
-// checkAlarms refuses a request that an alarm forbids. A client may know that the alarm was cleared
-// before this member does, so it checks again when this member has caught up.
+// checkAlarms refuses a request that an alarm forbids. A client may learn that the alarm was cleared before
+// this member does, so checkAlarms catches up and checks again before it refuses.
 func (s *space) checkAlarms(ctx context.Context, msg proto.Message) error {
 	if s.host.refusedByAlarm(msg) == nil {
 		return nil

@@ -14,8 +14,8 @@ import (
 type spaceTimes struct {
 	// look is how often a member checks its space. Each request that adds data checks it too.
 	look time.Duration
-	// roomy is how long there must be space before a member clears its alarm. Users of etcd
-	// make space and then disarm the alarm, and it should still be there for that.
+	// roomy is how long there must be space before a member clears its alarm. Users of etcd free space and
+	// then disarm the alarm, and expect it to still be raised.
 	roomy time.Duration
 	// away is how long a member must be disconnected before the leader clears its alarm. The
 	// member raises it again if it is still full when it comes back.
@@ -60,8 +60,8 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	}
 }
 
-// state reports whether this member is full, and whether it is roomy: at least a twentieth of
-// the quota is free. Between the two it is neither, so that the alarm does not come and go.
+// state reports whether this member is full, and whether it is roomy: at least a twentieth of the quota is
+// free. In between it is neither, so that the alarm does not flap.
 func (s *space) state() (full, roomy bool) {
 	if s.host.diskLow() {
 		return true, false

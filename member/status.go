@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -53,9 +54,4 @@ func (m *Member) MemberList(ctx context.Context, linearizable bool) (*pb.MemberL
 }
 
 // ClusterVersion returns the cluster version, or "not_decided".
-func (m *Member) ClusterVersion() string {
-	if v := m.View().ClusterVersion; v != "" {
-		return v
-	}
-	return "not_decided"
-}
+func (m *Member) ClusterVersion() string { return cmp.Or(m.View().ClusterVersion, "not_decided") }

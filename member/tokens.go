@@ -58,12 +58,10 @@ func (m *Member) renewTokens() {
 		case <-m.ctx.Done():
 			return
 		}
-		ctx, cancel := m.withTimeout(m.ctx)
 		now := time.Now()
-		_, err := m.proposer.Propose(ctx, fsm.ByMember, fsm.KindTokenRenew, &conclavepb.TokenRenew{
+		err := m.proposeOwn(m.ctx, fsm.KindTokenRenew, &conclavepb.TokenRenew{
 			Hashes: m.tokens.drain(), Deadline: now.Add(m.tokenTTL()).UnixMilli(), Now: now.UnixMilli(),
 		})
-		cancel()
 		if err != nil && m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Msg("token renewal failed; retrying")
 		}

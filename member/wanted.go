@@ -51,10 +51,10 @@ func kindOf(request proto.Message) fsm.Kind {
 	panic(fmt.Sprintf("member: unexpected step type %T", request))
 }
 
-// Apply changes the users and roles to the wanted ones, and returns the steps that this took.
-// With dryRun it only returns the steps. The caller is authorized once, at the beginning, so a
-// step may take away its permissions without stopping the rest. Errors: those of wanted.Plan, of
-// auth.Authorize and of a proposal. The steps before an error stay in effect.
+// Apply changes the users and roles to match a spec, and returns the steps that this took. With dryRun it
+// only returns the steps. The caller is authorized once, at the beginning, so a step may revoke its
+// permissions without stopping the rest. Errors: those of wanted.Plan, of auth.Authorize and of a proposal.
+// The steps before an error stay in effect.
 func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bool) (done []string, err error) {
 	if err := m.Confirm(ctx, conclavepb.Access_Apply_FullMethodName, nil); err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 	}
 	for _, step := range steps {
 		if !dryRun {
-			if err := m.proposeStep(ctx, step); err != nil {
+			if err := m.proposeOwn(ctx, kindOf(step.Request), step.Request); err != nil {
 				return done, fmt.Errorf("%s: %w", step.Text, err)
 			}
 			m.cfg.Log.Info().Str("user", by).Str("step", step.Text).Msg("applied a change from the spec of users and roles")
@@ -83,11 +83,4 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 		done = append(done, step.Text)
 	}
 	return done, nil
-}
-
-func (m *Member) proposeStep(ctx context.Context, step wanted.Step) error {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	_, err := m.proposer.Propose(ctx, fsm.ByMember, kindOf(step.Request), step.Request)
-	return err
 }

@@ -149,7 +149,8 @@ func (c *Checker) remedy() string {
 func (c *Checker) clearRemoved(ctx context.Context) (found bool) {
 	view := c.host.View()
 	for _, a := range view.Alarms.All() {
-		if _, there := view.Members.Get(a.Member); a.Type == pb.AlarmType_CORRUPT && a.Own && !there && a.Member != wholeCluster {
+		aboutMember := a.Type == pb.AlarmType_CORRUPT && a.Own && a.Member != wholeCluster
+		if _, listed := view.Members.Get(a.Member); aboutMember && !listed {
 			if found = true; !c.leads() {
 				break
 			}
@@ -166,7 +167,8 @@ func (c *Checker) clearRemoved(ctx context.Context) (found bool) {
 func (c *Checker) checkCompacted(ctx context.Context) {
 	compacted := c.host.View().KV.CompactRev()
 	began := time.Now()
-	if !c.leads() || compacted <= 0 || compacted == c.checked || began.Before(c.rested) {
+	unchecked := compacted > 0 && compacted != c.checked
+	if !c.leads() || !unchecked || began.Before(c.rested) {
 		return
 	}
 	if c.compare(ctx, compacted, compacted) {

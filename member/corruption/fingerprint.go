@@ -11,15 +11,15 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// The first byte of a request between Converters. The answer is an fsm.Fingerprint in JSON. That to the
-// first two requests only says whether the member's file is checksummed.
+// The first byte of a request between Converters. The response is an fsm.Fingerprint in JSON. For the first
+// two requests it only says whether the member's file is checksummed.
 const (
 	askStatus      = 's'
 	askExpect      = 'e' // the asker is about to propose a mark
 	askFingerprint = 'f' // the mark's index follows, in eight bytes
 )
 
-// expectFor is how long a member keeps its file for a mark that nobody asks about.
+// expectFor is how long a member keeps its file for a mark whose fingerprint is never requested.
 const expectFor = 30 * time.Second
 
 func fingerprintRequest(index uint64) []byte {

@@ -14,10 +14,10 @@ import (
 // comparison after a compaction has to find a difference.
 const startTimeout = 30 * time.Second
 
-// AtStart compares this member's data with those of the others before it serves clients. Call it
-// when the member has caught up. Error: ErrDiffers if a majority of the voters has other data.
-// If members differ and no majority agrees, AtStart only logs that. Of a large state it leaves the
-// comparison to the leader, which does it after each change of the leader and after compactions.
+// AtStart compares this member's data with that of the others before it serves clients. Call it when the
+// member has caught up. Error: ErrDiffers if a majority of the voters has other data. If members differ and
+// no majority agrees, AtStart only logs that. For a large state it leaves the comparison to the leader, which
+// runs one after each leader change and after compactions.
 func (c *Checker) AtStart(ctx context.Context) error {
 	view := c.host.View()
 	if !c.cfg.AtStart || len(view.Members.All()) < 2 {

@@ -38,13 +38,13 @@ func (c *Checker) judge(all []Hashed, compacted int64) verdict {
 	return judge(all, compacted)
 }
 
-// judge finds the damaged members: those whose hash differs from the one that a majority of all
-// voters share. Voters without an answer count too. So two equal members of five are no
-// majority, and if two members of two differ, neither counts as damaged. Only members that have
-// compacted at the same revision can be compared.
+// judge finds the damaged members: those whose hash differs from the one that a majority of all voters share.
+// Voters that did not respond count toward the total. So two equal members of five are not a majority, and if
+// two members of two differ, neither counts as damaged. Only members that have compacted at the same revision
+// can be compared.
 //
-// Evidence beats majority: if the checksums of any members verify, only their hashes count. Unless
-// they differ from each other, they need no majority.
+// Checksums outweigh a majority: if the checksums of any members verify, only their hashes count. Unless they
+// differ from each other, they need no majority.
 func judge(all []Hashed, compacted int64) verdict {
 	v := verdict{complete: true}
 	votes := map[uint32]int{} // by hash

@@ -71,7 +71,7 @@ type Config struct {
 	KeepReplaced time.Duration
 }
 
-// A Defragmenter defragments the state file, once at a time.
+// A Defragmenter defragments the state file, one run at a time.
 type Defragmenter struct {
 	cfg      Config
 	host     Host

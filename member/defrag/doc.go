@@ -2,8 +2,8 @@
 // serves requests. It does so when a user asks, and automatically when it is worth it. Only one
 // member at a time defragments automatically, and only while its disk is not busy.
 //
-// It must never know what the state file holds, or how members talk.
+// The package must not know what the state file contains, or how members communicate.
 //
-// Its Host runs Defragmenter.Run on a goroutine. That starts another one for each file that
-// was replaced, which closes it when nobody reads it any more, and waits for them.
+// Its Host runs Defragmenter.Run on a goroutine. Run starts one more for each replaced file, to close it
+// after its last reader, and waits for them.
 package defrag

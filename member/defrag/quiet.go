@@ -73,10 +73,11 @@ func (q *quiet) atStart(ctx context.Context) {
 // this member's turn. It does nothing while clients read snapshots, because those would end
 // soon afterwards.
 func (q *quiet) defragmentIfWorth(ctx context.Context) {
-	if !q.d.cfg.Unasked || time.Since(q.last) < quietAgain && q.every == quietEvery || q.d.host.SnapshotsRead() || !q.worth() || q.d.host.DiskBusy() {
+	tooSoon := time.Since(q.last) < quietAgain && q.every == quietEvery
+	if !q.d.cfg.Unasked || tooSoon || q.d.host.SnapshotsRead() {
 		return
 	}
-	if q.turn(ctx, turnTake) != nil {
+	if !q.worth() || q.d.host.DiskBusy() || q.turn(ctx, turnTake) != nil {
 		return
 	}
 	q.last, q.asked = time.Now(), time.Now()
@@ -87,8 +88,7 @@ func (q *quiet) defragmentIfWorth(ctx context.Context) {
 // worth reports whether enough of the file is free, and the disk has room for a copy.
 func (q *quiet) worth() bool {
 	total, inUse, err := q.d.machine.Size()
-	free := total - inUse
-	return err == nil && free >= q.least && free >= total/quietShare && q.d.room(inUse) == nil
+	return err == nil && total-inUse >= max(q.least, total/quietShare) && q.d.room(inUse) == nil
 }
 
 // more is called between steps. It waits up to a second for a busy disk, and extends the turn.

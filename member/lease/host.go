@@ -22,10 +22,10 @@ type Host interface {
 	Frozen() bool
 	// ReplicateClock replicates the clock, and with it the renewal of some leases.
 	ReplicateClock(ctx context.Context, term uint64, clock int64, renewed []int64) error
-	// ReplicateExpiry replicates the end of leases. Error: ErrFrozen. It returns nil also
-	// when the end has no effect, because the term is over.
+	// ReplicateExpiry replicates the expiry of leases. Error: ErrFrozen. It also returns nil if the entry has
+	// no effect because the term is over.
 	ReplicateExpiry(ctx context.Context, term uint64, ids []int64) error
 }
 
-// ErrFrozen: leases do not end while keys may not change.
+// ErrFrozen: leases do not expire while keys are read-only.
 var ErrFrozen = errors.New("member/lease: lease expiry is suspended while keys are read-only")

@@ -17,10 +17,10 @@ const (
 	// milliseconds. A renewal that adds no more than that needs no entry of the log, because
 	// the next leader keeps the lease that long anyway.
 	slack = 2000
-	// tickEvery is how often a leader looks for leases whose time is over.
+	// tickEvery is how often a leader looks for expired leases.
 	tickEvery = 250 * time.Millisecond
-	// maxStep bounds how far the clock advances without a tick. While a process stands
-	// still, no client can renew a lease. So that time must not count.
+	// maxStep bounds how far the clock advances without a tick. No client can renew a lease while the process
+	// is paused, so that time must not count.
 	maxStep = 2 * tickEvery
 )
 
@@ -39,7 +39,7 @@ var ErrNotLessor = errors.New("member: leases are looked after by another member
 //   - The next leader takes over after this member was last confirmed as the leader. Its clock
 //     starts at a replicated time, which is not later than this clock at that moment. From then
 //     on both clocks advance equally fast.
-//   - So if a lease has the replicated deadline D, the next leader does not end it before this
+//   - So if a lease has the replicated deadline D, the next leader does not revoke it before this
 //     clock shows D + slack. This member promises nothing beyond that.
 //   - Only a gap in this member's own time could break the argument. After a gap it promises
 //     nothing until its leadership is confirmed again.
@@ -98,7 +98,7 @@ func (l *Lessor) Wake() { wait.Signal(l.wake) }
 // Renewed returns how many renewals this member has granted.
 func (l *Lessor) Renewed() uint64 { return l.renewed.Load() }
 
-// Expired returns how many leases this member has ended because their time was over.
+// Expired returns how many expired leases this member has revoked.
 func (l *Lessor) Expired() uint64 { return l.expired.Load() }
 
 // now returns the clock. Held: mu.
@@ -213,16 +213,9 @@ func (l *Lessor) enqueue(t *promise) {
 	heap.Push(&l.byDeadline, t)
 }
 
-// removeGone removes leases that have expired from the queue. Held: mu.
+// removeGone removes revoked leases from the queue. Held: mu.
 func (l *Lessor) removeGone() {
-	kept := l.byDeadline[:0]
-	for _, t := range l.byDeadline {
-		if !t.gone {
-			kept = append(kept, t)
-		}
-	}
-	clear(l.byDeadline[len(kept):])
-	l.byDeadline = kept
+	l.byDeadline = slices.DeleteFunc(l.byDeadline, func(t *promise) bool { return t.gone })
 	heap.Init(&l.byDeadline)
 }
 
@@ -245,14 +238,15 @@ func (l *Lessor) tick() (busy, confirmed bool) {
 func (l *Lessor) confirm(term, gaps uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.term == term && l.gaps.Load() == gaps && l.since()-l.ticked < maxStep && !l.confirmed {
+	sameTerm, noGap := l.term == term, l.gaps.Load() == gaps && l.since()-l.ticked < maxStep
+	if sameTerm && noGap && !l.confirmed {
 		l.confirmed = true
 		l.notifyAll()
 	}
 }
 
-// nextExpired returns at most n leases whose time is over. No client can renew them, unless
-// cancelExpiry is called for them.
+// nextExpired returns at most n expired leases. No client can renew them, unless cancelExpiry is called for
+// them.
 func (l *Lessor) nextExpired(n int) (term uint64, ids []int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -280,8 +274,8 @@ func (l *Lessor) nextExpired(n int) (term uint64, ids []int64) {
 	return l.term, ids
 }
 
-// stillExpiring returns the ids whose leases still have to end. It leaves out a lease that was
-// revoked meanwhile, even if a new one was granted under the same id.
+// stillExpiring returns the IDs of the leases that still have to be revoked. It leaves out a lease that was
+// revoked meanwhile, even if a new one was granted under the same ID.
 func (l *Lessor) stillExpiring(ids []int64) []int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -291,7 +285,7 @@ func (l *Lessor) stillExpiring(ids []int64) []int64 {
 	})
 }
 
-// cancelExpiry is called for leases whose end was not proposed. Clients can renew them again.
+// cancelExpiry is called for leases whose expiry was not proposed. Clients can renew them again.
 func (l *Lessor) cancelExpiry(term uint64, ids []int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -337,7 +331,7 @@ func (l *Lessor) requeueRenewals(term uint64, ids []int64) {
 	wait.Signal(l.renewalDue)
 }
 
-// promiseQueue is a heap of leases. The one that ends first is on top.
+// promiseQueue is a heap of leases. The one that expires first is on top.
 type promiseQueue []*promise
 
 func (q promiseQueue) Len() int           { return len(q) }

@@ -24,9 +24,9 @@ func (l *Lessor) renew(id int64) (ttl int64, news, all <-chan struct{}, err erro
 	return l.renewSince(id, math.MaxInt64)
 }
 
-// renewSince is renew for a client that asked when the clock had the value asked. An entry may
-// have renewed the lease since then, but have taken longer than the slack. The client then gets
-// the time that is left, because the next entry would take as long.
+// renewSince is renew for a request that arrived when the clock showed asked. An entry may have renewed the
+// lease since then, but have taken longer than slack to commit. The client then gets the remaining time,
+// because the next entry would take as long.
 func (l *Lessor) renewSince(id, asked int64) (ttl int64, news, all <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,11 +113,10 @@ func (l *Lessor) AwaitRenewal(ctx context.Context, id, asked int64) (ttl int64, 
 	return awaitAnswer(ctx, func() (int64, <-chan struct{}, <-chan struct{}, error) { return l.renewSince(id, asked) })
 }
 
-// AwaitRenewals renews several leases and returns their TTLs in seconds: 0 for a lease that does
-// not exist, Unanswered if ctx or this member's term ended first. After each wait it asks again
-// for all that are left, so that one entry renews them together. That matters for a new leader,
-// which replicates nothing until it is confirmed. With one entry for each lease, some leases
-// would end before their entry comes.
+// AwaitRenewals renews several leases and returns their TTLs in seconds: 0 for a lease that does not exist,
+// Unanswered if ctx or this member's term ended first. After each wait it retries all remaining leases, so
+// that one entry renews them together. That matters for a new leader, which replicates nothing until it is
+// confirmed: with one entry for each lease, some would expire before their turn.
 func (l *Lessor) AwaitRenewals(ctx context.Context, ids []int64) []int64 {
 	asked := l.Clock()
 	ttls := slices.Repeat([]int64{Unanswered}, len(ids))
@@ -156,8 +155,8 @@ func awaitNews(ctx context.Context, news, all <-chan struct{}) error {
 	}
 }
 
-// AwaitGrant waits until the next leader would keep a new lease for its TTL, and returns
-// how many seconds are left. Errors as of AwaitRenewal.
+// AwaitGrant waits until the next leader would keep a new lease for its TTL, and returns how many seconds are
+// left. It returns the same errors as AwaitRenewal.
 func (l *Lessor) AwaitGrant(ctx context.Context, id int64) (left int64, err error) {
 	return awaitAnswer(ctx, func() (int64, <-chan struct{}, <-chan struct{}, error) { return l.grantCovered(id) })
 }
@@ -169,8 +168,8 @@ func (l *Lessor) Clock() int64 {
 	return l.now()
 }
 
-// Remaining returns how many seconds a lease has left, rounded down, and its TTL. left is -1 if
-// its time is over. Errors: kv.ErrLeaseNotFound, ErrNotLessor.
+// Remaining returns how many seconds a lease has left, rounded down, and its TTL. left is -1 if the lease has
+// expired. Errors: kv.ErrLeaseNotFound, ErrNotLessor.
 func (l *Lessor) Remaining(id int64) (left, ttl int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

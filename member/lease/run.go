@@ -121,7 +121,7 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 	}
 }
 
-// Expire ends leases whose time is over, until ctx ends.
+// Expire revokes expired leases until ctx ends.
 func (l *Lessor) Expire(ctx context.Context) {
 	for {
 		select {
@@ -177,9 +177,9 @@ func (l *Lessor) portions(ids []int64) (parts [][]int64) {
 	return append(parts, ids[first:])
 }
 
-// expireAll replicates the end of leases. It repeats that until it succeeds or the term is over.
-// No client may renew these leases meanwhile, because a failed attempt may still take effect. It
-// returns false when ctx ends.
+// expireAll replicates the expiry of leases, and retries until it succeeds or the term is over. No client may
+// renew these leases meanwhile, because a failed attempt may still take effect. It returns false when ctx
+// ends.
 func (l *Lessor) expireAll(ctx context.Context, term uint64, ids []int64) bool {
 	for l.currentTerm() == term {
 		if ids = l.stillExpiring(ids); len(ids) == 0 {

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -33,9 +34,9 @@ func (m *Manager) Add(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAd
 	return &pb.MemberAddResponse{Header: m.host.Header(0), Member: added, Members: members}, nil
 }
 
-// newID returns the id of a member that is added now. The id follows from the URLs and the
-// second. The id of a removed member is never used again. So if the same URLs are added again
-// within a second, they get the id of the next second.
+// newID returns the ID of a member that is added now. It is derived from the URLs and the current second. The
+// ID of a removed member is never reused, so URLs that are added again within a second get the ID of the next
+// second.
 func (m *Manager) newID(urls []string) uint64 {
 	for at := time.Now().Unix(); ; at++ {
 		id := m.cfg.MemberID(urls, strconv.FormatInt(at, 10))
@@ -74,10 +75,9 @@ func (m *Manager) Remove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.Me
 	return &pb.MemberRemoveResponse{Header: m.host.Header(0), Members: members}, nil
 }
 
-// change makes one change of the membership, and returns the members after it, as this member
-// knows them. The leader makes the change only to the membership that was checked. If the
-// membership has changed meanwhile, change checks again and repeats it. Before it sends the
-// change to the leader, it confirms that the caller is authorized for the request req of method.
+// change makes one membership change, and returns the resulting members as this member knows them. The leader
+// applies the change only to the membership that was checked. If that has changed meanwhile, change checks
+// again and retries. Before it first sends the change, it confirms that the caller is authorized for req.
 func (m *Manager) change(ctx context.Context, method string, req any, c raftstore.Change) ([]*pb.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
 	defer cancel()
@@ -154,16 +154,11 @@ func (m *Manager) reached(ctx context.Context, index uint64) (*fsm.View, error) 
 // removedBy reports whether a change removes this member, and this member knows that it was
 // made.
 func (m *Manager) removedBy(c raftstore.Change) bool {
-	select {
-	case <-m.node.Gone():
-		return c.Op == raftstore.OpRemove && c.ID == m.cfg.ID
-	default:
-		return false
-	}
+	return wait.Passed(m.node.Gone()) && c.Op == raftstore.OpRemove && c.ID == m.cfg.ID
 }
 
-// membersAt returns the members after a change, as this member knows them. A removed member
-// does not wait for that, because its log may never say so.
+// membersAt returns the members after a change, as this member knows them. A member that removed itself does
+// not wait for the change, because the entry may never reach its log.
 func (m *Manager) membersAt(ctx context.Context, c raftstore.Change, index uint64) ([]*pb.Member, error) {
 	if c.Op == raftstore.OpRemove && c.ID == m.cfg.ID {
 		left := List(m.host.View().Members)
@@ -176,8 +171,8 @@ func (m *Manager) membersAt(ctx context.Context, c raftstore.Change, index uint6
 	return List(view.Members), nil
 }
 
-// isMade reports whether the members are as after a change. No id is used twice. So this gives
-// the outcome even if the answer to the change was lost.
+// isMade reports whether the members show that a change has taken effect. IDs are never reused, so this gives
+// the outcome even if the leader's response was lost.
 func isMade(members *fsm.Members, c raftstore.Change) bool {
 	e, found := members.Get(c.ID)
 	switch c.Op {

@@ -8,8 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// checkChange implements --strict-reconfig-check. As in etcd, the member that got the request
-// decides, by the members that have started and are connected to it.
+// checkChange implements --strict-reconfig-check. As in etcd, the member that received the request decides,
+// based on the members that have started and are connected to it.
 func (m *Manager) checkChange(c raftstore.Change, members *fsm.Members) error {
 	if !m.cfg.StrictReconfig {
 		return nil
@@ -30,8 +30,8 @@ func (m *Manager) checkChange(c raftstore.Change, members *fsm.Members) error {
 func (m *Manager) checkAdd(op raftstore.ChangeOp, voting []fsm.Member) error {
 	after := len(voting) + 1
 	have := started(voting)
-	// A restored cluster grows from one member. So one is enough.
-	if op == raftstore.OpAdd && have < majority(after) && !(have == 1 && after == 2) {
+	secondMember := have == 1 && after == 2 // a restored cluster grows from one member
+	if op == raftstore.OpAdd && have < majority(after) && !secondMember {
 		return ErrNotEnoughStarted
 	}
 	// The new member counts as unavailable.
@@ -50,7 +50,7 @@ func (m *Manager) checkRemove(id uint64, voting []fsm.Member) error {
 	if _, up := m.host.ConnectedSince(id); id != m.cfg.ID && !up {
 		return nil
 	}
-	if m.healthy(voting)-1 < 1+(len(voting)-1)/2 {
+	if m.healthy(voting)-1 < majority(len(voting)-1) {
 		return ErrUnhealthy
 	}
 	return nil

@@ -81,6 +81,4 @@ func (m *Manager) leads() bool {
 	return lead.Leader == m.cfg.ID
 }
 
-func (m *Manager) stopped() bool {
-	return wait.Passed(m.host.Stopped())
-}
+func (m *Manager) stopped() bool { return wait.Passed(m.host.Stopped()) }

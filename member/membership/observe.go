@@ -24,7 +24,7 @@ type placement struct {
 	since    time.Time
 }
 
-// observe asks the members how they are, all at the same time.
+// observe asks all members for their progress, concurrently.
 func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []autopilot.Host) autopilot.Cluster {
 	m := r.m
 	ctx, cancel := context.WithTimeout(ctx, m.electionTimeout())
@@ -40,11 +40,12 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 		*o = describe(e, m.Connected(e.ID))
 		since, _ := m.host.ConnectedSince(e.ID)
 		known, found := r.placements[e.ID]
+		unchanged := found && known.since.Equal(since)
 		switch {
 		case !o.Connected && r.policy.DeadAfter > 0:
 			asked.Go(func() { o.Witness = m.witness(ctx, members, e.ID) })
 		case !o.Connected:
-		case r.policy.DeadAfter == 0 && found && known.since.Equal(since) && known.priority <= r.placements[m.cfg.ID].priority:
+		case r.policy.DeadAfter == 0 && unchanged && known.priority <= r.placements[m.cfg.ID].priority:
 			*p = known // no rule can apply to it, so an idle cluster stays idle
 		default:
 			asked.Go(func() {
@@ -78,7 +79,8 @@ func describe(e fsm.Member, connected bool) autopilot.Member {
 func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 	m := r.m
 	down := slices.ContainsFunc(c.Members, func(e autopilot.Member) bool { return !e.Connected })
-	if m.cfg.Autopilot == nil || len(c.Hosts) == 0 && !down && len(c.Members) == c.Size {
+	complete := !down && len(c.Members) == c.Size
+	if m.cfg.Autopilot == nil || complete && len(c.Hosts) == 0 {
 		return
 	}
 	listed, err := m.cfg.Autopilot.Discover()
@@ -110,7 +112,8 @@ func hasAddress(peerURL string) bool {
 // does not answer. It returns "" if no other member is connected to it.
 func (m *Manager) witness(ctx context.Context, members *fsm.Members, dead uint64) string {
 	for _, e := range members.All() {
-		if e.ID == m.cfg.ID || e.ID == dead || e.Name == "" || !m.Connected(e.ID) {
+		runningPeer := e.ID != m.cfg.ID && e.Name != "" && m.Connected(e.ID)
+		if e.ID == dead || !runningPeer {
 			continue
 		}
 		answer, err := m.host.AskConnected(ctx, e.ID, binary.BigEndian.AppendUint64(nil, dead))

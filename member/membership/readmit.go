@@ -11,10 +11,10 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Readmit lets the host of a member whose data was lost join again. It removes the member for
-// ever, and adds one with its URLs under a new id. Between these two changes the cluster
-// remembers which member was removed, so after any failure the same call continues, through any
-// member. Errors: ErrNameUnknown, ErrNameDoubled, ErrMemberAlive, those of Remove and Add.
+// Readmit lets the host of a member whose data was lost join again. It removes the member permanently, and
+// adds one with the same URLs under a new ID. The cluster remembers which member was removed, so after a
+// failure between the two changes the same call can be repeated through any member. Errors: ErrNameUnknown,
+// ErrNameDoubled, ErrMemberAlive, those of Remove and Add.
 func (m *Manager) Readmit(ctx context.Context, r *conclavepb.ReadmitRequest) (*conclavepb.ReadmitResponse, error) {
 	const method = conclavepb.Membership_Readmit_FullMethodName
 	if err := m.host.Confirm(ctx, method, r); err != nil { // which is linearizable
@@ -47,9 +47,9 @@ func (m *Manager) Readmit(ctx context.Context, r *conclavepb.ReadmitRequest) (*c
 	return &conclavepb.ReadmitResponse{Removed: lost.ID, Added: add.ID, PeerUrls: add.PeerURLs, Learner: lost.Learner}, nil
 }
 
-// lostMember returns the member with a name or else that ID, or the last removed such member. If the
-// removed one was already readmitted, and has lost its data again before it published its name,
-// lostMember returns the readmitted one. For a removed member the id is 0.
+// lostMember returns the member with the given name, or else with that ID, or else the last such member that
+// was removed. If the removed one was already readmitted, and has lost its data again before it published its
+// name, lostMember returns the readmitted one. A removed member is returned with ID 0.
 func lostMember(members *fsm.Members, name string) (fsm.Member, error) {
 	var none fsm.Member
 	var named []fsm.Member
@@ -85,8 +85,8 @@ func lostMember(members *fsm.Members, name string) (fsm.Member, error) {
 	return fsm.Member{PeerURLs: former.PeerURLs, Learner: former.Learner}, nil
 }
 
-// checkReadmit returns an error if the second change would be refused. So Readmit does not fail
-// between the two.
+// checkReadmit returns an error if the addition would be refused, so that Readmit does not fail after the
+// removal.
 func (m *Manager) checkReadmit(op raftstore.ChangeOp, lost uint64) error {
 	if m.Connected(lost) {
 		return ErrMemberAlive

@@ -115,7 +115,8 @@ func (r *Reconciler) size(ctx context.Context, view *fsm.View, index uint64, sea
 // isVacant reports whether the last change of the membership removed a voter.
 func isVacant(members *fsm.Members, at uint64) bool {
 	last, found := members.LastRemoved(func(fsm.Former) bool { return true })
-	return found && last.At == at && !last.Learner && last.Name != ""
+	startedVoter := !last.Learner && last.Name != ""
+	return found && last.At == at && startedVoter
 }
 
 // act makes a change to the membership at index. It sets the ID of an added member in a.

@@ -30,7 +30,10 @@ type request struct {
 // Request records that a host asks to join. The caller has verified its identity.
 func (m *Manager) Request(h autopilot.Host) {
 	e := m.memberAt(m.host.View().Members, h.PeerURLs)
-	added := e.ID != 0 && (e.ID == h.ID || h.ID == 0 && e.Name == "" && e.ID != h.Refused && slices.EqualFunc(e.PeerURLs, h.PeerURLs, m.cfg.SameURL))
+	// A host without an ID recognizes its new member by the URLs, until that member has started.
+	unclaimed := e.Name == "" && e.ID != h.Refused
+	sameByURL := h.ID == 0 && unclaimed && slices.EqualFunc(e.PeerURLs, h.PeerURLs, m.cfg.SameURL)
+	added := e.ID != 0 && (e.ID == h.ID || sameByURL)
 	h.Replaces = e.ID
 	r := &m.requests
 	r.mu.Lock()

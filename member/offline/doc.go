@@ -1,9 +1,11 @@
-// Package offline works on the files of members that do not run. It checks snapshot files
-// and reads keys in them. It makes the state and the log of a new cluster's member from a
-// snapshot, from the files of a member that survived its cluster, or from those of a stopped
-// etcd. A Replay applies log entries from a backup to a copy of a snapshot.
+// Package offline works on the files of stopped members. It verifies snapshot files and reads their keys. It
+// creates the state and the log of a new cluster's member from a snapshot (restore), from the files of a
+// member that survived its cluster (recover), or from those of a stopped etcd (takeover). A Replay applies
+// log entries from a backup to a copy of a snapshot.
 //
-// It must never know a running member, and changes only private copies of the files that it reads.
+// A restored state starts at feature level 1, because its members may be older than the ones that saved it.
+// It starts higher only if its format needs that: at 4 or 5 with compressed values, and at 5 with checksums.
 //
-// It owns no goroutine.
+// The package must not know a running member, and changes only private copies of the files that it reads. It
+// owns no goroutine.
 package offline

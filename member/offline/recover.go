@@ -66,8 +66,8 @@ func Recover(o RecoverOptions) (r Recovered, err error) {
 	return r, raftstore.Seed(o.Log, fsm.ImportIndex, fsm.ImportTerm, o.Logger)
 }
 
-// roomForLog is how many bytes a state file may grow by while the log is applied. A log is
-// truncated long before it has so many.
+// roomForLog is how many bytes a state file may grow by while the log is applied. A log is truncated long
+// before it reaches that size.
 const roomForLog = 1 << 30
 
 // applyLog applies the whole log to the copied state.

@@ -31,8 +31,8 @@ type Restored = fsm.Imported
 
 // RestoreOptions say how to create a new cluster from a snapshot file.
 type RestoreOptions struct {
-	// Snapshot is the path of the file, which conclave or etcd has made. If it equals State, that is
-	// the result of a Replay, and is converted in place.
+	// Snapshot is the path of a snapshot of conclave or etcd. If it equals State, it is the result of a
+	// Replay, and is converted in place.
 	Snapshot string
 	// State is the path of the new state file, and Log the directory of the new log. After an
 	// error the caller removes what was written there.
@@ -130,7 +130,7 @@ func openSnapshotFile(path string, bare bool) (f *os.File, body int64, err error
 	return f, body, nil
 }
 
-// checkKind names a file that is something else than a snapshot, such as a compressed one.
+// checkKind returns an error that names the type of a file that is not a snapshot, such as a compressed one.
 func checkKind(f *os.File) error {
 	head := make([]byte, textfile.HeadSize)
 	n, err := f.ReadAt(head, 0)

@@ -1,9 +1,13 @@
-// Package proposal proposes requests to the raft log. It collects concurrent requests into batches,
-// and sends each batch to the leader of a term, which proposes it. It answers a request with the
-// result of applying it on this member. A batch that is lost in one term is proposed again in
-// the next, and is never applied twice.
+// Package proposal proposes requests to the Raft log. It collects concurrent requests into batches, and sends
+// each batch to the leader, which proposes it as one entry. A request's response is the result of applying it
+// on this member.
 //
-// It must never know what a request means (except how much it costs to apply, weight.go), which
+// A batch belongs to one term. Its entry names the term that it was proposed for, and every member skips the
+// entry if it ends up in another. So once a later term has begun without the batch, it can safely be proposed
+// again, and the client sees a slow response instead of an unknown outcome. Within a term, the leader
+// deduplicates batches (forwarded.go).
+//
+// The package must not know what a request means (except how much it costs to apply, see weight.go), which
 // permissions it needs, or what a member stores.
 //
 // Its Host runs Proposer.Run on a goroutine. Run starts a few goroutines that send batches. It

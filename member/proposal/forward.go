@@ -14,8 +14,8 @@ import (
 // headRoom is enough for the header of an entry and a Forward around it, in bytes.
 const headRoom = 64
 
-// encode makes the message for sendToLeader: the entry of a batch, and around it a Forward if
-// another member leads. It copies the batch once, because a busy follower copies little else.
+// encode builds the message for sendToLeader: the entry of a batch, wrapped in a Forward if another member
+// leads. It copies the batch only once, because that copy dominates the work of a busy follower.
 func (p *Proposer) encode(lead raftstore.Leadership, b *batch) []byte {
 	msg := make([]byte, 0, len(b.payload)+headRoom)
 	if lead.Leader == p.cfg.ID {
@@ -44,10 +44,10 @@ func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, 
 	})
 }
 
-// forwardUntilAnswered sends a batch to the leader of one term until that answers, or same
-// returns false because the term is over. Once a connection was lost, the leader may have the
-// batch, and no later refusal is definite. To ask the same leader again is safe, because it
-// accepts a batch once. To ask another one is not.
+// forwardUntilAnswered sends a batch to the leader of one term until it responds, or same returns false
+// because the term is over. Once a connection has been lost, the leader may have the batch, and no later
+// refusal is definite. Retrying with the same leader is safe, because it accepts a batch only once. Retrying
+// with another one is not.
 func forwardUntilAnswered(ctx context.Context, ask func() error, same func() bool) error {
 	for uncertain := false; ; {
 		err := ask()

@@ -43,23 +43,12 @@ func decodeForward(msg []byte) (f forward, err error) {
 		}
 		b = b[n:]
 		switch {
-		case kind == protowire.VarintType && (field == forwardTerm || field == forwardBatch):
-			v, n := protowire.ConsumeVarint(b)
-			if n < 0 {
-				return forward{}, protowire.ParseError(n)
-			}
-			b = b[n:]
-			if field == forwardTerm {
-				f.term = v
-			} else {
-				f.batch = v
-			}
+		case kind == protowire.VarintType && field == forwardTerm:
+			f.term, n = protowire.ConsumeVarint(b)
+		case kind == protowire.VarintType && field == forwardBatch:
+			f.batch, n = protowire.ConsumeVarint(b)
 		case kind == protowire.BytesType && field == forwardPayload:
-			v, n := protowire.ConsumeBytes(b)
-			if n < 0 {
-				return forward{}, protowire.ParseError(n)
-			}
-			f.entry, b = v, b[n:]
+			f.entry, n = protowire.ConsumeBytes(b)
 		default: // a rare form, for the general decoder
 			var m conclavepb.Forward
 			if err := proto.Unmarshal(msg, &m); err != nil {
@@ -67,6 +56,10 @@ func decodeForward(msg []byte) (f forward, err error) {
 			}
 			return forward{term: m.Term, batch: m.Batch, entry: m.Payload}, nil
 		}
+		if n < 0 {
+			return forward{}, protowire.ParseError(n)
+		}
+		b = b[n:]
 	}
 	return f, nil
 }

@@ -18,10 +18,10 @@ type Host interface {
 	CompleteResponse(ctx context.Context, deferred *kv.Deferred) error
 	// TimeoutError returns the error for a request that got no outcome in time.
 	TimeoutError() error
-	// DiskRoom returns how many more bytes may wait for the state file. behind: so much waits that
-	// callers have to share this budget. It does not block.
+	// DiskRoom returns how many more bytes may wait for the state file. behind means that the backlog is so
+	// large that callers must share that budget. It does not block.
 	DiskRoom() (left int64, behind bool)
-	// Caller returns who makes a request. It does not block.
+	// Caller identifies the client of a request. It does not block.
 	Caller(ctx context.Context) shares.Caller
 	// Forward sends a message to Proposer.AnswerForward of the leader.
 	Forward(ctx context.Context, leader uint64, message []byte) ([]byte, error)

@@ -12,7 +12,7 @@ const batchPause = 40 * time.Millisecond
 // A linger decides how long the next batch waits for more requests. A small batch costs the members about as
 // much as a large one. So it waits
 //   - while another one is in flight, until it has half of all requests;
-//   - after one with many requests, as package gather says.
+//   - after one with many requests, for as long as wait.RoundLimit says.
 //
 // A member with few writes sends each at once.
 type linger struct {
@@ -23,8 +23,8 @@ type linger struct {
 	returned time.Time // by when the clients of the last responses should be back
 }
 
-// enough reports whether a batch with so many requests waits no longer. pending are all requests without
-// an outcome.
+// enough reports whether a batch with this number of requests should be sent. pending counts all requests
+// without an outcome.
 func (h *linger) enough(requests, batchesInFlight, pending int) bool {
 	return requests >= h.wanted && (batchesInFlight == 0 || 2*requests >= pending)
 }

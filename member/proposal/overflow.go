@@ -59,10 +59,10 @@ func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, e
 	return nil
 }
 
-// fill begins the next batch from the overflow queue, fairly among callers. A request that has
-// waited for most of its time is refused: it was not proposed, and that would no longer be certain
-// if its time ended later. So is one for which the disk budget is exhausted: otherwise one flooding client
-// would use up the share of all others. The caller holds p.mu.
+// fill begins the next batch from the overflow queue, fairly among callers. It refuses a request that has
+// used up most of its timeout, because its outcome is still definite now and would be unknown after a
+// timeout. It also refuses a request whose disk budget is exhausted, so that one flooding client cannot use
+// up the share of all others. The caller holds p.mu.
 func (p *Proposer) fill(now time.Time) {
 	left, behind := p.diskBudget()
 	for p.overflow.Len() > 0 && (p.next == nil || !p.next.full()) {

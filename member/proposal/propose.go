@@ -98,9 +98,8 @@ func (p *Proposer) Unapplied() int64 { return p.unapplied.Load() }
 // waiterPool keeps waiters for reuse. A waiter serves one request at a time.
 var waiterPool = sync.Pool{New: func() any { return newWaiter() }}
 
-// Propose proposes a request of this member, or one about the cluster itself, and waits until
-// this member has applied it. It returns the response. origin is the caller. Errors as of
-// Replicate.
+// Propose proposes a request of this member, or one about the cluster itself, and waits until this member has
+// applied it. origin is the caller. It returns the response, or the same errors as Replicate.
 func (p *Proposer) Propose(ctx context.Context, origin fsm.Origin, kind fsm.Kind, msg proto.Message) (any, error) {
 	if err := p.host.CheckLevel(kind); err != nil {
 		return nil, err

@@ -91,8 +91,8 @@ func (p *Proposer) forget(b *batch) {
 	p.unapplied.Add(-int64(b.size()))
 }
 
-// send proposes a batch, and again in later terms, until this member has applied it or its time
-// is over.
+// send proposes a batch, and proposes it again in later terms, until this member has applied it or it times
+// out.
 func (p *Proposer) send(b *batch) {
 	defer p.forget(b)
 	ctx, cancel := p.limit(b)

@@ -21,8 +21,8 @@ const (
 	MaxKept = 16 << 20
 )
 
-// A weight estimates what applying a request costs. Keys may change until it is applied, so
-// this is for fairness and no bound.
+// A weight estimates what applying a request costs. Keys may change until it is applied, so the estimate
+// serves fairness and is not a bound.
 type weight struct {
 	keys  int // looked at or written
 	bytes int // of old values written again

@@ -5,8 +5,7 @@ import (
 	"strconv"
 )
 
-// A Caller is one of those among whom a member is divided. It is comparable. The zero Caller is the
-// member itself.
+// A Caller identifies a client for fair queuing. It is comparable. The zero Caller is the member itself.
 type Caller struct {
 	Name string     // the user, or the name in the client's certificate
 	Addr netip.Addr // of a client without a name; see At

@@ -2,8 +2,8 @@ package shares
 
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-// A Flow is the requests of one caller about the keys of one prefix. An API server of Kubernetes is one
-// caller, and a flood of its events must not hold up the leases of its nodes.
+// A Flow is the requests of one caller for the keys of one prefix. A Kubernetes API server is one caller, and
+// a flood of its events must not delay the leases of its nodes.
 type Flow struct {
 	Caller
 	Prefix string // see PrefixOf

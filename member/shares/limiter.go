@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// burst is how long a caller may have asked for nothing, and ask for all of that at once.
+	// burst is how much unused allowance a caller may accumulate and then use at once.
 	burst = time.Second
-	// longestWait is how long a request beyond a limit may wait until it is within. Clients
-	// bear a slow answer better than an error, so only what would wait longer is refused.
+	// longestWait is how long a request may be delayed to stay within a limit. Clients handle a slow response
+	// better than an error, so only requests that would wait longer are refused.
 	longestWait = time.Second
-	// longestDebt bounds how long a caller is refused after a response that was far too long.
+	// longestDebt bounds how long a caller is refused after a response that far exceeded its limit.
 	longestDebt = time.Minute
 )
 
@@ -45,22 +45,22 @@ func (e *LimitError) Error() string {
 	return fmt.Sprintf("%s may have %s a second on each member", e.Limit.GetSubject().Text(), e.What)
 }
 
-// A Limiter enforces the limits of a cluster on one member. Requests that no limit is for do not wait
-// for each other.
+// A Limiter enforces the limits of a cluster on one member. Requests that match no limit do not wait for each
+// other.
 type Limiter struct {
 	limits atomic.Pointer[limitSet]
 	mu     sync.Mutex // guards what is used of the limits
 }
 
-// A limitSet has the limits by what they are for. It is replaced, and never changed.
+// A limitSet indexes the limits by subject. It is immutable, and replaced as a whole.
 type limitSet struct {
 	users, roles map[string]*limit
 	prefixes     []*limit
 	all          []*limit
 }
 
-// limit is one limit and how much of it is used. Its paces are by user for the limit of a role, which
-// each user has alone; others have one.
+// limit is one limit and its usage. A role's limit applies to each user separately, and has a pace for each.
+// Other limits have one pace.
 type limit struct {
 	*conclavepb.Limit
 	paces            map[string]*pace
@@ -68,7 +68,7 @@ type limit struct {
 	delayed, refused uint64
 }
 
-// A pace says for each rate when all that was asked will be within it. That is the theoretical
+// A pace has, for each rate, the time at which all requests so far are within it. That is the theoretical
 // arrival time of the generic cell rate algorithm (ITU-T I.371).
 type pace [3]time.Time
 
@@ -84,8 +84,7 @@ func (o *limit) allows(rate int) uint64 {
 	return [...]uint64{o.GetReads(), o.GetWrites(), o.GetBytes()}[rate]
 }
 
-// Set replaces the limits. Those that did not change keep what is used. One goroutine at a time may call
-// it.
+// Set replaces the limits. Unchanged limits keep their usage. Calls must not overlap.
 func (l *Limiter) Set(list []*conclavepb.Limit) {
 	old := make(map[*conclavepb.Limit]*limit)
 	for _, o := range l.all() {
@@ -128,9 +127,9 @@ func (l *Limiter) States() []*conclavepb.LimitState {
 	return states
 }
 
-// Admit waits until a request is within all limits. Errors: *LimitError, and that of ctx. answered
-// counts the bytes of a response, which the next requests pay for; it is nil if no limit is for the
-// request. over has the limits that only report and are exceeded.
+// Admit waits until a request is within all limits. Errors: *LimitError, and that of ctx. answered counts the
+// bytes of a response, which delay later requests; it is nil if the request matches no limit. over has the
+// report-only limits that are exceeded.
 func (l *Limiter) Admit(ctx context.Context, r Request) (answered func(Sizes), over []*conclavepb.Limit, err error) {
 	limits := l.matching(r)
 	if len(limits) == 0 {
@@ -230,8 +229,7 @@ func (l *Limiter) matching(r Request) (found []*limit) {
 	return found
 }
 
-// pacesSwept is the least number of users of a role's limit at which those that ask for little are
-// forgotten.
+// pacesSwept is the number of users of a role's limit from which inactive ones are forgotten.
 const pacesSwept = 1000
 
 func (o *limit) pace(c Caller, now time.Time) *pace {
@@ -255,8 +253,8 @@ func (o *limit) pace(c Caller, now time.Time) *pace {
 	return p
 }
 
-// wait returns how long a request has to wait to be within a rate. That does not depend on its own
-// size, or a long one would never be answered.
+// wait returns how long a request has to wait to be within a rate. That does not depend on its own size,
+// because a large request would otherwise never be served.
 func (o *limit) wait(c Caller, rate int, now time.Time) time.Duration {
 	allows := o.allows(rate)
 	if allows == 0 {

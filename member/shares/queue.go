@@ -1,12 +1,11 @@
 package shares
 
 // maxFlows bounds the prefixes of one caller that are queued separately. Further ones share one flow.
-// Otherwise ever new prefixes would always be next.
+// Otherwise a stream of new prefixes would always be served first.
 const maxFlows = 64
 
-// A Queue holds things that callers wait for, and returns them in fair order. Each caller gets the same share
-// of the cost, however many things it has in the queue. Its prefixes divide that share in the same way. The
-// user of a Queue guards it.
+// A Queue returns items in fair order. Each caller gets the same share of the cost, however many items it has
+// queued, and its prefixes divide that share in the same way. A Queue is not safe for concurrent use.
 type Queue[T any] struct {
 	callers rounds[Caller, rounds[string, []item[T]]]
 	length  int
@@ -17,10 +16,10 @@ type item[T any] struct {
 	cost  int
 }
 
-// Len returns how many things are in the queue.
+// Len returns the number of items in the queue.
 func (q *Queue[T]) Len() int { return q.length }
 
-// Push adds something. The cost is positive.
+// Push adds an item. The cost must be positive.
 func (q *Queue[T]) Push(f Flow, cost int, value T) {
 	prefixes := &q.callers.add(f.Caller, cost).has
 	p := prefixes.add(turnOf(prefixes, f.Prefix), cost)
@@ -36,7 +35,7 @@ func turnOf[V any](prefixes *rounds[string, V], prefix string) string {
 	return prefix
 }
 
-// Pop removes the next thing and returns it. ok is false if there is none.
+// Pop removes the next item and returns it. ok is false if there is none.
 func (q *Queue[T]) Pop() (value T, ok bool) {
 	if q.length == 0 {
 		return value, false
@@ -52,8 +51,8 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 	return first.value, true
 }
 
-// Drop removes the newest thing of the greatest caller's greatest prefix, by their cost in the queue. It
-// removes nothing if f would become that flow by adding cost.
+// Drop removes the newest item of the heaviest caller's heaviest prefix, measured by their cost in the queue.
+// It removes nothing if f would become that flow by adding cost.
 func (q *Queue[T]) Drop(f Flow, cost int) (value T, ok bool) {
 	caller, least := q.callers.greatest(q.callers.costOf(f.Caller)+cost), 0
 	if caller == nil {

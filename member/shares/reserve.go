@@ -1,8 +1,8 @@
 package shares
 
-// A Reserve divides the remaining capacity of a resource. A flow may take a quarter of the capacity that is
-// left, and a caller half. So some is left for others, however many take from it, also through other
-// members. These are dynamic thresholds (Choudhury and Hahne, 1998). The user of a Reserve guards it.
+// A Reserve divides the remaining capacity of a resource with dynamic thresholds (Choudhury and Hahne, 1998).
+// A flow may take a quarter of the remaining capacity, and a caller half. So some is always left for others,
+// however many callers take from it, even through other members. A Reserve is not safe for concurrent use.
 type Reserve struct {
 	callers map[Caller]int64
 	flows   map[Flow]int64
@@ -12,7 +12,7 @@ type Reserve struct {
 // further flows only for their callers.
 const maxTakers = 10_000
 
-// Allows reports whether a flow may take more while so much capacity is left.
+// Allows reports whether a flow may take more, given the remaining capacity.
 func (r *Reserve) Allows(f Flow, left int64) bool {
 	f.Caller = r.known(f.Caller)
 	return 4*r.flows[f] < left && 2*r.callers[f.Caller] < left

@@ -5,9 +5,8 @@ import (
 	"maps"
 )
 
-// rounds decides whose turn it is: each party gets the same share of the cost, however much it waits
-// with. It is start-time fair queueing (Goyal, Vin and Cheng, 1996). K names a party, and V has the things
-// that it waits with.
+// rounds implements start-time fair queueing (Goyal, Vin and Cheng, 1996): each party gets the same share of
+// the cost, however much it has queued. K identifies a party, and V holds its queued items.
 type rounds[K comparable, V any] struct {
 	all     map[K]*party[K, V]
 	waiting parties[K, V] // those with a cost
@@ -23,7 +22,7 @@ type party[K comparable, V any] struct {
 	at    int   // index in the heap while it waits
 }
 
-// add adds to the cost that a party waits with, and returns the party.
+// add increases the queued cost of a party, and returns the party.
 func (r *rounds[K, V]) add(name K, cost int) *party[K, V] {
 	p := r.all[name]
 	if p == nil {
@@ -44,7 +43,7 @@ func (r *rounds[K, V]) add(name K, cost int) *party[K, V] {
 // next returns the party whose turn it is. Some party must be waiting.
 func (r *rounds[K, V]) next() *party[K, V] { return r.waiting[0] }
 
-// served ends the turn of the next party, in which it got something of this cost.
+// served ends the turn of the next party, which was served an item of this cost.
 func (r *rounds[K, V]) served(cost int) {
 	p := r.next()
 	r.now = p.start
@@ -53,7 +52,7 @@ func (r *rounds[K, V]) served(cost int) {
 	r.remove(p, cost)
 }
 
-// remove takes from the cost that a party waits with.
+// remove decreases the queued cost of a party.
 func (r *rounds[K, V]) remove(p *party[K, V], cost int) {
 	if p.cost -= cost; p.cost == 0 {
 		heap.Remove(&r.waiting, p.at)
@@ -61,7 +60,7 @@ func (r *rounds[K, V]) remove(p *party[K, V], cost int) {
 	}
 }
 
-// greatest returns the party that waits with the greatest cost, or nil if none has more than least.
+// greatest returns the party with the highest queued cost, or nil if none has more than least.
 func (r *rounds[K, V]) greatest(least int) (most *party[K, V]) {
 	for _, p := range r.waiting {
 		if p.cost > least {
@@ -71,7 +70,7 @@ func (r *rounds[K, V]) greatest(least int) (most *party[K, V]) {
 	return most
 }
 
-// costOf returns the cost that a party waits with.
+// costOf returns the queued cost of a party.
 func (r *rounds[K, V]) costOf(name K) int {
 	if p := r.all[name]; p != nil {
 		return p.cost
@@ -79,8 +78,8 @@ func (r *rounds[K, V]) costOf(name K) int {
 	return 0
 }
 
-// forget drops parties that do not wait whenever the number of all has doubled. Those ahead of the others
-// stay, or they would get more than their share by coming back.
+// forget drops idle parties whenever the number of parties has doubled. Those that are ahead of the others
+// stay, because they would otherwise get more than their share when they return.
 func (r *rounds[K, V]) forget() {
 	if len(r.waiting) == 0 {
 		*r = rounds[K, V]{}

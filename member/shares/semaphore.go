@@ -93,8 +93,8 @@ func (s *Semaphore) pass() {
 	}
 }
 
-// sweep drops the places of requests that have gone when they are the greater part, so that clients
-// that give up and come back take no memory. mu is held.
+// sweep drops the places of canceled requests once they are the majority, so that clients that keep retrying
+// take no memory. mu is held.
 func (s *Semaphore) sweep() {
 	if gone := s.queue.Len() - int(s.waiting.Load()); gone < 64 || 2*gone < s.queue.Len() {
 		return

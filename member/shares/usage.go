@@ -45,20 +45,20 @@ func (c Counts) Plus(o Counts) Counts {
 	return c
 }
 
-// Since returns what came after earlier counts of the same. If it was reset since, that is all
-// of it.
+// Since returns the increase over earlier counts. If the counters were reset in between, it returns c.
 func (c Counts) Since(o Counts) Counts {
-	if c.Reads < o.Reads || c.Writes < o.Writes || c.Refused < o.Refused || c.BytesIn < o.BytesIn || c.BytesOut < o.BytesOut || c.Took < o.Took {
+	reset := c.Reads < o.Reads || c.Writes < o.Writes || c.Refused < o.Refused || c.BytesIn < o.BytesIn || c.BytesOut < o.BytesOut || c.Took < o.Took
+	if reset {
 		return c
 	}
 	return Counts{c.Reads - o.Reads, c.Writes - o.Writes, c.Refused - o.Refused, c.BytesIn - o.BytesIn, c.BytesOut - o.BytesOut, c.Took - o.Took}
 }
 
-// Requests returns how many there were.
+// Requests returns the total number of requests.
 func (c Counts) Requests() uint64 { return c.Reads + c.Writes + c.Refused }
 
-// Usage counts what callers ask, and about which keys. Its memory is bounded. Adding takes neither memory
-// nor a lock, except for somebody new. Safe for concurrent use.
+// Usage counts requests by caller and by key prefix, in bounded memory. Counting neither allocates nor locks,
+// except for a new caller or prefix. It is safe for concurrent use.
 type Usage struct {
 	callers  top[Caller]
 	prefixes top[string]
