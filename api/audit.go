@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -11,7 +12,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
@@ -50,7 +50,8 @@ type pendingRecord struct {
 // pendingRecords is a pool: a record is large, and is copied when it is added.
 var pendingRecords = sync.Pool{New: func() any { return new(pendingRecord) }}
 
-// startRecord records the target of a request, before its handler can change it. req is nil if it comes later. The caller has to call finish or finishStream once.
+// startRecord records the target of a request, before its handler can change it. req is nil if it arrives
+// later. The caller must call finish or finishStream once.
 func (a *auditor) startRecord(method string, req any, start time.Time) *pendingRecord {
 	if a == nil {
 		return nil
@@ -175,20 +176,15 @@ func (a *auditor) identify(ctx context.Context, id *auth.Identity, r *audit.Reco
 	}
 }
 
-func hasToken(ctx context.Context) bool {
-	return len(metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)) > 0 ||
-		len(metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)) > 0
-}
+func hasToken(ctx context.Context) bool { return len(tokenOf(ctx)) > 0 }
 
 // denials are the errors with which package auth refuses a caller.
 var denials = []error{auth.ErrPermissionDenied, auth.ErrInvalidToken, auth.ErrOldRevision, auth.ErrFailed, auth.ErrNoPassword, member.ErrLoginsSlowed}
 
 // denied reports whether an error means a missing permission or credential.
 func (a *auditor) denied(id *auth.Identity, err error) bool {
-	for _, d := range denials {
-		if errors.Is(err, d) {
-			return true
-		}
+	if slices.ContainsFunc(denials, func(d error) bool { return errors.Is(err, d) }) {
+		return true
 	}
 	switch {
 	case errors.Is(err, auth.ErrUserEmpty):

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
-// Caller returns the function that says who makes a request. certificateUser is that of
-// Options.
+// Caller returns the function that identifies the client of a request. certificateUser is
+// Options.CertificateUser.
 func Caller(certificateUser func(*x509.Certificate) string) func(context.Context) shares.Caller {
 	return authenticator{certificateUser: certificateUser}.caller
 }

@@ -170,7 +170,9 @@ func issuerError(err error) error {
 func (c *certificates) requireTLS(ctx context.Context) error {
 	if p, ok := peer.FromContext(ctx); ok {
 		info, secure := p.AuthInfo.(credentials.TLSInfo)
-		if secure && (len(info.State.VerifiedChains) > 0 || c.backend.AuthView().Enabled() && auth.FromContext(ctx) != nil) {
+		certified := len(info.State.VerifiedChains) > 0
+		loggedIn := c.backend.AuthView().Enabled() && auth.FromContext(ctx) != nil
+		if secure && (certified || loggedIn) {
 			return nil
 		}
 	}

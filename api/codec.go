@@ -17,9 +17,9 @@ const (
 	fieldEvents  protowire.Number = 11
 )
 
-// eventsResponse is a pb.WatchResponse whose events are already encoded. The store has each
-// event in its wire format, shared by all watches. Decoding and encoding it again for each
-// watch took a quarter of the time to send an event.
+// eventsResponse is a pb.WatchResponse whose events are already encoded. The store has each event in its wire
+// format, shared by all watches. Decoding and encoding it again for each watch would add a third to the time
+// to send an event.
 type eventsResponse struct {
 	header *pb.ResponseHeader
 	id     int64
@@ -64,9 +64,9 @@ func encodeInto(size int, encode func([]byte) ([]byte, error)) (mem.BufferSlice,
 	return mem.BufferSlice{mem.NewBuffer(buf, messageBuffers)}, nil
 }
 
-// messageBuffers has buffers of each power of two from 1 KiB to 1 MiB. gRPC's own pool has none
-// between 32 KiB and 1 MiB, and clears the larger one each time. That took a tenth of the time
-// to send events to watches that are behind.
+// messageBuffers has buffers of each power of two from 1 KiB to 1 MiB. gRPC's own pool has none between 32
+// KiB and 1 MiB, and clears the larger one each time, which costs a tenth of the time to send events to
+// watches that are behind.
 var messageBuffers = newMessageBuffers()
 
 func newMessageBuffers() mem.BufferPool {

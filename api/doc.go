@@ -30,7 +30,7 @@
 //
 // The Server owns all of them, and Close waits for them:
 //
-//   - those of the listener, the gateway, the relay, and the gRPC and HTTP servers;
+//   - those of the listener, the JSON gateway, the relay, and the gRPC and HTTP servers;
 //   - one receiver for each stream of watches or renewals, one for each renewal that may block,
 //     and one sender for each snapshot;
 //   - one that checks for a leader.

@@ -41,9 +41,9 @@ func (i authenticator) logDenial(id *auth.Identity) {
 	}
 }
 
-// authorizeUnary authenticates the caller of a unary call, and authorizes the request. Some
-// requests are authorized later, on the state that responses them (auth.OnState). While
-// authentication is off, every call is allowed.
+// authorizeUnary authenticates the caller of a unary call, and authorizes the request. Some requests are
+// authorized later, on the state that serves them (auth.OnState). While authentication is disabled, every
+// call is allowed, except on a console port (requireUser).
 func (i authenticator) authorizeUnary(ctx context.Context, method string, req any) (context.Context, error) {
 	if !i.backend.AuthView().Enabled() {
 		if mayBlock(method) {
@@ -75,7 +75,9 @@ func (i authenticator) authenticateCall(ctx context.Context, method string) (con
 // that port has no other access control. handlers.console refuses everything while
 // authentication is off, but that may change just after it has checked.
 func requireUser(ctx context.Context, method string) error {
-	if c := jsongateway.CallerOf(ctx); c == nil || !c.UserRequired || auth.FromContext(ctx) != nil || auth.OpenToAll(method) {
+	c := jsongateway.CallerOf(ctx)
+	required := c != nil && c.UserRequired && !auth.OpenToAll(method)
+	if !required || auth.FromContext(ctx) != nil {
 		return nil
 	}
 	return auth.ErrUserEmpty
@@ -106,14 +108,18 @@ func (i authenticator) authenticate(ctx context.Context) (context.Context, error
 }
 
 func (i authenticator) identity(ctx context.Context) (*auth.Identity, error) {
-	token := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)
-	if len(token) == 0 {
-		token = metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)
-	}
-	if len(token) > 0 {
+	if token := tokenOf(ctx); len(token) > 0 {
 		return i.backend.Identify(ctx, strings.TrimPrefix(token[0], "Bearer "))
 	}
 	return i.certificateIdentity(ctx), nil
+}
+
+// tokenOf returns the tokens in the metadata of a call. Only the first one counts.
+func tokenOf(ctx context.Context) []string {
+	if token := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC); len(token) > 0 {
+		return token
+	}
+	return metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameSwagger)
 }
 
 // certificateIdentity returns the user that the certificate of a call names, nil if there is

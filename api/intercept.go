@@ -90,7 +90,8 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	took, code := time.Since(start), status.Code(err)
 	mm.done(code, took)
 	mm.requests.done(req, code, took)
-	if i.debug || (i.slow > 0 && took > i.slow && !mayBlock(info.FullMethod)) {
+	slow := i.slow > 0 && took > i.slow && !mayBlock(info.FullMethod)
+	if i.debug || slow {
 		i.logUnary(ctx, info.FullMethod, start, took, req, resp, err)
 	}
 	return resp, err

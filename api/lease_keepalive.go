@@ -67,7 +67,8 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 		record := k.audit.startRecord(pb.Lease_LeaseKeepAlive_FullMethodName, req, time.Now())
 		record.coveredByStream(covered)
 		r := newRenewal()
-		if covered && !k.authn.backend.AuthView().Enabled() && !k.relay.Active() && requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName) == nil {
+		neverBlocks := covered && !k.authn.backend.AuthView().Enabled() && !k.relay.Active()
+		if neverBlocks && requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName) == nil {
 			r.wait, r.record = k.backend.BeginLeaseRenew(ctx, req.GetID()), record
 		} else { // authentication, the audit log and the relay may block
 			r.wait = k.renewAsync(ctx, req.GetID(), record)

@@ -112,7 +112,7 @@ func sendSnapshot(snap member.Snapshot, srv pb.Maintenance_SnapshotServer, taken
 	return srv.Send(&pb.SnapshotResponse{Blob: sum.Sum(nil), Version: snap.Version()})
 }
 
-// snapshotError returns the client's error for a snapshot that the member gave up.
+// snapshotError returns the client's error for a snapshot that the member aborted.
 func snapshotError(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
 		err = fmt.Errorf("the state file is shorter than it was: %w", err)

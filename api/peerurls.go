@@ -34,7 +34,10 @@ func peerURLs(texts []string) ([]string, bool) {
 
 func peerURL(text string) (string, bool) {
 	u, err := url.Parse(text)
-	if err != nil || len(text) > maxPeerURLBytes || u.RawQuery != "" || u.ForceQuery || u.User != nil || strings.ContainsAny(text, "#, ") {
+	if err != nil || len(text) > maxPeerURLBytes {
+		return "", false
+	}
+	if u.User != nil || strings.ContainsAny(text, "?#, ") { // credentials, a query, a fragment, or a separator
 		return "", false
 	}
 	switch u.Scheme {

@@ -127,8 +127,8 @@ func (r *release) Get(int) *[]byte { panic("api: this pool only accepts buffers"
 func returnsRecords(r *pb.TxnRequest) bool {
 	for _, list := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range list {
-			if op.GetRequestRange() != nil || op.GetRequestTxn() != nil ||
-				op.GetRequestPut().GetPrevKv() || op.GetRequestDeleteRange().GetPrevKv() {
+			previous := op.GetRequestPut().GetPrevKv() || op.GetRequestDeleteRange().GetPrevKv()
+			if previous || op.GetRequestRange() != nil || op.GetRequestTxn() != nil {
 				return true
 			}
 		}

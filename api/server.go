@@ -141,7 +141,7 @@ func (s *Server) start() {
 	s.mux.Start()
 }
 
-// serveLoop passes a client's connection to grpcserver's server.
+// serveLoop passes a client's connection to the grpcserver.Server.
 func (s *Server) serveLoop(c net.Conn, info credentials.AuthInfo, mixed bool) {
 	var plain http.Handler
 	if mixed {

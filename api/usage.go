@@ -90,7 +90,7 @@ func overlapsPrefix(key, end, prefix []byte) bool {
 		return true
 	}
 	open := len(end) == 1 && end[0] == 0 // all keys from the first one on
-	return len(end) > 0 && bytes.Compare(key, prefix) < 0 && (open || bytes.Compare(end, prefix) > 0)
+	return bytes.Compare(key, prefix) < 0 && (open || bytes.Compare(end, prefix) > 0)
 }
 
 // streamUsage counts a stream of responses about keys. It may be nil.

@@ -86,8 +86,8 @@ func (s *watchService) Watch(srv pb.Watch_WatchServer) error {
 	}
 }
 
-// receiveAll performs requests, and returns why it stopped. It returns nil when the client has closed
-// its side; such a client only listens from there on, as those of the gateway do.
+// receiveAll executes requests, and returns why it stopped. It returns nil when the client has closed its
+// side of the stream and only listens from then on, as JSON clients do.
 func (w *watchStream) receiveAll(ctx context.Context) error {
 	if err := w.backend.Shown(ctx); err != nil {
 		return toGRPC(err)
@@ -142,7 +142,7 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) {
 // is left and none can come: many JSON clients only read events, and would wait forever. The
 // stream of a gRPC client stays open, as in etcd.
 func (w *watchStream) sendAll(ctx context.Context) error {
-	// A random tenth keeps the streams from sending notifications all at once.
+	// Up to 10% of jitter keeps the streams from sending their notifications at the same time.
 	tick := time.NewTicker(w.notify + rand.N(max(w.notify/10, 1)))
 	defer tick.Stop()
 	feed := watchFeed{updates: w.updates, progress: tick.C}

@@ -13,7 +13,7 @@ type anchors struct {
 	log    *Log
 	anchor func(context.Context, Head) error
 	every  time.Duration
-	soon   chan struct{} // holds one: not to wait for the time
+	soon   chan struct{} // requests an anchor before the next tick
 	seq    atomic.Uint64 // of the newest anchor
 	failed bool          // the last attempt
 
@@ -50,8 +50,8 @@ func (a *anchors) end(ctx context.Context) {
 	a.make(ctx)
 }
 
-// make anchors the head, if it has no anchor yet. It syncs the output before, since otherwise a
-// crash could look like a cut.
+// make anchors the head, if it has no anchor yet. It syncs the output first, because otherwise a crash could
+// look like a truncation.
 func (a *anchors) make(ctx context.Context) {
 	head := *a.log.head.Load()
 	if head.Seq <= a.seq.Load() || a.anchor == nil {

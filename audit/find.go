@@ -3,6 +3,7 @@ package audit
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,8 +26,8 @@ const (
 	maxSearched = 8 << 20
 	// searchBlock is how much of that it reads at a time.
 	searchBlock = 64 << 10
-	// disorder bounds how much older a record may be than the one before it: records are in
-	// the order of the answers, but their times are those of the requests.
+	// disorder bounds how much older a record may be than the one before it. Records are in the order of the
+	// responses, but have the times of the requests.
 	disorder = 10 * time.Minute
 )
 
@@ -117,7 +118,9 @@ func (s *search) endOffset(f io.ReaderAt, size int64) int64 {
 	blocks := int(size/searchBlock) + 1
 	i := sort.Search(blocks, func(i int) bool {
 		r, _ := firstFrom(f, int64(i)*searchBlock, size)
-		return r.Seq == 0 || s.Before > 0 && r.Seq >= s.Before || !s.Until.IsZero() && r.Time.After(s.Until.Add(disorder))
+		tooLate := !s.Until.IsZero() && r.Time.After(s.Until.Add(disorder))
+		tooHigh := s.Before > 0 && r.Seq >= s.Before
+		return r.Seq == 0 || tooHigh || tooLate
 	})
 	_, at := firstFrom(f, int64(i)*searchBlock, size)
 	return at
@@ -205,7 +208,10 @@ type foundRange struct {
 // addIfMatching adds a line if it matches. It ignores lines that are cut or empty.
 func (s *search) addIfMatching(line []byte) {
 	var r foundRecord
-	if len(line) == 0 || json.Unmarshal(line, &r) != nil || r.Seq == 0 || s.last > 0 && r.Seq >= s.last || s.Before > 0 && r.Seq >= s.Before {
+	if json.Unmarshal(line, &r) != nil || r.Seq == 0 {
+		return
+	}
+	if limit := cmp.Or(s.last, s.Before); limit > 0 && r.Seq >= limit { // seen already, or not requested
 		return
 	}
 	if !s.Since.IsZero() && r.Time.Before(s.Since.Add(-disorder)) {
@@ -223,8 +229,10 @@ func (s *search) addIfMatching(line []byte) {
 }
 
 func (s *search) matches(r *foundRecord) bool {
-	if s.User != "" && r.User != s.User || s.Decision != "" && r.Decision != s.Decision || !strings.Contains(r.Method, s.Method) ||
-		!s.Since.IsZero() && r.Time.Before(s.Since) || !s.Until.IsZero() && !r.Time.Before(s.Until) {
+	userMatches := s.User == "" || r.User == s.User
+	callMatches := strings.Contains(r.Method, s.Method) && (s.Decision == "" || r.Decision == s.Decision)
+	timeMatches := (s.Since.IsZero() || !r.Time.Before(s.Since)) && (s.Until.IsZero() || r.Time.Before(s.Until))
+	if !userMatches || !callMatches || !timeMatches {
 		return false
 	}
 	if len(s.Key) == 0 {

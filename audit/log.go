@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// gather is how long the writer waits for more records. To wake it for each would cost more than
-	// the record.
+	// gather is how long the writer waits for more records. Waking it for each one would cost more than
+	// writing the record.
 	gather = 10 * time.Millisecond
 	// chunk is about how many bytes are written at once.
 	chunk = 64 << 10
@@ -31,8 +31,8 @@ type Options struct {
 	Output   string
 	Rotation logging.Rotation
 	Level    Level
-	// FailClosed makes Admit refuse requests that could not be recorded. Without it, records
-	// for which there is no room are dropped and counted, and the log says how many.
+	// FailClosed makes Admit refuse requests that could not be recorded. Without it, records that do not fit
+	// into the queue are dropped, and the log records how many.
 	FailClosed bool
 	// Member is this member's id. Version is this program's version; the first record
 	// contains it.
@@ -60,7 +60,7 @@ type Log struct {
 	files     *logging.File // nil: the output keeps nothing that could be read
 	searching chan struct{} // holds one while records are searched
 
-	// The writer's own.
+	// Only the writer's goroutine uses these.
 	chain   chain
 	records []Record
 	line    []byte

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Proof says how a client proved its user.
+// Proof is the kind of credential that a client authenticated with.
 type Proof string
 
 // The proofs.

@@ -144,7 +144,8 @@ func (v *Verifier) check(line []byte, whole bool) error {
 		return nil
 	}
 	// A crash can leave an incomplete line. The next record is then a start, and continues the chain.
-	if v.cut != nil && l.Event == eventStart && l.sound && v.follows(l) {
+	cleanRestart := l.Event == eventStart && l.sound && v.follows(l)
+	if v.cut != nil && cleanRestart {
 		v.Notes = append(v.Notes, Problem{v.cut.File, v.cut.Line, "the line is truncated, as after a crash; no record is missing there"})
 		v.cut = nil
 	}

@@ -45,7 +45,7 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 		return ErrOldRevision
 	case u.root:
 		return nil
-	case r.who == administrator && !r.anyPrivilege && (r.privilege == "" || !slices.Contains(u.privileges, r.privilege)):
+	case r.who == administrator && !r.delegatedTo(u):
 		return ErrPermissionDenied
 	case r.may == nil:
 		return nil
@@ -54,6 +54,11 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 		return ErrPermissionDenied
 	}
 	return nil
+}
+
+// delegatedTo reports whether a privilege may let a user without the role root call an administrator's method.
+func (r *rule) delegatedTo(u *User) bool {
+	return r.anyPrivilege || r.privilege != "" && slices.Contains(u.privileges, r.privilege)
 }
 
 // Reauthorize decides whether a stream that Authorize allowed earlier may continue. It uses the user's
@@ -109,7 +114,8 @@ func (a access) writesLease(id int64) bool {
 func (a access) rangeOf(r *pb.RangeRequest) bool { return a.reads(r.GetKey(), r.GetRangeEnd()) }
 
 func (a access) put(r *pb.PutRequest) bool {
-	return a.writes(r.GetKey(), nil) && a.writesLease(r.GetLease()) && (!r.GetPrevKv() || a.reads(r.GetKey(), nil))
+	mayReadPrevious := !r.GetPrevKv() || a.reads(r.GetKey(), nil)
+	return mayReadPrevious && a.writes(r.GetKey(), nil) && a.writesLease(r.GetLease())
 }
 
 func (a access) deleteRange(r *pb.DeleteRangeRequest) bool {
@@ -128,9 +134,8 @@ func attaches(r *pb.TxnRequest) bool {
 	return !EachLease(r, func(int64) bool { return false })
 }
 
-// EachLease calls fn with the lease of every put of a transaction that names one,
-// whichever branch will be taken, until fn returns false. It reports whether it never
-// did.
+// EachLease calls fn with the lease of each put in both branches of a transaction, if it has one. It stops
+// and returns false when fn does.
 func EachLease(r *pb.TxnRequest, fn func(id int64) bool) bool {
 	for _, ops := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {

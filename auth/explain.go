@@ -47,7 +47,9 @@ func cover(all []Reason, s span) []Reason {
 		best, reach := -1, ""
 		for i, r := range all {
 			p := spanOf(r.Permission.GetKey(), r.Permission.GetRangeEnd())
-			if p.lo <= at && (p.hi == "" || p.hi > at) && (best < 0 || reach != "" && (p.hi == "" || p.hi > reach)) {
+			covers := p.lo <= at && p.endsAfter(at)
+			reachesFarther := best < 0 || reach != "" && p.endsAfter(reach)
+			if covers && reachesFarther {
 				best, reach = i, p.hi
 			}
 		}

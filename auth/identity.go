@@ -36,8 +36,8 @@ func FromContext(ctx context.Context) *Identity {
 
 type memberInContext struct{}
 
-// AsMember returns ctx for a request that a member makes of itself, for instance to see whether
-// reading works. Such a request may do everything.
+// AsMember returns ctx for a member's own request, such as a health check. Such a request is always
+// authorized.
 func AsMember(ctx context.Context) context.Context {
 	return context.WithValue(ctx, memberInContext{}, true)
 }
@@ -49,8 +49,7 @@ func IsMember(ctx context.Context) bool {
 
 type sourceInContext struct{}
 
-// WithSource returns ctx with the source of a request. Any string will do that differs between
-// sources of logins.
+// WithSource returns ctx with the source of a request. Any string that tells sources of logins apart will do.
 func WithSource(ctx context.Context, source string) context.Context {
 	return context.WithValue(ctx, sourceInContext{}, source)
 }

@@ -24,7 +24,9 @@ func quotaOf(right string) *conclavepb.Quota {
 	}
 	q := &conclavepb.Quota{Profile: words[1], Names: words[2]}
 	n, err := strconv.Atoi(words[4])
-	if q.Max = uint32(n); err != nil || n < 1 || n > maxQuota || right != RightToIssue(q) {
+	q.Max = uint32(n)
+	inRange := err == nil && 1 <= n && n <= maxQuota
+	if !inRange || right != RightToIssue(q) {
 		return nil
 	}
 	name := strings.TrimSuffix(q.Names, "*")
@@ -52,15 +54,17 @@ func IsIssue(right string) bool { return quotaOf(right) != nil }
 // same certificates, with different limits.
 func Replaces(right, old string) bool {
 	a, b := quotaOf(right), quotaOf(old)
-	return a != nil && b != nil && a.Profile == b.Profile && a.Names == b.Names && a.Max != b.Max
+	sameCertificates := a != nil && b != nil && a.Profile == b.Profile && a.Names == b.Names
+	return sameCertificates && a.Max != b.Max
 }
 
 // Covers reports whether a privilege to issue certificates covers this one: its profile, its common name
 // and all its hosts. Privilege escalation through the named user is checked elsewhere.
 func Covers(right string, r *conclavepb.IssueRequest) bool {
 	q := quotaOf(right)
-	return q != nil && q.Profile == r.GetProfile() && q.Covers(r.GetCn()) &&
-		!slices.ContainsFunc(r.GetHosts(), func(host string) bool { return !q.Covers(host) })
+	uncovered := func(name string) bool { return !q.Covers(name) }
+	sameProfile := q != nil && q.Profile == r.GetProfile()
+	return sameProfile && q.Covers(r.GetCn()) && !slices.ContainsFunc(r.GetHosts(), uncovered)
 }
 
 // covering returns the quotas of a user that cover a certificate.
@@ -79,7 +83,7 @@ func (u *User) covering(r *conclavepb.IssueRequest) (out []*conclavepb.Quota) {
 func (v *View) Quotas(user string, r *conclavepb.IssueRequest) ([]*conclavepb.Quota, error) {
 	u := v.users[user]
 	switch {
-	case !v.enabled || u != nil && (u.root || u.renews(r)):
+	case !v.enabled, u != nil && (u.root || u.renews(r)):
 		return nil, nil
 	case u == nil || !(access{view: v, user: u}).issues(r):
 		return nil, ErrPermissionDenied
@@ -98,11 +102,11 @@ func (a access) issues(r *conclavepb.IssueRequest) bool {
 	return r.GetProfile() != "client" || a.view.mayIssueFor(a.view.users[r.GetCn()], a.user)
 }
 
-// mayIssueFor reports whether by, who is not root, may issue a certificate for user. That must not
-// escalate the privileges of by. So user must exist, since a free name may later belong to anybody. And
-// user must have no privilege to issue certificates, since that has a quota of its own.
+// mayIssueFor reports whether by, who is not root, may issue a certificate for user. That must not escalate the
+// privileges of by. So user must exist, because an unused name may later belong to anybody. And user must have
+// no privilege to issue certificates, because that has its own quota.
 func (v *View) mayIssueFor(user, by *User) bool {
-	if user == nil || user.root || !by.grant.read.include(user.grant.read) || !by.grant.write.include(user.grant.write) {
+	if user == nil || user.root || !by.grant.includes(user.grant) {
 		return false
 	}
 	return user == by || !slices.ContainsFunc(user.privileges, func(right string) bool {

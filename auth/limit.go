@@ -15,8 +15,8 @@ import (
 // maxLimits bounds the limits, because each request may be compared with all of them.
 const maxLimits = 1000
 
-// Limits are the limits of a View, sorted by what they are for. They are immutable. The nil Limits
-// has none. A limit is for a name: it stays when the user or role is deleted.
+// Limits are the rate limits of a View, sorted by subject. They are immutable, and a nil Limits is empty. A
+// limit applies to a name, so it stays when the user or role is deleted.
 type Limits struct{ list []*conclavepb.Limit }
 
 // All returns the limits. The caller must not change them.

@@ -117,15 +117,11 @@ func ownFields(unknown []byte) (map[protowire.Number]uint64, error) {
 			return nil, protowire.ParseError(n)
 		}
 		b = b[n:]
-		if kind == protowire.VarintType {
-			v, n := protowire.ConsumeVarint(b)
-			if n < 0 {
-				return nil, protowire.ParseError(n)
-			}
-			own[field] = v
-		}
 		if n = protowire.ConsumeFieldValue(field, kind, b); n < 0 {
 			return nil, protowire.ParseError(n)
+		}
+		if kind == protowire.VarintType {
+			own[field], _ = protowire.ConsumeVarint(b)
 		}
 		b = b[n:]
 	}

@@ -23,7 +23,8 @@ var Rights = []string{Backup, Renew}
 
 // renews reports whether the privilege Renew allows a user this certificate.
 func (u *User) renews(r *conclavepb.IssueRequest) bool {
-	return slices.Contains(u.privileges, Renew) && r.GetProfile() == "client" && r.GetCn() == u.name && r.GetLifetimeSeconds() <= maxLifetime
+	ownCertificate := r.GetProfile() == "client" && r.GetCn() == u.name
+	return ownCertificate && slices.Contains(u.privileges, Renew) && r.GetLifetimeSeconds() <= maxLifetime
 }
 
 // CheckRight returns ErrRightUnknown if no privilege has this name. It must be called before the change

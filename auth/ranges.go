@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 )
 
-// A span has the keys from lo up to, but without, hi. If hi is empty, it has all keys from lo on.
+// A span has the keys from lo, inclusive, to hi, exclusive. If hi is empty, it has all keys from lo on.
 type span struct{ lo, hi string }
 
 // openEnd is etcd's range_end for everything from a key on.
@@ -26,6 +26,8 @@ func spanOf(key, end []byte) span {
 
 func (s span) empty() bool { return s.hi != "" && s.hi <= s.lo }
 
+func (s span) endsAfter(key string) bool { return s.hi == "" || s.hi > key }
+
 // ranges are ordered spans that neither overlap nor touch.
 type ranges []span
 
@@ -39,7 +41,7 @@ func merge(spans []span) ranges {
 		switch {
 		case last < 0 || out[last].hi != "" && out[last].hi < s.lo:
 			out = append(out, s)
-		case out[last].hi != "" && (s.hi == "" || s.hi > out[last].hi):
+		case out[last].hi != "" && s.endsAfter(out[last].hi):
 			out[last].hi = s.hi
 		}
 	}
@@ -85,6 +87,11 @@ func (r ranges) include(other ranges) bool {
 
 // grant has the ranges that a role or user may read and write.
 type grant struct{ read, write ranges }
+
+// includes reports whether g allows everything that other does.
+func (g grant) includes(other grant) bool {
+	return g.read.include(other.read) && g.write.include(other.write)
+}
 
 // grantOf merges permissions. It ignores those of an unknown type.
 func grantOf(perms []*authpb.Permission) grant {

@@ -40,7 +40,8 @@ func (s *Store) Restrict(later *View) (changes []string) {
 			note("user %q keeps the newer password", name)
 		}
 		u.roles = slices.DeleteFunc(slices.Clone(old.roles), func(role string) bool {
-			revoked := !slices.Contains(later.users[name].roles, role) && (name != Root || role != Root || !next.enabled)
+			indispensable := next.enabled && name == Root && role == Root
+			revoked := !slices.Contains(later.users[name].roles, role) && !indispensable
 			if revoked {
 				note("role %q stays revoked from user %q", role, name)
 			}
@@ -62,8 +63,8 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	return changes
 }
 
-// RestrictBeside is Restrict for a later state that came from fork, an earlier state than this one. What
-// was granted after the fork stays, because the later state never had it.
+// RestrictBeside is Restrict for a later state on another branch. fork is the common ancestor of both states.
+// Access that this state was granted after the fork stays, because the later state never had it.
 func (s *Store) RestrictBeside(later, fork *View) (changes []string) {
 	now, both := s.Current(), *later
 	both.users, both.roles = maps.Clone(later.users), maps.Clone(later.roles)
@@ -126,7 +127,4 @@ func (r *Role) within(later *Role, note func(string, ...any)) *Role {
 }
 
 // allows reports whether g includes all of a permission.
-func (g grant) allows(p *authpb.Permission) bool {
-	needs := grantOf([]*authpb.Permission{p})
-	return g.read.include(needs.read) && g.write.include(needs.write)
-}
+func (g grant) allows(p *authpb.Permission) bool { return g.includes(grantOf([]*authpb.Permission{p})) }

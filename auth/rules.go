@@ -25,8 +25,8 @@ type rule struct {
 	// by all privileges of the user.
 	privilege    string
 	anyPrivilege bool
-	// state says that a request is authorized on the very state that answers it: where a member
-	// reads it, or applies the change. Others are authorized where the request arrives.
+	// state means that a request is authorized on the same state that serves it: when a member reads it, or
+	// applies the change. Other requests are authorized when they arrive.
 	state bool
 }
 
@@ -143,7 +143,7 @@ var rules = map[string]rule{
 	conclavepb.PKI_Verify_FullMethodName: {who: user},
 
 	conclavepb.Debug_Raft_FullMethodName:     {who: user},
-	conclavepb.Debug_Watches_FullMethodName:  {who: administrator}, // it has keys, and names of users
+	conclavepb.Debug_Watches_FullMethodName:  {who: administrator}, // it shows keys and user names
 	conclavepb.Overview_Show_FullMethodName:  {who: user},
 	conclavepb.Access_Check_FullMethodName:   {who: anybody}, // reveals only the caller's own access
 	conclavepb.Access_List_FullMethodName:    {who: administrator},

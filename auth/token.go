@@ -21,8 +21,8 @@ const (
 	// maxUserTokens bounds the tokens of one user. A user needs only a few for each member, since
 	// a member returns the same token to a user who logs in again.
 	maxUserTokens = 100
-	// sweepEvery is how long, in milliseconds of the commands' time, expired tokens
-	// may stay after the last were dropped.
+	// sweepEvery is the least time between two removals of expired tokens, in milliseconds of the commands'
+	// time.
 	sweepEvery = 10_000
 )
 

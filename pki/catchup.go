@@ -15,9 +15,9 @@ import (
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// A command that issues offline talks to the member of the data directory through files in
-// <data-dir>/pki, since it has no certificate to connect with. The member removes each file when it
-// has done what the file asks for, and holds a shared lock on the directory while it runs.
+// A command that issues offline communicates with the member through files in <data-dir>/pki, because it has
+// no certificate to connect with. The member removes each file when it has handled it, and holds a shared
+// lock on the directory while it runs.
 
 const (
 	// notePollInterval is how often a member looks for such files.
@@ -29,9 +29,9 @@ const (
 // ErrMemberStopped means that no member runs in a data directory, or one of version 0.2.0 or earlier.
 var ErrMemberStopped = errors.New("the member is not running, or runs an earlier version")
 
-// CatchUp waits until a data directory knows every revocation and CA that the cluster had committed
-// before the call. Call it before opening the directory's CA, so that the certificate is not taken
-// for one from before them. Errors: ErrMemberStopped, and ctx's if the member has no quorum.
+// CatchUp waits until a data directory knows every revocation and CA that the cluster had committed before
+// the call. Call it before opening the directory's CA, so that a new certificate is not mistaken for one from
+// before those changes. Errors: ErrMemberStopped, and that of ctx if the member has no quorum.
 func CatchUp(ctx context.Context, dataDir string) error {
 	if !MemberRuns(dataDir) {
 		return ErrMemberStopped
@@ -83,8 +83,8 @@ func MemberRuns(dataDir string) bool {
 // mirrorLock shows commands that the member runs.
 type mirrorLock struct{ dir *os.File }
 
-// hold takes the lock unless it is held. If that fails, commands take the member for stopped until
-// a later call succeeds.
+// hold takes the lock unless it is held. If that fails, commands assume that the member is stopped until a
+// later call succeeds.
 func (l *mirrorLock) hold(dataDir string) {
 	if l.dir != nil || durable.MkdirAll(filepath.Join(dataDir, mirrorDir), 0o700) != nil {
 		return
@@ -155,8 +155,8 @@ func (r *Renewer) awaitWork(ctx context.Context, c TrustCluster, seen *ledger.Vi
 	defer cancel()
 	for {
 		awaitLedger(ctx, c, seen, could, r.notePoll)
-		if ctx.Err() != nil || c.Ledger() != seen || c.Capable() != could ||
-			len(mirrorFiles(r.o.DataDir, mirrorCatchUp))+len(mirrorFiles(r.o.DataDir, mirrorNote)) > 0 {
+		changed := c.Ledger() != seen || c.Capable() != could
+		if ctx.Err() != nil || changed || len(mirrorFiles(r.o.DataDir, mirrorCatchUp))+len(mirrorFiles(r.o.DataDir, mirrorNote)) > 0 {
 			return
 		}
 	}

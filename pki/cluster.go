@@ -17,16 +17,16 @@ type Cluster interface {
 	// Changed returns a channel that is closed at the next change of the ledger, or perhaps of
 	// something else. Call it before Ledger, so as not to miss a change.
 	Changed() <-chan struct{}
-	// IsLeader reports whether this member takes itself for the leader.
+	// IsLeader reports whether this member believes that it is the leader.
 	IsLeader() bool
 	// Propose proposes a ledger command, waits until this member has applied it, and returns its
 	// answer: nil, or an error that wraps ledger.ErrRejected if the command was refused.
 	Propose(ctx context.Context, cmd []byte) error
 }
 
-// TrustCluster is a Cluster that also accepts the ledger commands of later versions: host
-// keys, CAs of one's own, revocations, join tokens. Renewer.Run checks whether its Cluster is
-// one, so that an implementation of the four methods alone still works.
+// TrustCluster is a Cluster that also accepts the ledger commands of feature level 4: host keys, imported
+// CAs, revocations and join tokens. Renewer.Run checks whether its Cluster is one, so that a plain Cluster
+// still works.
 type TrustCluster interface {
 	Cluster
 	// Capable reports whether all members understand the commands that need feature level 4. A member

@@ -35,8 +35,8 @@ func (c *credential) usable(now time.Time) bool {
 	return c != nil && !now.Before(c.leaf().NotBefore) && now.Before(c.leaf().NotAfter)
 }
 
-// due reports whether to replace the credential. That is also so if it is not valid yet, because
-// it was issued while the clock was ahead.
+// due reports whether to replace the credential. That includes one that is not valid yet, because it was
+// issued while the clock was ahead.
 func (c *credential) due(now time.Time) bool {
 	return c == nil || now.Before(c.leaf().NotBefore) || !now.Before(c.renewAt)
 }

@@ -11,15 +11,15 @@
 //   - JoinToken lets its holder get one certificate without the secret. JoinRequest requests it, and
 //     Joins answers.
 //
-// The CAs come in generations. The newest one signs, and certificates of earlier ones are valid
-// until these are retired. The private keys are in the ledger, sealed by package vault. After an
-// eviction somebody may have the private keys of earlier generations. Of their certificates, only
-// those whose SHA-256 is in the ledger stay valid.
+// The CAs come in generations. The newest one signs, and certificates of earlier ones are valid until those
+// are retired. The private keys are in the ledger, encrypted by package vault. After an eviction, the private
+// keys of earlier generations count as compromised. A certificate of those stays valid only if its SHA-256 is
+// in the ledger.
 //
-// The package must not know raft, the state file, gRPC or the command line. It asks the
-// cluster through the Cluster interface, and reads the replicated state as ledger.View. A single CA
-// and its certificates are package certificate's.
+// The package must not know raft, the state file, gRPC or the command line. It reaches the cluster through
+// the Cluster interface, and reads the replicated state as a ledger.View. Package certificate implements a
+// single CA and its certificates.
 //
-// Goroutines: none of its own. Renewer.Run works in its caller's until its context ends. TLS
-// callbacks run in those of their connections.
+// It owns no goroutine. Renewer.Run uses that of its caller until its context ends. TLS callbacks run on the
+// goroutines of their connections.
 package pki

@@ -109,13 +109,16 @@ func (r *Renewer) unidentified(view *ledger.View) []*pb.Host {
 	members := r.clusterMembers().GetMembers()
 	return slices.DeleteFunc(inventoryHosts(view), func(h *pb.Host) bool {
 		m, _ := view.Certified(h.GetMember())
-		return h.GetKey() != "" || m.GetHostKey() != "" || m.GetEvicted() || r.o.Known(h.GetMember()) ||
-			h.GetName() != "" && slices.ContainsFunc(members, func(o *pb.ClusterMember) bool { return ledger.HostName(o.GetName()) == h.GetName() })
+		hasKey := h.GetKey() != "" || m.GetHostKey() != ""
+		accountedFor := m.GetEvicted() || r.o.Known(h.GetMember())
+		namesMember := h.GetName() != "" &&
+			slices.ContainsFunc(members, func(o *pb.ClusterMember) bool { return ledger.HostName(o.GetName()) == h.GetName() })
+		return hasKey || accountedFor || namesMember
 	})
 }
 
-// checkAliases returns an error if another member has the same host key: with that key, the thief could
-// open the new keys too.
+// checkAliases returns an error if another member has the same host key. An attacker who has that key could
+// then decrypt the new CA keys too.
 func (r *Renewer) checkAliases(view *ledger.View, id uint64, aliases []*pb.Host) error {
 	for _, a := range aliases {
 		switch other, _ := view.Certified(a.GetMember()); {

@@ -17,8 +17,8 @@ type evictionPlan struct {
 	response *pb.EvictResponse
 }
 
-// planEviction returns the consequences of a request. It returns an error if the request keeps a
-// certificate that cannot be kept, or is confirmed and would lock its caller out unasked.
+// planEviction returns the consequences of a request. It returns an error if the request keeps a certificate
+// that cannot be kept, or if it is confirmed and would lock out its caller without the caller's consent.
 func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictionPlan, error) {
 	e, resp := &pb.Eviction{Host: r.hostOf(req.GetMember()), Aliases: r.aliases(view, req.GetMember()), Unidentified: r.unidentified(view)}, new(pb.EvictResponse)
 	if err := r.checkAliases(view, req.GetMember(), e.GetAliases()); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// rawOf are certificates in DER.
+// rawOf returns certificates in DER.
 func rawOf(certs []*x509.Certificate) (list [][]byte) {
 	for _, c := range certs {
 		list = append(list, c.Raw)

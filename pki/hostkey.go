@@ -26,7 +26,8 @@ func (r *Renewer) loadHostKey() error {
 // ensureHostKey creates the host key once all members know host keys. If the file cannot be
 // written, the member continues with the cluster secret.
 func (r *Renewer) ensureHostKey(c TrustCluster) {
-	if r.host.Load() != nil || r.hostKeyFailed || r.o.HostKeyFile == "" || r.o.ReadOnly || !c.Capable() {
+	mayCreate := r.o.HostKeyFile != "" && !r.o.ReadOnly && !r.hostKeyFailed
+	if r.host.Load() != nil || !mayCreate || !c.Capable() {
 		return
 	}
 	k, err := vault.EnsureHostKey(r.o.HostKeyFile, r.o.Now())

@@ -127,7 +127,11 @@ func (k *keyring) refreshChain() {
 
 // replaced reports whether there are newer CAs than those of this member's certificates.
 func (k *keyring) replaced() bool {
-	return k.peer == nil || k.server == nil || k.signerOf(k.peer.leaf()) != k.roots || !bytes.Equal(k.server.leaf().AuthorityKeyId, serving(k.known).clientCA.SubjectKeyId)
+	if k.peer == nil || k.server == nil {
+		return true
+	}
+	oldPeerCA := k.signerOf(k.peer.leaf()) != k.roots
+	return oldPeerCA || !bytes.Equal(k.server.leaf().AuthorityKeyId, serving(k.known).clientCA.SubjectKeyId)
 }
 
 // saveCertificates writes this member's certificates to its data directory.
@@ -144,11 +148,12 @@ func (r *Renewer) saveCertificates(peer, server *credential) error {
 	return server.save(mirrorPath(r.o.DataDir, mirrorServer))
 }
 
-// cannotRenew is called if no key opens the CAs' keys. It returns an error once this member's
-// certificates have to be renewed.
+// cannotRenew is called if this member cannot decrypt the CA keys. It returns an error once its certificates
+// have to be renewed.
 func (r *Renewer) cannotRenew(ring *keyring, now time.Time) error {
-	if ring.peer.usable(now) && ring.server.usable(now) && !ring.peer.due(now) && !ring.server.due(now) {
-		return nil // only the hosts changed; the present names still serve
+	fresh := func(c *credential) bool { return c.usable(now) && !c.due(now) }
+	if fresh(ring.peer) && fresh(ring.server) {
+		return nil // only the hosts changed, and the current certificates still work
 	}
 	what, end := "are missing", ""
 	if ring.peer != nil {

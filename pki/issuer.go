@@ -35,8 +35,8 @@ type Issuer struct {
 // Issuer returns the certificate service on this member's CAs.
 func (r *Renewer) Issuer() *Issuer { return &Issuer{r: r} }
 
-// maxPerCaller limits the valid certificates that one user may request: far more than anybody needs, and
-// far less than the inventory holds.
+// maxPerCaller limits the valid certificates that one user may request. It is far below the capacity of the
+// inventory, so that one user cannot fill it.
 const maxPerCaller = 10000
 
 // Issue is IssueFor an unknown caller.

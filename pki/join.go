@@ -30,8 +30,8 @@ const (
 // ErrJoin is wrapped when the cluster rejects a join token permanently: retrying does not help.
 var ErrJoin = errors.New("join token rejected")
 
-// joinSigned returns what the token's key signs. It contains the request's own key, so that
-// nobody on the way can get the certificate for another one.
+// joinSigned returns what the token's key signs. It contains the request's own key, so that an intermediary
+// cannot obtain the certificate for another key.
 func joinSigned(r *pb.JoinRequest) []byte {
 	text := []byte(JoinProtocol + "\x00")
 	for _, part := range [][]byte{r.GetToken(), []byte(r.GetTrustDomain()), r.GetCsr()} {

@@ -87,9 +87,8 @@ func (j *Joins) TLS() (*tls.Config, error) {
 	}, nil
 }
 
-// newest returns a certificate of the newest client CA. After an eviction the thief may have the
-// keys of the CA that signed the certificates of client ports. Holders of new tokens know only
-// the newest CA.
+// newest returns a certificate of the newest client CA. After an eviction, an attacker may have the keys of
+// the CA that signed the certificates of client ports. Holders of new tokens know only the newest CA.
 func (j *Joins) newest(ring *keyring) (*credential, error) {
 	if own := j.own.Load(); own != nil && own.ring == ring && !own.cred.due(j.r.o.Now()) {
 		return own.cred, nil
@@ -193,7 +192,7 @@ func deny(format string, args ...any) *pb.JoinResponse {
 	return &pb.JoinResponse{Refusal: fmt.Sprintf(format, args...)}
 }
 
-// elsewhere returns a refusal of this member alone: another one may issue the certificate.
+// elsewhere returns a refusal that applies only to this member: another one may issue the certificate.
 func elsewhere(format string, args ...any) *pb.JoinResponse {
 	return &pb.JoinResponse{Refusal: fmt.Sprintf(format, args...), Elsewhere: true}
 }

@@ -16,9 +16,9 @@ import (
 // other key.
 const pendingSuffix = ".pending"
 
-// JoinAsClient requests the certificate for the token's user, and writes it to out with its key
-// and the CA. A call after an interrupted one uses the same key, so that the token still works.
-// The error wraps ErrJoin if the cluster refuses for good.
+// JoinAsClient requests the certificate for the token's user, and writes it to out with its key and the CA. A
+// call after an interrupted one uses the same key, so that the token still works. The error wraps ErrJoin if
+// the cluster refuses permanently.
 func (a JoinRequest) JoinAsClient(ctx context.Context, out certificate.Output, force bool) (*pb.IssueResponse, error) {
 	if a.Token.user == "" {
 		return nil, wording.Refuse(ErrJoin, "the token is for member %s: start that member with conclave --join-token-file", a.Token.member)

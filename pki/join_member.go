@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	// joinKey is the file of the key that a token is being used for, in the data directory. After a
-	// crash the token works again for this key, and for no other.
+	// joinKey is the file in the data directory with the key for which a token is being used. After a crash
+	// the token works again for this key, and for no other.
 	joinKey = "join-key.pem"
-	// mirrorJoined is the file of the answer to a token. It exists until the member has started.
+	// mirrorJoined is the file with the response to a token. It exists until the member has started.
 	mirrorJoined = "joined.pb"
 )
 
-// JoinAsMember requests the certificates for the token's member, and writes them to its data
-// directory with the running CAs. The answer has the member's id and the other members. The error
-// wraps ErrJoin if the cluster refuses for good.
+// JoinAsMember requests the certificates for the token's member, and writes them to its data directory with
+// the cluster's CAs. The response has the member's ID and the other members. The error wraps ErrJoin if the
+// cluster refuses permanently.
 func (a JoinRequest) JoinAsMember(ctx context.Context, dataDir string) (*pb.JoinResponse, error) {
 	if a.Token.user != "" {
 		return nil, wording.Refuse(ErrJoin, "the token is for a client, user %q: use it with conclave cert request", a.Token.user)
@@ -72,7 +72,8 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 	}
 	by := serving(known)
 	first, second := newCredential(key, peer), newCredential(key, append([]*x509.Certificate{server}, certificate.Intermediates(by.clientCA, by.issuers)...)...)
-	if !certificate.Matches(peer, key) || !certificate.Matches(server, key) || !first.signedBy(known[len(known)-1].peer) || !second.signedBy(by.clientCA) {
+	forKey := certificate.Matches(peer, key) && certificate.Matches(server, key)
+	if !forKey || !first.signedBy(known[len(known)-1].peer) || !second.signedBy(by.clientCA) {
 		return errors.New("the certificates in the response do not match the key or the CAs")
 	}
 	if err := durable.MkdirAll(filepath.Join(dataDir, mirrorDir), 0o700); err != nil {

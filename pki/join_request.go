@@ -135,7 +135,8 @@ func (a JoinRequest) verify(cs tls.ConnectionState) error {
 	leaf := cs.PeerCertificates[0]
 	at := slices.IndexFunc(cs.PeerCertificates, func(c *x509.Certificate) bool { return c.IsCA && slices.Contains(a.Token.caKeys, string(caKeyOf(c))) })
 	n, err := certificate.NameOf(leaf)
-	if at < 0 || err != nil || n.TrustDomain != a.Token.trustDomain || n.Member == 0 {
+	ofCluster := err == nil && n.TrustDomain == a.Token.trustDomain && n.Member != 0
+	if at < 0 || !ofCluster {
 		return wording.Refuse(certificate.ErrForeign, "the token was created by another cluster, or the CAs were replaced since: create a new token on this cluster (conclave join-token create)")
 	}
 	roots := x509.NewCertPool()

@@ -44,8 +44,8 @@ const (
 	joinVersion = "1"
 )
 
-// JoinToken lets its holder get one certificate. The cluster knows by the token's id which one.
-// It is safe for concurrent use.
+// JoinToken lets its holder obtain one certificate. The token's ID tells the cluster which one. It is safe
+// for concurrent use.
 type JoinToken struct {
 	key         ed25519.PrivateKey
 	trustDomain string
@@ -208,7 +208,7 @@ func ParseJoinToken(content []byte) (*JoinToken, error) {
 	return t, nil
 }
 
-// caKeyOf returns the hash of a CA's public key. By it the holder of a token recognizes the cluster's
+// caKeyOf returns the hash of a CA's public key, by which the holder of a token recognizes the cluster's
 // servers.
 func caKeyOf(ca *x509.Certificate) []byte {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)

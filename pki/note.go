@@ -37,8 +37,8 @@ func Note(dataDir string, p certificate.Profile, cert *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	// The generation is in the name: a member of an earlier version proposes the content as it is, and
-	// a field that it does not know would stop the cluster.
+	// The generation is in the name, because a member of an earlier version proposes the content unchanged,
+	// and an unknown field would stop the cluster.
 	name := fmt.Sprintf("%s%s.%d", mirrorNote, cert.SerialNumber.Text(16), knownGeneration(dataDir))
 	// The member must be able to read the note of another user's command. Nothing in it is secret.
 	return durable.WriteChecked(mirrorPath(dataDir, name), b, 0o644)

@@ -92,8 +92,8 @@ func checkSuitable(a *certificate.Authority, t *pb.Trust, now time.Time) error {
 	return nil
 }
 
-// checkConstraints signs the kinds of certificates that the cluster needs, and discards them. The CA, or
-// one above it, may forbid names or uses.
+// checkConstraints signs the kinds of certificates that the cluster needs, and discards them, because the CA
+// or one above it may forbid names or uses.
 func (r *Renewer) checkConstraints(a *certificate.Authority) error {
 	name := a.Certificate().Subject.CommonName
 	for _, ca := range append([]*x509.Certificate{a.Certificate()}, a.Issuers()...) {

@@ -90,8 +90,8 @@ func (r *Renewer) sameHolder(view *ledger.View, req *pb.RevokeRequest, serial []
 	return validRecords(view, r.o.Now(), func(c *pb.CertificateRecord) bool { return c.GetProfile() == profile && c.GetSubject() == subject })
 }
 
-// toRevoke returns an error if a request would revoke nothing, for instance because of a typing
-// error. Otherwise somebody would believe that the certificate is revoked.
+// toRevoke returns an error if a request would revoke nothing, for instance because of a typo. Otherwise the
+// operator would believe that the certificate is revoked.
 func (r *Renewer) toRevoke(req *pb.RevokeRequest, view *ledger.View) (*pb.Revoke, error) {
 	switch {
 	case req.GetCertificate() != nil:

@@ -19,9 +19,9 @@ func (i *Issuer) change(ctx context.Context, edit func(*trustDraft) error) (Trus
 	return *box, i.r.changeTrust(ctx, *box, edit)
 }
 
-// RotateCA gives the cluster new CAs. The request may contain the client CA. Members get
-// certificates of the new CAs at once. To clients they show those of the old CA until it is
-// retired, since clients may know no other. Errors: those of changeTrust, and ErrRequest.
+// RotateCA gives the cluster new CAs. The request may contain the client CA. Members get certificates of the
+// new CAs at once. They present those of the old CA to clients until it is retired, because clients may trust
+// no other. Errors: those of changeTrust, and ErrRequest.
 func (i *Issuer) RotateCA(ctx context.Context, req *pb.RotateCARequest) (*pb.TrustResponse, error) {
 	var warnings []string
 	c, err := i.change(ctx, func(d *trustDraft) (err error) {

@@ -22,9 +22,9 @@ import (
 const (
 	// formPoll is how often a member checks whether it leads, while the cluster has no CAs.
 	formPoll = 100 * time.Millisecond
-	// changeGap is the shortest pause between two looks at the ledger while only other state changes.
+	// changeGap is the shortest pause between two checks of the ledger while only other state changes.
 	changeGap = 50 * time.Millisecond
-	// longestWait bounds the time between two looks at the clock, which may jump.
+	// longestWait bounds the time between two checks of the clock, which may jump.
 	longestWait = time.Minute
 	// warnInterval is how often a member logs that it cannot renew its certificates.
 	warnInterval = time.Hour
@@ -82,14 +82,14 @@ func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, could b
 			return
 		case <-changed:
 		}
-		// Mostly something else has changed, many times a second.
+		// Usually something else has changed, which may happen many times a second.
 		if c.Ledger() == seen {
 			wait.For(ctx, changeGap)
 		}
 	}
 }
 
-// maintainOnce brings everything up to date once, and returns when to do so again.
+// maintainOnce brings everything up to date once, and returns the delay until the next run.
 func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger.View) (time.Duration, error) {
 	trust := view.Trust()
 	if trust == nil {
@@ -225,7 +225,11 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	}
 	peer, server := ring.peer.leaf(), ring.server.leaf()
 	m, ok := view.Certified(r.o.Member)
-	if ok && bytes.Equal(m.GetSerial(), peer.SerialNumber.Bytes()) && (!c.Capable() || view.InInventory(peer.SerialNumber.Bytes(), peer.Raw) && m.GetHostKey() == r.recipient()) {
+	recorded := ok && bytes.Equal(m.GetSerial(), peer.SerialNumber.Bytes())
+	if recorded && c.Capable() { // the ledger then also has the certificate's hash, and the host key
+		recorded = view.InInventory(peer.SerialNumber.Bytes(), peer.Raw) && m.GetHostKey() == r.recipient()
+	}
+	if recorded {
 		r.signalCertified()
 		return nil
 	}
@@ -251,9 +255,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 
 // signalCertified closes the channel of Certified. Only Run's goroutine calls it.
 func (r *Renewer) signalCertified() {
-	select {
-	case <-r.certified:
-	default:
+	if !wait.Passed(r.certified) {
 		close(r.certified)
 	}
 }

@@ -70,18 +70,20 @@ func (r *Renewer) closeAdmission(d *trustDraft) {
 	d.change.Admission = &pb.Admission{Since: r.o.Now().Unix()}
 }
 
-// allHaveHostKeys returns an error if a member other than but depends on the cluster secret.
+// allHaveHostKeys returns an error if any member, except the one with the ID but, depends on the cluster
+// secret.
 func (r *Renewer) allHaveHostKeys(d *trustDraft, but uint64) error {
 	for _, m := range d.view.Members() {
-		if m.GetHostKey() == "" && m.GetId() != but && r.o.Known(m.GetId()) && !m.GetEvicted() {
+		remains := m.GetId() != but && r.o.Known(m.GetId()) && !m.GetEvicted()
+		if remains && m.GetHostKey() == "" {
 			return fmt.Errorf("%w: member %x has no host key, and could not renew its certificates without the cluster secret: see --host-key-file, and conclave cert ca status", certificate.ErrRequest, m.GetId())
 		}
 	}
 	return nil
 }
 
-// SetRecoveryKey makes a recovery key open the keys of the CAs, in place of an earlier one. With
-// an empty Recipient no recovery key does.
+// SetRecoveryKey lets a recovery key decrypt the CA keys, and replaces any earlier one. An empty Recipient
+// only removes the earlier one.
 func (i *Issuer) SetRecoveryKey(ctx context.Context, req *pb.SetRecoveryKeyRequest) (*pb.TrustResponse, error) {
 	if req.GetRecipient() != "" && !vault.IsRecipient(req.GetRecipient()) {
 		return nil, fmt.Errorf("%w: %q is no public key (age1...)", certificate.ErrRequest, req.GetRecipient())

@@ -95,8 +95,8 @@ func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting 
 	return out[:min(len(out), ledger.MaxSightings)]
 }
 
-// reportSightings reports to the cluster which certificates are in use. Only people read that. So
-// nothing waits for it, and after a failure the next report includes the same.
+// reportSightings reports to the cluster which certificates are in use. That is only informational, so
+// nothing waits for it, and the next report repeats a failed one.
 func (r *Renewer) reportSightings(ctx context.Context, c TrustCluster, view *ledger.View) {
 	if !c.Capable() {
 		return

@@ -21,9 +21,9 @@ type Settings interface {
 	PeerClient(id uint64) *tls.Config
 	// ClientServer returns the settings of the client port, nil for plaintext.
 	ClientServer() *tls.Config
-	// PeerID returns the id that the other side of a peer connection has proved. The error wraps
-	// ErrUnnamed if certificates name no members. The id that the other side claims in the handshake
-	// of the session then counts.
+	// PeerID returns the ID that the other side of a peer connection has proved. The error wraps ErrUnnamed
+	// if certificates name no members. The ID that the other side claims in the session's handshake is then
+	// trusted.
 	PeerID(tls.ConnectionState) (uint64, error)
 	// Refusal returns why a peer connection must not be served although its TLS handshake succeeded,
 	// nil if it may be. The acceptor must call it before it reads anything, send the text, and close

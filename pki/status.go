@@ -85,7 +85,7 @@ func (r *Renewer) ClientRevoked(presented []*x509.Certificate) error {
 	return r.checkOpen(presented[0])
 }
 
-// checkOpen is revoked for an open connection. It also records that the certificate is in use.
+// checkOpen checks the certificate of an open connection as revoked does, and records that it is in use.
 func (r *Renewer) checkOpen(cert *x509.Certificate) error {
 	err := r.revoked(cert)
 	if err == nil {
@@ -100,7 +100,8 @@ func (r *Renewer) ownRevoked(ring *keyring) bool {
 		return false
 	}
 	last := r.refused.Load()
-	return last != nil && ring.peer.leaf().Equal(last.cert) || r.revoked(ring.peer.leaf()) != nil || r.revoked(ring.server.leaf()) != nil
+	refusedByPeer := last != nil && ring.peer.leaf().Equal(last.cert)
+	return refusedByPeer || r.revoked(ring.peer.leaf()) != nil || r.revoked(ring.server.leaf()) != nil
 }
 
 // reissueInterval is the shortest pause between two new certificates after refusals by peers. It
@@ -132,6 +133,6 @@ func (r *Renewer) Refused() {
 	}
 }
 
-// Names reports whether a client's certificate still proves the user that it names. It does not
-// if that user was deleted after the certificate was issued.
+// Names reports whether a client's certificate still identifies the user that it names. It does not if that
+// user was deleted after the certificate was issued.
 func (r *Renewer) Names(cert *x509.Certificate) bool { return r.status(cert) == ledger.Valid }

@@ -63,6 +63,7 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 // revoked.
 func validRecords(view *ledger.View, now time.Time, wanted func(*pb.CertificateRecord) bool) []*pb.CertificateRecord {
 	return slices.DeleteFunc(records(view), func(r *pb.CertificateRecord) bool {
-		return r.GetNotAfter() <= now.Unix() || r.GetRevoked() != 0 || r.GetRejected() != "" || r.GetGeneration() == 0 || !wanted(r)
+		invalid := r.GetNotAfter() <= now.Unix() || r.GetRevoked() != 0 || r.GetRejected() != ""
+		return invalid || r.GetGeneration() == 0 || !wanted(r)
 	})
 }

@@ -25,8 +25,8 @@ const (
 	byCross
 )
 
-// verifyAccepted checks the certificate of a member that dialled this one. Refusal checks the
-// member itself, since its text can reach the member.
+// verifyAccepted checks the certificate of a member that dialed this one. Refusal checks the member itself,
+// because only its error text reaches the other side.
 func (r *Renewer) verifyAccepted(cs tls.ConnectionState) error {
 	_, _, err := r.member(cs, x509.ExtKeyUsageClientAuth)
 	return err
@@ -53,9 +53,9 @@ func (r *Renewer) verifyDialled(cs tls.ConnectionState, want uint64) error {
 
 // Refusal implements Settings.
 //
-// A peer with a certificate of the current CA is accepted, even if this member does not know it yet: it
-// may be the leader that has to tell it. Whether the peer was removed since is checked elsewhere. A peer
-// whose certificate was revoked is rejected, and then issues itself a new one.
+// A peer with a certificate of the current CA is accepted even if this member does not know it yet, because
+// it may be the leader from which this member has to learn of it. Whether the peer was removed since is
+// checked elsewhere. A peer whose certificate was revoked is rejected, and then issues itself a new one.
 //
 // Any other peer must be in the member table, and must not have a certificate of the current CA already.
 // If it rejoins without that certificate, it has lost its data.

@@ -130,8 +130,8 @@ func (j *JWT) keys(priv, pub []byte, private func([]byte) (crypto.Signer, error)
 	return nil
 }
 
-// tried signs and verifies once. So a key that does not fit the method, such as one of another
-// curve, is found at the start.
+// tried signs and verifies once, so that a key that does not fit the method, such as one of another curve, is
+// detected at the start.
 func (j *JWT) tried() error {
 	if j.sign == nil {
 		if _, ok := j.verify.(*ecdsa.PublicKey); ok {

@@ -12,9 +12,9 @@ import (
 // maxLogins bounds each of the two generations of remembered logins.
 const maxLogins = 10_000
 
-// Logins remembers which passwords were right. A user who logs in again then does not wait for
-// bcrypt, and gets the same token. Logins stores no password, only a keyed hash of the user, the
-// stored hash and the password. So after a change of the password the old entry matches nothing.
+// Logins caches successful logins. A user who logs in again then does not wait for bcrypt, and gets the same
+// token. Logins stores no password, only a keyed hash of the user, the stored hash and the password. So after
+// a password change the old entry matches nothing.
 type Logins struct {
 	passwords *Passwords
 	secret    [32]byte // of this process

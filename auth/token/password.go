@@ -104,6 +104,7 @@ func (p *Passwords) inSlot(ctx context.Context, f func() error) error {
 func IsHash(text string) bool {
 	const length = 60
 	cost, err := bcrypt.Cost([]byte(text))
-	return err == nil && len(text) == length && cost >= MinCost && cost <= MaxCost &&
+	wellFormed := err == nil && len(text) == length &&
 		!strings.ContainsFunc(text[7:], func(r rune) bool { return !strings.ContainsRune(alphabet, r) })
+	return wellFormed && MinCost <= cost && cost <= MaxCost
 }

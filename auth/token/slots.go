@@ -12,9 +12,8 @@ const (
 	maxWaitingOfOne = maxWaiting / 4
 )
 
-// slots bounds how many passwords are checked at once. If more callers wait, their sources take
-// turns, whatever the number of their requests. So a source with many requests delays the others
-// by one of them, not by all.
+// slots bounds how many passwords are checked at once. Waiting callers are served round-robin by source, so a
+// source with many requests delays each other source by only one of them.
 type slots struct {
 	mu      sync.Mutex
 	free    int

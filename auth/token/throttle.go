@@ -107,9 +107,9 @@ func (t *Throttle) Enter(ctx context.Context, user, source string) (*Attempt, er
 	return a, nil
 }
 
-// Try must be called before the password is checked. Unless Right follows, the login counts as
-// failed, even if something else prevented the check. Otherwise a client could try passwords
-// uncounted: it would give up early, since only a known password is accepted at once.
+// Try must be called before the password is checked. Unless Right follows, the login counts as failed, even
+// if something else prevented the check. Otherwise a client could guess passwords without being counted: a
+// cached password is accepted at once, so it could cancel every slower attempt.
 func (a *Attempt) Try() { a.tried = true }
 
 // Right says that the password was right.

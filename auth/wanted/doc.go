@@ -1,5 +1,5 @@
-// Package wanted reads a file that lists the users, roles and permissions a cluster should
-// have, and plans the steps from the present state to that one.
+// Package wanted reads a spec, a file that lists the users, roles and permissions that a cluster should have,
+// and plans the steps from the current state to that one.
 //
 // --first-state uses it for a new cluster, and `conclave apply` for a running one. Parse
 // and Plan are pure functions: the package must not know a cluster, a disk or a clock, and

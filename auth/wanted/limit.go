@@ -122,6 +122,5 @@ func (p *parser) limit(n *yaml.Node) error {
 	return nil
 }
 
-// maxLimitName bounds names and prefixes in limits, in bytes. Their records in the state file have
-// room for so much.
+// maxLimitName bounds names and prefixes in limits, in bytes, so that they fit into a key of the state file.
 const maxLimitName = maxName - 10

@@ -26,7 +26,9 @@ var pastedSpace = regexp.MustCompile(`^[a-z-]+:[^\P{Zs} ]`)
 func checkPasted(n *yaml.Node) error {
 	for i, child := range n.Content {
 		odd, found := textfile.OddEdge(child.Value)
-		if !found && (n.Kind == yaml.MappingNode && i%2 == 0 || n.Kind != yaml.MappingNode && pastedSpace.MatchString(child.Value)) {
+		isKey := n.Kind == yaml.MappingNode && i%2 == 0
+		joinedToValue := n.Kind != yaml.MappingNode && pastedSpace.MatchString(child.Value)
+		if !found && (isKey || joinedToValue) {
 			odd, found = textfile.RuneAt(child.Value, strings.IndexFunc(child.Value, textfile.IsOdd))
 		}
 		if found && child.Style == 0 {

@@ -18,8 +18,7 @@ type State struct {
 	Authentication bool
 	Users          []User
 	Roles          []Role
-	// Limits are those on what users may ask. The file says nothing about them if it has no such
-	// section, and then they stay, also with prune.
+	// Limits are the rate limits. If the file has no such section, the existing limits stay, even with prune.
 	Limits    []*conclavepb.Limit
 	HasLimits bool
 }

@@ -32,8 +32,8 @@ type Options struct {
 	EABFile string
 	// Hosts are the names and addresses of the certificate.
 	Hosts []string
-	// Challenge is how this host proves that it has these names, HTTP01 or TLSALPN01. It answers
-	// the server at the address Listen.
+	// Challenge is how this host proves that it controls these names, HTTP01 or TLSALPN01. It responds to the
+	// ACME server at the address Listen.
 	Challenge, Listen string
 	// Dir stores the account's key, the certificate with its key, and the record of recent orders.
 	Dir string
@@ -96,7 +96,7 @@ func (c *Certificate) Certificate() (*tls.Certificate, error) {
 	return nil, fmt.Errorf("no certificate yet: --acme-directory %s has not issued one", c.o.Directory)
 }
 
-// longestSleep bounds the time between looks at the clock, which may jump.
+// longestSleep bounds the time between two checks of the clock, which may jump.
 const longestSleep = time.Hour
 
 // Run orders the certificate if there is none, and renews it when it is due, until ctx ends.

@@ -3,10 +3,9 @@
 //
 // It must not know the cluster, nor where the certificate is used.
 //
-// Goroutines: Run works in its caller's. During an order, a server for the ACME server's checks
-// runs beside it, and ends with the order.
+// Goroutines: Run uses that of its caller. During an order, it also runs a server for the ACME challenges.
 //
-// autocert in golang.org/x/crypto does not fit: it orders one certificate for each name, when
-// the first client asks for it. A member needs one certificate for all its names and addresses,
-// before clients come.
+// golang.org/x/crypto/acme/autocert is not used, because it orders one certificate for each name, when the
+// first client asks for it. A member needs one certificate for all its names and addresses, before clients
+// connect.
 package acme

@@ -185,6 +185,7 @@ func refused(err error) bool {
 		proof   validationError
 		order   *rfc8555.OrderError
 	)
-	return errors.As(err, &problem) && problem.StatusCode < 500 || errors.As(err, &proof) || errors.As(err, &order) ||
-		errors.Is(err, errUnusable)
+	clientError := errors.As(err, &problem) && problem.StatusCode < 500
+	orderFailed := errors.As(err, &proof) || errors.As(err, &order) || errors.Is(err, errUnusable)
+	return clientError || orderFailed
 }

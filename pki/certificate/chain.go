@@ -115,7 +115,8 @@ func issuersOf(cert *x509.Certificate, certs []*x509.Certificate) (issuers []*x5
 	for range certs { // more steps would mean a cycle
 		var issuer *x509.Certificate
 		for _, c := range certs {
-			if bytes.Equal(c.RawSubject, cert.RawIssuer) && c.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil && (issuer == nil || IsRoot(c)) {
+			signs := bytes.Equal(c.RawSubject, cert.RawIssuer) && c.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil
+			if signs && (issuer == nil || IsRoot(c)) {
 				issuer = c
 			}
 		}

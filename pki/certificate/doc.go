@@ -1,9 +1,8 @@
 // Package certificate signs, reads, stores and describes certificates.
 //
-//   - Authority is one CA. It decides the names, dates and uses of a certificate, never the
-//     certificate request.
-//   - Request says what to issue, Profile what for, and Name who holds a certificate.
-//   - CADir is a directory with the operator's own CA, Output the files of one certificate.
+//   - Authority is one CA. The CA, and never the CSR, decides the names, dates and uses of a certificate.
+//   - Request says what to issue. Profile is a certificate's purpose, and Name its holder.
+//   - CADir is a directory with the operator's own CA. Output names the files of one certificate.
 //   - Explain turns an error of a TLS handshake into one that says what to do.
 //
 // The package must not know members, the cluster's state or connections: a CA is a certificate

@@ -55,13 +55,10 @@ func isDNSName(name string) bool {
 		return false
 	}
 	for label := range strings.SplitSeq(name, ".") {
-		if label == "" || len(label) > 63 || label[0] == '-' || label[len(label)-1] == '-' {
+		badLength := label == "" || len(label) > 63
+		badCharacter := strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-_") != ""
+		if badLength || badCharacter || strings.Trim(label, "-") != label {
 			return false
-		}
-		for _, c := range []byte(label) {
-			if !('a' <= c && c <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '_') {
-				return false
-			}
 		}
 	}
 	return true

@@ -76,7 +76,8 @@ func NameOf(cert *x509.Certificate) (Name, error) {
 
 func parseName(u *url.URL) (Name, error) {
 	bad := fmt.Errorf("malformed conclave name %q in a certificate", u)
-	if !IsTrustDomain(u.Host) || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
+	hasExtras := u.RawQuery != "" || u.Fragment != "" || u.User != nil
+	if !IsTrustDomain(u.Host) || hasExtras {
 		return Name{}, bad
 	}
 	n := Name{TrustDomain: u.Host}

@@ -6,7 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
@@ -22,14 +25,15 @@ type Output struct {
 // do not belong in a file name become '_'.
 func OutputPaths(dir, name string) Output {
 	base := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._@-", r) {
+		alphanumeric := r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r))
+		if alphanumeric || strings.ContainsRune("._@-", r) {
 			return r
 		}
 		return '_'
 	}, name)
 	base = strings.TrimLeft(base, ".-")
 	// The names of a CA's files are reserved, in any case: some file systems ignore case.
-	if base == "" || strings.EqualFold(base+".pem", caCertFile) || strings.EqualFold(base+".pem", caKeyFile) || strings.EqualFold(base+".pem", caChainFile) {
+	if base == "" || slices.Contains([]string{caCertFile, caKeyFile, caChainFile}, strings.ToLower(base)+".pem") {
 		base = "cert-" + base
 	}
 	return Output{
@@ -50,14 +54,15 @@ func (o Output) Check(caPEM []byte, force bool) error {
 		}
 	}
 	have, err := os.ReadFile(o.CA)
+	otherCA := err == nil && caPEM != nil && string(have) != string(caPEM)
 	switch {
-	case err == nil && caPEM != nil && string(have) != string(caPEM) && exists(filepath.Join(filepath.Dir(o.CA), caKeyFile)):
+	case otherCA && exists(filepath.Join(filepath.Dir(o.CA), caKeyFile)):
 		return wording.Refuse(fs.ErrExist, "%s belongs to a CA directory and cannot be overwritten: choose another --out directory", o.CA)
 	case errors.Is(err, fs.ErrNotExist) || caPEM == nil || force:
 		return nil
 	case err != nil:
 		return err
-	case string(have) != string(caPEM):
+	case otherCA:
 		return wording.Refuse(fs.ErrExist, "%s contains another CA: choose another --out directory, or overwrite it with --force", o.CA)
 	}
 	return nil

@@ -17,8 +17,8 @@ import (
 type Revocations struct {
 	// of holds the serial numbers each issuer has revoked, by the issuer's name.
 	of map[string]map[string]bool
-	// any holds the serial numbers of all lists: they count for certificates of an
-	// issuer without a list in the file. So does etcd, which looks at no issuer.
+	// any holds the serial numbers of all lists. They apply to certificates of an issuer that has no list in
+	// the file, as in etcd, which ignores issuers.
 	any map[string]bool
 	// indirect says that a list revokes certificates of other issuers. Then every list counts for
 	// every issuer.

@@ -6,5 +6,5 @@
 //
 // Files are read again when they change. The package must not know the built-in CA or the cluster.
 //
-// It owns no goroutines: files are looked at during handshakes.
+// It owns no goroutine: it checks the files during handshakes.
 package filetls

@@ -37,7 +37,8 @@ func (s sourced) get() (*tls.Certificate, error) { return s.Certificate() }
 // port.
 func newSide(prefix, crlFlag string, o Port, all Options) (*side, error) {
 	flag := func(name string) string { return "--" + prefix + name }
-	if o.SelfSigned == nil && o.Source == nil && o.CertFile == "" && o.KeyFile == "" {
+	hasFiles := o.CertFile != "" || o.KeyFile != ""
+	if o.SelfSigned == nil && o.Source == nil && !hasFiles {
 		if o.TrustedCAFile != "" || o.ClientCertAuth || o.CRLFile != "" {
 			return nil, fmt.Errorf("%s and %s are both required when %s or %s is set", flag("cert-file"), flag("key-file"), flag("trusted-ca-file"), flag("client-cert-auth"))
 		}

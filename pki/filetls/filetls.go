@@ -126,8 +126,8 @@ func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
 		}
 		each := f.base()
 		if each.NextProtos = protos; protos == nil {
-			// The mesh sets protocols of its own on its clone of c. It speaks any that its members
-			// ask for, and HTTP/1.
+			// The mesh sets its own protocols on its clone of c. It speaks any that its members request, and
+			// HTTP/1.
 			each.NextProtos = slices.DeleteFunc(slices.Clone(hello.SupportedProtos), func(p string) bool { return p == "h2" })
 		}
 		each.Certificates = []tls.Certificate{*cert}
@@ -190,7 +190,7 @@ func (f *TLS) base() *tls.Config {
 // PeerID implements pki.Settings.
 func (f *TLS) PeerID(tls.ConnectionState) (uint64, error) { return 0, certificate.ErrUnnamed }
 
-// Refusal implements pki.Settings: every connection may be served whose handshake succeeded.
+// Refusal implements pki.Settings. It refuses no connection whose handshake has succeeded.
 func (f *TLS) Refusal(tls.ConnectionState) error { return nil }
 
 // Explain implements pki.Settings.

@@ -166,8 +166,9 @@ func (t *tracer) isHost(h *pb.Host) bool {
 		return h.GetMember() == o.GetMember() || h.GetName() != "" && h.GetName() == o.GetName()
 	}
 	others := t.eviction.GetOthers()
+	evicted := h != nil && same(t.eviction.GetHost())
 	unaccounted := len(others) > 0 && h.GetMember() != 0 && !slices.ContainsFunc(others, same)
-	return h != nil && same(t.eviction.GetHost()) || unaccounted || t.isAlias(h)
+	return evicted || unaccounted || t.isAlias(h)
 }
 
 // isAlias compares host keys, or member IDs if the key of h was not recorded.

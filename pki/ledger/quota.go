@@ -18,7 +18,8 @@ func (l *Ledger) checkQuotas(r *pb.RecordIssued, now int64) error {
 	all, have := 0, make([]int, len(r.GetWithin()))
 	v := l.current()
 	for serial, i := range v.issued {
-		if i.GetBy() != by || i.GetMember() != 0 || i.GetNotAfter() <= now || v.revoked[serial] != nil {
+		valid := i.GetNotAfter() > now && v.revoked[serial] == nil
+		if i.GetBy() != by || i.GetMember() != 0 || !valid {
 			continue
 		}
 		all++

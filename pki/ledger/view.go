@@ -133,8 +133,8 @@ func hashMessage(h io.Writer, m proto.Message) {
 	_, _ = h.Write(b)
 }
 
-// mustMarshal encodes a message that was decoded from a command: it cannot
-// fail, and below the log there is no answer to it if it did.
+// mustMarshal encodes a message that was decoded from a command. That cannot fail, and a state machine could
+// not handle it if it did.
 func mustMarshal(m proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {

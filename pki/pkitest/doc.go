@@ -1,5 +1,5 @@
-// Package pkitest has what the tests of pki and of the packages below it share: CAs, certificates,
-// handshakes, and openssl as an independent judge.
+// Package pkitest has what the tests of pki and its subpackages share: CAs, certificates, handshakes, and
+// openssl as an independent verifier.
 //
-// Nothing of the product may import it. It owns no goroutines that outlive a call.
+// Product code must not import it. It owns no goroutine that outlives a call.
 package pkitest

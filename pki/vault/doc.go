@@ -1,4 +1,4 @@
-// Package vault seals and opens the private keys of a cluster's CAs.
+// Package vault encrypts (seals) and decrypts (opens) the private keys of a cluster's CAs.
 //
 //   - Secret is the cluster secret file: the trust domain, the admission CA and the seal key.
 //   - HostKey is the key of one host, and RecoveryKey one that the operator keeps offline.

@@ -69,7 +69,7 @@ func NewSecretOf(trustDomain string, now time.Time) (*Secret, error) {
 	return s, nil
 }
 
-// Admission returns the CA that lets hosts in while the cluster forms.
+// Admission returns the CA that admits hosts while the cluster forms.
 func (s *Secret) Admission() *certificate.Authority { return s.admission }
 
 // TrustDomain returns the trust domain's id, 16 hex digits. It is not secret.

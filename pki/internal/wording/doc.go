@@ -1,5 +1,5 @@
-// Package wording has the phrases that the messages of pki and of the packages below it share:
-// errors of a kind with a text of their own, durations, dates, lists and names of strangers.
+// Package wording formats what the messages of pki and its subpackages share: errors that wrap a sentinel but
+// have their own text, durations, dates, lists, and untrusted names.
 //
 // It must not know certificates. It owns no goroutines.
 package wording
