@@ -96,7 +96,7 @@ func topic(b *strings.Builder, app *cli.App, name string) {
 // globalVariables ends a list of global flags.
 const globalVariables = "\nFlags can also be set in the environment: --endpoints is CONCLAVE_ENDPOINTS or ETCDCTL_ENDPOINTS.\n"
 
-// etcdProgramHelp is about the program under the name of one of etcd's.
+// etcdProgramHelp prints the help for a binary that was started under the name of one of etcd's programs.
 func etcdProgramHelp(b *strings.Builder, app *cli.App) {
 	if cmdline.Serves(app.Name) {
 		fmt.Fprintf(b, "%s: the conclave server\n\nUsage: %s [flags]\n", app.Name, app.Name)
@@ -218,7 +218,7 @@ func flagRows(flags []cli.Flag, row func(string, string)) {
 			}
 		}
 		usage := doc.GetUsage()
-		if def := doc.GetValue(); def != "" && def != "0" && def != "0s" && def != "false" {
+		if def := doc.GetValue(); !slices.Contains([]string{"", "0", "0s", "false"}, def) {
 			usage += " (default: " + strings.Trim(def, "[]") + ")"
 		}
 		row(spelled, usage)

@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 )
 
-// runServer is the server form: flags without a command word.
+// runServer runs a member. It is called for a command line that has flags but no command.
 func runServer(line cmdline.Line, std cmdline.Streams) error {
 	// etcd ignores -v beside other flags. Alone, it asks for the version.
 	if len(line.Flags) == 1 && line.Flags[0].Name == "v" {

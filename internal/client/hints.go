@@ -165,11 +165,12 @@ func (h hints) rejected(err error) *cause {
 	}
 	op, _ := errors.AsType[*net.OpError](err)
 	c := &cause{reason: "the server rejected the connection: " + op.Err.Error()}
+	aboutCertificates := number == 40 || 42 <= number && number <= 49 || number == 116 // RFC 8446, section 6
 	switch {
 	case number == 120: // no application protocol
 		c.hint, c.permanent = clientPort, true
 		return c
-	case number != 40 && (number < 42 || number > 49) && number != 116: // not about certificates
+	case !aboutCertificates:
 		return c
 	case h.local:
 		c.hint = "temporary root certificates are rejected once root's certificates were revoked: create a context with conclave cert issue --save-context"

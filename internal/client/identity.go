@@ -36,7 +36,8 @@ type Identity struct {
 
 // Differs reports whether the two are known to be different clusters.
 func (a Identity) Differs(b Identity) bool {
-	return a.ClusterID != b.ClusterID || a.Incarnation != "" && b.Incarnation != "" && a.Incarnation != b.Incarnation
+	bothKnown := a.Incarnation != "" && b.Incarnation != ""
+	return a.ClusterID != b.ClusterID || bothKnown && a.Incarnation != b.Incarnation
 }
 
 // ReplacedBy reports whether a cluster that was a cannot have become b. A cluster gets its

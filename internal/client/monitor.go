@@ -78,7 +78,8 @@ func (m *Monitor) recordResult(to *endpointState, why *cause) {
 	defer m.mu.Unlock()
 	to.up = why == nil
 	m.everConnected = m.everConnected || to.up
-	if why == nil || !why.provisional || to.cause == nil || to.cause.provisional {
+	hasDefinite := to.cause != nil && !to.cause.provisional
+	if why == nil || !why.provisional || !hasDefinite {
 		to.cause = why
 	}
 	permanent, connected := 0, false
@@ -245,7 +246,8 @@ func (m *Monitor) explainRetries(err error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, explained := errors.AsType[*UnreachableError](err)
-	if explained || m.lastRetried == "" || !errors.Is(err, context.DeadlineExceeded) && status.Convert(err).Message() != NoRelay {
+	timedOut := errors.Is(err, context.DeadlineExceeded) || status.Convert(err).Message() == NoRelay
+	if explained || m.lastRetried == "" || !timedOut {
 		return err
 	}
 	return m.describe(&UnreachableError{cause: err}, err)

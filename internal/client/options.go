@@ -112,7 +112,8 @@ func (o *Options) connect(endpoints []string) (*clientv3.Client, *Monitor, error
 // Open returns a client for a configuration from Config, and the monitor of its connections.
 func (o *Options) Open(cfg *clientv3.Config, dial DialFunc) (*clientv3.Client, *Monitor, error) {
 	creds, secure := transportCredentials(cfg)
-	if secure && cfg.TLS != nil && o.TLS.Cacert != "" && o.LocalTLS == nil {
+	fromCAFile := o.TLS.Cacert != "" && o.LocalTLS == nil
+	if secure && cfg.TLS != nil && fromCAFile {
 		creds = reloading(cfg.TLS, o.TLS.Cacert)
 	}
 	monitor := newMonitor(cfg.Endpoints, hints{secure: o.TLS, tls: secure, local: o.LocalTLS != nil})

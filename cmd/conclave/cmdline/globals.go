@@ -48,13 +48,16 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 	for _, f := range c.App.Flags {
 		name := f.Names()[0]
 		if name == globals.Context {
-			continue // its variable has less force than the flag, so the two must remain distinct
+			continue // its variable has lower precedence than the flag, so the two must remain distinct
+		}
+		if len(names) > 0 && !slices.Contains(names, name) {
+			continue
 		}
 		given, preferred := root.IsSet(name), false // by a flag, by the variable before
 		for _, prefix := range globals.Prefixes {
 			key := globals.Variable(prefix, name)
 			value := os.Getenv(key)
-			if value == "" || preferred || len(names) > 0 && !slices.Contains(names, name) {
+			if value == "" || preferred {
 				continue
 			}
 			parsable, invalid := canonical(c.App, f, value)
@@ -109,8 +112,10 @@ func UnknownVariables(c *cli.Context) (out []string) {
 	}
 	for _, kv := range os.Environ() {
 		key, _, _ := strings.Cut(kv, "=")
-		if slices.ContainsFunc(globals.Prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) &&
-			!slices.Contains(known, key) && !isServerVariable(key) && !globals.ServiceVariable.MatchString(kv) {
+		if !slices.ContainsFunc(globals.Prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) {
+			continue
+		}
+		if !slices.Contains(known, key) && !isServerVariable(key) && !globals.ServiceVariable.MatchString(kv) {
 			out = append(out, "unrecognized environment variable "+key+typed.DidYouMean(key, "", known))
 		}
 	}

@@ -97,8 +97,7 @@ func Begin(app *cli.App, args []string) (Line, error) {
 	return line, nil
 }
 
-// checkOwners refuses flags that were known when they were read but do not
-// belong to what the line became.
+// checkOwners refuses flags that were known when they were read, but do not belong to the final command.
 func (l *Line) checkOwners() error {
 	for _, f := range l.Flags {
 		switch {

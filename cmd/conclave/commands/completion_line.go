@@ -112,13 +112,18 @@ func quoted(text string, quote byte) (string, bool) {
 	var b strings.Builder
 	for _, r := range text {
 		switch {
-		case quote == '"' && r == '!': // of the history, and a backslash would stay
+		case quote == '"' && r == '!': // history expansion, and bash would keep a backslash
 			return "", false
-		case quote == '"' && strings.ContainsRune("\"\\$`", r),
-			quote == 0 && r < utf8.RuneSelf && !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_./:=@%+,", r):
+		case quote == '"' && strings.ContainsRune("\"\\$`", r), quote == 0 && needsEscape(r):
 			b.WriteByte('\\')
 		}
 		b.WriteRune(r)
 	}
 	return b.String(), true
+}
+
+// needsEscape reports whether bash may interpret a character outside quotes.
+func needsEscape(r rune) bool {
+	alphanumeric := unicode.IsLetter(r) || unicode.IsDigit(r)
+	return r < utf8.RuneSelf && !alphanumeric && !strings.ContainsRune("-_./:=@%+,", r)
 }

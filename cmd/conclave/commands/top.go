@@ -226,7 +226,8 @@ func (a amounts) plus(o amounts) amounts {
 
 // since returns the increase over earlier counters, or a itself if the counters were reset.
 func (a amounts) since(o amounts) amounts {
-	if a.reads < o.reads || a.writes < o.writes || a.refused < o.refused || a.in < o.in || a.out < o.out || a.micros < o.micros {
+	reset := a.reads < o.reads || a.writes < o.writes || a.refused < o.refused || a.in < o.in || a.out < o.out || a.micros < o.micros
+	if reset {
 		return a
 	}
 	return amounts{a.reads - o.reads, a.writes - o.writes, a.refused - o.refused, a.in - o.in, a.out - o.out, a.micros - o.micros}

@@ -4,6 +4,6 @@
 //
 // It must not know how a member works; members are processes of the same program.
 //
-// Goroutines: two for each member, which run its process and wait for it, and one for signals.
-// Each member has one that waits for dev's end (lifeline.go). The command waits for its own.
+// Goroutines: two for each member, which run its process and wait for it, and one for signals. The command
+// waits for them. Each member's process has one that detects when dev exits (lifeline.go).
 package dev

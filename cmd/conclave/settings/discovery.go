@@ -6,8 +6,8 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 )
 
-// discoveryFlags are those of registries: the ones that this member's peers register
-// in, and the one that it can be for others.
+// discoveryFlags configure the discovery service that this member registers with, and the one that it can
+// provide to other clusters.
 func discoveryFlags() []Flag {
 	return []Flag{
 		textFlag("discovery", "discovery URL of the new cluster, the same for all of its members", func(c *daemon.Config) *string { return &c.Discovery }),

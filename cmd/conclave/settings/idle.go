@@ -86,8 +86,8 @@ func idleParts(flag, list string) []string {
 	for part := range strings.SplitSeq(list, ",") {
 		part = strings.TrimSpace(part)
 		gate, _, _ := strings.Cut(part, "=")
-		if flag == "log-outputs" && part == journal ||
-			flag == "feature-gates" && slices.Contains(idleGates, gate) && !strings.HasPrefix(gate, "LeaseCheckpoint") {
+		idleGate := slices.Contains(idleGates, gate) && !strings.HasPrefix(gate, "LeaseCheckpoint")
+		if flag == "log-outputs" && part == journal || flag == "feature-gates" && idleGate {
 			out = append(out, flag+"="+part)
 		}
 	}

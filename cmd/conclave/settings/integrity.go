@@ -54,7 +54,7 @@ func setGates(c *daemon.Config, list string) error {
 		case name == "SetMemberLocalAddr" && on:
 			return &notSupported{"--feature-gates=SetMemberLocalAddr=true is not supported by conclave " + version.Conclave +
 				": the routing table selects the source address of peer connections; remove the gate, and set the route's source address if you need a specific one"}
-		case name != "SetMemberLocalAddr" && name != "InitialCorruptCheck" && name != "CompactHashCheck" && !slices.Contains(idleGates, name):
+		case !slices.Contains(append([]string{"SetMemberLocalAddr", "InitialCorruptCheck", "CompactHashCheck"}, idleGates...), name):
 			return fmt.Errorf("unrecognized feature gate: %s", name)
 		case err != nil:
 			return errors.New("use " + name + "=true or " + name + "=false")

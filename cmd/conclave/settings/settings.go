@@ -229,12 +229,12 @@ func Taken() []string {
 	return append(out, ignoredFlags...)
 }
 
-// UseDefaultSecret turns the built-in CA on if the secret is in its usual place, unless other
-// settings of this start are about TLS.
+// UseDefaultSecret enables the built-in CA if the secret is in its default location, unless other settings
+// configure TLS.
 func (s *Settings) UseDefaultSecret(path string) {
-	own := s.Config.ClientTLS.Given() || s.Config.PeerTLS.Given()
+	ownCertificates := (s.Config.ClientTLS.Given() || s.Config.PeerTLS.Given()) && !s.Config.SelfSigned()
 	_, given := s.given["cluster-secret-file"]
-	if given || s.Config.JoinTokenFile != "" || own && !s.Config.SelfSigned() { // which the secret excludes
+	if given || s.Config.JoinTokenFile != "" || ownCertificates {
 		return
 	}
 	// If the secret cannot be read, report it instead of starting without one.

@@ -34,7 +34,9 @@ var kinds = []struct {
 // something else.
 func fromDER(b []byte) ([]*pem.Block, error) {
 	var outer asn1.RawValue
-	if rest, err := asn1.Unmarshal(b, &outer); err != nil || len(rest) > 0 || outer.Tag != asn1.TagSequence || !outer.IsCompound {
+	rest, err := asn1.Unmarshal(b, &outer)
+	isSequence := err == nil && outer.Tag == asn1.TagSequence && outer.IsCompound
+	if !isSequence || len(rest) > 0 {
 		return nil, nil
 	}
 	for _, k := range kinds {
@@ -88,13 +90,13 @@ func fromArchive(der []byte) (blocks []*pem.Block, err error) {
 	return blocks, nil
 }
 
-// cutDER reports whether the content begins as DER that is longer.
+// cutDER reports whether the content is a truncated DER file.
 func cutDER(b []byte) bool {
 	const sequence, twoBytes = 0x30, 0x82 // a length of two bytes follows, as of nearly all certificates and keys
 	return len(b) > 4 && b[0] == sequence && b[1] == twoBytes && len(b) < 4+int(b[2])<<8+int(b[3])
 }
 
-// isRevocationList takes version 1 too, which x509.ParseRevocationList refuses.
+// isRevocationList also accepts version 1, which x509.ParseRevocationList refuses.
 func isRevocationList(der []byte) bool {
 	_, err := x509.ParseDERCRL(der) //nolint:staticcheck // the only parser of both versions
 	return err == nil

@@ -305,7 +305,8 @@ type batch struct {
 // limit.
 func (m *mirror) add(ctx context.Context, b *batch, op clientv3.Op, maxBytes int) error {
 	size := 2*len(op.KeyBytes()) + len(op.ValueBytes()) // the transaction has the key twice
-	if len(b.ops) > 0 && (len(b.ops) == m.maxOps || maxBytes > 0 && b.size+size > maxBytes) {
+	full := len(b.ops) == m.maxOps || maxBytes > 0 && b.size+size > maxBytes
+	if len(b.ops) > 0 && full {
 		if err := m.write(ctx, b); err != nil {
 			return err
 		}

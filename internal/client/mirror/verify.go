@@ -114,7 +114,8 @@ func (m *mirror) verifyKeys(ctx context.Context) error {
 	// mirrored must still be the same.
 	return m.eachPage(ctx, 0, func(page []*mvccpb.KeyValue) error {
 		for _, kv := range page {
-			mirrored := kv.ModRevision < m.next || !m.copied && kv.ModRevision <= m.copyRev && string(kv.Key) < m.cursor
+			inPartialCopy := !m.copied && kv.ModRevision <= m.copyRev && string(kv.Key) < m.cursor
+			mirrored := kv.ModRevision < m.next || inPartialCopy
 			if mirrored && m.known[string(kv.Key)].hash != hashOfKey(kv) {
 				return m.diverged("its key %q of revision %d is not the one that was mirrored", kv.Key, kv.ModRevision)
 			}

@@ -1,29 +1,28 @@
-// Package grpcserver serves gRPC on HTTP/2 connections, with less processor time for each short call
-// than grpc-go's own server. It takes the services that protoc-gen-go-grpc generates, and the
-// interceptors of grpc-go, as they are.
+// Package grpcserver serves gRPC on HTTP/2 connections. It exists because grpc-go's server spends much of a
+// short call on goroutine switches and headers. docs/security.md has the measurements, and --client-server
+// grpc turns it off. It serves the same generated services and interceptors as grpc-go's server.
 //
 // The package must not know what the calls mean. Its caller accepts the connections, and does the
 // TLS handshakes.
 //
 // # Where the time is saved
 //
-//   - One goroutine reads a connection, and decodes headers and short messages on the way.
-//   - Clients send the same headers again and again. A connection remembers what the last ones
-//     meant (request).
-//   - Calls run on goroutines that exist already. A new one would have to grow its stack first.
-//   - A client that makes one call at a time has its handlers run where the connection is read.
+//   - One goroutine reads a connection, and also decodes its headers and short messages.
+//   - Clients repeat the same headers, so a connection caches the last ones in parsed form (request).
+//   - Calls run on pooled goroutines. A new one would have to grow its stack first.
+//   - If a client makes one call at a time, its handlers run on the reading goroutine.
 //   - A response is appended to the connection's output with its headers and its status. Any
-//     goroutine with a response may write. Before that it lets others run, so that one write takes
-//     the responses of a whole burst.
+//     goroutine with a response may write. It yields first, so that one write carries the
+//     responses of a whole burst.
 //
 // # Compatibility
 //
-// Clients must not be able to tell this server from grpc-go's. TestDifferential sends the same frames
-// to both, and TestDifferential_permitted lists the differences with their reasons.
+// Clients must not be able to tell this server from grpc-go's. TestDifferential sends the same frames to
+// both. A difference is a bug unless TestDifferential_permitted lists it with a reason.
 //
 // # Bounds
 //
-// A client cannot make the server hold more than it pays for:
+// The memory and work that a client can cause are bounded:
 //
 //   - The reader stops while more than maxOutput bytes wait to be written, or while more than
 //     maxAbandoned calls still run whose client has reset them.
@@ -46,6 +45,7 @@
 //
 // # Goroutines
 //
-// The Server starts up to Options.Workers goroutines on demand that stay to wait for calls, and one for each call beyond
-// that. The caller of Serve lends the one that reads; the sweeper may start another one in its place. Stop waits for all of them.
+// The Server starts up to Options.Workers pooled goroutines on demand, and one for each call beyond that. The
+// goroutine that calls Serve reads the connection. If an inline handler blocks it, the sweeper starts another
+// reader. Stop waits for all of them.
 package grpcserver

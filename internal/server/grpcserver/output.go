@@ -133,10 +133,12 @@ func (c *conn) openResponse(call *call) {
 	c.out = appendHeaders(c.out, call.id, block, c.frame, false)
 }
 
-// send sends a message, as far as the client takes it. c.mu is held.
+// send sends a message, as far as the client's windows allow. c.mu is held.
 func (c *conn) send(call *call, data encoded) {
 	c.openResponse(call)
-	if n := len(data.short); n > 0 && call.left == 0 && len(c.out) < maxOutput && n <= c.frame && int64(n) <= min(c.window, call.window) {
+	n := len(data.short)
+	oneFrame := n > 0 && n <= c.frame && int64(n) <= min(c.window, call.window)
+	if oneFrame && call.left == 0 && len(c.out) < maxOutput {
 		c.out = append(appendFrame(c.out, n, http2.FrameData, 0, call.id), data.short...)
 		c.window -= int64(n)
 		call.window -= int64(n)

@@ -156,7 +156,7 @@ func validField(f hpack.HeaderField) bool {
 	if f.IsPseudo() {
 		return httpguts.ValidHeaderFieldValue(f.Value)
 	}
-	if f.Name == "" || strings.ToLower(f.Name) != f.Name || !httpguts.ValidHeaderFieldName(f.Name) || !httpguts.ValidHeaderFieldValue(f.Value) {
+	if strings.ToLower(f.Name) != f.Name || !httpguts.ValidHeaderFieldName(f.Name) || !httpguts.ValidHeaderFieldValue(f.Value) {
 		return false
 	}
 	switch f.Name {

@@ -155,7 +155,8 @@ func reachesList(d protoreflect.MessageDescriptor, seen map[protoreflect.FullNam
 	seen[d.FullName()] = true
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
-		if f.IsMap() || f.IsList() && f.Kind() != protoreflect.EnumKind || f.Message() != nil && reachesList(f.Message(), seen) {
+		isList := f.IsMap() || f.IsList() && f.Kind() != protoreflect.EnumKind
+		if isList || f.Message() != nil && reachesList(f.Message(), seen) {
 			return true
 		}
 	}

@@ -162,8 +162,9 @@ func isJSON(r *http.Request) bool {
 // ownHost reports whether a host name belongs to this member, whatever DNS says. IP addresses
 // always do: a page whose origin is an address was served from that address.
 func (g *guard) ownHost(host string) bool {
-	return net.ParseIP(host) != nil || host == "localhost" || strings.HasSuffix(host, ".localhost") ||
-		slices.Contains(g.Names, host) || slices.Contains(g.Hosts, host)
+	loopbackName := host == "localhost" || strings.HasSuffix(host, ".localhost")
+	configured := slices.Contains(g.Names, host) || slices.Contains(g.Hosts, host)
+	return net.ParseIP(host) != nil || loopbackName || configured
 }
 
 // hostOf returns the host that a request is addressed to, without port and brackets.

@@ -147,8 +147,8 @@ func largeTxn(r *pb.TxnRequest) bool {
 	for _, list := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range list {
 			q := op.GetRequestRange()
-			if len(q.GetRangeEnd()) > 0 && !q.GetCountOnly() || q != nil && len(list) > smallTxn ||
-				largeDelete(op.GetRequestDeleteRange()) || op.GetRequestTxn() != nil {
+			largeRead := len(q.GetRangeEnd()) > 0 && !q.GetCountOnly() || q != nil && len(list) > smallTxn
+			if largeRead || largeDelete(op.GetRequestDeleteRange()) || op.GetRequestTxn() != nil {
 				return true
 			}
 		}

@@ -14,10 +14,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// certificateAsked reads issue client NAME, and issue server HOST; nil: something else is asked.
+// certificateAsked parses the arguments "issue client NAME" and "issue server HOST". It returns nil for
+// others.
 func certificateAsked(c *cli.Context) *conclavepb.IssueRequest {
 	args := c.Args().Slice()
-	if len(args) != 3 || args[0] != "issue" || args[1] != "client" && args[1] != "server" {
+	if len(args) != 3 || args[0] != "issue" || !slices.Contains([]string{"client", "server"}, args[1]) {
 		return nil
 	}
 	r := &conclavepb.IssueRequest{Profile: args[1], Cn: args[2]}

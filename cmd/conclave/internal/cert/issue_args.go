@@ -46,12 +46,12 @@ func offlineMemberID(dataDir, nameOrID string) (uint64, error) {
 	if dataDir != "" {
 		own, _, _ = datadir.At(dataDir, "").Load() // the signer reports an unusable directory
 	}
-	isName := slices.ContainsFunc(own.Members, func(m bootstrap.Member) bool { return m.Name == nameOrID })
+	isName := own.Name == nameOrID || slices.ContainsFunc(own.Members, func(m bootstrap.Member) bool { return m.Name == nameOrID })
 	isOtherID := notID == nil && slices.ContainsFunc(own.Members, func(m bootstrap.Member) bool { return m.ID == id && id != own.MemberID })
 	switch {
 	case own.Name == nameOrID && !isOtherID:
 		return own.MemberID, nil
-	case notID != nil || id == 0 || isName || own.Name == nameOrID:
+	case notID != nil || id == 0 || isName:
 		return 0, fmt.Errorf("--member-id %q: use the name of the member in --data-dir, or a hexadecimal ID from conclave member list", nameOrID)
 	}
 	return id, nil

@@ -136,9 +136,11 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 	if err != nil {
 		return nil, err
 	}
-	const size = "max-request-bytes"                     // a client's flag too, as are
-	clients := append([]string{size}, discoveryFlags...) // these: a client's shell may have them as variables
-	if _, err := os.Stat(packagedSettings); err == nil && !endpoints && len(flags) == 0 && !server.GivenBesides(clients...) {
+	// These are client flags too, so a client's shell may have them as variables.
+	const size = "max-request-bytes"
+	clients := append([]string{size}, discoveryFlags...)
+	nothingGiven := !endpoints && len(flags) == 0 && !server.GivenBesides(clients...)
+	if _, err := os.Stat(packagedSettings); err == nil && nothingGiven {
 		return settings.New([]settings.Given{{Name: "config-file", Value: packagedSettings}}, nil)
 	}
 	if !server.GivenBesides(append(clients, "key-passphrase-file")...) && asClient(c, endpoints) {

@@ -114,7 +114,8 @@ func (j *historyJob) runWithBackups(b *backups) error {
 	}
 	compacted := kept.GetCompactRevision()
 	timed := func(t time.Time) bool { return kept.GetEarliestTime() != 0 && t.Unix() >= kept.GetEarliestTime() }
-	if starts && ends && (compacted == 0 || j.CLI.Int64("rev") > compacted || timed(j.since)) {
+	uncompacted := compacted == 0 || j.CLI.Int64("rev") > compacted || timed(j.since)
+	if starts && ends && uncompacted {
 		return j.run()
 	}
 	last := int64(0) // of the cluster's part

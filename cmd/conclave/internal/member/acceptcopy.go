@@ -34,11 +34,7 @@ func runMemberAcceptCopy(c *cli.Context) error {
 	if c.NArg() != 1 {
 		return exit.Failf(exit.BadArgs, "member accept-copy takes one member name or ID, as shown by conclave member list")
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		id, err := s.MemberID(ctx, cl, c.Args().First())
-		if err != nil {
-			return err
-		}
+	return withMember(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client, id uint64) error {
 		r, err := conclavepb.NewMembershipClient(cl.ActiveConnection()).AcceptCopy(ctx, &conclavepb.AcceptCopyRequest{Member: id}, client.WaitForReady)
 		if status.Code(err) == codes.Unimplemented {
 			return errors.New("the member runs a version that records no copies, so there is no rejection to lift")

@@ -191,15 +191,22 @@ func checkMemberArg(c *cli.Context) error {
 	return nil
 }
 
-func runMemberRemove(c *cli.Context) error {
-	if err := checkMemberArg(c); err != nil {
-		return err
-	}
+// withMember is session.WithClient for a command whose argument is the name or ID of a member.
+func withMember(c *cli.Context, do func(context.Context, *session.Session, *clientv3.Client, uint64) error) error {
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		id, err := s.MemberID(ctx, cl, c.Args().First())
 		if err != nil {
 			return err
 		}
+		return do(ctx, s, cl, id)
+	})
+}
+
+func runMemberRemove(c *cli.Context) error {
+	if err := checkMemberArg(c); err != nil {
+		return err
+	}
+	return withMember(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client, id uint64) error {
 		resp, err := cl.MemberRemove(ctx, id)
 		if err != nil {
 			return err
@@ -216,11 +223,7 @@ func runMemberUpdate(c *cli.Context) error {
 	if list == "" {
 		return errNoPeerURLs
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		id, err := s.MemberID(ctx, cl, c.Args().First())
-		if err != nil {
-			return err
-		}
+	return withMember(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client, id uint64) error {
 		resp, err := cl.MemberUpdate(ctx, id, strings.Split(list, ","))
 		if err != nil {
 			return explainURLs(err, list)
@@ -233,11 +236,7 @@ func runMemberPromote(c *cli.Context) error {
 	if err := checkMemberArg(c); err != nil {
 		return err
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		id, err := s.MemberID(ctx, cl, c.Args().First())
-		if err != nil {
-			return err
-		}
+	return withMember(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client, id uint64) error {
 		resp, err := cl.MemberPromote(ctx, id)
 		if errors.Is(err, rpctypes.ErrMemberLearnerNotReady) && isUnstarted(ctx, cl, id) {
 			return fmt.Errorf("%w: member %x has not started; start it with the settings that conclave member add printed, then promote it", err, id)

@@ -82,7 +82,8 @@ func (s *Session) findAddresses(ctx context.Context, resolver *dnssrv.Resolver) 
 		return fmt.Errorf("--discovery-dns %s: %w", name, err)
 	}
 	scheme := "http://"
-	if s.hasCertificates() || !s.TLS.InsecureTransport || s.TLS.InsecureSkipVerify || !s.CLI.Bool("insecure-discovery") {
+	wantsTLS := s.hasCertificates() || !s.TLS.InsecureTransport || s.TLS.InsecureSkipVerify
+	if wantsTLS || !s.CLI.Bool("insecure-discovery") {
 		scheme = "https://"
 	}
 	for _, address := range peerlist.WithoutUnreachableFamily(ctx, list) {

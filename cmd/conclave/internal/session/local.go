@@ -33,8 +33,9 @@ func NewOrLocal(c *cli.Context) (*Session, error) {
 // the built-in CA. Only commands that change nothing and read no keys may call it: root access must
 // not be implicit for others.
 func (s *Session) UseLocalMember() error {
-	if s.Settings.Name != "" || s.CLI.App.Name != cmdline.Conclave || locationGiven(s.CLI) ||
-		given(s.CLI, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify") {
+	hasCluster := s.Settings.Name != "" || locationGiven(s.CLI)
+	hasCredentials := given(s.CLI, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify")
+	if s.CLI.App.Name != cmdline.Conclave || hasCluster || hasCredentials {
 		return nil
 	}
 	cfg, ok := localSettings(s.CLI)

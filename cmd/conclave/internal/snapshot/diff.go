@@ -154,7 +154,8 @@ func printDiff(s *session.Session, before, after keyScan) error {
 	var result error
 	a, errA := before()
 	b, errB := after()
-	if prefix := s.CLI.String("prefix"); prefix != "" && a == nil && b == nil && errA == nil && errB == nil {
+	bothEmpty := a == nil && b == nil && errors.Join(errA, errB) == nil
+	if prefix := s.CLI.String("prefix"); prefix != "" && bothEmpty {
 		return fmt.Errorf("nothing was compared: neither side has a key with the prefix %q", prefix)
 	}
 	for {

@@ -35,7 +35,8 @@ func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func
 			fmt.Fprintln(c.App.ErrWriter, "Warning: it lacks values that the cluster had lost. An earlier backup may have them; see conclave snapshot list.")
 		}
 		plain, done, err = readBackup(ctx, c, s.store, next.Name)
-		if err == nil && b != nil && len(b.Segments) > 0 && b.End.Revision > next.Revision {
+		laterChanges := b != nil && len(b.Segments) > 0 && b.End.Revision > next.Revision
+		if err == nil && laterChanges {
 			windows := b.Windows()
 			fmt.Fprintf(c.App.ErrWriter, "Warning: this snapshot lacks the later changes in %s, up to %s. To read the newest restorable state, use conclave snapshot get with --at %s\n",
 				s.path, b.End, segment.Target{Time: windows[len(windows)-1].Last.Time})

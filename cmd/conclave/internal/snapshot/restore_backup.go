@@ -41,7 +41,8 @@ func planRestore(c *cli.Context, s source) (*restore.Plan, error) {
 	if c.IsSet("restore-to") {
 		r.Time, r.BadTime = session.ParseTime(r.To)
 	}
-	if continuous(snapshots) || r.To != "" || r.Selector != "" || r.Copy {
+	selected := r.To != "" || r.Selector != "" || r.Copy
+	if continuous(snapshots) || selected {
 		r.Margin = cmp.Or(r.Margin, restore.Margin)
 	}
 	plan, err := restore.ChooseIn(s.tree, r)
