@@ -116,9 +116,7 @@ func TestStartProcess_killIsExpected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := p.kill(); err != nil {
-		t.Fatal(err)
-	}
+	p.kill()
 	if ctx.Err() != nil {
 		t.Errorf("a wanted kill failed the run: %v", context.Cause(ctx))
 	}

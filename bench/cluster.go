@@ -16,6 +16,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // members is the size of a cluster without a flag.
@@ -166,23 +167,13 @@ func (k *cluster) arguments(m *member) []string {
 	if k.secret != "" {
 		scheme = "https://"
 	}
-	args := []string{
-		"--name", m.name,
-		"--data-dir", m.data,
-		"--listen-client-urls", scheme + m.client,
-		"--advertise-client-urls", scheme + m.client,
-		"--listen-peer-urls", scheme + cmp.Or(m.listen, m.peer),
-		"--initial-advertise-peer-urls", scheme + m.peer,
-		"--initial-cluster-state", m.state,
-	}
+	urls := testproc.URLs{ClientURL: scheme + m.client, PeerURL: scheme + m.peer, ListenPeerURL: scheme + cmp.Or(m.listen, m.peer)}
+	args := append(urls.Flags(m.name, m.data), "--initial-cluster-state", m.state)
 	if k.find != nil {
 		args = append(args, k.find...)
 	} else {
-		var initial []string
-		for _, other := range k.members {
-			initial = append(initial, other.name+"="+scheme+other.peer)
-		}
-		args = append(args, "--initial-cluster", strings.Join(initial, ","), "--initial-cluster-token", "bench-"+k.system)
+		initial := testproc.InitialCluster(k.members, func(m *member) (string, string) { return m.name, scheme + m.peer })
+		args = append(args, "--initial-cluster", initial, "--initial-cluster-token", "bench-"+k.system)
 	}
 	if k.secret != "" {
 		args = append(args, "--cluster-secret-file", k.secret)
@@ -276,7 +267,7 @@ func (k *cluster) endpoints() []string {
 func (k *cluster) pids() []int {
 	var all []int
 	for _, m := range k.members {
-		all = append(all, m.proc.pid())
+		all = append(all, m.proc.Pid())
 	}
 	return all
 }
@@ -290,7 +281,7 @@ func (k *cluster) stop() {
 		}
 		if m.proc != nil {
 			if k.killAtStop {
-				_ = m.proc.kill() // stop tries again
+				m.proc.kill()
 			}
 			m.proc.stop()
 		}

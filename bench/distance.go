@@ -111,7 +111,7 @@ func (b *bench) measureDistance(ctx context.Context, rtt time.Duration, loads []
 			if err := k.start(m); err != nil {
 				return err
 			}
-			defer func() { _ = m.proc.kill() }() // a graceful stop takes seconds; withBench stops what is left
+			defer func() { m.proc.kill() }() // a graceful stop takes seconds; withBench stops what is left
 		}
 		clusters = append(clusters, k)
 	}
@@ -173,7 +173,7 @@ func (k *cluster) silentFailover(ctx context.Context, leader *member, followers 
 		return 0, err
 	}
 	paused := time.Now()
-	if err := leader.proc.signal(syscall.SIGSTOP); err != nil {
+	if err := leader.proc.Signal(syscall.SIGSTOP); err != nil {
 		return 0, err
 	}
 	revision, err := firstWrite(ctx, followers, round)
@@ -181,7 +181,7 @@ func (k *cluster) silentFailover(ctx context.Context, leader *member, followers 
 	if err != nil {
 		return 0, err
 	}
-	if err := leader.proc.signal(syscall.SIGCONT); err != nil {
+	if err := leader.proc.Signal(syscall.SIGCONT); err != nil {
 		return 0, err
 	}
 	return took, k.awaitRevision(ctx, leader, revision)

@@ -67,9 +67,7 @@ func (k *cluster) failover(ctx context.Context, round int) (time.Duration, error
 		return 0, err
 	}
 	killed := time.Now()
-	if err := leader.proc.kill(); err != nil {
-		return 0, err
-	}
+	leader.proc.kill()
 	revision, err := firstWrite(ctx, survivors, round)
 	took := time.Since(killed)
 	if err != nil {

@@ -28,10 +28,10 @@ type trouble struct {
 var troubles = []trouble{
 	{
 		"death",
-		func(_ *cluster, m *member) error { return m.proc.kill() },
+		func(_ *cluster, m *member) error { m.proc.kill(); return nil },
 		func(_ context.Context, k *cluster, m *member, _ string, _ int64) error { return k.start(m) },
 	},
-	{"pause", func(_ *cluster, m *member) error { return m.proc.signal(syscall.SIGSTOP) }, wakeUp},
+	{"pause", func(_ *cluster, m *member) error { return m.proc.Signal(syscall.SIGSTOP) }, wakeUp},
 	{"disk hang", hang, unhang},
 }
 
@@ -173,7 +173,7 @@ func wakeUp(ctx context.Context, k *cluster, m *member, probe string, revision i
 			return err
 		}
 		if n == 0 {
-			if err := m.proc.signal(syscall.SIGCONT); err != nil {
+			if err := m.proc.Signal(syscall.SIGCONT); err != nil {
 				return err
 			}
 		}
@@ -208,7 +208,7 @@ func unhang(_ context.Context, k *cluster, m *member, _ string, _ int64) error {
 		return err
 	}
 	// The member goes on, or has stopped: both are correct.
-	if m.proc.running() {
+	if m.proc.Running() {
 		m.proc.expected.Store(false)
 		return nil
 	}

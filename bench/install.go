@@ -91,7 +91,7 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	if err != nil {
 		return r, err
 	}
-	watch := watchMemory(ctx, leader.proc.pid(), joiner.proc.pid())
+	watch := watchMemory(ctx, leader.proc.Pid(), joiner.proc.Pid())
 	began := time.Now()
 	r.during, err = w.rate(func() error { return awaitLevel(ctx, leader, joiner) })
 	r.level = time.Since(began)

@@ -116,12 +116,12 @@ func (l *kubeLoad) observe(ctx context.Context, p phase) (r clusterResult, err e
 		return (now - before[pid]) / r.to.Sub(r.from).Seconds()
 	}
 	for _, m := range l.cluster.members {
-		used, memoryErr := memoryOf(m.proc.pid())
+		used, memoryErr := memoryOf(m.proc.Pid())
 		err = errors.Join(err, memoryErr)
 		r.memory += used.now / float64(len(l.cluster.members))
-		r.cores += rate(m.proc.pid())
+		r.cores += rate(m.proc.Pid())
 	}
-	r.leader, r.load = rate(leader.proc.pid()), rate(os.Getpid())
+	r.leader, r.load = rate(leader.proc.Pid()), rate(os.Getpid())
 	return r, err
 }
 
@@ -165,9 +165,7 @@ func (l *kubeLoad) killLeader(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := leader.proc.kill(); err != nil {
-		return err
-	}
+	leader.proc.kill()
 	if err := pause(ctx, time.Second); err != nil {
 		return err
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,12 +18,8 @@ var everyPhase = flag.Bool("everyphase", false, "TestCluster_smallLoad has every
 // The load of a small cluster goes on through everything that happens to the members. Every kind
 // of operation succeeds before and after.
 func TestCluster_smallLoad(t *testing.T) {
-	dir := t.TempDir()
-	binary := filepath.Join(dir, "conclave")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "../cmd/conclave").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	o, err := clusterOptions([]string{"-systems=conclave", "-conclave=" + binary, "-dir=" + dir, "-scale=0.002", "-apiservers=1", "-duration=10ms"})
+	t.Parallel()
+	o, err := clusterOptions([]string{"-systems=conclave", "-dir=" + t.TempDir(), "-scale=0.002", "-apiservers=1", "-duration=10ms"})
 	if err != nil {
 		t.Fatal(err)
 	}

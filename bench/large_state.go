@@ -115,9 +115,7 @@ func (b *bench) listLarge(ctx context.Context, k *cluster) ([]float64, error) {
 // answered a linearizable read.
 func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error) {
 	for _, m := range k.members {
-		if err := m.proc.kill(); err != nil {
-			return nil, err
-		}
+		m.proc.kill()
 	}
 	if err := b.cool(k); err != nil { // now nothing is mapped
 		return nil, err

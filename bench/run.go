@@ -9,12 +9,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/test/faultdisk"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // shape is one load of the comparison.
@@ -181,11 +181,8 @@ func (b *bench) prepare(ctx context.Context) (err error) {
 	}
 	b.binaries = map[string]string{etcdSystem: b.etcd, conclaveSystem: b.conclave, earlierSystem: b.earlier, emptySystem: b.self, bareSystem: b.self}
 	if slices.Contains(b.systems, conclaveSystem) && b.conclave == "" {
-		b.binaries[conclaveSystem] = filepath.Join(b.dir, "conclave")
-		build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", b.binaries[conclaveSystem], "./cmd/conclave")
-		build.Stderr = os.Stderr
-		if err := build.Run(); err != nil {
-			return fmt.Errorf("build ./cmd/conclave (run this from the top of the repository): %w", err)
+		if b.binaries[conclaveSystem], err = testproc.FindBinary(); err != nil {
+			return err
 		}
 	}
 	return b.printMachine()
@@ -272,7 +269,7 @@ func (b *bench) drive(ctx context.Context, k *cluster, spec loadSpec) (loadResul
 	var out, complaint bytes.Buffer
 	cmd := exec.CommandContext(ctx, b.self, "load")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &out, &complaint
-	cmd.SysProcAttr = dieWithParent()
+	cmd.SysProcAttr = testproc.DieWithParent()
 	if err := cmd.Run(); err != nil {
 		return result, fmt.Errorf("load %s on %s: %w: %s", spec.Op, k.system, err, strings.TrimSpace(complaint.String()))
 	}

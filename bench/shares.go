@@ -14,6 +14,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 const (
@@ -127,7 +129,7 @@ func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (ans
 	var out, complaint bytes.Buffer
 	cmd := exec.CommandContext(ctx, "nice", "-n", "10", b.self, "flood")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &out, &complaint
-	cmd.SysProcAttr = dieWithParent()
+	cmd.SysProcAttr = testproc.DieWithParent()
 	if err := cmd.Run(); err != nil {
 		return nil, fmt.Errorf("flood of %s: %w: %s", f.kind, err, strings.TrimSpace(complaint.String()))
 	}

@@ -9,6 +9,7 @@ import (
 
 // Processor times come from Linux's /proc, so this test needs Linux.
 func TestReport_bareSystemEndToEnd(t *testing.T) {
+	t.Parallel()
 	dir, out := t.TempDir(), t.TempDir()
 	err := dispatch(t.Context(), []string{
 		"report", "-systems=bare", "-dir=" + dir, "-out=" + out, "-rounds=1", "-warmup=100ms", "-duration=1s", "-rows=put-100", "-keys=100",

@@ -3,36 +3,27 @@
 package main
 
 import (
-	"bytes"
-	"os"
-	"os/exec"
+	"cmp"
 	"testing"
-	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // startConclave runs a one-member conclave with the URLs startEtcd gives etcd,
 // so that its ids are the same. It returns the client endpoint.
 func startConclave(t *testing.T, advertise string) string {
 	t.Helper()
-	client, peer := freePort(t), freePort(t)
-	cmd := exec.Command("conclave", "--name", "m1", "--data-dir", t.TempDir()+"/data", "--cluster-secret-file=",
-		"--listen-client-urls", "http://127.0.0.1:"+client, "--advertise-client-urls", advertise,
-		"--listen-peer-urls", "http://127.0.0.1:"+peer, "--initial-advertise-peer-urls", "http://127.0.0.1:1",
-		"--initial-cluster", "m1=http://127.0.0.1:1")
-	cmd.Env = childEnv()
-	cmd.WaitDelay = 10 * time.Second
-	var log bytes.Buffer
-	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(os.Interrupt)
-		_ = cmd.Wait()
-		if t.Failed() {
-			t.Logf("conclave said: %s", log.String())
-		}
-	})
-	awaitClusterVersion(t, "http://127.0.0.1:"+client+"/version")
-	return "127.0.0.1:" + client
+	return startTwin(t, "conclave", advertise, "--cluster-secret-file=")
+}
+
+// startTwin starts a member whose IDs depend only on the advertised client URL. It returns the client endpoint.
+func startTwin(t *testing.T, program, advertise string, flags ...string) string {
+	t.Helper()
+	c := testproc.NewCluster(t, 1)
+	m := c.Members[0]
+	c.Program, c.Find = program, []string{"--initial-cluster", "m1=http://127.0.0.1:1"}
+	m.Launch(append(flags, "--advertise-client-urls", cmp.Or(advertise, m.ClientURL()), "--initial-advertise-peer-urls", "http://127.0.0.1:1")...)
+	// The cluster version is written a moment after the start; it is the last entry that etcd adds by itself.
+	awaitClusterVersion(t, m.ClientURL()+"/version")
+	return m.IP + ":" + m.ClientPort
 }

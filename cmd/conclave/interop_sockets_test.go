@@ -3,12 +3,13 @@
 package main
 
 import (
-	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // startOnSockets runs a member of a program with a socket file for clients, one
@@ -19,28 +20,14 @@ func startOnSockets(t *testing.T, program, certs string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
 	peer := "http://127.0.0.1:" + freePort(t)
 	file := func(name string) string { return filepath.Join(dir, name) }
-	cmd := exec.Command(program, "--name", "m1", "--data-dir", file("data"), "--log-level", "error",
+	testproc.Launch(t, "m1", dir, program, "--name", "m1", "--data-dir", file("data"), "--log-level", "error",
 		"--cert-file", filepath.Join(certs, "m1.pem"), "--key-file", filepath.Join(certs, "m1-key.pem"),
 		"--listen-client-urls", "unix://"+file("plain")+",unixs://"+file("tls.sock"), "--advertise-client-urls", "unix://"+file("plain"),
 		"--listen-metrics-urls", "unix://"+file("metrics"),
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "m1="+peer)
-	cmd.Dir, cmd.Env = dir, childEnv()
-	cmd.WaitDelay = 10 * time.Second
-	var log bytes.Buffer
-	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(os.Interrupt)
-		_ = cmd.Wait()
-		_ = os.RemoveAll(dir)
-		if t.Failed() {
-			t.Logf("%s said: %s", program, log.String())
-		}
-	})
 	return dir
 }
 

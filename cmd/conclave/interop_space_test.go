@@ -5,41 +5,25 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // startWithQuota runs a member of its own with a quota and returns its endpoint.
 func startWithQuota(t *testing.T, quota int) string {
 	t.Helper()
-	client, peer := freePort(t), freePort(t)
-	url := "http://127.0.0.1:" + client
-	cmd := exec.Command("conclave", "--name", "m1", "--data-dir", t.TempDir(), "--cluster-secret-file=",
-		"--listen-client-urls", url, "--advertise-client-urls", url, "--quota-backend-bytes", fmt.Sprint(quota),
-		"--listen-peer-urls", "http://127.0.0.1:"+peer, "--initial-advertise-peer-urls", "http://127.0.0.1:"+peer,
-		"--initial-cluster", "m1=http://127.0.0.1:"+peer)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-	endpoint := "127.0.0.1:" + client
-	etcdctl := realTool(t, "etcdctl")
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if call(t, etcdctl, endpoint, "", "endpoint", "status", "--command-timeout=1s").code == 0 {
-			return endpoint
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("the member does not serve")
-		}
-	}
+	c := testproc.NewCluster(t, 1)
+	m := c.Members[0]
+	c.Program = "conclave"
+	m.Launch("--cluster-secret-file=", "--quota-backend-bytes", fmt.Sprint(quota))
+	m.AwaitReady()
+	return m.IP + ":" + m.ClientPort
 }
 
 const exceeded = "etcdserver: mvcc: database space exceeded"

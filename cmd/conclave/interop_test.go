@@ -39,30 +39,7 @@ func realTool(t *testing.T, name string) string {
 // byte. It returns the client endpoint.
 func startEtcd(t *testing.T, advertise string) string {
 	t.Helper()
-	client, peer := freePort(t), freePort(t)
-	if advertise == "" {
-		advertise = "http://127.0.0.1:" + client
-	}
-	cmd := exec.Command(realTool(t, "etcd"), "--name", "m1", "--data-dir", t.TempDir(), "--log-level", "error",
-		"--listen-client-urls", "http://127.0.0.1:"+client, "--advertise-client-urls", advertise,
-		"--listen-peer-urls", "http://127.0.0.1:"+peer, "--initial-advertise-peer-urls", "http://127.0.0.1:1",
-		"--initial-cluster", "m1=http://127.0.0.1:1")
-	var log bytes.Buffer
-	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if t.Failed() {
-			t.Logf("etcd said: %s", log.String())
-		}
-	})
-	// The cluster version is written a moment after the start; it is the last
-	// entry etcd adds by itself.
-	awaitClusterVersion(t, "http://127.0.0.1:"+client+"/version")
-	return "127.0.0.1:" + client
+	return startTwin(t, realTool(t, "etcd"), advertise, "--log-level", "error")
 }
 
 func awaitClusterVersion(t *testing.T, url string) {

@@ -99,7 +99,7 @@ func badAuth() (steps []authStep) {
 // "invalid auth token".
 func plainly(t *testing.T, m *member) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient(m.addr+":"+m.client, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(m.IP+":"+m.ClientPort, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}

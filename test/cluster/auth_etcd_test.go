@@ -69,11 +69,11 @@ func TestAuth_asEtcd(t *testing.T) {
 	var said [2][]string
 	for i, k := range []kind{ours, theirs} {
 		g := groupOf(t, k, 1)
-		g.launch()
-		g.serve()
+		g.Launch()
+		g.AwaitReady()
 		for _, c := range rbac {
-			argv := append([]string{etcdctl, "--endpoints", g.members[0].clientURL()}, strings.Split(c.line, " ")...)
-			out, err := output(g.dir, c.typed, argv...)
+			argv := append([]string{etcdctl, "--endpoints", g.Members[0].ClientURL()}, strings.Split(c.line, " ")...)
+			out, err := output(g.Dir, c.typed, argv...)
 			how := "done: "
 			if err != nil {
 				how = "failed: "
@@ -102,12 +102,12 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 	}{{"conclave to etcd", ours, theirs}, {"etcd to conclave", theirs, ours}, {"conclave to conclave", ours, ours}} {
 		t.Run(tt.name, func(t *testing.T) {
 			ctl := func(g *group, line string) (string, error) {
-				out, err := output(g.dir, "", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", g.members[0].clientURL()}, strings.Split(line, " ")...)...)
+				out, err := output(g.Dir, "", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", g.Members[0].ClientURL()}, strings.Split(line, " ")...)...)
 				return noise.ReplaceAllString(out, ""), err
 			}
 			from := groupOf(t, tt.from, 1)
-			from.launch()
-			from.serve()
+			from.Launch()
+			from.AwaitReady()
 			for _, line := range []string{
 				"user add root:rootpw", "user grant-role root root", "role add app", "role grant-permission app --prefix=true readwrite app/",
 				"role grant-permission app read shared", "user add alice:pw", "user grant-role alice app", "user add cert --no-password",
@@ -129,13 +129,13 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				}
 				return all
 			}
-			file := filepath.Join(from.dir, "backup.db")
-			must(t, from.dir, slices.Concat(tt.from.save, []string{file, "--endpoints", from.members[0].clientURL(), "--user=root:rootpw"})...)
+			file := filepath.Join(from.Dir, "backup.db")
+			must(t, from.Dir, slices.Concat(tt.from.save, []string{file, "--endpoints", from.Members[0].ClientURL(), "--user=root:rootpw"})...)
 			before := told(from)
-			from.stop()
+			stopAll(from)
 			to := groupOf(t, tt.to, 1)
-			to.restore(tt.to, file)
-			to.launch()
+			restoreAll(to, tt.to, file)
+			to.Launch()
 			testkit.UntilNoError(t, serveTimeout, "users to be served", func() error {
 				_, err := ctl(to, "--user=root:rootpw get secret")
 				return err
@@ -146,7 +146,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				}
 			}
 			for _, line := range []string{"--user=root:rootpw user passwd alice:pw2", "--user=root:rootpw role revoke-permission app shared", "--user=root:rootpw user add bob:pw"} {
-				if out, err := output(to.dir, "pw2\n", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", to.members[0].clientURL()}, strings.Split(strings.ReplaceAll(line, "alice:pw2", "alice --interactive=false"), " ")...)...); err != nil {
+				if out, err := output(to.Dir, "pw2\n", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", to.Members[0].ClientURL()}, strings.Split(strings.ReplaceAll(line, "alice:pw2", "alice --interactive=false"), " ")...)...); err != nil {
 					t.Error(line, out, err)
 				}
 			}

@@ -29,23 +29,23 @@ func TestForming_atOnce(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			for round := range *starts {
 				g := newGroup(t, size, false)
-				g.launch()
-				g.serve()
-				for _, m := range g.members {
-					testkit.UntilNoError(t, serveTimeout, m.name+" to know the directories of all", func() error { return m.knowsDirectories(size) })
+				g.Launch()
+				g.AwaitReady()
+				for _, m := range g.Members {
+					testkit.UntilNoError(t, serveTimeout, m.Name+" to know the directories of all", func() error { return knowsDirectories(m, size) })
 				}
-				for _, m := range g.members {
-					for _, line := range m.warnings() {
+				for _, m := range g.Members {
+					for _, line := range warningsOf(m) {
 						if asks.MatchString(line) {
-							t.Errorf("round %d, %s: %s", round, m.name, line)
+							t.Errorf("round %d, %s: %s", round, m.Name, line)
 						}
 					}
 				}
-				g.stop()
+				stopAll(g)
 				if t.Failed() {
 					return
 				}
-				if err := os.RemoveAll(g.dir); err != nil { // each log takes 64 MB of disk
+				if err := os.RemoveAll(g.Dir); err != nil { // each log takes 64 MB of disk
 					t.Fatal(err)
 				}
 			}
@@ -54,8 +54,8 @@ func TestForming_atOnce(t *testing.T) {
 }
 
 // knowsDirectories returns why a member has not recorded the starts of n members.
-func (m *member) knowsDirectories(n int) error {
-	raw, err := os.ReadFile(filepath.Join(m.data, "member", "claims.json"))
+func knowsDirectories(m *member, n int) error {
+	raw, err := os.ReadFile(filepath.Join(m.DataDir, "member", "claims.json"))
 	if err != nil {
 		return err
 	}
@@ -69,9 +69,9 @@ func (m *member) knowsDirectories(n int) error {
 	return nil
 }
 
-// warnings are the texts of what a member has logged above info.
-func (m *member) warnings() (texts []string) {
-	for line := range strings.Lines(m.proc.said()) {
+// warningsOf are the texts of what a member has logged above info.
+func warningsOf(m *member) (texts []string) {
+	for line := range strings.Lines(m.Proc.Output()) {
 		var entry struct{ Level, Msg, Error string }
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
 			texts = append(texts, line) // an error's line, or a crash

@@ -26,16 +26,16 @@ func TestForming_interrupted(t *testing.T) {
 		for _, moment := range moments {
 			t.Run(c.name+" "+moment, func(t *testing.T) {
 				g := newGroup(t, 3, true)
-				g.launch()
-				g.members[0].proc.says(serveTimeout, moment)
-				for _, m := range g.members[:c.victims] {
-					m.proc.kill()
+				g.Launch()
+				g.Members[0].Proc.AwaitOutput(serveTimeout, moment)
+				for _, m := range g.Members[:c.victims] {
+					m.Proc.Kill()
 				}
-				for _, m := range g.members[:c.victims] {
-					m.launch()
+				for _, m := range g.Members[:c.victims] {
+					m.Launch()
 				}
-				g.serve()
-				g.one()
+				g.AwaitReady()
+				sameMemberList(g)
 			})
 		}
 	}
@@ -46,19 +46,19 @@ func TestForming_interrupted(t *testing.T) {
 func TestForming_abandoned(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	first := g.members[0]
-	first.launch().says(serveTimeout, "found the initial members")
-	first.proc.kill()
+	first := g.Members[0]
+	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
+	first.Proc.Kill()
 	alone := newGroup(t, 1, true)
-	m := alone.members[0]
-	if err := os.Rename(first.data, m.data); err != nil {
+	m := alone.Members[0]
+	if err := os.Rename(first.DataDir, m.DataDir); err != nil {
 		t.Fatal(err)
 	}
-	m.launch()
-	m.serves()
+	m.Launch()
+	m.AwaitReady()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if _, err := m.dial().Put(ctx, "k", "v"); err != nil {
+	if _, err := m.Client().Put(ctx, "k", "v"); err != nil {
 		t.Error(err)
 	}
 }

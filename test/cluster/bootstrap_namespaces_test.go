@@ -128,12 +128,12 @@ func TestNamespacesRoot_twoFlagsFormTheCluster(t *testing.T) {
 			t.Errorf("%s --discovery-srv reads %q", program, out)
 		}
 	}
-	w.procs[0].stop()
+	w.procs[0].Stop()
 	// A member that was part of the cluster has its certificates and its peers in
 	// its data directory.
 	again := launch(t, first.name, first.home, first.in(conclave)...)
-	again.says(serveTimeout, "discovery is skipped", "serving client traffic securely")
+	again.AwaitOutput(serveTimeout, "discovery is skipped", "serving client traffic securely")
 	for _, p := range append(w.procs[1:], again) {
-		p.stop()
+		p.Stop()
 	}
 }

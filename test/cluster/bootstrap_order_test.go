@@ -17,19 +17,19 @@ var late = flag.Duration("late", 6*time.Second, "how much later the third member
 func TestForming_anyOrder(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	server := onLoopback(t, g.zone())
-	g.findBy(server)
+	server := onLoopback(t, zoneOf(g))
+	findByDNS(g, server)
 	for i, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
-			g.t, g.admin = t, ""
-			for _, m := range g.members {
-				if err := os.RemoveAll(m.data); err != nil {
+			g.T, g.Admin = t, ""
+			for _, m := range g.Members {
+				if err := os.RemoveAll(m.DataDir); err != nil {
 					t.Fatal(err)
 				}
 			}
 			// Hosts that remember a membership would wait for the third member.
 			for _, name := range []string{"admin", "membership"} {
-				if err := os.RemoveAll(g.dir + "/" + name); err != nil {
+				if err := os.RemoveAll(g.Dir + "/" + name); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -46,21 +46,21 @@ func TestForming_anyOrder(t *testing.T) {
 func TestForming_knot(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, false)
-	g.findBy(knot(t, g.zone(), "127.0.0.1", freePort(t, "127.0.0.1")))
+	findByDNS(g, knot(t, zoneOf(g), "127.0.0.1", freePort(t)))
 	form(t, g, [3]int{2, 0, 1}, 0)
 }
 
 // form starts the members in an order, each when the one before can do no more
 // without it.
 func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
-	first, second, third := g.members[order[0]], g.members[order[1]], g.members[order[2]]
-	first.proc, second.proc, third.proc = nil, nil, nil
-	first.launch().says(serveTimeout, "found the initial members")
-	second.launch()
-	first.serves()
-	second.serves()
+	first, second, third := g.Members[order[0]], g.Members[order[1]], g.Members[order[2]]
+	first.Proc, second.Proc, third.Proc = nil, nil, nil
+	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
+	second.Launch()
+	first.AwaitReady()
+	second.AwaitReady()
 	until := time.Now().Add(pause)
-	clients := g.dial(first, second)
+	clients := g.Client(first, second)
 	writes := 0
 	for ; time.Now().Before(until) || writes < 3; writes++ {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -71,16 +71,14 @@ func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
 		}
 		time.Sleep(50 * time.Millisecond) // a client's pace
 	}
-	third.launch()
-	third.serves()
-	g.one()
-	for _, m := range g.members {
-		out, err := m.ctl(realTool(t, "etcdctl"), "get", "before", "--print-value-only")
+	third.Launch()
+	third.AwaitReady()
+	sameMemberList(g)
+	for _, m := range g.Members {
+		out, err := m.Ctl(realTool(t, "etcdctl"), "get", "before", "--print-value-only")
 		if want := fmt.Sprintf("%d\n", writes-1); err != nil || out != want {
-			t.Errorf("etcdctl through %s reads %q, %v; want %q", m.name, out, err, want)
+			t.Errorf("etcdctl through %s reads %q, %v; want %q", m.Name, out, err, want)
 		}
 	}
-	for _, m := range g.members {
-		m.proc.stop()
-	}
+	stopAll(g)
 }

@@ -44,7 +44,7 @@ func (l *lan) run(t *testing.T, script, tools string, env ...string) {
 		"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
 	}, env...)
 	p := launch(t, script, l.dir, append(argv, "unshare", "--pid", "--fork", "--kill-child", "bash", "-c", "cd "+scripts(t)+" && . ./"+script+".sh")...)
-	if code := p.exit(3 * time.Minute); code != 0 {
+	if code := p.AwaitExit(3 * time.Minute); code != 0 {
 		t.Errorf("exit code %d", code)
 		for _, h := range append(l.hosts, l.hub) {
 			if log, err := os.ReadFile(h.home + ".log"); err == nil {

@@ -28,7 +28,7 @@ type stepCA struct {
 // requested and imported.
 func newStepCA(t *testing.T, dir, addr string) *stepCA {
 	t.Helper()
-	s := &stepCA{dir: dir, addr: net.JoinHostPort(addr, freePort(t, addr)), http: freePort(t, addr), tls: freePort(t, addr)}
+	s := &stepCA{dir: dir, addr: net.JoinHostPort(addr, freePort(t)), http: freePort(t), tls: freePort(t)}
 	openssl := installed(t, "openssl")
 	must(t, dir, openssl, "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "root-key.pem", "-out", "root.pem", "-days", "30",
 		"-subj", "/CN=Example Root", "-config", "/dev/null", "-addext", "basicConstraints=critical,CA:TRUE", "-addext", "keyUsage=critical,keyCertSign,cRLSign")
@@ -69,26 +69,26 @@ func TestACME_stepCA(t *testing.T) {
 		t.Run(challenge, func(t *testing.T) {
 			t.Parallel()
 			g := newGroup(t, 1, true)
-			m := g.members[0]
-			s := newStepCA(t, g.dir, m.addr)
-			ca := filepath.Join(g.dir, "ca")
-			must(t, g.dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "peer", "--cn", m.name, "--hosts", m.addr+",127.0.0.1", "--out", filepath.Join(m.home, "peer"))
-			g.admin = filepath.Join(g.dir, "admin")
-			must(t, g.dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.admin)
+			m := g.Members[0]
+			s := newStepCA(t, g.Dir, m.IP)
+			ca := filepath.Join(g.Dir, "ca")
+			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "peer", "--cn", m.Name, "--hosts", m.IP+",127.0.0.1", "--out", filepath.Join(m.Home, "peer"))
+			g.Admin = filepath.Join(g.Dir, "admin")
+			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.Admin)
 			start := func() {
 				trusted := filepath.Join(ca, "ca.pem")
-				m.launchWith(conclave, "--acme-directory", "https://"+s.addr+"/acme/acme/directory", "--acme-ca-file", filepath.Join(g.dir, "root.pem"),
-					"--acme-challenge", challenge, "--listen-acme", net.JoinHostPort(m.addr, port(s)), "--trusted-ca-file", trusted, "--client-cert-auth",
-					"--peer-cert-file", filepath.Join(m.home, "peer", m.name+".pem"), "--peer-key-file", filepath.Join(m.home, "peer", m.name+"-key.pem"),
+				launchWith(m, conclave, "--acme-directory", "https://"+s.addr+"/acme/acme/directory", "--acme-ca-file", filepath.Join(g.Dir, "root.pem"),
+					"--acme-challenge", challenge, "--listen-acme", net.JoinHostPort(m.IP, port(s)), "--trusted-ca-file", trusted, "--client-cert-auth",
+					"--peer-cert-file", filepath.Join(m.Home, "peer", m.Name+".pem"), "--peer-key-file", filepath.Join(m.Home, "peer", m.Name+"-key.pem"),
 					"--peer-trusted-ca-file", trusted, "--peer-client-cert-auth")
 			}
 
 			start()
 			const waiting = "waiting for a certificate"
-			m.proc.says(serveTimeout, waiting, "connection refused", "ready to serve client requests")
+			m.Proc.AwaitOutput(serveTimeout, waiting, "connection refused", "ready to serve client requests")
 			s.launch(t)
-			m.proc.says(serveTimeout, "obtained a certificate for the client port")
-			if n := strings.Count(m.proc.said(), waiting); n != 1 {
+			m.Proc.AwaitOutput(serveTimeout, "obtained a certificate for the client port")
+			if n := strings.Count(m.Proc.Output(), waiting); n != 1 {
 				t.Errorf("%d lines say what the member waits for", n)
 			}
 			checkTrusted(t, m)
@@ -104,11 +104,11 @@ func TestACME_stepCA(t *testing.T) {
 			checkTrusted(t, m)
 
 			// The certificate that is there serves a member that starts without step-ca.
-			s.proc.kill()
+			s.proc.Kill()
 			first = shown(t, m)
-			m.proc.stop()
+			m.Proc.Stop()
 			start()
-			m.proc.says(serveTimeout, "ready to serve client requests")
+			m.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
 			if !bytes.Equal(shown(t, m), first) {
 				t.Error("the certificate from before is not shown")
 			}
@@ -122,12 +122,12 @@ func TestACME_stepCA(t *testing.T) {
 // checkTrusted has others' programs connect that know only the root.
 func checkTrusted(t *testing.T, m *member) {
 	t.Helper()
-	m.serves()
-	if out, err := m.ctl(realTool(t, "etcdctl"), "put", "k", "v"); err != nil || out != "OK\n" {
+	m.AwaitReady()
+	if out, err := m.Ctl(realTool(t, "etcdctl"), "put", "k", "v"); err != nil || out != "OK\n" {
 		t.Errorf("etcdctl: %q, %v", out, err)
 	}
-	admin := m.g.certificate()
-	out := must(t, admin, installed(t, "curl"), "--silent", "--show-error", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem", m.clientURL()+"/health")
+	admin := m.Cluster.Certificate()
+	out := must(t, admin, installed(t, "curl"), "--silent", "--show-error", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem", m.ClientURL()+"/health")
 	if !strings.Contains(out, `"health":"true"`) {
 		t.Errorf("curl: %s", out)
 	}
@@ -136,9 +136,9 @@ func checkTrusted(t *testing.T, m *member) {
 // shown is the certificate that the member shows to clients, which may have expired.
 func shown(t *testing.T, m *member) []byte {
 	t.Helper()
-	config := m.g.clientTLS()
+	config := m.Cluster.ClientConfig().TLS
 	config.InsecureSkipVerify = true
-	conn, err := tls.Dial("tcp", net.JoinHostPort(m.addr, m.client), config)
+	conn, err := tls.Dial("tcp", net.JoinHostPort(m.IP, m.ClientPort), config)
 	if err != nil {
 		t.Fatal(err)
 	}

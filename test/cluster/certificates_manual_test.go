@@ -26,6 +26,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // The life of the certificates of a cluster, by hand: with etcd and cfssl, and with conclave. docs/ca.md
@@ -136,8 +137,8 @@ func (o *operator) run(script string) []*operation {
 	answers, answer := pipe(t)
 	cmd := exec.CommandContext(t.Context(), "bash", script+".sh")
 	cmd.Dir = filepath.Join("testdata", "certificates")
-	o.client = freePort(t, o.address["m1"])
-	cmd.Env = append(environment(), "PATH="+tools+":"+os.Getenv("PATH"), "HOSTS="+o.dir, "CLIENT_PORT="+o.client, "PEER_PORT="+freePort(t, o.address["m1"]))
+	o.client = freePort(t)
+	cmd.Env = append(testproc.Environ(), "PATH="+tools+":"+os.Getenv("PATH"), "HOSTS="+o.dir, "CLIENT_PORT="+o.client, "PEER_PORT="+freePort(t))
 	for h, address := range o.address {
 		cmd.Env = append(cmd.Env, "address_"+h+"="+address)
 	}
@@ -194,10 +195,10 @@ func (o *operator) do(word, rest string) {
 		o.start(rest)
 	case "restart":
 		o.steps[len(o.steps)-1].restarts++
-		o.running[rest].stop()
+		o.running[rest].Stop()
 		o.start(rest)
 	case "stolen": // the host is off
-		o.running[rest].kill()
+		o.running[rest].Kill()
 		delete(o.running, rest)
 	case "healthy":
 		o.healthy()
@@ -242,7 +243,7 @@ func (o *operator) start(host string) {
 func (o *operator) healthy() {
 	o.t.Helper()
 	for _, p := range o.running {
-		p.says(serveTimeout, "ready to serve client requests")
+		p.AwaitOutput(serveTimeout, "ready to serve client requests")
 	}
 	if _, err := os.Stat(filepath.Join(o.dir, o.admin, "admin.pem")); err != nil {
 		return // the operator has no certificate yet

@@ -19,24 +19,24 @@ import (
 func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, true)
-	m := g.members[0]
-	admin := g.certificate()
-	if out, err := m.ctl(conclave, "cert", "issue", "--profile", "client", "--cn", "app", "--lifetime", "9s", "--out", "app"); err != nil {
+	m := g.Members[0]
+	admin := g.Certificate()
+	if out, err := m.Ctl(conclave, "cert", "issue", "--profile", "client", "--cn", "app", "--lifetime", "9s", "--out", "app"); err != nil {
 		t.Fatal(err, out)
 	}
 	ca := filepath.Join(admin, "ca.pem")
-	renewal := launch(t, "renewal", g.dir, conclave, "--endpoints", m.clientURL(), "cert", "renew", "app/app.pem", "--daemon")
-	mirror := launch(t, "mirror", g.dir, realTool(t, "etcdctl"), "--endpoints", m.clientURL(),
+	renewal := launch(t, "renewal", g.Dir, conclave, "--endpoints", m.ClientURL(), "cert", "renew", "app/app.pem", "--daemon")
+	mirror := launch(t, "mirror", g.Dir, realTool(t, "etcdctl"), "--endpoints", m.ClientURL(),
 		"--cacert", ca, "--cert", filepath.Join(admin, "admin.pem"), "--key", filepath.Join(admin, "admin-key.pem"),
 		"make-mirror", "--prefix", "from/", "--dest-prefix", "to/", "--dest-insecure-transport=false",
-		"--dest-cacert", ca, "--dest-cert", "app/app.pem", "--dest-key", "app/app-key.pem", m.clientURL())
+		"--dest-cacert", ca, "--dest-cert", "app/app.pem", "--dest-key", "app/app-key.pem", m.ClientURL())
 
-	client := m.dial()
+	client := m.Client()
 	keys := 0
 	const renewals = 4
-	for until := time.Now().Add(2 * time.Minute); strings.Count(renewal.said(), "renewed app/app.pem") < renewals; keys++ {
-		if !mirror.running() || !renewal.running() || time.Now().After(until) {
-			t.Fatalf("after %d keys: %s\n%s", keys, tail(mirror.said(), 3), tail(renewal.said(), 5))
+	for until := time.Now().Add(2 * time.Minute); strings.Count(renewal.Output(), "renewed app/app.pem") < renewals; keys++ {
+		if !mirror.Running() || !renewal.Running() || time.Now().After(until) {
+			t.Fatalf("after %d keys: %s\n%s", keys, tail(mirror.Output(), 3), tail(renewal.Output(), 5))
 		}
 		if _, err := client.Put(t.Context(), fmt.Sprintf("from/%06d", keys), ""); err != nil {
 			t.Fatal(err)

@@ -26,9 +26,9 @@ type patroniBed struct {
 }
 
 func (b *patroniBed) admin(line ...string) {
-	b.group.t.Helper()
-	if out, err := b.members[0].ctl(conclave, line...); err != nil {
-		b.group.t.Fatal(err, out)
+	b.group.T.Helper()
+	if out, err := b.Members[0].Ctl(conclave, line...); err != nil {
+		b.group.T.Fatal(err, out)
 	}
 }
 
@@ -46,12 +46,12 @@ func newPatroniBed(t *testing.T, enabled bool) *patroniBed {
 	if enabled {
 		b.admin("auth", "enable")
 	}
-	dir := filepath.Join(b.group.dir, "patroni")
-	must(t, b.group.dir, conclave, "cert", "issue", "--profile", "client", "--cn", "patroni",
-		"--cluster-secret-file", b.secret, "--data-dir", b.members[0].data, "--out", dir)
+	dir := filepath.Join(b.group.Dir, "patroni")
+	must(t, b.group.Dir, conclave, "cert", "issue", "--profile", "client", "--cn", "patroni",
+		"--cluster-secret-file", b.Secret, "--data-dir", b.Members[0].DataDir, "--out", dir)
 	var hosts []string
-	for _, m := range b.members {
-		hosts = append(hosts, m.addr+":"+m.client)
+	for _, m := range b.Members {
+		hosts = append(hosts, m.IP+":"+m.ClientPort)
 	}
 	b.databases = startDatabases(t,
 		fmt.Sprintf(`etcd3: {hosts: "%s", protocol: https, cacert: DIR/ca.pem, cert: DIR/patroni.pem, key: DIR/patroni-key.pem}`, strings.Join(hosts, ",")),
@@ -95,22 +95,22 @@ func TestPatroni_failover(t *testing.T) {
 // revokeAndGrant takes Patroni its right for as long as it takes all members to know.
 func (b *patroniBed) revokeAndGrant() {
 	b.admin("role", "revoke-permission", "databases", "--prefix", "/service/")
-	for _, m := range b.members {
-		if out, err := m.ctl(conclave, "role", "get", "databases"); err != nil || strings.Contains(out, "/service/") {
-			b.group.t.Fatal(out, err)
+	for _, m := range b.Members {
+		if out, err := m.Ctl(conclave, "role", "get", "databases"); err != nil || strings.Contains(out, "/service/") {
+			b.group.T.Fatal(out, err)
 		}
 	}
 	b.admin("role", "grant-permission", "databases", "--prefix", "readwrite", "/service/")
 }
 
 func (b *patroniBed) loseMember() {
-	b.members[1].proc.kill()
+	b.Members[1].Proc.Kill()
 }
 
 func (b *patroniBed) loseQuorum() {
-	b.members[1].proc.kill()
-	b.members[2].proc.kill()
-	testkit.UntilNoError(b.group.t, databaseTimeout, "the primary to step down", func() error {
+	b.Members[1].Proc.Kill()
+	b.Members[2].Proc.Kill()
+	testkit.UntilNoError(b.group.T, databaseTimeout, "the primary to step down", func() error {
 		for _, n := range b.nodes {
 			state, err := n.sql("select pg_is_in_recovery()")
 			if err != nil {
@@ -122,8 +122,8 @@ func (b *patroniBed) loseQuorum() {
 		}
 		return nil
 	})
-	b.members[1].launch()
-	b.members[2].launch()
-	b.members[1].serves()
-	b.members[2].serves()
+	b.Members[1].Launch()
+	b.Members[2].Launch()
+	b.Members[1].AwaitReady()
+	b.Members[2].AwaitReady()
 }

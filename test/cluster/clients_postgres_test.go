@@ -88,7 +88,7 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	}
 	for i := range 2 {
 		n := &database{of: d, name: fmt.Sprintf("pg%d", i+1), addr: loopback()}
-		n.port, n.rest, n.home = freePort(t, n.addr), freePort(t, n.addr), filepath.Join(d.dir, fmt.Sprintf("pg%d", i+1))
+		n.port, n.rest, n.home = freePort(t), freePort(t), filepath.Join(d.dir, fmt.Sprintf("pg%d", i+1))
 		n.data = filepath.Join(n.home, "data")
 		if err := os.Mkdir(n.home, 0o700); err != nil {
 			t.Fatal(err)
@@ -131,7 +131,7 @@ func (n *database) launch() {
 
 // end ends Patroni and its server at once, as the loss of their host would.
 func (n *database) end() {
-	n.proc.kill()
+	n.proc.Kill()
 	n.endServer()
 }
 
@@ -147,7 +147,7 @@ func (n *database) endServer() {
 		return
 	}
 	_ = syscall.Kill(pid, syscall.SIGQUIT) // its processes end without ado
-	testkit.UntilNoError(n.of.t, stopGrace, n.name+" to end", func() error {
+	testkit.UntilNoError(n.of.t, 15*time.Second, n.name+" to end", func() error {
 		if syscall.Kill(pid, 0) == nil {
 			return fmt.Errorf("process %d runs", pid)
 		}
@@ -182,7 +182,7 @@ func (d *databases) primary(within time.Duration, what string) *database {
 	testkit.UntilNoError(d.t, within, what, func() error {
 		var err error
 		for _, n := range d.nodes {
-			if !n.proc.running() {
+			if !n.proc.Running() {
 				continue
 			}
 			if err = n.is("primary"); err != nil {

@@ -52,7 +52,7 @@ func TestPackageRoot(t *testing.T) {
 		}
 		vm := launch(t, "vm", dir, "env", "ROOT="+root, "PACKAGES="+dist, "WORK="+t.TempDir(), filepath.Join(scripts(t), "..", "vm", "boot.sh"))
 		finish(t, vm)
-		if !strings.Contains(vm.said(), "GUEST PASSED") {
+		if !strings.Contains(vm.Output(), "GUEST PASSED") {
 			t.Error("the guest did not come to its end")
 		}
 	})
@@ -61,7 +61,7 @@ func TestPackageRoot(t *testing.T) {
 // finish waits for a program that may take minutes, and must succeed.
 func finish(t *testing.T, p *process) {
 	t.Helper()
-	if code := p.exit(15 * time.Minute); code != 0 {
-		t.Fatalf("%s: exit code %d", p.name, code)
+	if code := p.AwaitExit(15 * time.Minute); code != 0 {
+		t.Fatalf("%s: exit code %d", p.Name, code)
 	}
 }

@@ -4,10 +4,11 @@ package cluster_test
 
 import (
 	"math/rand/v2"
-	"syscall"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // Power fails on the leader's host, again and again, then on all hosts at once.
@@ -28,13 +29,13 @@ func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			random := seeds(t)
 			g := startDisks(t, c.program(t), c.options...)
-			l := newLoad(t, g.group)
+			l := g.StartLoad(briskLoad)
 			for range *diskCrashes {
 				crashLeader(t, g, l, random)
 			}
-			l.end()
+			l.Stop()
 			for range *diskCrashes {
-				crashAll(t, g, newLoad(t, g.group), random)
+				crashAll(t, g, g.StartLoad(briskLoad), random)
 			}
 			sameOnDisk(t, g.group)
 		})
@@ -43,7 +44,7 @@ func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 
 // forget crashes a member's disk: all that was not synced goes, or some.
 func (g *diskGroup) forget(m *member, random *rand.Rand) {
-	g.t.Helper()
+	g.T.Helper()
 	if random.IntN(3) == 0 {
 		g.disk(m, "crash", "all")
 		return
@@ -51,42 +52,37 @@ func (g *diskGroup) forget(m *member, random *rand.Rand) {
 	g.disk(m, "crash", random.Uint32())
 }
 
-func crashLeader(t *testing.T, g *diskGroup, l *load, random *rand.Rand) {
+func crashLeader(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand) {
 	t.Helper()
-	leader := g.awaitLeader()
-	l.mark()
-	l.outage(outageLimit) // a write is on its way when it dies
-	l.mark()
-	leader.proc.kill()
+	leader := g.AwaitLeader()
+	l.AwaitWrite(t, outageLimit) // a write is on its way when it dies
+	leader.Proc.Kill()
 	g.forget(leader, random)
-	l.outage(outageLimit)
-	acked, _ := l.soFar()
-	leader.launch()
-	leader.serves()
-	holds(t, leader.name+" after its return", g.client(leader), acked, clientv3.WithSerializable())
+	l.AwaitWrite(t, outageLimit)
+	acked := l.Acknowledged()
+	leader.Launch()
+	leader.AwaitReady()
+	acked.Verify(t, leader.Name+" after its return", g.client(leader), clientv3.WithSerializable())
 	if t.Failed() {
 		t.FailNow()
 	}
 }
 
-func crashAll(t *testing.T, g *diskGroup, l *load, random *rand.Rand) {
+func crashAll(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand) {
 	t.Helper()
-	l.mark()
-	l.outage(outageLimit)
-	for _, m := range g.members {
-		_ = syscall.Kill(-m.proc.cmd.Process.Pid, syscall.SIGKILL) // kill waits, and says if it runs on
-	}
-	for _, m := range g.members {
-		m.proc.kill()
+	l.AwaitWrite(t, outageLimit)
+	g.Kill()
+	for _, m := range g.Members {
 		g.forget(m, random)
 	}
-	l.end()
-	acked, highest := l.soFar()
-	g.launch()
-	g.serve()
-	for i, m := range g.members {
-		if at := holds(t, m.name+" after the restart", g.clients[i], acked); at < highest {
-			t.Errorf("%s answers at revision %d, and %d was acknowledged", m.name, at, highest)
+	l.Stop()
+	acked := l.Acknowledged()
+	highest := acked.Revision()
+	g.Launch()
+	g.AwaitReady()
+	for i, m := range g.Members {
+		if at := acked.Verify(t, m.Name+" after the restart", g.clients[i]); at < highest {
+			t.Errorf("%s answers at revision %d, and %d was acknowledged", m.Name, at, highest)
 		}
 	}
 	if t.Failed() {

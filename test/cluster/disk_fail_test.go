@@ -12,7 +12,7 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 	t.Parallel()
 	random := seeds(t)
 	g := startDisks(t, conclave, "-forget")
-	l := newLoad(t, g.group)
+	l := g.StartLoad(briskLoad)
 	for _, c := range []struct {
 		name, kind, below string
 		leader            bool
@@ -23,23 +23,21 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 		{"stateWriteOfLeader", "write", "data/member/snap", true},
 		{"stateSyncOfFollower", "sync", "data/member/snap", false},
 	} {
-		failing := g.awaitLeader()
+		failing := g.AwaitLeader()
 		if !c.leader {
 			failing = g.other(failing)
 		}
-		t.Logf("%s: %s", c.name, failing.name)
-		l.mark()
-		l.outage(outageLimit)
+		t.Logf("%s: %s", c.name, failing.Name)
+		l.AwaitWrite(t, outageLimit)
 		g.disk(failing, "fail", c.kind, "EIO", 1, c.below)
-		refusal(t, failing.proc, failing.data, "input/output error")
-		l.mark()
-		l.outage(outageLimit)
+		refusal(t, failing.Proc, failing.DataDir, "input/output error")
+		l.AwaitWrite(t, outageLimit)
 		g.forget(failing, random)
 		back(t, g, l, failing)
 		if t.Failed() {
 			t.FailNow()
 		}
 	}
-	l.end()
+	l.Stop()
 	sameOnDisk(t, g.group)
 }

@@ -28,7 +28,7 @@ const fullDisk = 512 << 20
 func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	small := g.awaitLeader()
+	small := g.AwaitLeader()
 	g.disk(small, "space", fullDisk)
 	value := strings.Repeat("x", 1<<20)
 	var acked []string
@@ -44,15 +44,15 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		t.Fatalf("after %d MiB: %v, want %v", len(acked), refusal, rpctypes.ErrNoSpace)
 	}
 	t.Logf("refused after %d MiB", len(acked))
-	for _, m := range g.members {
-		if !m.proc.running() {
-			t.Errorf("%s has ended: %s", m.name, m.proc.cmd.ProcessState)
+	for _, m := range g.Members {
+		if !m.Proc.Running() {
+			t.Errorf("%s has ended: %s", m.Name, m.Proc.Cmd.ProcessState)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		resp, err := g.client(m).Get(ctx, "full/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 		cancel()
 		if err != nil || resp.Count != int64(len(acked)) {
-			t.Errorf("%s: %v, %v; %d values were acknowledged", m.name, resp, err, len(acked))
+			t.Errorf("%s: %v, %v; %d values were acknowledged", m.Name, resp, err, len(acked))
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -67,8 +67,8 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		}
 		return err
 	})
-	if said := regexp.MustCompile(`the disk of \S*` + small.name + `\S* has \d+ bytes free`); !said.MatchString(small.proc.said()) {
-		t.Errorf("%s does not say which disk is full, and how full", small.name)
+	if said := regexp.MustCompile(`the disk of \S*` + small.Name + `\S* has \d+ bytes free`); !said.MatchString(small.Proc.Output()) {
+		t.Errorf("%s does not say which disk is full, and how full", small.Name)
 	}
 	g.disk(small, "space", "off")
 	testkit.UntilNoError(t, serveTimeout, "writes on a disk with room again", func() error {

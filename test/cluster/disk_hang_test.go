@@ -3,7 +3,6 @@
 package cluster_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -19,25 +18,21 @@ import (
 func TestDiskRoot_leaderHangs(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	l := newLoad(t, g.group)
+	l := g.StartLoad(lightLoad)
 	for round := range *diskHangs {
-		stuck := g.awaitLeader()
-		l.mark()
-		l.outage(outageLimit)
+		stuck := g.AwaitLeader()
+		l.AwaitWrite(t, outageLimit)
 		g.disk(stuck, "hang", "sync")
-		l.mark()
-		t.Logf("round %d: next write %v after the hang", round, l.outage(outageLimit).Round(time.Millisecond))
-		if leader := g.otherLeader(stuck); leader == nil {
-			t.Error("nobody else leads")
+		t.Logf("round %d: next write %v after the hang", round, l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
+		g.AwaitLeader(g.Others(stuck)...)
+		testkit.UntilNoError(t, serveTimeout, stuck.Name+" to say that it is not alive", func() error { return notAlive(stuck) })
+		if !stuck.Proc.Running() {
+			t.Errorf("%s said so only when it ended", stuck.Name)
 		}
-		testkit.UntilNoError(t, serveTimeout, stuck.name+" to say that it is not alive", func() error { return notAlive(stuck) })
-		if !stuck.proc.running() {
-			t.Errorf("%s said so only when it ended", stuck.name)
-		}
-		refusal(t, stuck.proc, stuck.data, "disk")
+		refusal(t, stuck.Proc, stuck.DataDir, "disk")
 		back(t, g, l, stuck)
 	}
-	l.end()
+	l.Stop()
 	sameOnDisk(t, g.group)
 }
 
@@ -45,18 +40,17 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 func TestDiskRoot_followerHangs(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	l := newLoad(t, g.group)
-	leader := g.awaitLeader()
+	l := g.StartLoad(lightLoad)
+	leader := g.AwaitLeader()
 	stuck := g.other(leader)
 	g.disk(stuck, "hang", "sync")
-	l.mark()
-	l.outage(outageLimit)
-	refusal(t, stuck.proc, stuck.data, "disk")
-	if now := g.awaitLeader(); now != leader {
-		t.Errorf("%s leads, %s did, and only %s had trouble", now.name, leader.name, stuck.name)
+	l.AwaitWrite(t, outageLimit)
+	refusal(t, stuck.Proc, stuck.DataDir, "disk")
+	if now := g.AwaitLeader(); now != leader {
+		t.Errorf("%s leads, %s did, and only %s had trouble", now.Name, leader.Name, stuck.Name)
 	}
 	back(t, g, l, stuck)
-	l.end()
+	l.Stop()
 	sameOnDisk(t, g.group)
 }
 
@@ -65,48 +59,24 @@ func TestDiskRoot_followerHangs(t *testing.T) {
 func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	l := newLoad(t, g.group)
-	stuck := g.awaitLeader()
-	l.mark()
-	l.outage(outageLimit)
+	l := g.StartLoad(lightLoad)
+	stuck := g.AwaitLeader()
+	l.AwaitWrite(t, outageLimit)
 	g.disk(stuck, "hang-hard", "sync")
-	l.mark()
-	t.Logf("next write %v after the hang", l.outage(outageLimit).Round(time.Millisecond))
-	stuck.proc.says(refusalTimeout, "Error: ")
-	l.mark()
-	l.outage(outageLimit)
+	t.Logf("next write %v after the hang", l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
+	stuck.Proc.AwaitOutput(refusalTimeout, "Error: ")
+	l.AwaitWrite(t, outageLimit)
 	g.disk(stuck, "release")
-	refusal(t, stuck.proc, stuck.data, "disk")
+	refusal(t, stuck.Proc, stuck.DataDir, "disk")
 	back(t, g, l, stuck)
-	l.end()
+	l.Stop()
 	sameOnDisk(t, g.group)
-}
-
-// otherLeader waits until a member that is not this one says that it leads.
-func (g *diskGroup) otherLeader(than *member) (leader *member) {
-	g.t.Helper()
-	testkit.UntilNoError(g.t, outageLimit, "another leader", func() error {
-		for i, m := range g.members {
-			if m == than {
-				continue
-			}
-			ctx, cancel := context.WithTimeout(g.t.Context(), time.Second)
-			status, err := g.clients[i].Status(ctx, m.clientURL())
-			cancel()
-			if err == nil && status.Leader == status.Header.MemberId {
-				leader = m
-				return nil
-			}
-		}
-		return errors.New("neither says that it leads")
-	})
-	return leader
 }
 
 // notAlive fails while /livez is good.
 func notAlive(m *member) error {
 	client := http.Client{Timeout: time.Second}
-	resp, err := client.Get(m.clientURL() + "/livez")
+	resp, err := client.Get(m.ClientURL() + "/livez")
 	if err != nil {
 		return fmt.Errorf("/livez does not answer: %w", err) // it has ended
 	}

@@ -12,13 +12,14 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var installCrashes = flag.Int("installcrashes", 3, "how many steps of an install TestDiskRoot_installCrash... crashes at, spread over all; 0: every one")
@@ -30,10 +31,8 @@ func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	t.Parallel()
 	random := seeds(t)
 	g := newDiskGroup(t, conclave, "-forget")
-	for _, m := range g.members {
-		m.launch("--snapshot-count", "100", "--snapshot-catchup-entries", "10")
-	}
-	g.serve()
+	g.Launch("--snapshot-count", "100", "--snapshot-catchup-entries", "10")
+	g.AwaitReady()
 	b := behind(t, g)
 	steps := b.count(t)
 	stride := 1
@@ -48,8 +47,8 @@ func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 		}
 	}
 	b.reset(t)
-	b.m.launch()
-	b.m.serves()
+	b.m.Launch()
+	b.m.AwaitReady()
 	sameOnDisk(t, g.group)
 }
 
@@ -58,59 +57,56 @@ type laggard struct {
 	g     *diskGroup
 	m     *member
 	saved string // what its disk held when it stopped
-	acked map[string]int64
+	acked testproc.Writes
 }
 
 // behind stops a member and has the others write until their log no longer
 // reaches back to it.
 func behind(t *testing.T, g *diskGroup) *laggard {
 	t.Helper()
-	l := newLoad(t, g.group)
-	for range 20 {
-		l.mark()
-		l.outage(outageLimit)
-	}
-	leader := g.awaitLeader()
+	l := g.StartLoad(briskLoad)
+	l.AwaitWrites(t, outageLimit, 80)
+	leader := g.AwaitLeader()
 	b := &laggard{g: g, m: g.other(leader)}
-	b.m.proc.stop()
-	status, err := g.client(leader).Status(t.Context(), leader.clientURL())
+	b.m.Proc.Stop()
+	status, err := g.client(leader).Status(t.Context(), leader.ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}
 	testkit.UntilNoError(t, 2*time.Minute, "the logs to be truncated", func() error {
-		for _, m := range g.members {
+		for _, m := range g.Members {
 			if first := firstIndex(m); m != b.m && first <= status.RaftIndex+truncationMargin {
-				return fmt.Errorf("%s has entries from %d, and %s stopped by %d", m.name, first, b.m.name, status.RaftIndex)
+				return fmt.Errorf("%s has entries from %d, and %s stopped by %d", m.Name, first, b.m.Name, status.RaftIndex)
 			}
 		}
 		return nil
 	})
-	l.end()
-	b.acked, _ = l.soFar()
-	b.saved = filepath.Join(g.dir, "saved")
+	l.Stop()
+	b.acked = l.Acknowledged()
+	b.saved = filepath.Join(g.Dir, "saved")
 	must(t, "", "cp", "-a", b.backing(), b.saved)
 	return b
 }
 
 // truncationMargin allows for entries that a stopped member has, but that were not yet committed.
-const truncationMargin = 2 * writers
+const truncationMargin = 2 * testproc.LoadWriters
 
 var truncatedLine = regexp.MustCompile(`"first-index":(\d+).*truncated the log`)
 
 // firstIndex returns where the member's log begins after its latest truncation, or 0.
 func firstIndex(m *member) (first uint64) {
-	for _, match := range truncatedLine.FindAllStringSubmatch(m.proc.said(), -1) {
+	for _, match := range truncatedLine.FindAllStringSubmatch(m.Proc.Output(), -1) {
 		first, _ = strconv.ParseUint(match[1], 10, 64) // only digits match
 	}
 	return first
 }
 
-func (b *laggard) backing() string { return filepath.Join(b.m.home, "backing") }
+func (b *laggard) backing() string { return filepath.Join(b.m.Home, "backing") }
 
 // reset puts the member's disk back to where it was when it needed an install.
 func (b *laggard) reset(t *testing.T) {
 	t.Helper()
-	b.m.proc.kill()
+	b.m.Proc.Kill()
 	b.g.replace(b.m, func() {
 		if err := os.RemoveAll(b.backing()); err != nil {
 			t.Fatal(err)
@@ -123,10 +119,10 @@ func (b *laggard) reset(t *testing.T) {
 func (b *laggard) count(t *testing.T) int {
 	t.Helper()
 	b.reset(t)
-	b.m.launch()
-	b.m.serves()
-	if text := b.m.proc.said(); !strings.Contains(text, installedWords) {
-		t.Fatalf("%s caught up without an install:\n%s", b.m.name, tail(text, 20))
+	b.m.Launch()
+	b.m.AwaitReady()
+	if text := b.m.Proc.Output(); !strings.Contains(text, installedWords) {
+		t.Fatalf("%s caught up without an install:\n%s", b.m.Name, tail(text, 20))
 	}
 	n, err := b.g.disks[b.g.index(b.m)].Count()
 	if err != nil {
@@ -145,14 +141,13 @@ func (b *laggard) crashAt(t *testing.T, k int, random *rand.Rand) {
 	b.put(t, fmt.Sprintf("k/step/%05d", k))
 	disk := b.g.disks[b.g.index(b.m)]
 	b.g.disk(b.m, "stop", k)
-	b.m.launch()
+	b.m.Launch()
 	reached := b.awaitStop(t, disk)
-	_ = syscall.Kill(-b.m.proc.cmd.Process.Pid, syscall.SIGKILL) // kill waits, and says if it runs on
-	b.m.proc.kill()
+	b.m.Proc.Kill()
 	b.g.forget(b.m, random)
-	b.m.launch()
-	b.m.serves()
-	holds(t, fmt.Sprintf("%s after a crash at step %d (reached: %t)", b.m.name, k, reached), b.g.client(b.m), b.acked, clientv3.WithSerializable())
+	b.m.Launch()
+	b.m.AwaitReady()
+	b.acked.Verify(t, fmt.Sprintf("%s after a crash at step %d (reached: %t)", b.m.Name, k, reached), b.g.client(b.m), clientv3.WithSerializable())
 }
 
 // put writes one more key that the member must get.
@@ -164,14 +159,14 @@ func (b *laggard) put(t *testing.T, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.acked[key] = resp.Header.Revision
+	b.acked = append(b.acked, testproc.Write{Key: key, Revision: resp.Header.Revision})
 }
 
 // awaitStop waits until the disk stands still; false when the member serves
 // without having come so far.
 func (b *laggard) awaitStop(t *testing.T, disk *faultdisk.Disk) (stopped bool) {
 	t.Helper()
-	testkit.UntilNoError(t, serveTimeout, b.m.name+" to come to a stop", func() error {
+	testkit.UntilNoError(t, serveTimeout, b.m.Name+" to come to a stop", func() error {
 		var err error
 		if stopped, err = disk.Stopped(); err != nil || stopped {
 			return err

@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -41,13 +39,13 @@ func leaveFree(t *testing.T, dir string, pages int64) string {
 // without data, then with data. It serves reads or exits with one line, and keeps its data.
 func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 	t.Parallel()
-	m := newGroup(t, 1, true).members[0]
-	dir := m.mountSmallDisk(256)
+	m := newGroup(t, 1, true).Members[0]
+	dir := mountSmallDisk(m, 256)
 	start := func(pages int64) (ready bool) {
 		defer os.Remove(leaveFree(t, dir, pages))
-		p := m.launch("--audit-log", filepath.Join(dir, "audit.log"))
+		p := m.Launch("--audit-log", filepath.Join(dir, "audit.log"))
 		testkit.UntilNoError(t, serveTimeout, "the member to be ready or exit", func() error {
-			if ready = strings.Contains(p.said(), "ready to serve client requests"); !ready && p.running() {
+			if ready = strings.Contains(p.Output(), "ready to serve client requests"); !ready && p.Running() {
 				return errors.New("it is still starting")
 			}
 			return nil
@@ -55,25 +53,25 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 		if !ready {
 			refusal(t, p, "the disk is full")
 		}
-		p.kill()
-		if t.Failed() || strings.Contains(p.said(), "\ngoroutine ") {
+		p.Kill()
+		if t.Failed() || strings.Contains(p.Output(), "\ngoroutine ") {
 			t.Fatalf("with %d free pages the member panics or reports another error", pages)
 		}
 		return ready
 	}
 	for pages := int64(0); !start(pages); pages += 1 + pages/8*(1+pages/16) {
 	}
-	m.launch()
-	m.serves()
-	if err := put(t, m.dial(), "k", "v"); err != nil {
+	m.Launch()
+	m.AwaitReady()
+	if err := put(t, m.Client(), "k", "v"); err != nil {
 		t.Fatal(err)
 	}
-	m.proc.stop()
+	m.Proc.Stop()
 	for pages := int64(0); !start(pages); pages += 1 + pages/8*(1+pages/16) {
 	}
-	m.launch()
-	m.serves()
-	if resp, err := m.dial().Get(t.Context(), "k"); err != nil || len(resp.Kvs) != 1 {
+	m.Launch()
+	m.AwaitReady()
+	if resp, err := m.Client().Get(t.Context(), "k"); err != nil || len(resp.Kvs) != 1 {
 		t.Errorf("the key after the failed starts: %v, %v", resp, err)
 	}
 }
@@ -83,12 +81,12 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 func awaitSettledDisk(t *testing.T, m *member) {
 	t.Helper()
 	converts(m)
-	dir := fmt.Sprintf("/proc/%d/fd", m.proc.cmd.Process.Pid)
-	testkit.UntilNoError(t, serveTimeout, m.name+" to close its deleted files", func() error {
+	dir := fmt.Sprintf("/proc/%d/fd", m.Proc.Pid())
+	testkit.UntilNoError(t, serveTimeout, m.Name+" to close its deleted files", func() error {
 		fds, err := os.ReadDir(dir)
 		for _, fd := range fds {
 			path, _ := os.Readlink(filepath.Join(dir, fd.Name())) // it may be closed by now
-			if strings.HasPrefix(path, m.data) && strings.HasSuffix(path, " (deleted)") {
+			if strings.HasPrefix(path, m.DataDir) && strings.HasSuffix(path, " (deleted)") {
 				return fmt.Errorf("%s is open", path)
 			}
 		}
@@ -101,26 +99,23 @@ func TestDiskRoot_electionOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, false)
 	dirs := map[*member]string{}
-	for _, m := range g.members {
-		dirs[m] = m.mountSmallDisk(256)
+	for _, m := range g.Members {
+		dirs[m] = mountSmallDisk(m, 256)
 	}
-	g.launch()
-	g.serve()
-	leader := g.leader([]*clientv3.Client{g.members[0].dial(), g.members[1].dial(), g.members[2].dial()})
-	if leader == nil {
-		t.Fatal("no leader")
-	}
-	for _, m := range g.members {
+	g.Launch()
+	g.AwaitReady()
+	leader := g.AwaitLeader()
+	for _, m := range g.Members {
 		if m != leader {
 			awaitSettledDisk(t, m)
 			leaveFree(t, dirs[m], 0)
 		}
 	}
-	leader.proc.kill()
-	leader.launch() // so that the second of them finds a majority for its pre-vote
-	for _, m := range g.members {
+	leader.Proc.Kill()
+	leader.Launch() // so that the second of them finds a majority for its pre-vote
+	for _, m := range g.Members {
 		if m != leader {
-			refusal(t, m.proc, "the disk is full")
+			refusal(t, m.Proc, "the disk is full")
 		}
 	}
 }

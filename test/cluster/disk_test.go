@@ -3,8 +3,6 @@
 package cluster_test
 
 import (
-	"context"
-	"errors"
 	"flag"
 	"math/rand/v2"
 	"path/filepath"
@@ -15,8 +13,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -27,7 +25,7 @@ var (
 
 // faultfsBinary builds test/external/faultfs once for all tests.
 var faultfsBinary = sync.OnceValues(func() (string, error) {
-	return faultdisk.Build(context.Background(), filepath.Join("..", ".."), binaries)
+	return testproc.Build("test/external/faultfs", nil)
 })
 
 // diskGroup is a group whose members have a disk each.
@@ -52,26 +50,26 @@ func newDiskGroup(t *testing.T, program string, options ...string) *diskGroup {
 		t.Fatal(err)
 	}
 	g := &diskGroup{group: newGroup(t, 3, false), binary: binary, options: options}
-	g.program = program
-	for i, m := range g.members {
+	g.Program = program
+	for i, m := range g.Members {
 		g.disks = append(g.disks, g.mount(m))
 		t.Cleanup(func() {
 			if err := g.disks[i].Close(); err != nil {
 				t.Error(err)
 			}
 		})
-		m.data = filepath.Join(g.disks[i].Path, "data")
-		g.clients = append(g.clients, m.dial())
+		m.DataDir = filepath.Join(g.disks[i].Path, "data")
+		g.clients = append(g.clients, m.Client())
 	}
 	return g
 }
 
 // mount mounts a member's disk.
 func (g *diskGroup) mount(m *member) *faultdisk.Disk {
-	g.t.Helper()
-	d, err := faultdisk.Start(g.binary, filepath.Join(m.home, "backing"), filepath.Join(m.home, "disk"), g.options...)
+	g.T.Helper()
+	d, err := faultdisk.Start(g.binary, filepath.Join(m.Home, "backing"), filepath.Join(m.Home, "disk"), g.options...)
 	if err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
 	return d
 }
@@ -79,66 +77,47 @@ func (g *diskGroup) mount(m *member) *faultdisk.Disk {
 // replace gives a member that does not run its disk anew, after what happens to
 // its files in between.
 func (g *diskGroup) replace(m *member, between func()) {
-	g.t.Helper()
+	g.T.Helper()
 	if err := g.disks[g.index(m)].Close(); err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
 	between()
 	g.disks[g.index(m)] = g.mount(m)
 }
 
-func (g *diskGroup) index(m *member) int { return slices.Index(g.members, m) }
+func (g *diskGroup) index(m *member) int { return slices.Index(g.Members, m) }
 
 // startDisks makes such a cluster whose members all serve.
 func startDisks(t *testing.T, program string, options ...string) *diskGroup {
 	t.Helper()
 	g := newDiskGroup(t, program, options...)
-	g.launch()
-	g.serve()
+	g.Launch()
+	g.AwaitReady()
 	return g
 }
 
 // disk gives a member's disk a command.
 func (g *diskGroup) disk(m *member, command string, args ...any) {
-	g.t.Helper()
+	g.T.Helper()
 	if _, err := g.disks[g.index(m)].Do(command, args...); err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
-}
-
-// awaitLeader waits until a running member says that it leads.
-func (g *diskGroup) awaitLeader() (leader *member) {
-	g.t.Helper()
-	testkit.UntilNoError(g.t, serveTimeout, "a leader", func() error {
-		if leader = g.leader(g.clients); leader == nil {
-			return errors.New("nobody leads")
-		}
-		return nil
-	})
-	return leader
 }
 
 // client is the one that knows this member only.
 func (g *diskGroup) client(m *member) *clientv3.Client { return g.clients[g.index(m)] }
 
 // other is a member that is not this one.
-func (g *diskGroup) other(than *member) *member {
-	for _, m := range g.members {
-		if m != than {
-			return m
-		}
-	}
-	return nil
-}
+func (g *diskGroup) other(than *member) *member { return g.Others(than)[0] }
 
 // back starts a member again when its disk is well.
-func back(t *testing.T, g *diskGroup, l *load, m *member) {
+func back(t *testing.T, g *diskGroup, l *testproc.Load, m *member) {
 	t.Helper()
-	acked, _ := l.soFar()
+	acked := l.Acknowledged()
 	g.disk(m, "release")
-	m.launch()
-	m.serves()
-	holds(t, m.name+" after its return", g.client(m), acked, clientv3.WithSerializable())
+	m.Launch()
+	m.AwaitReady()
+	acked.Verify(t, m.Name+" after its return", g.client(m), clientv3.WithSerializable())
 }
 
 // seeds gives what disks forget, and prints where it begins.

@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -50,23 +51,23 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 	}
 	t.Logf("seed %d", seed)
 	s := &stages{t: t, g: start(t, 3, false), rng: rand.New(rand.NewPCG(seed, 1)), hits: map[string]int{}}
-	for _, m := range s.g.members {
-		s.clients = append(s.clients, m.dial())
-		newGauge(t, m)
+	for _, m := range s.g.Members {
+		s.clients = append(s.clients, m.Client())
+		watchRevision(t, m)
 	}
-	l := newLoad(t, s.g)
+	l := s.g.StartLoad(briskLoad)
 	acks := 0
 	for round := 1; round <= *stageRounds && !t.Failed(); round++ {
 		s.round(l, round)
 		if round%stageCheck == 0 || round == *stageRounds {
-			l.end()
-			acked, _ := l.soFar()
+			l.Stop()
+			acked := l.Acknowledged()
 			acks += len(acked)
 			s.check(acked)
-			l = newLoad(t, s.g)
+			l = s.g.StartLoad(briskLoad)
 		}
 	}
-	l.end()
+	l.Stop()
 	t.Logf("%d rounds, %d acknowledged writes, hit in the middle: %v", *stageRounds, acks, s.hits)
 	for _, stage := range []string{"compaction", "defragmentation"} {
 		if *stageRounds >= 12 && s.hits[stage] == 0 {
@@ -77,9 +78,8 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 }
 
 // round begins something, kills in the middle of it, and starts again.
-func (s *stages) round(l *load, round int) {
-	l.mark()
-	l.outage(outageLimit)
+func (s *stages) round(l *testproc.Load, round int) {
+	l.AwaitWrite(s.t, outageLimit)
 	victims := s.victims()
 	first := victims[0]
 	stage := []string{"batch", "commit", "compaction", "defragmentation"}[round%4]
@@ -96,12 +96,7 @@ func (s *stages) round(l *load, round int) {
 		s.defragment(first)
 	}
 	s.hits["all"]++
-	for _, m := range victims {
-		_ = syscall.Kill(-m.proc.cmd.Process.Pid, syscall.SIGKILL)
-	}
-	for _, m := range victims {
-		m.proc.kill()
-	}
+	s.g.Kill(victims...)
 	if _, err := os.Stat(defragFile(first)); stage == "defragmentation" && err == nil {
 		s.hits[stage]++
 	}
@@ -119,10 +114,10 @@ func (s *stages) restart(killed []*member) {
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			s.t.Fatal(err)
 		}
-		m.launch()
+		m.Launch()
 	}
 	for _, m := range killed {
-		m.serves()
+		m.AwaitReady()
 	}
 	for m, f := range copies {
 		info, err := f.Stat()
@@ -130,21 +125,21 @@ func (s *stages) restart(killed []*member) {
 			s.t.Fatal(err)
 		}
 		if info.Sys().(*syscall.Stat_t).Nlink != 0 {
-			s.t.Errorf("%s did not delete %s", m.name, f.Name())
+			s.t.Errorf("%s did not delete %s", m.Name, f.Name())
 		}
 	}
 }
 
 // victims are one member, two, or all.
 func (s *stages) victims() []*member {
-	all := slices.Clone(s.g.members)
+	all := slices.Clone(s.g.Members)
 	s.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all[:1+s.rng.IntN(len(all))]
 }
 
 // fill writes n large values over and over the same keys.
 func (s *stages) fill(n int) {
-	client := s.g.dial(s.g.members...)
+	client := s.g.Client()
 	value := string(bytes.Repeat([]byte{byte('a' + s.rng.IntN(26))}, 50<<10))
 	for i := range n {
 		ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
@@ -159,7 +154,7 @@ func (s *stages) fill(n int) {
 func (s *stages) compact() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	defer cancel()
-	client := s.g.dial(s.g.members...)
+	client := s.g.Client()
 	resp, err := client.Get(ctx, "nothing")
 	if err == nil {
 		_, err = client.Compact(ctx, resp.Header.Revision-int64(s.rng.IntN(100)))
@@ -169,16 +164,16 @@ func (s *stages) compact() {
 	}
 }
 
-func defragFile(m *member) string { return filepath.Join(m.data, "member", "snap", "db.defrag") }
+func defragFile(m *member) string { return filepath.Join(m.DataDir, "member", "snap", "db.defrag") }
 
 // defragment returns when it is somewhere in the middle, or nearly done.
 func (s *stages) defragment(m *member) {
-	client := m.dial()
+	client := m.Client()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = client.Defragment(ctx, m.clientURL()) // it does not get to an answer
+		_, _ = client.Defragment(ctx, m.ClientURL()) // it does not get to an answer
 	}()
 	s.t.Cleanup(func() { cancel(); <-ended })
 	testkit.UntilNoError(s.t, serveTimeout, "a defragmentation to begin", func() error {
@@ -194,11 +189,11 @@ func (s *stages) defragment(m *member) {
 }
 
 // check compares all members, and takes the keys of the load away.
-func (s *stages) check(acked map[string]int64) {
-	for i, m := range s.g.members {
-		m.serves()
-		holds(s.t, m.name, s.clients[i], acked)
-		holds(s.t, m.name+" by itself", s.clients[i], acked, clientv3.WithSerializable())
+func (s *stages) check(acked testproc.Writes) {
+	for i, m := range s.g.Members {
+		m.AwaitReady()
+		acked.Verify(s.t, m.Name, s.clients[i])
+		acked.Verify(s.t, m.Name+" by itself", s.clients[i], clientv3.WithSerializable())
 	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
 	defer cancel()
@@ -207,26 +202,26 @@ func (s *stages) check(acked map[string]int64) {
 		s.t.Fatal(err)
 	}
 	var want *clientv3.HashKVResponse
-	for i, m := range s.g.members {
+	for i, m := range s.g.Members {
 		if _, err := s.clients[i].Get(ctx, "nothing"); err != nil { // and so it has that revision
 			s.t.Fatal(err)
 		}
-		h, err := s.clients[i].HashKV(ctx, m.clientURL(), resp.Header.Revision)
+		h, err := s.clients[i].HashKV(ctx, m.ClientURL(), resp.Header.Revision)
 		if err != nil {
-			s.t.Fatalf("%s: %v", m.name, err)
+			s.t.Fatalf("%s: %v", m.Name, err)
 		}
 		if want == nil {
 			want = h
 		}
 		if h.Hash != want.Hash || h.CompactRevision != want.CompactRevision {
-			s.t.Errorf("%s has the hash %v, %s %v", m.name, h, s.g.members[0].name, want)
+			s.t.Errorf("%s has the hash %v, %s %v", m.Name, h, s.g.Members[0].Name, want)
 		}
 	}
 	alarms, err := s.clients[0].AlarmList(ctx)
 	if err != nil || len(alarms.Alarms) > 0 {
 		s.t.Errorf("alarms %v, %v", alarms, err)
 	}
-	if _, err := s.clients[0].Delete(ctx, "k/", clientv3.WithPrefix()); err != nil {
+	if _, err := s.clients[0].Delete(ctx, testproc.KeyPrefix, clientv3.WithPrefix()); err != nil {
 		s.t.Fatal(err)
 	}
 }

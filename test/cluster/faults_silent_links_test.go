@@ -41,7 +41,7 @@ func newWire(t *testing.T, clientPort func(i int) string) *wire {
 		w.procs = append(w.procs, launch(t, h.name, h.home, h.in(conclave, "--discovery-srv", "example.com", "--cluster-secret-file", secret)...))
 	}
 	for _, p := range w.procs {
-		p.says(serveTimeout, "serving client traffic securely")
+		p.AwaitOutput(serveTimeout, "serving client traffic securely")
 	}
 	home := w.hosts[0].home
 	must(t, home, conclave, "cert", "issue", "--profile", "client", "--cn", "admin", "--cluster-secret-file", secret,
@@ -160,7 +160,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 		})
 	}
 	for _, p := range w.procs {
-		p.stop()
+		p.Stop()
 	}
 	var hashes []string
 	for _, h := range w.hosts {

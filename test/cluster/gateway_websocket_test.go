@@ -25,7 +25,7 @@ func openSocket(t *testing.T, m *member, path string) *socketTalk {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	t.Cleanup(cancel)
-	conn, _, err := websocket.Dial(ctx, m.clientURL()+path, nil)
+	conn, _, err := websocket.Dial(ctx, m.ClientURL()+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
 	play := func(m *member) string {
-		client := m.dial()
+		client := m.Client()
 		w := openSocket(t, m, "/v3/watch")
 		for _, create := range []string{
 			`{"create_request":{"key":"YQ=="}}`, `{"create_request":{"key":"YQ==","range_end":"Yg==","prev_kv":true,"watch_id":"5"}}`,

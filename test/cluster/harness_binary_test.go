@@ -6,20 +6,17 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // conclave is the binary under test.
 var conclave string
-
-// binaries is a directory for programs that the tests build. It is removed after the last test.
-var binaries string
 
 func init() { runTests = runWithBinary }
 
@@ -33,24 +30,15 @@ func runWithBinary(m *testing.M) int {
 		return 0
 	}
 	var err error
-	if binaries, err = os.MkdirTemp("", "conclave-"); err != nil {
+	if conclave, err = testproc.FindBinary(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(binaries)
-	if conclave = os.Getenv("CONCLAVE_BINARY"); conclave != "" {
-		return m.Run()
-	}
-	conclave = filepath.Join(binaries, "conclave")
-	if out, err := exec.Command("go", "build", "-trimpath", "-o", conclave, "../../cmd/conclave").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build conclave: %v\n%s", err, out)
 		return 1
 	}
 	return m.Run()
 }
 
 // realTool is a program of etcd's, built by test/interop/build.sh.
-func realTool(t *testing.T, name string) string {
+func realTool(t testing.TB, name string) string {
 	t.Helper()
 	path, err := filepath.Abs(filepath.Join("..", "..", "bin", "interop", name))
 	if err != nil {
@@ -87,7 +75,7 @@ func installed(t *testing.T, name string) string {
 }
 
 // needRoot ends a test that only root can run.
-func needRoot(t *testing.T) {
+func needRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Fatal("this test makes network namespaces, which only root may; run make interop as root")
@@ -103,13 +91,13 @@ func loopback() string {
 }
 
 // freePort reserves a port for a process that listens on any loopback address.
-func freePort(t *testing.T, _ string) string {
+func freePort(t testing.TB) string {
 	t.Helper()
 	return testkit.Ports(t, 1)[0]
 }
 
 // writeFile writes a file only its owner may read.
-func writeFile(t *testing.T, path, text string) string {
+func writeFile(t testing.TB, path, text string) string {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -118,7 +106,7 @@ func writeFile(t *testing.T, path, text string) string {
 }
 
 // contains fails for every part that text lacks.
-func contains(t *testing.T, what, text string, parts ...string) {
+func contains(t testing.TB, what, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {

@@ -53,7 +53,7 @@ controls { };
 zone "example.com" { type primary; file "example.com.zone"; };
 `, s.dir, port, addr))
 	s.proc = launch(t, "named", s.dir, append(front, installed(t, "named"), "-g", "-n", "1", "-c", conf)...)
-	s.proc.says(30*time.Second, "all zones loaded", "running")
+	s.proc.AwaitOutput(30*time.Second, "all zones loaded", "running")
 	return s
 }
 
@@ -85,7 +85,7 @@ zone:
     file: example.com.zone
 `, s.dir, addr, port, filepath.Join(s.dir, "db")))
 	s.proc = launch(t, "knotd", s.dir, installed(t, "knotd"), "-c", conf)
-	s.proc.says(30*time.Second, "[example.com.] loaded", "server started")
+	s.proc.AwaitOutput(30*time.Second, "[example.com.] loaded", "server started")
 	return s
 }
 
@@ -93,13 +93,13 @@ zone:
 // an interface has.
 func onLoopback(t *testing.T, z *zone) *nameServer {
 	t.Helper()
-	return bind9(t, z, "127.0.0.1", freePort(t, "127.0.0.1"))
+	return bind9(t, z, "127.0.0.1", freePort(t))
 }
 
 // publish replaces the zone of a running bind9.
 func (s *nameServer) publish(t *testing.T, z *zone, serial int) {
 	t.Helper()
 	writeFile(t, filepath.Join(s.dir, "example.com.zone"), z.file(serial))
-	_ = s.proc.cmd.Process.Signal(syscall.SIGHUP)
-	s.proc.says(30*time.Second, fmt.Sprintf("loaded serial %d", serial))
+	_ = s.proc.Signal(syscall.SIGHUP)
+	s.proc.AwaitOutput(30*time.Second, fmt.Sprintf("loaded serial %d", serial))
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var fleetTests = flag.Bool("fleet", false, "run the tests that replace whole hosts with the default timeouts (minutes)")
@@ -108,14 +109,14 @@ func (f *fleet) unplug(h *host) {
 }
 
 // shutDown, crash and powerOff are the ways in which a host ends.
-func (f *fleet) shutDown(h *host) { f.procs[h].stop(); f.unplug(h) }
-func (f *fleet) crash(h *host)    { f.procs[h].kill(); f.unplug(h) }
-func (f *fleet) powerOff(h *host) { f.unplug(h); f.procs[h].kill() }
+func (f *fleet) shutDown(h *host) { f.procs[h].Stop(); f.unplug(h) }
+func (f *fleet) crash(h *host)    { f.procs[h].Kill(); f.unplug(h) }
+func (f *fleet) powerOff(h *host) { f.unplug(h); f.procs[h].Kill() }
 
 // wipe kills a member, and restarts it with an empty disk.
 func (f *fleet) wipe(h *host) {
 	f.t.Helper()
-	f.procs[h].kill()
+	f.procs[h].Kill()
 	must(f.t, "", "rm", "-r", h.dataDir())
 	f.start(h)
 }
@@ -159,7 +160,7 @@ func (f *fleet) resolver() *net.Resolver {
 func (f *fleet) formed() {
 	f.t.Helper()
 	for _, h := range f.listed {
-		f.procs[h].says(fleetTimeout, "serving client traffic securely")
+		f.procs[h].AwaitOutput(fleetTimeout, "serving client traffic securely")
 	}
 	must(f.t, f.hub.home, conclave, "cert", "issue", "admin", "--cluster-secret-file", f.secret, "--data-dir", f.listed[0].dataDir())
 	file := func(name string) string { return filepath.Join(f.hub.home, name) }
@@ -269,27 +270,22 @@ func (f *fleet) runsOn(m *pb.Member, h *host) bool {
 // fleetWriters are two of etcd's clients that know nothing but fleetName. The first has the name as
 // its only endpoint. The second resolves it every second, and sets the addresses as its endpoints.
 type fleetWriters struct {
-	f    *fleet
-	stop context.CancelFunc
-	wait sync.WaitGroup
-
-	mu      sync.Mutex
-	acked   map[string]int64 // the revision of each key
-	last    [2]time.Time     // when each writer last succeeded
-	slowest [2]time.Duration // of each writer, since the last report
+	*testproc.Load
+	f        *fleet
+	reported int // the writes up to the last report
 }
 
 func (f *fleet) startWriters() *fleetWriters {
-	ctx, stop := context.WithCancel(f.t.Context())
-	w := &fleetWriters{f: f, stop: stop, acked: map[string]int64{}}
-	clients := []*clientv3.Client{f.client(fleetName), f.client(fleetName)}
-	for i, c := range clients {
-		w.wait.Go(func() { w.write(ctx, i, c) })
-	}
-	w.wait.Go(func() { w.resolve(ctx, clients[1]) })
+	byName, byAddresses := f.client(fleetName), f.client(fleetName)
+	w := &fleetWriters{f: f, Load: testproc.StartLoad(20*time.Millisecond, retrying(byName), retrying(byAddresses))}
+	var resolving sync.WaitGroup
+	resolving.Go(func() { w.resolve(f.t.Context(), byAddresses) })
 	f.t.Cleanup(func() {
-		stop()
-		w.wait.Wait()
+		w.Stop()
+		resolving.Wait()
+		if err := errors.Join(w.Failures()...); err != nil {
+			f.t.Errorf("after retries for %s: %v", retryBudget, err)
+		}
 	})
 	return w
 }
@@ -307,21 +303,15 @@ func (w *fleetWriters) resolve(ctx context.Context, c *clientv3.Client) {
 	}
 }
 
-func (w *fleetWriters) write(ctx context.Context, writer int, c *clientv3.Client) {
-	for n := 0; wait.For(ctx, 20*time.Millisecond); n++ {
-		key, began := fmt.Sprintf("k/%d/%06d", writer, n), time.Now()
-		revision, err := createKey(ctx, c, key)
-		for err != nil && time.Since(began) < retryBudget && wait.For(ctx, 50*time.Millisecond) {
-			revision, err = createKey(ctx, c, key)
+// retrying returns a writer that retries each write for retryBudget.
+func retrying(c *clientv3.Client) testproc.Writer {
+	return func(ctx context.Context, key string) (int64, error) {
+		for began := time.Now(); ; {
+			revision, err := createKey(ctx, c, key)
+			if err == nil || time.Since(began) > retryBudget || !wait.For(ctx, 50*time.Millisecond) {
+				return revision, err
+			}
 		}
-		w.mu.Lock()
-		w.slowest[writer] = max(w.slowest[writer], time.Since(began).Round(10*time.Millisecond))
-		if err == nil {
-			w.acked[key], w.last[writer] = revision, time.Now()
-		} else if ctx.Err() == nil {
-			w.f.t.Errorf("the write of %s still fails after %s: %v", key, retryBudget, err)
-		}
-		w.mu.Unlock()
 	}
 }
 
@@ -345,24 +335,27 @@ func (w *fleetWriters) report(step string, took time.Duration) {
 	var slowest [2]time.Duration
 	now := time.Now()
 	testkit.UntilNoError(w.f.t, fleetTimeout, "the writers", func() error {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.last[0].Before(now) || w.last[1].Before(now) {
+		var last [2]time.Time
+		for _, write := range w.Acknowledged()[w.reported:] {
+			slowest[write.Writer] = max(slowest[write.Writer], write.Ended.Sub(write.Began).Round(10*time.Millisecond))
+			last[write.Writer] = write.Ended
+		}
+		if last[0].Before(now) || last[1].Before(now) {
 			return errors.New("no write has succeeded")
 		}
-		slowest, w.slowest = w.slowest, [2]time.Duration{}
 		return nil
 	})
+	w.reported = len(w.Acknowledged())
 	w.f.t.Logf("%5.1fs  %s (slowest writes: %v by name, %v by addresses)", took.Seconds(), step, slowest[0], slowest[1])
 }
 
 // verify stops the writers, and checks that each host has every acknowledged write.
 func (w *fleetWriters) verify(hosts ...*host) {
 	w.f.t.Helper()
-	w.stop()
-	w.wait.Wait()
+	w.Stop()
+	acked := w.Acknowledged()
 	for _, h := range hosts {
-		holds(w.f.t, h.name, w.f.observer(h), w.acked)
+		acked.Verify(w.f.t, h.name, w.f.observer(h))
 	}
-	w.f.t.Logf("checked %d acknowledged writes on %d hosts", len(w.acked), len(hosts))
+	w.f.t.Logf("checked %d acknowledged writes on %d hosts", len(acked), len(hosts))
 }

@@ -12,8 +12,7 @@ import (
 // processes is a system of processes.
 type processes struct {
 	*group
-	flags   []string
-	clients []*clientv3.Client
+	flags []string
 }
 
 // startProcesses makes a cluster of three of a program: conclave, or etcd, which
@@ -23,12 +22,9 @@ func startProcesses(t *testing.T, program string) *processes {
 	s := &processes{group: newGroup(t, 3, false), flags: []string{
 		"--heartbeat-interval", "50", "--election-timeout", "500", "--watch-progress-notify-interval", kubeProgress.String(),
 	}}
-	s.program = program
-	for i, m := range s.members {
-		s.begin(i)
-		s.clients = append(s.clients, m.dial())
-	}
-	s.serve()
+	s.Program = program
+	s.Launch(s.flags...)
+	s.AwaitReady()
 	return s
 }
 
@@ -38,11 +34,11 @@ func (s *processes) config(members ...int) clientv3.Config {
 	}
 	var cfg clientv3.Config
 	for _, i := range members {
-		cfg.Endpoints = append(cfg.Endpoints, s.members[i].clientURL())
+		cfg.Endpoints = append(cfg.Endpoints, s.Members[i].ClientURL())
 	}
 	return cfg
 }
 
-func (s *processes) leader() int      { return slices.Index(s.members, s.group.leader(s.clients)) }
-func (s *processes) end(member int)   { s.members[member].proc.kill() }
-func (s *processes) begin(member int) { s.members[member].launch(s.flags...) }
+func (s *processes) leader() int      { return slices.Index(s.Members, s.Leader()) }
+func (s *processes) end(member int)   { s.Members[member].Proc.Kill() }
+func (s *processes) begin(member int) { s.Members[member].Launch(s.flags...) }

@@ -25,7 +25,7 @@ const rawSteps = 3000
 func TestKV_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
-	a, b := pb.NewKVClient(s.dial().ActiveConnection()), pb.NewKVClient(their.dial().ActiveConnection())
+	a, b := pb.NewKVClient(s.Client().ActiveConnection()), pb.NewKVClient(their.Client().ActiveConnection())
 	const seed = 41
 	w := &wild{rnd: rand.New(rand.NewPCG(seed, seed)), rev: 1}
 	refused := 0
@@ -52,7 +52,7 @@ func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 	s, _, their, _ := besideEtcd(t)
 	const id = 77
 	var answers []*pb.RangeResponse
-	for _, conn := range []*grpc.ClientConn{s.dial().ActiveConnection(), their.dial().ActiveConnection()} {
+	for _, conn := range []*grpc.ClientConn{s.Client().ActiveConnection(), their.Client().ActiveConnection()} {
 		kv, get := pb.NewKVClient(conn), &pb.RangeRequest{Key: []byte("k"), KeysOnly: true}
 		_, grantErr := pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: id, TTL: 600})
 		_, putErr := kv.Put(t.Context(), &pb.PutRequest{Key: get.Key, Value: []byte("v"), Lease: id})

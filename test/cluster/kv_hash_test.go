@@ -13,7 +13,7 @@ import (
 func TestHashKV_answersAsEtcdAroundCompactions(t *testing.T) {
 	t.Parallel()
 	ours, _, theirs, _ := besideEtcd(t)
-	clients := []*clientv3.Client{ours.dial(), theirs.dial()}
+	clients := []*clientv3.Client{ours.Client(), theirs.Client()}
 	hash := func(c *clientv3.Client, rev int64) string {
 		h, err := c.HashKV(t.Context(), c.Endpoints()[0], rev)
 		if err != nil {

@@ -154,7 +154,7 @@ func TestLease_answersAsEtcd(t *testing.T) {
 	s, _, their, _ := besideEtcd(t)
 	var got, want []string
 	done := make(chan struct{})
-	a, b := newLeaseTalk(t, s.dial()), newLeaseTalk(t, their.dial())
+	a, b := newLeaseTalk(t, s.Client()), newLeaseTalk(t, their.Client())
 	go func() {
 		defer close(done)
 		want = b.play()
@@ -170,7 +170,7 @@ func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
 	var said [2][]string
-	for i, client := range []*clientv3.Client{s.dial(), their.dial()} {
+	for i, client := range []*clientv3.Client{s.Client(), their.Client()} {
 		l := newLeaseTalk(t, client)
 		alarms := pb.NewMaintenanceClient(client.ActiveConnection())
 		set := func(action pb.AlarmRequest_AlarmAction) {
@@ -228,17 +228,17 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 	var said [2][]string
 	for i, program := range []string{conclave, realTool(t, "etcd")} {
 		g := newGroup(t, 3, false)
-		g.program = program
-		g.launch()
-		g.serve()
-		l := newLeaseTalk(t, g.members[0].dial())
+		g.Program = program
+		g.Launch()
+		g.AwaitReady()
+		l := newLeaseTalk(t, g.Members[0].Client())
 		l.grant(7, 1000)
-		g.members[1].proc.kill()
-		g.members[2].proc.kill()
+		g.Members[1].Proc.Kill()
+		g.Members[2].Proc.Kill()
 		// Until it knows that it has no leader, its answers may be of any kind.
-		client := g.members[0].dial()
+		client := g.Members[0].Client()
 		testkit.UntilNoError(t, serveTimeout, "the member to be without leader", func() error {
-			st, err := client.Status(l.ctx, g.members[0].clientURL())
+			st, err := client.Status(l.ctx, g.Members[0].ClientURL())
 			if err == nil && st.Leader != 0 {
 				err = errors.New("it has one")
 			}

@@ -13,18 +13,17 @@ import (
 func TestLeaseFault_leaderPaused(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	leader, others := g.leaderAndOthers()
+	leader := g.AwaitLeader()
+	others := g.Others(leader)
 	b := newLeaseBed(t, g, (*leaseBed).renew, others...)
-	pid := leader.proc.cmd.Process.Pid
-	for _, sig := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
-		if err := syscall.Kill(pid, sig); err != nil {
-			t.Fatal(err)
-		}
-		if sig == syscall.SIGSTOP {
-			time.Sleep(8 * time.Second) // longer than the shortest TTL
-		}
+	if err := leader.Proc.Pause(); err != nil {
+		t.Fatal(err)
 	}
-	leader.serves()
+	time.Sleep(8 * time.Second) // longer than the shortest TTL
+	if err := leader.Proc.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	leader.AwaitReady()
 	b.verdict(others[0])
 }
 
@@ -32,14 +31,12 @@ func TestLeaseFault_leaderPaused(t *testing.T) {
 func TestLeaseFault_allKilled(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	_, others := g.leaderAndOthers()
+	others := g.Others(g.AwaitLeader())
 	b := newLeaseBed(t, g, (*leaseBed).renewAgain, others...)
-	for _, m := range g.members {
-		m.proc.kill()
-	}
+	g.Kill()
 	time.Sleep(6 * time.Second) // longer than the shortest TTL
-	g.launch()
-	g.serve()
+	g.Launch()
+	g.AwaitReady()
 	b.verdict(others[0])
 }
 
@@ -48,7 +45,8 @@ func TestLeaseFault_allKilled(t *testing.T) {
 func TestDiskRoot_leasesOfASlowLeader(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	leader, others := g.leaderAndOthers()
+	leader := g.AwaitLeader()
+	others := g.Others(leader)
 	b := newLeaseBed(t, g.group, (*leaseBed).renewAgain, others...)
 	const sync = 400 * time.Millisecond
 	b.slow = 4 * sync // an entry that just left and one of its own, each behind a sync that is under way
@@ -61,7 +59,8 @@ func TestDiskRoot_leasesOfASlowLeader(t *testing.T) {
 func TestDiskRoot_leasesOfAHungLeader(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	leader, others := g.leaderAndOthers()
+	leader := g.AwaitLeader()
+	others := g.Others(leader)
 	b := newLeaseBed(t, g.group, (*leaseBed).renew, others...)
 	g.disk(leader, "hang", "sync")
 	b.verdict(others[0])

@@ -77,7 +77,7 @@ func newLeaseBed(t *testing.T, g *group, renew func(*leaseBed, *leaseKey), throu
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var work sync.WaitGroup
 	t.Cleanup(func() { cancel(); work.Wait() })
-	b := &leaseBed{t: t, ctx: ctx, client: g.dial(through...), gone: map[string]time.Time{}}
+	b := &leaseBed{t: t, ctx: ctx, client: g.Client(through...), gone: map[string]time.Time{}}
 	b.term = b.raftTerm(through[0])
 	work.Go(b.watch)
 	work.Go(b.write)
@@ -122,7 +122,7 @@ func (b *leaseBed) grant(prefix string, n int, kept bool, granted func(*leaseKey
 
 func (b *leaseBed) raftTerm(m *member) uint64 {
 	b.t.Helper()
-	s, err := b.client.Status(b.ctx, m.clientURL())
+	s, err := b.client.Status(b.ctx, m.ClientURL())
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -259,25 +259,4 @@ func (b *leaseBed) verdict(witness *member) {
 	}
 	b.t.Logf("%d renewals; %d changes of the leader, %v without one, for which a client gave up %d leases; leases ended up to %v late, of %v that are allowed",
 		b.renewed.Load(), changes, outage.Round(time.Millisecond), excused, latest.Round(time.Millisecond), late.Round(time.Millisecond))
-}
-
-// leaderAndOthers waits until a member leads.
-func (g *group) leaderAndOthers() (leader *member, others []*member) {
-	g.t.Helper()
-	var clients []*clientv3.Client
-	for _, m := range g.members {
-		clients = append(clients, m.dial())
-	}
-	testkit.UntilNoError(g.t, serveTimeout, "a leader", func() error {
-		if leader = g.leader(clients); leader == nil {
-			return errors.New("nobody leads")
-		}
-		return nil
-	})
-	for _, m := range g.members {
-		if m != leader {
-			others = append(others, m)
-		}
-	}
-	return leader, others
 }

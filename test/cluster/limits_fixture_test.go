@@ -39,7 +39,7 @@ type capped struct {
 // newCapped lays out a cluster of one member without starting it.
 func newCapped(t *testing.T) *capped {
 	t.Helper()
-	c := &capped{member: newGroup(t, 1, false).members[0], t: t, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+	c := &capped{member: newGroup(t, 1, false).Members[0], t: t, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 	t.Cleanup(c.http.CloseIdleConnections)
 	c.conn = c.connect()
 	return c
@@ -48,7 +48,7 @@ func newCapped(t *testing.T) *capped {
 // connect returns a new connection. Its fixed window keeps it from buffering what nobody reads.
 func (c *capped) connect() *grpc.ClientConn {
 	c.t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+c.addr+":"+c.client, grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient("passthrough:///"+c.IP+":"+c.ClientPort, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 	if err != nil {
 		c.t.Fatal(err)
@@ -62,7 +62,7 @@ func (c *capped) connect() *grpc.ClientConn {
 func (c *capped) start(most int, settings ...string) *capped {
 	c.t.Helper()
 	// The member adjusts its garbage collector after each cycle, which is late on a busy machine.
-	argv, flags := []string{"env", "GOGC=100"}, append(c.flags(), "--election-timeout", "2000")
+	argv, flags := []string{"env", "GOGC=100"}, append(c.Flags(), "--election-timeout", "2000")
 	for _, s := range settings {
 		if strings.HasPrefix(s, "--") {
 			flags = append(flags, s)
@@ -70,25 +70,25 @@ func (c *capped) start(most int, settings ...string) *capped {
 			argv = append(argv, s)
 		}
 	}
-	p := launch(c.t, c.name, c.home, append(append(argv, conclave), flags...)...)
-	c.proc = p
+	p := launch(c.t, c.Name, c.Home, append(append(argv, conclave), flags...)...)
+	c.Proc = p
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		for tick := time.Tick(10 * time.Millisecond); p.running(); <-tick {
-			if peakMemory(p.cmd.Process.Pid) > most {
-				p.kill()
+		for tick := time.Tick(10 * time.Millisecond); p.Running(); <-tick {
+			if peakMemory(p.Pid()) > most {
+				p.Kill()
 			}
 		}
 	})
 	c.t.Cleanup(func() {
-		peak := peakMemory(p.cmd.Process.Pid)
-		if c.t.Logf("peak memory: %d of %d MiB", peak, most); !p.running() || peak > most {
+		peak := peakMemory(p.Pid())
+		if c.t.Logf("peak memory: %d of %d MiB", peak, most); !p.Running() || peak > most {
 			c.t.Errorf("the member has exited, or has exceeded its cap of %d MiB", most)
 		}
-		p.kill()
+		p.Kill()
 		watching.Wait()
 	})
-	c.serves()
+	c.AwaitReady()
 	return c
 }
 
@@ -101,8 +101,8 @@ func peakMemory(pid int) (mib int) {
 }
 
 // mountSmallDisk moves the data directory to a file system of that many MiB.
-func (m *member) mountSmallDisk(mib int) (dir string) {
-	t := m.g.t
+func mountSmallDisk(m *member, mib int) (dir string) {
+	t := m.Cluster.T
 	t.Helper()
 	needRoot(t)
 	dir = t.TempDir()
@@ -110,7 +110,7 @@ func (m *member) mountSmallDisk(mib int) (dir string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-	m.data = dir + "/data"
+	m.DataDir = dir + "/data"
 	return dir
 }
 
@@ -170,7 +170,7 @@ func (p protocol) prepare(r route, req proto.Message) func(context.Context) next
 }
 
 func (p protocol) post(ctx context.Context, path string, body []byte) next {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.clientURL()+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.ClientURL()+path, bytes.NewReader(body))
 	var resp *http.Response
 	if err == nil {
 		resp, err = p.http.Do(req) //nolint:bodyclose // when ctx is done

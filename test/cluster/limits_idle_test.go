@@ -20,18 +20,18 @@ const idleTime = 5 * time.Second
 func TestIdle_cost(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, true)
-	g.settle()
+	awaitCertificates(g)
 	before := map[*member]float64{}
-	for _, m := range g.members {
-		before[m] = cpuSeconds(t, m.proc)
+	for _, m := range g.Members {
+		before[m] = cpuSeconds(t, m.Proc)
 	}
 	window, cancel := context.WithTimeout(t.Context(), idleTime)
 	defer cancel()
 	<-window.Done()
-	for _, m := range g.members {
-		used := cpuSeconds(t, m.proc) - before[m]
-		t.Logf("%s: %.1f %% of a core, %s resident, %s threads", m.name, 100*used/idleTime.Seconds(),
-			procStatus(t, m.proc, "VmRSS"), procStatus(t, m.proc, "Threads"))
+	for _, m := range g.Members {
+		used := cpuSeconds(t, m.Proc) - before[m]
+		t.Logf("%s: %.1f %% of a core, %s resident, %s threads", m.Name, 100*used/idleTime.Seconds(),
+			procStatus(t, m.Proc, "VmRSS"), procStatus(t, m.Proc, "Threads"))
 	}
 }
 
@@ -69,7 +69,7 @@ func procStatus(t *testing.T, p *process, name string) string {
 
 func procFile(t *testing.T, p *process, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.cmd.Process.Pid, name))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.Pid(), name))
 	if err != nil {
 		t.Fatal(err)
 	}

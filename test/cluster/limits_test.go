@@ -76,24 +76,24 @@ func TestLimitsRoot_holdUnderAMemoryCap(t *testing.T) {
 
 // The flag is tested here, and member resize in cmd/conclave.
 func limitOfClusterSize(c *capped) {
-	refusal(c.t, launch(c.t, "refused", c.home, conclave, "--initial-cluster", "default="+c.peerURL(), "--cluster-size", "10"), "10", "9")
+	refusal(c.t, launch(c.t, "refused", c.Home, conclave, "--initial-cluster", "default="+c.PeerURL(), "--cluster-size", "10"), "10", "9")
 }
 
 // The initial members are a flag, so no request reaches this limit.
 func limitOfMembers(c *capped) {
-	list := c.name + "=" + c.peerURL()
+	list := c.Name + "=" + c.PeerURL()
 	for i := range 64 {
-		list += fmt.Sprintf(",other%d=http://%s:%d", i, c.addr, i+1)
+		list += fmt.Sprintf(",other%d=http://%s:%d", i, c.IP, i+1)
 	}
-	flags := c.flags()
+	flags := c.Flags()
 	flags[len(flags)-1] = list
-	refusal(c.t, launch(c.t, "refused", c.home, append([]string{conclave}, flags...)...), "65", "64")
+	refusal(c.t, launch(c.t, "refused", c.Home, append([]string{conclave}, flags...)...), "65", "64")
 	c.start(100)
 }
 
 func limitOfLearners(c *capped) {
 	learner := func() *pb.MemberAddRequest {
-		return &pb.MemberAddRequest{PeerURLs: []string{"http://" + c.addr + ":" + freePort(c.t, c.addr)}, IsLearner: true}
+		return &pb.MemberAddRequest{PeerURLs: []string{"http://" + c.IP + ":" + freePort(c.t)}, IsLearner: true}
 	}
 	protocol{capped: c.start(100, "--strict-reconfig-check=false")}.expect(1, memberRoute, learner(), "")
 	c.both(func(p protocol) { p.expect(1, memberRoute, learner(), "too many learner members") })
@@ -129,7 +129,7 @@ func limitOfOperations(c *capped) {
 	var sockets sync.WaitGroup
 	for range 8 {
 		sockets.Go(func() {
-			conn, _, err := websocket.Dial(c.t.Context(), c.clientURL()+txnRoute.path, nil) //nolint:bodyclose // Dial closes it
+			conn, _, err := websocket.Dial(c.t.Context(), c.ClientURL()+txnRoute.path, nil) //nolint:bodyclose // Dial closes it
 			if err != nil {
 				c.t.Error(err)
 				return
@@ -238,7 +238,7 @@ func (c *capped) metric(name string) (value float64) {
 }
 
 func (c *capped) get(path string) (code int, text string) {
-	resp, err := c.http.Get(c.clientURL() + path)
+	resp, err := c.http.Get(c.ClientURL() + path)
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -261,7 +261,7 @@ func limitOfQuota(c *capped) {
 }
 
 func limitOfDisk(c *capped) {
-	c.mountSmallDisk(127)
+	mountSmallDisk(c.member, 127)
 	c.start(100).both(func(p protocol) {
 		p.expect(8, putRoute, &pb.PutRequest{Key: []byte("k")}, noSpace)
 		p.expect(1, rangeRoute, allKeys(), "")
@@ -376,7 +376,7 @@ func limitOfTokens(c *capped) {
 		if code != http.StatusOK {
 			c.t.Errorf("create a token: %d %s", code, url)
 		}
-		return strings.TrimSpace(strings.TrimPrefix(url, c.clientURL())) + "/_config/size"
+		return strings.TrimSpace(strings.TrimPrefix(url, c.ClientURL())) + "/_config/size"
 	}
 	oldest := create()
 	var clients sync.WaitGroup

@@ -74,8 +74,8 @@ type contender func(m *member, client *clientv3.Client) error
 func (h *held) contenders() []contender {
 	byProgram := func(program string) contender {
 		return func(m *member, _ *clientv3.Client) error {
-			get := program + " --endpoints " + m.clientURL()
-			_, err := m.ctl(program, "lock", "shared", "--", "sh", "-c", h.script(get))
+			get := program + " --endpoints " + m.ClientURL()
+			_, err := m.Ctl(program, "lock", "shared", "--", "sh", "-c", h.script(get))
 			return err
 		}
 	}
@@ -112,13 +112,13 @@ func TestLocks_mixedClients(t *testing.T) {
 	g := start(t, 3, false)
 	h := &held{t: t, dir: t.TempDir()}
 	var running sync.WaitGroup
-	for _, m := range g.members {
+	for _, m := range g.Members {
 		for i, take := range h.contenders() {
-			client := m.dial()
+			client := m.Client()
 			running.Go(func() {
 				for range lockRounds {
 					if err := take(m, client); err != nil {
-						t.Errorf("contender %d on %s: %v", i, m.name, err)
+						t.Errorf("contender %d on %s: %v", i, m.Name, err)
 					}
 				}
 			})
@@ -141,7 +141,7 @@ func TestLocks_mixedClients(t *testing.T) {
 		last = created
 		turns++
 	}
-	if want := len(g.members) * len(h.contenders()) * lockRounds; turns != want {
+	if want := len(g.Members) * len(h.contenders()) * lockRounds; turns != want {
 		t.Errorf("the lock was held %d times, want %d", turns, want)
 	}
 }

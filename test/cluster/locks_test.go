@@ -38,12 +38,12 @@ type talk struct {
 
 func newTalk(t *testing.T, m *member) *talk {
 	t.Helper()
-	client := m.dial()
+	client := m.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	t.Cleanup(cancel)
 	conn := client.ActiveConnection()
 	return &talk{
-		t: t, ctx: ctx, url: m.clientURL(), client: client,
+		t: t, ctx: ctx, url: m.ClientURL(), client: client,
 		locks: lockpb.NewLockClient(conn), elections: lockpb.NewElectionClient(conn),
 	}
 }

@@ -161,7 +161,7 @@ func TestFleetRoot_dualStack(t *testing.T) {
 		f.boot(f.addHost(t))
 	}
 	for _, h := range f.listed { // four addresses respond
-		f.procs[h].says(fleetTimeout, "2 of 3 hosts are present")
+		f.procs[h].AwaitOutput(fleetTimeout, "2 of 3 hosts are present")
 	}
 	f.boot(f.addHost(t))
 	f.formed()
@@ -179,7 +179,7 @@ func TestFleetRoot_srvRecordsOneByOne(t *testing.T) {
 	for n := 1; n < 3; n++ {
 		f.boot(f.addHost(t))
 		for _, h := range f.listed {
-			f.procs[h].says(fleetTimeout, fmt.Sprintf("%d of 3 hosts are present", n))
+			f.procs[h].AwaitOutput(fleetTimeout, fmt.Sprintf("%d of 3 hosts are present", n))
 			if conn, err := f.dial(t.Context(), "tcp", h.addr+":2379"); err == nil {
 				_ = conn.Close()
 				t.Fatalf("%s accepts clients with %d of 3 hosts", h.name, n)
@@ -206,7 +206,7 @@ func TestFleetRoot_addressesChange(t *testing.T) {
 		{"rotated again", [3]int{12, 10, 11}},
 	} {
 		for i, h := range f.listed {
-			f.procs[h].stop()
+			f.procs[h].Stop()
 			must(t, "", "ip", "-n", h.space, "addr", "del", h.addr+"/24", "dev", "eth0")
 			h.addr = fmt.Sprintf("10.0.1.%d", step.addrs[i])
 			h.connect(t)

@@ -9,13 +9,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // pauseLimit is how long writes may pause while members come and go: less than
@@ -25,76 +25,48 @@ const pauseLimit = time.Second
 // steady is clients that write through one member without pause; none of their
 // writes may fail.
 type steady struct {
-	t    *testing.T
-	stop context.CancelFunc
-	wait sync.WaitGroup
-
-	mu      sync.Mutex
-	acked   map[string]int64
-	last    time.Time
-	longest time.Duration // since the last look
+	*testproc.Load
+	t      *testing.T
+	looked time.Time
 }
 
 func newSteady(t *testing.T, m *member) *steady {
-	ctx, cancel := context.WithCancel(t.Context())
-	s := &steady{t: t, stop: cancel, acked: map[string]int64{}, last: time.Now()}
-	for w := range writers {
-		client := m.dial()
-		s.wait.Go(func() {
-			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("k/%d/%06d", w, n)
-				resp, err := client.Put(ctx, key, key)
-				if err != nil {
-					if ctx.Err() == nil {
-						t.Errorf("write %s: %v", key, err)
-					}
-					return
-				}
-				s.note(key, resp.Header.Revision)
-				time.Sleep(5 * time.Millisecond) // leaves the machine to the members
-			}
-		})
-	}
-	t.Cleanup(s.end)
+	s := &steady{t: t, looked: time.Now(), Load: m.Cluster.StartLoad(briskLoad, m)}
+	t.Cleanup(func() {
+		if failures := s.Failures(); len(failures) > 0 {
+			t.Errorf("%d writes have failed, first: %v", len(failures), failures[0])
+		}
+	})
 	return s
-}
-
-func (s *steady) note(key string, revision int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.acked[key] = revision
-	s.longest = max(s.longest, time.Since(s.last))
-	s.last = time.Now()
-}
-
-func (s *steady) end() {
-	s.stop()
-	s.wait.Wait()
 }
 
 // look reports the longest pause since the look before.
 func (s *steady) look(what string) {
 	s.t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	longest := max(s.longest, time.Since(s.last))
-	s.longest, s.last = 0, time.Now()
-	s.t.Logf("%s: the longest pause of %d writers is %v", what, writers, longest.Round(time.Millisecond))
+	var longest time.Duration
+	last, now := s.looked, time.Now()
+	for _, w := range s.Acknowledged() {
+		if w.Ended.After(last) {
+			longest, last = max(longest, w.Ended.Sub(last)), w.Ended
+		}
+	}
+	longest, s.looked = max(longest, now.Sub(last)), now
+	s.t.Logf("%s: the longest pause of the writers is %v", what, longest.Round(time.Millisecond))
 	if longest > pauseLimit {
 		s.t.Errorf("%s: no write succeeded for %v", what, longest)
 	}
 }
 
-// members runs etcdctl on a member until it is no longer told that the cluster
+// retryEtcdctl runs etcdctl on a member until it is no longer told that the cluster
 // is unhealthy, or a learner behind, as kubeadm does.
-func (m *member) retried(args ...string) string {
-	m.g.t.Helper()
+func retryEtcdctl(m *member, args ...string) string {
+	m.Cluster.T.Helper()
 	var out string
-	testkit.UntilNoError(m.g.t, 30*time.Second, strings.Join(args, " "), func() error {
+	testkit.UntilNoError(m.Cluster.T, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
-		out, err = m.ctl(realTool(m.g.t, "etcdctl"), args...)
+		out, err = m.Ctl(realTool(m.Cluster.T, "etcdctl"), args...)
 		if err != nil && !strings.Contains(out, "etcdserver: unhealthy cluster") && !strings.Contains(out, "in sync with leader") {
-			m.g.t.Fatal(err)
+			m.Cluster.T.Fatal(err)
 		}
 		return err
 	})
@@ -103,15 +75,15 @@ func (m *member) retried(args ...string) string {
 
 var settingLine = regexp.MustCompile(`(?m)^ETCD_([A-Z_]+)="(.*)"$`)
 
-// add has etcdctl add a member and starts it with what etcdctl prints.
-func (m *member) add(t *testing.T, learner bool) *member {
+// addMember has etcdctl add a member and starts it with what etcdctl prints.
+func addMember(t *testing.T, m *member, learner bool) *member {
 	t.Helper()
-	added := m.g.layOut()
-	args := []string{"member", "add", added.name, "--peer-urls", added.peerURL()}
+	added := m.Cluster.Add()
+	args := []string{"member", "add", added.Name, "--peer-urls", added.PeerURL()}
 	if learner {
 		args = append(args, "--learner")
 	}
-	out := m.retried(args...)
+	out := retryEtcdctl(m, args...)
 	var more []string
 	for _, setting := range settingLine.FindAllStringSubmatch(out, -1) {
 		more = append(more, "--"+strings.ReplaceAll(strings.ToLower(setting[1]), "_", "-"), setting[2])
@@ -119,37 +91,37 @@ func (m *member) add(t *testing.T, learner bool) *member {
 	if len(more) != 8 {
 		t.Fatalf("etcdctl prints %s", out)
 	}
-	added.launch(more...)
+	added.Launch(more...)
 	return added
 }
 
 var idPattern = regexp.MustCompile(`(?m)^([0-9a-f]+), `)
 
-// id is the member's id as etcdctl prints it.
-func (m *member) id(through *member) string {
-	m.g.t.Helper()
-	out, err := through.ctl(realTool(m.g.t, "etcdctl"), "member", "list")
+// hexID is the member's id as etcdctl prints it.
+func hexID(m *member, through *member) string {
+	m.Cluster.T.Helper()
+	out, err := through.Ctl(realTool(m.Cluster.T, "etcdctl"), "member", "list")
 	if err != nil {
-		m.g.t.Fatal(err)
+		m.Cluster.T.Fatal(err)
 	}
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, m.peerURL()) {
+		if strings.Contains(line, m.PeerURL()) {
 			return idPattern.FindStringSubmatch(line)[1]
 		}
 	}
-	m.g.t.Fatalf("%s is not listed: %s", m.name, out)
+	m.Cluster.T.Fatalf("%s is not listed: %s", m.Name, out)
 	return ""
 }
 
-// votes waits until every member of the group has published its name and counts
+// awaitVoters waits until every member of the group has published its name and counts
 // as a voter everywhere.
-func (g *group) votes(t *testing.T) {
+func awaitVoters(t *testing.T, g *group) {
 	t.Helper()
 	testkit.UntilNoError(t, serveTimeout, "all names everywhere", func() error {
-		for _, m := range g.members {
-			out, err := m.ctl(realTool(t, "etcdctl"), "member", "list")
-			if n := strings.Count(out, ", started, "); err != nil || n != len(g.members) || strings.Contains(out, ", true") {
-				return fmt.Errorf("%s lists %s (%w)", m.name, out, err)
+		for _, m := range g.Members {
+			out, err := m.Ctl(realTool(t, "etcdctl"), "member", "list")
+			if n := strings.Count(out, ", started, "); err != nil || n != len(g.Members) || strings.Contains(out, ", true") {
+				return fmt.Errorf("%s lists %s (%w)", m.Name, out, err)
 			}
 		}
 		return nil
@@ -162,98 +134,98 @@ func (g *group) votes(t *testing.T) {
 func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, true)
-	first := g.members[0]
+	first := g.Members[0]
 	s := newSteady(t, first)
 	for range 2 {
-		m := first.add(t, false)
-		m.serves()
-		s.look("one more, " + m.name)
+		m := addMember(t, first, false)
+		m.AwaitReady()
+		s.look("one more, " + m.Name)
 	}
-	learner := first.add(t, true)
+	learner := addMember(t, first, true)
 	testkit.UntilNoError(t, serveTimeout, "the learner to read by itself", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		_, err := learner.dial().Get(ctx, "k/", clientv3.WithSerializable(), clientv3.WithCountOnly())
+		_, err := learner.Client().Get(ctx, "k/", clientv3.WithSerializable(), clientv3.WithCountOnly())
 		return err
 	})
-	first.retried("member", "promote", learner.id(first))
-	learner.serves()
+	retryEtcdctl(first, "member", "promote", hexID(learner, first))
+	learner.AwaitReady()
 	s.look("a learner, promoted")
-	first.add(t, false).serves()
-	g.votes(t)
+	addMember(t, first, false).AwaitReady()
+	awaitVoters(t, g)
 	s.look("one more")
 
 	// Leadership goes to the third, which then is removed as the leader, by its
 	// own hand; then the last one that came.
 	etcdctl := realTool(t, "etcdctl")
-	gone := g.members[2]
+	gone := g.Members[2]
 	testkit.UntilNoError(t, serveTimeout, "leadership to move", func() error {
-		args := []string{"--endpoints", first.clientURL() + "," + gone.clientURL() + "," + g.members[1].clientURL() + "," + learner.clientURL() + "," + g.members[4].clientURL()}
-		out, err := first.ctl(etcdctl, append(args, "move-leader", gone.id(first))...)
+		args := []string{"--endpoints", first.ClientURL() + "," + gone.ClientURL() + "," + g.Members[1].ClientURL() + "," + learner.ClientURL() + "," + g.Members[4].ClientURL()}
+		out, err := first.Ctl(etcdctl, append(args, "move-leader", hexID(gone, first))...)
 		if err == nil && !strings.Contains(out, "Leadership transferred from ") {
 			t.Errorf("etcdctl prints %s", out)
 		}
 		return err
 	})
 	s.look("leadership handed over")
-	out := gone.retried("member", "remove", gone.id(first))
+	out := retryEtcdctl(gone, "member", "remove", hexID(gone, first))
 	if !strings.Contains(out, "removed from cluster") {
 		t.Errorf("etcdctl prints %s", out)
 	}
 	s.look("the leader removed")
-	if code := gone.proc.exit(10 * time.Second); code != 0 {
+	if code := gone.Proc.AwaitExit(10 * time.Second); code != 0 {
 		t.Errorf("the removed leader ended with %d", code)
 	}
-	contains(t, gone.name, gone.proc.said(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
-	last := g.members[4]
-	first.retried("member", "remove", last.id(first))
-	if code := last.proc.exit(10 * time.Second); code != 0 {
+	contains(t, gone.Name, gone.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
+	last := g.Members[4]
+	retryEtcdctl(first, "member", "remove", hexID(last, first))
+	if code := last.Proc.AwaitExit(10 * time.Second); code != 0 {
 		t.Errorf("the removed member ended with %d", code)
 	}
 	s.look("another one removed")
-	refusal(t, last.launch(), "--data-dir", last.data, "permanently removed", "conclave member add "+last.name)
+	refusal(t, last.Launch(), "--data-dir", last.DataDir, "permanently removed", "conclave member add "+last.Name)
 
-	g.members = []*member{first, g.members[1], learner}
-	s.end()
-	for _, m := range g.members {
-		holds(t, m.name, m.dial(), s.acked)
+	g.Members = []*member{first, g.Members[1], learner}
+	s.Stop()
+	for _, m := range g.Members {
+		s.Acknowledged().Verify(t, m.Name, m.Client())
 	}
-	g.one()
+	sameMemberList(g)
 	sameOnDisk(t, g)
-	t.Logf("%d writes, none failed", len(s.acked))
+	t.Logf("%d writes, none failed", len(s.Acknowledged()))
 }
 
 // A dead member's place is taken by a new one, which finds the others by DNS.
 func TestMembers_replaceDeadByDNS(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	dns := onLoopback(t, g.zone())
-	g.findBy(dns)
-	g.launch()
-	g.serve()
-	g.settle()
-	first, dead := g.members[0], g.members[2]
+	dns := onLoopback(t, zoneOf(g))
+	findByDNS(g, dns)
+	g.Launch()
+	g.AwaitReady()
+	awaitCertificates(g)
+	first, dead := g.Members[0], g.Members[2]
 	s := newSteady(t, first)
-	dead.proc.kill()
-	id := dead.id(first)
-	first.retried("member", "remove", id)
+	dead.Proc.Kill()
+	id := hexID(dead, first)
+	retryEtcdctl(first, "member", "remove", id)
 	s.look("the dead one removed")
-	g.members = g.members[:2]
-	fresh := g.layOut()
-	fresh.host = fresh.name + ".example.com"
-	first.retried("member", "add", fresh.name, "--peer-urls", fresh.peerURL())
-	dns.publish(t, g.zone(), 2)
-	fresh.launch("--initial-cluster-state", "existing")
-	fresh.serves()
+	g.Members = g.Members[:2]
+	fresh := g.Add()
+	fresh.Host = fresh.Name + ".example.com"
+	retryEtcdctl(first, "member", "add", fresh.Name, "--peer-urls", fresh.PeerURL())
+	dns.publish(t, zoneOf(g), 2)
+	fresh.Launch("--initial-cluster-state", "existing")
+	fresh.AwaitReady()
 	s.look("the new one added")
-	s.end()
-	for _, m := range g.members {
-		holds(t, m.name, m.dial(), s.acked)
+	s.Stop()
+	for _, m := range g.Members {
+		s.Acknowledged().Verify(t, m.Name, m.Client())
 	}
-	g.one()
+	sameMemberList(g)
 	// The dead one comes back, and its error says that it was removed.
-	refusal(t, dead.launch(), "permanently removed from the cluster", "member m3 ("+id+")")
-	if _, err := os.Stat(dead.data); err != nil {
+	refusal(t, dead.Launch(), "permanently removed from the cluster", "member m3 ("+id+")")
+	if _, err := os.Stat(dead.DataDir); err != nil {
 		t.Errorf("its directory: %v", err)
 	}
 }
@@ -280,14 +252,14 @@ func (p *parade) run(t *testing.T, d drill) string {
 		for name, id := range p.ids {
 			args[i] = strings.ReplaceAll(args[i], name+".id", id)
 		}
-		for _, m := range p.members {
-			args[i] = strings.ReplaceAll(args[i], m.name+".peer", m.peerURL())
+		for _, m := range p.Members {
+			args[i] = strings.ReplaceAll(args[i], m.Name+".peer", m.PeerURL())
 		}
 	}
 	var out string
 	testkit.UntilNoError(t, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
-		out, err = p.members[0].ctl(realTool(t, "etcdctl"), args...)
+		out, err = p.Members[0].Ctl(realTool(t, "etcdctl"), args...)
 		if err != nil && d.retry && strings.Contains(out, "unhealthy cluster") {
 			return err
 		}
@@ -310,9 +282,9 @@ func (p *parade) anonymous(out string) string {
 	for name, id := range p.ids {
 		out = strings.ReplaceAll(out, id, name+".id")
 	}
-	for _, m := range p.members {
-		out = strings.ReplaceAll(out, m.peerURL(), m.name+".peer")
-		out = strings.ReplaceAll(out, m.clientURL(), m.name+".client")
+	for _, m := range p.Members {
+		out = strings.ReplaceAll(out, m.PeerURL(), m.Name+".peer")
+		out = strings.ReplaceAll(out, m.ClientURL(), m.Name+".client")
 	}
 	out = memberPattern.ReplaceAllString(clusterPattern.ReplaceAllString(out, "cluster ID"), "Member ")
 	lines := strings.Split(out, "\n")
@@ -381,28 +353,28 @@ func drills() []drill {
 func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	t.Parallel()
 	ours, theirs := &parade{group: newGroup(t, 3, false)}, &parade{group: newGroup(t, 3, false)}
-	theirs.program = realTool(t, "etcd")
+	theirs.Program = realTool(t, "etcd")
 	both := []*parade{ours, theirs}
 	for _, p := range both {
-		p.launch()
+		p.Launch()
 	}
 	for _, p := range both {
-		p.serve()
+		p.AwaitReady()
 		p.ids = map[string]string{}
-		p.votes(t)
-		for _, m := range p.members {
-			p.ids[m.name] = m.id(p.members[0])
+		awaitVoters(t, p.group)
+		for _, m := range p.Members {
+			p.ids[m.Name] = hexID(m, p.Members[0])
 		}
 	}
 	said := map[*parade][]string{}
 	for _, p := range both {
-		p.members[0].proc.stop()
-		p.members[0].launch()
-		p.members[0].serves()
+		p.Members[0].Proc.Stop()
+		p.Members[0].Launch()
+		p.Members[0].AwaitReady()
 		for _, d := range early() {
 			said[p] = append(said[p], p.run(t, d))
 		}
-		p.lead(t, p.members[0])
+		p.lead(t, p.Members[0])
 	}
 	compare := func(d drill, got, want string) {
 		if got != want || !strings.Contains(got, d.want) {
@@ -421,9 +393,9 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	// One of three is down: nobody else can leave, and nobody can come, until the
 	// dead one is removed.
 	for _, p := range both {
-		p.members[2].proc.stop()
+		p.Members[2].Proc.Stop()
 		testkit.UntilNoError(t, 10*time.Second, "the stop to be noticed", func() error {
-			out, err := p.members[0].ctl(realTool(t, "etcdctl"), "member", "remove", p.ids["m2"])
+			out, err := p.Members[0].Ctl(realTool(t, "etcdctl"), "member", "remove", p.ids["m2"])
 			if err == nil || !strings.Contains(out, "unhealthy cluster") {
 				return fmt.Errorf("removal of the second: %s", out)
 			}
@@ -444,8 +416,8 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 func (p *parade) lead(t *testing.T, m *member) {
 	t.Helper()
 	var endpoints []string
-	for _, each := range p.members {
-		endpoints = append(endpoints, each.clientURL())
+	for _, each := range p.Members {
+		endpoints = append(endpoints, each.ClientURL())
 	}
-	must(t, p.dir, realTool(t, "etcdctl"), "--endpoints", strings.Join(endpoints, ","), "move-leader", p.ids[m.name])
+	must(t, p.Dir, realTool(t, "etcdctl"), "--endpoints", strings.Join(endpoints, ","), "move-leader", p.ids[m.Name])
 }

@@ -18,25 +18,25 @@ import (
 func TestFollow_restoredEtcd(t *testing.T) {
 	t.Parallel()
 	source, copied, mirrored := newGroup(t, 1, false), start(t, 1, false), start(t, 1, false)
-	source.program = realTool(t, "etcd")
-	source.launch()
-	source.serve()
-	etcd, snapshot := source.members[0], filepath.Join(source.dir, "old.db")
+	source.Program = realTool(t, "etcd")
+	source.Launch()
+	source.AwaitReady()
+	etcd, snapshot := source.Members[0], filepath.Join(source.Dir, "old.db")
 	run := func(argv ...string) {
 		t.Helper()
-		if out, err := output(source.dir, "", argv...); err != nil {
+		if out, err := output(source.Dir, "", argv...); err != nil {
 			t.Fatalf("%v: %v\n%s", argv, err, out)
 		}
 	}
-	run(conclave, "--endpoints", etcd.clientURL(), "put", "p", "old")
-	run(conclave, "--endpoints", etcd.clientURL(), "snapshot", "save", snapshot)
-	run(conclave, "--endpoints", etcd.clientURL(), "put", "p", "kept")
+	run(conclave, "--endpoints", etcd.ClientURL(), "put", "p", "old")
+	run(conclave, "--endpoints", etcd.ClientURL(), "snapshot", "save", snapshot)
+	run(conclave, "--endpoints", etcd.ClientURL(), "put", "p", "kept")
 	copiers := map[*group]*process{
-		copied:   launch(t, "follow", source.dir, conclave, "--endpoints", endpointsOf(copied), "follow", etcd.clientURL()),
-		mirrored: launch(t, "mirror", source.dir, conclave, "--endpoints", etcd.clientURL(), "make-mirror", endpointsOf(mirrored)),
+		copied:   launch(t, "follow", source.Dir, conclave, "--endpoints", endpointsOf(copied), "follow", etcd.ClientURL()),
+		mirrored: launch(t, "mirror", source.Dir, conclave, "--endpoints", etcd.ClientURL(), "make-mirror", endpointsOf(mirrored)),
 	}
 	kept := func(g *group) error {
-		got, err := g.members[0].dial().Get(limited(t), "p", clientv3.WithSerializable())
+		got, err := g.Members[0].Client().Get(limited(t), "p", clientv3.WithSerializable())
 		if err == nil && (len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "kept") {
 			return fmt.Errorf("p is %v", got.Kvs)
 		}
@@ -44,16 +44,16 @@ func TestFollow_restoredEtcd(t *testing.T) {
 	}
 	for g := range copiers {
 		testkit.UntilNoError(t, time.Minute, "the copy", func() error { return kept(g) })
-		converts(g.members...)
+		converts(g.Members...)
 	}
-	etcd.proc.kill()
-	restored := filepath.Join(source.dir, "restored")
+	etcd.Proc.Kill()
+	restored := filepath.Join(source.Dir, "restored")
 	run(realTool(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored, "--bump-revision", "1000", "--mark-compacted",
-		"--name", etcd.name, "--initial-cluster", etcd.name+"="+etcd.peerURL(), "--initial-advertise-peer-urls", etcd.peerURL())
-	etcd.launch("--data-dir", restored)
+		"--name", etcd.Name, "--initial-cluster", etcd.Name+"="+etcd.PeerURL(), "--initial-advertise-peer-urls", etcd.PeerURL())
+	etcd.Launch("--data-dir", restored)
 	for g, p := range copiers {
-		p.says(time.Minute, "was restored, replaced or rolled back")
-		if code := p.exit(time.Minute); code != 1 {
+		p.AwaitOutput(time.Minute, "was restored, replaced or rolled back")
+		if code := p.AwaitExit(time.Minute); code != 1 {
 			t.Errorf("exit code %d", code)
 		}
 		if err := kept(g); err != nil {
@@ -66,14 +66,14 @@ func TestFollow_restoredEtcd(t *testing.T) {
 func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	t.Parallel()
 	source, mirrored := newGroup(t, 1, false), start(t, 1, false)
-	source.program = realTool(t, "etcd")
-	etcd, snapshot := source.members[0], filepath.Join(source.dir, "old.db")
-	etcd.launch("--bcrypt-cost=4")
-	source.serve()
-	asRoot := []string{conclave, "--endpoints", etcd.clientURL(), "--user", "root:right"}
+	source.Program = realTool(t, "etcd")
+	etcd, snapshot := source.Members[0], filepath.Join(source.Dir, "old.db")
+	etcd.Launch("--bcrypt-cost=4")
+	source.AwaitReady()
+	asRoot := []string{conclave, "--endpoints", etcd.ClientURL(), "--user", "root:right"}
 	run := func(argv ...string) {
 		t.Helper()
-		if out, err := output(source.dir, "", argv...); err != nil {
+		if out, err := output(source.Dir, "", argv...); err != nil {
 			t.Fatalf("%v: %v\n%s", argv, err, out)
 		}
 	}
@@ -83,8 +83,8 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	for range 10 { // the token must name a higher raft index than the restored member has
 		run(append(asRoot, "put", "p", "lost")...)
 	}
-	mirror := launch(t, "mirror", source.dir, append(asRoot, "make-mirror", endpointsOf(mirrored))...)
-	copyOf := mirrored.members[0].dial()
+	mirror := launch(t, "mirror", source.Dir, append(asRoot, "make-mirror", endpointsOf(mirrored))...)
+	copyOf := mirrored.Members[0].Client()
 	testkit.UntilNoError(t, time.Minute, "the copy", func() error {
 		got, err := copyOf.Get(limited(t), "p")
 		if err == nil && got.Count == 0 {
@@ -92,10 +92,10 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 		}
 		return err
 	})
-	etcd.proc.kill()
-	restored := filepath.Join(source.dir, "restored")
+	etcd.Proc.Kill()
+	restored := filepath.Join(source.Dir, "restored")
 	run(realTool(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored,
-		"--name", etcd.name, "--initial-cluster", etcd.name+"="+etcd.peerURL(), "--initial-advertise-peer-urls", etcd.peerURL())
-	etcd.launch("--data-dir", restored)
-	mirror.says(2*time.Minute, "was restored, replaced or rolled back")
+		"--name", etcd.Name, "--initial-cluster", etcd.Name+"="+etcd.PeerURL(), "--initial-advertise-peer-urls", etcd.PeerURL())
+	etcd.Launch("--data-dir", restored)
+	mirror.AwaitOutput(2*time.Minute, "was restored, replaced or rolled back")
 }

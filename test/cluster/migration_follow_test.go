@@ -36,27 +36,27 @@ type move struct {
 
 func newMove(t *testing.T, sources int) *move {
 	m := &move{t: t, source: newGroup(t, sources, false), new: newGroup(t, 3, false)}
-	m.source.program = realTool(t, "etcd")
-	for _, s := range m.source.members {
-		s.launch()
+	m.source.Program = realTool(t, "etcd")
+	for _, s := range m.source.Members {
+		s.Launch()
 	}
-	for _, n := range m.new.members {
+	for _, n := range m.new.Members {
 		m.launch(n)
 	}
-	m.source.serve()
-	m.new.serve()
+	m.source.AwaitReady()
+	m.new.AwaitReady()
 	return m
 }
 
 // launch starts a member that soon needs the whole state when it is away.
 func (m *move) launch(n *member) {
-	n.launch("--snapshot-count", "100", "--snapshot-catchup-entries", "20")
+	n.Launch("--snapshot-count", "100", "--snapshot-catchup-entries", "20")
 }
 
 func endpointsOf(g *group) string {
 	var all []string
-	for _, m := range g.members {
-		all = append(all, m.clientURL())
+	for _, m := range g.Members {
+		all = append(all, m.ClientURL())
 	}
 	return strings.Join(all, ",")
 }
@@ -66,13 +66,13 @@ func (m *move) argv(more ...string) []string {
 	return append(argv, endpointsOf(m.source))
 }
 
-func (m *move) follow() { m.process = launch(m.t, "follow", m.new.dir, m.argv()...) }
+func (m *move) follow() { m.process = launch(m.t, "follow", m.new.Dir, m.argv()...) }
 
 // level waits until the new cluster has what the source has now.
 func (m *move) level() {
 	m.t.Helper()
-	there := m.source.dial(m.source.members...)
-	clients := []*clientv3.Client{m.new.members[0].dial(), m.new.members[1].dial(), m.new.members[2].dial()}
+	there := m.source.Client()
+	clients := []*clientv3.Client{m.new.Members[0].Client(), m.new.Members[1].Client(), m.new.Members[2].Client()}
 	var want int64
 	testkit.UntilNoError(m.t, time.Minute, "the source's revision", func() error {
 		got, err := there.Get(limited(m.t), "x")
@@ -88,7 +88,7 @@ func (m *move) level() {
 				return err
 			}
 			if got.Header.Revision < want {
-				return fmt.Errorf("%s has revision %d of %d", m.new.members[i].name, got.Header.Revision, want)
+				return fmt.Errorf("%s has revision %d of %d", m.new.Members[i].Name, got.Header.Revision, want)
 			}
 		}
 		return nil
@@ -134,7 +134,7 @@ func (l *followLoad) endShortLeases(t *testing.T) {
 
 func (m *move) write() {
 	ctx, cancel := context.WithCancel(m.t.Context())
-	m.load = &followLoad{client: m.source.dial(m.source.members...), stop: cancel, acked: make(chan int64, 1)}
+	m.load = &followLoad{client: m.source.Client(), stop: cancel, acked: make(chan int64, 1)}
 	go func() { m.load.acked <- m.load.run(ctx) }()
 	m.t.Cleanup(cancel)
 }
@@ -191,7 +191,7 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 
 // fill writes many keys, and deletes a few of them again.
 func (m *move) fill(keys int) {
-	client := m.source.dial(m.source.members...)
+	client := m.source.Client()
 	for from := 0; from < keys; from += 100 {
 		var ops []clientv3.Op
 		for i := from; i < min(from+100, keys); i++ {
@@ -208,7 +208,7 @@ func (m *move) fill(keys int) {
 
 // large makes a revision that is too long for one entry, out of keys with long names.
 func (m *move) large() {
-	client := m.source.dial(m.source.members...)
+	client := m.source.Client()
 	name := "large/" + strings.Repeat("x", 1000)
 	for from := 0; from < 3000; from += 100 {
 		var ops []clientv3.Op
@@ -227,50 +227,50 @@ func (m *move) large() {
 // same compares all keys and the hash of all history with the source's.
 func (m *move) same(when string) {
 	m.t.Helper()
-	there := m.source.members[0]
-	client := there.dial()
+	there := m.source.Members[0]
+	client := there.Client()
 	want, err := client.Get(limited(m.t), "\x00", clientv3.WithFromKey())
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	hash, err := client.HashKV(limited(m.t), there.clientURL(), 0)
+	hash, err := client.HashKV(limited(m.t), there.ClientURL(), 0)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	for _, n := range m.new.members {
-		here := n.dial()
+	for _, n := range m.new.Members {
+		here := n.Client()
 		got, err := here.Get(limited(m.t), "\x00", clientv3.WithFromKey())
 		if err != nil {
 			m.t.Fatal(err)
 		}
 		if got.Header.Revision != want.Header.Revision || len(got.Kvs) != len(want.Kvs) {
-			m.t.Errorf("%s: %s has %d keys at revision %d, the source %d at %d", when, n.name, len(got.Kvs), got.Header.Revision, len(want.Kvs), want.Header.Revision)
+			m.t.Errorf("%s: %s has %d keys at revision %d, the source %d at %d", when, n.Name, len(got.Kvs), got.Header.Revision, len(want.Kvs), want.Header.Revision)
 			continue
 		}
 		for i := range want.Kvs {
 			if !proto.Equal(got.Kvs[i], want.Kvs[i]) {
-				m.t.Errorf("%s: %s has %v, the source %v", when, n.name, got.Kvs[i], want.Kvs[i])
+				m.t.Errorf("%s: %s has %v, the source %v", when, n.Name, got.Kvs[i], want.Kvs[i])
 				break
 			}
 		}
-		ours, err := here.HashKV(limited(m.t), n.clientURL(), 0)
+		ours, err := here.HashKV(limited(m.t), n.ClientURL(), 0)
 		if err != nil {
 			m.t.Fatal(err)
 		}
 		if ours.CompactRevision == hash.CompactRevision && ours.Hash != hash.Hash {
-			m.t.Errorf("%s: the hash of %s is %d, that of the source %d", when, n.name, ours.Hash, hash.Hash)
+			m.t.Errorf("%s: the hash of %s is %d, that of the source %d", when, n.Name, ours.Hash, hash.Hash)
 		}
 		if ours.CompactRevision != hash.CompactRevision {
-			m.t.Errorf("%s: %s is compacted to %d, the source to %d", when, n.name, ours.CompactRevision, hash.CompactRevision)
+			m.t.Errorf("%s: %s is compacted to %d, the source to %d", when, n.Name, ours.CompactRevision, hash.CompactRevision)
 		}
 	}
 }
 
 // disturb kills everybody once while there are writes.
 func (m *move) disturb(round int) {
-	m.process.kill()
+	m.process.Kill()
 	// Only a new snapshot has the keys that were written and compacted meanwhile.
-	client := m.source.dial(m.source.members...)
+	client := m.source.Client()
 	gone, err := client.Delete(limited(m.t), fmt.Sprintf("many/%04d", round+1), clientv3.WithPrefix())
 	if err != nil {
 		m.t.Fatal(err)
@@ -281,17 +281,17 @@ func (m *move) disturb(round int) {
 	if _, err := client.Compact(limited(m.t), gone.Header.Revision+1); err != nil && !strings.Contains(err.Error(), "compacted") {
 		m.t.Fatal(err)
 	}
-	away := m.new.members[round%3]
-	away.proc.kill()
+	away := m.new.Members[round%3]
+	away.Proc.Kill()
 	m.follow()
 	time.Sleep(time.Duration(rand.IntN(700)) * time.Millisecond) // anywhere in the copy
-	m.process.kill()
+	m.process.Kill()
 	m.follow()
-	broken := m.source.members[round%len(m.source.members)]
-	broken.proc.kill()
-	broken.launch()
+	broken := m.source.Members[round%len(m.source.Members)]
+	broken.Proc.Kill()
+	broken.Launch()
 	m.launch(away)
-	away.proc.says(serveTimeout, "ready to serve client requests")
+	away.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
 	m.level()
 }
 
@@ -305,9 +305,9 @@ func TestFollow_livingEtcd(t *testing.T) {
 	}
 	m := newMove(t, sources)
 	m.fill(*followKeys)
-	client := m.source.dial(m.source.members...)
+	client := m.source.Client()
 	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"role", "add", "some"}} {
-		if out, err := m.source.members[0].ctl(realTool(t, "etcdctl"), args...); err != nil && !strings.Contains(out, "not found") {
+		if out, err := m.source.Members[0].Ctl(realTool(t, "etcdctl"), args...); err != nil && !strings.Contains(out, "not found") {
 			t.Fatal(out, err)
 		}
 	}
@@ -321,48 +321,48 @@ func TestFollow_livingEtcd(t *testing.T) {
 	}
 	m.write()
 	m.follow()
-	m.process.says(time.Minute, "Caught up with the source")
+	m.process.AwaitOutput(time.Minute, "Caught up with the source")
 	m.large()
 	m.level()
 	for round := range *followRounds {
 		m.disturb(round)
 	}
 	m.load.endShortLeases(t)
-	if out, err := output(m.new.dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
+	if out, err := output(m.new.Dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
 		t.Fatalf("the source has a client that writes, and was cut over: %s", out)
 	}
-	broken := launch(t, "cut-over", m.new.dir, m.argv("--cut-over", "--force")...)
+	broken := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
 	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the switch
-	broken.kill()
+	broken.Kill()
 	var out string
 	testkit.UntilNoError(t, time.Minute, "the cut-over", func() (err error) { // a gap may have to be closed first
-		out, err = output(m.new.dir, "", m.argv("--cut-over", "--force")...)
+		out, err = output(m.new.Dir, "", m.argv("--cut-over", "--force")...)
 		return err
 	})
 	contains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
-	if code := m.process.exit(10 * time.Second); code != 0 {
+	if code := m.process.AwaitExit(10 * time.Second); code != 0 {
 		t.Errorf("the process that follows ended with %d", code)
 	}
 	m.load.stop()
 	acked := <-m.load.acked
 	m.same("after the cut-over")
 	for _, id := range m.load.lasting {
-		if ttl, err := m.new.members[2].dial().TimeToLive(limited(t), id); err != nil || ttl.GrantedTTL != 700 || ttl.TTL < 600 {
+		if ttl, err := m.new.Members[2].Client().TimeToLive(limited(t), id); err != nil || ttl.GrantedTTL != 700 || ttl.TTL < 600 {
 			t.Errorf("a lease of %d that was granted for 700 s: %v, %v", len(m.load.lasting), ttl, err)
 			break
 		}
 	}
-	ttl, err := m.new.members[0].dial().TimeToLive(limited(t), lease.ID)
+	ttl, err := m.new.Members[0].Client().TimeToLive(limited(t), lease.ID)
 	if err != nil || ttl.TTL < 590 || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
 		t.Errorf("the lease has %d of %d s (%v)", ttl.TTL, ttl.GrantedTTL, err)
 	}
-	for _, n := range m.new.members {
-		n.proc.kill()
+	for _, n := range m.new.Members {
+		n.Proc.Kill()
 		m.launch(n)
 	}
-	m.new.serve()
+	m.new.AwaitReady()
 	m.same("after a restart of all")
-	got, err := m.new.members[1].dial().Put(limited(t), "here", "1")
+	got, err := m.new.Members[1].Client().Put(limited(t), "here", "1")
 	if err != nil || got.Header.Revision <= acked {
 		t.Errorf("a write to the new cluster: %v, %v, after %d was acknowledged", got, err, acked)
 	}

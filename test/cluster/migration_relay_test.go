@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // A relayed is a new cluster whose clients write to an etcd.
@@ -31,24 +32,24 @@ type relayed struct {
 
 func newRelayed(t *testing.T, flags ...string) *relayed {
 	r := &relayed{t: t, source: newGroup(t, 1, false), here: newGroup(t, 3, false)}
-	r.source.program = realTool(t, "etcd")
-	r.source.launch()
-	r.here.launch()
-	r.source.serve()
-	r.here.serve()
+	r.source.Program = realTool(t, "etcd")
+	r.source.Launch()
+	r.here.Launch()
+	r.source.AwaitReady()
+	r.here.AwaitReady()
 	// One endpoint: it finds the other members.
-	r.follows = append([]string{conclave, "--endpoints", r.here.members[0].clientURL(), "follow", r.source.members[0].clientURL()}, flags...)
+	r.follows = append([]string{conclave, "--endpoints", r.here.Members[0].ClientURL(), "follow", r.source.Members[0].ClientURL()}, flags...)
 	return r
 }
 
 // follow starts the process and waits until each member can write.
 func (r *relayed) follow() {
 	r.t.Helper()
-	r.process = launch(r.t, "follow", r.here.dir, r.follows...)
-	r.process.says(time.Minute, "Caught up with the source")
-	for _, m := range r.here.members {
-		client := m.dial()
-		testkit.UntilNoError(r.t, time.Minute, m.name+" to take writes", func() error {
+	r.process = launch(r.t, "follow", r.here.Dir, r.follows...)
+	r.process.AwaitOutput(time.Minute, "Caught up with the source")
+	for _, m := range r.here.Members {
+		client := m.Client()
+		testkit.UntilNoError(r.t, time.Minute, m.Name+" to take writes", func() error {
 			ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Second)
 			defer cancel()
 			_, err := client.Delete(ctx, "a/nothing")
@@ -62,10 +63,10 @@ func TestRelay_oneCluster(t *testing.T) {
 	t.Parallel()
 	r := newRelayed(t)
 	r.follow()
-	there := r.source.members[0].dial()
+	there := r.source.Members[0].Client()
 	var here []*clientv3.Client
-	for _, m := range r.here.members {
-		here = append(here, m.dial())
+	for _, m := range r.here.Members {
+		here = append(here, m.Client())
 	}
 	t.Run("reads", func(t *testing.T) { r.readsNewest(t, there, here) })
 	t.Run("writes", func(t *testing.T) { r.writesLikeEtcd(t, there, here[1]) })
@@ -103,7 +104,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 	if err != nil || string(put.PrevKv.Value) != "2" || put.PrevKv.Version != 2 {
 		t.Fatalf("put: %v, %v", put, err)
 	}
-	status, err := here.Status(ctx, r.here.members[1].clientURL())
+	status, err := here.Status(ctx, r.here.Members[1].ClientURL())
 	if err != nil || put.Header.ClusterId != status.Header.ClusterId || put.Header.MemberId != status.Header.MemberId {
 		t.Errorf("a put is answered by %v, and the member is %v (%v)", put.Header, status.Header, err)
 	}
@@ -250,76 +251,15 @@ func (r *relayed) updatesObjects(t *testing.T, clients []*clientv3.Client) {
 	}
 }
 
-// onceWriters write keys, each once, and know which ones were acknowledged.
-type onceWriters struct {
-	stop context.CancelFunc
-	work sync.WaitGroup
-
-	mu     sync.Mutex
-	acked  []string
-	failed []error // of unknown outcome
-}
-
-func (r *relayed) write(name string, number int) *onceWriters {
-	ctx, cancel := context.WithCancel(r.t.Context())
-	w := &onceWriters{stop: cancel}
-	for i := range number {
-		client := r.here.dial(r.here.members...)
-		w.work.Go(func() {
-			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("%s/%d/%06d", name, i, n)
-				_, err := client.Put(r.t.Context(), key, "once")
-				w.mu.Lock()
-				if err == nil {
-					w.acked = append(w.acked, key)
-				} else {
-					w.failed = append(w.failed, err)
-				}
-				w.mu.Unlock()
-			}
-		})
+// write starts writers that do not pause.
+func (r *relayed) write() *testproc.Load {
+	var writers []testproc.Writer
+	for range 8 {
+		writers = append(writers, testproc.Put(r.here.Client(), time.Minute))
 	}
-	return w
-}
-
-func (w *onceWriters) count() int {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return len(w.acked)
-}
-
-// more waits until so many more writes are acknowledged.
-func (w *onceWriters) more(t *testing.T, n int) {
-	t.Helper()
-	from := w.count()
-	testkit.UntilNoError(t, time.Minute, "writes", func() error {
-		if got := w.count() - from; got < n {
-			return fmt.Errorf("%d of %d", got, n)
-		}
-		return nil
-	})
-}
-
-// check looks for every write that was acknowledged, and for any that came twice.
-func (w *onceWriters) check(t *testing.T, name string, client *clientv3.Client) {
-	t.Helper()
-	w.stop()
-	w.work.Wait()
-	got, err := client.Get(t.Context(), name+"/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	if err != nil {
-		t.Fatal(err)
-	}
-	versions := make(map[string]int64)
-	for _, kv := range got.Kvs {
-		if versions[string(kv.Key)] = kv.Version; kv.Version != 1 {
-			t.Errorf("%s was written %d times", kv.Key, kv.Version)
-		}
-	}
-	for _, key := range w.acked {
-		if versions[key] == 0 {
-			t.Errorf("%s is lost", key)
-		}
-	}
+	l := testproc.StartLoad(0, writers...)
+	r.t.Cleanup(l.Stop)
+	return l
 }
 
 // Amid writes the process that brings them to the source is killed, and the new cluster
@@ -328,41 +268,44 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	t.Parallel()
 	r := newRelayed(t)
 	r.follow()
-	client := r.here.dial(r.here.members...)
-	w := r.write("killed", 8)
-	w.more(t, 100)
-	r.process.kill()
+	client := r.here.Client()
+	w := r.write()
+	w.AwaitWrites(t, time.Minute, 100)
+	r.process.Kill()
 	r.follow()
-	w.more(t, 100)
-	w.check(t, "killed", client)
-	for _, err := range w.failed {
+	w.AwaitWrites(t, time.Minute, 100)
+	w.Stop()
+	w.Acknowledged().Verify(t, "killed", client)
+	for _, err := range w.Failures() {
 		if !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
 			t.Errorf("the process was killed: %v", err)
 		}
 	}
 
-	w = r.write("stopped", 8)
-	w.more(t, 100)
-	r.process.stop()
+	w = r.write()
+	w.AwaitWrites(t, time.Minute, 100)
+	r.process.Stop()
 	r.follow()
-	w.more(t, 100)
-	w.check(t, "stopped", client)
-	if len(w.failed) > 0 {
-		t.Errorf("%d writes have failed because the process was started anew: %v", len(w.failed), w.failed[0])
+	w.AwaitWrites(t, time.Minute, 100)
+	w.Stop()
+	w.Acknowledged().Verify(t, "stopped", client)
+	if failed := w.Failures(); len(failed) > 0 {
+		t.Errorf("%d writes have failed because the process was started anew: %v", len(failed), failed[0])
 	}
 
-	w = r.write("switched", 8)
-	w.more(t, 100)
-	out, err := output(r.here.dir, "", append(r.follows, "--cut-over")...)
+	w = r.write()
+	w.AwaitWrites(t, time.Minute, 100)
+	out, err := output(r.here.Dir, "", append(r.follows, "--cut-over")...)
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	w.more(t, 500)
-	w.check(t, "switched", client)
-	if len(w.failed) > 0 {
-		t.Errorf("%d clients have seen the switch: %v", len(w.failed), w.failed[0])
+	w.AwaitWrites(t, time.Minute, 500)
+	w.Stop()
+	w.Acknowledged().Verify(t, "switched", client)
+	if failed := w.Failures(); len(failed) > 0 {
+		t.Errorf("%d clients have seen the switch: %v", len(failed), failed[0])
 	}
-	if got, err := r.source.members[0].dial().Put(t.Context(), "late", "x"); !errors.Is(err, rpctypes.ErrCorrupt) {
+	if got, err := r.source.Members[0].Client().Put(t.Context(), "late", "x"); !errors.Is(err, rpctypes.ErrCorrupt) {
 		t.Errorf("the source takes writes: %v, %v", got, err)
 	}
 }
@@ -372,12 +315,12 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 func TestRelay_users(t *testing.T) {
 	t.Parallel()
 	r := newRelayed(t, "--source-user", "root")
-	password := filepath.Join(r.here.dir, "password")
+	password := filepath.Join(r.here.Dir, "password")
 	if err := os.WriteFile(password, []byte("right\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	r.follows = append(r.follows, "--source-password-file", password)
-	there := r.source.members[0].dial()
+	there := r.source.Members[0].Client()
 	for _, change := range []func(context.Context) error{
 		func(ctx context.Context) error { _, err := there.UserAdd(ctx, "root", "right"); return err },
 		func(ctx context.Context) error { _, err := there.RoleAdd(ctx, "root"); return err },
@@ -388,11 +331,11 @@ func TestRelay_users(t *testing.T) {
 		}
 	}
 	r.follow()
-	nobody := r.here.dial(r.here.members...)
+	nobody := r.here.Client()
 	if _, err := nobody.AuthEnable(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := r.here.members[0].dial().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+	if got, err := r.here.Members[0].Client().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 		t.Fatalf("nobody writes after authentication was enabled: %v, %v", got, err)
 	}
 	root := r.as("root", "right")
@@ -439,7 +382,7 @@ func TestRelay_users(t *testing.T) {
 func (r *relayed) as(user, password string) *clientv3.Client {
 	r.t.Helper()
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{r.here.members[1].clientURL()}, Username: user, Password: password, DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
+		Endpoints: []string{r.here.Members[1].ClientURL()}, Username: user, Password: password, DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
 	})
 	if err != nil {
 		r.t.Fatal(err)

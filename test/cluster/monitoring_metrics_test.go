@@ -63,11 +63,11 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 	scraped := map[string]map[string]series{}
 	for _, program := range []string{conclave, realTool(t, "etcd")} {
 		g := newGroup(t, 3, false)
-		for _, m := range g.members {
-			m.proc = launch(t, m.name, m.home, append([]string{program, "--snapshot-count=10"}, m.flags()...)...)
+		for _, m := range g.Members {
+			m.Proc = launch(t, m.Name, m.Home, append([]string{program, "--snapshot-count=10"}, m.Flags()...)...)
 		}
-		g.serve()
-		scraped[program] = g.used(t)
+		g.AwaitReady()
+		scraped[program] = usedSeries(t, g)
 	}
 	ours, theirs := scraped[conclave], scraped[realTool(t, "etcd")]
 	for name, got := range ours {
@@ -123,26 +123,16 @@ type series struct {
 
 func (s series) labels() []string { return slices.Sorted(maps.Keys(s.seen)) }
 
-// used has a cluster do some of everything and returns the leader's metrics, of
+// usedSeries has a cluster do some of everything and returns the leader's metrics, of
 // which some do not come at once.
-func (g *group) used(t *testing.T) map[string]series {
+func usedSeries(t *testing.T, g *group) map[string]series {
 	t.Helper()
-	var clients []*clientv3.Client
-	for _, m := range g.members {
-		clients = append(clients, m.dial())
-	}
-	var leader *member
-	testkit.UntilNoError(t, serveTimeout, "a leader", func() error {
-		if leader = g.leader(clients); leader == nil {
-			return fmt.Errorf("none")
-		}
-		return nil
-	})
-	client := leader.dial()
+	leader := g.AwaitLeader()
+	client := leader.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	g.work(ctx, t, client, leader.clientURL())
-	status, err := client.Status(ctx, leader.clientURL())
+	useEverything(ctx, t, g, client, leader.ClientURL())
+	status, err := client.Status(ctx, leader.ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +141,7 @@ func (g *group) used(t *testing.T) map[string]series {
 	}
 	var all map[string]series
 	testkit.UntilNoError(t, serveTimeout, "all metrics of the leader", func() error {
-		all = scrape(t, leader.clientURL()+"/health", leader.clientURL()+"/metrics")
+		all = scrape(t, leader.ClientURL()+"/health", leader.ClientURL()+"/metrics")
 		for _, name := range etcdsNames {
 			if _, there := all[name]; !there {
 				return fmt.Errorf("no %s", name)
@@ -162,8 +152,8 @@ func (g *group) used(t *testing.T) map[string]series {
 	return all
 }
 
-// work asks one member for all kinds of things.
-func (g *group) work(ctx context.Context, t *testing.T, client *clientv3.Client, url string) {
+// useEverything asks one member for all kinds of things.
+func useEverything(ctx context.Context, t *testing.T, g *group, client *clientv3.Client, url string) {
 	t.Helper()
 	must := func(_ any, err error) {
 		t.Helper()

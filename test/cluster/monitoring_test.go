@@ -31,18 +31,18 @@ func TestMonitoring_alerts(t *testing.T) {
 func TestMonitoring_dashboard(t *testing.T) {
 	t.Parallel()
 	g, dir := newGroup(t, 3, true), t.TempDir()
-	for _, m := range g.members {
-		m.launch("--backup-to", filepath.Join(dir, m.name), "--backup-continuous")
+	for _, m := range g.Members {
+		m.Launch("--backup-to", filepath.Join(dir, m.Name), "--backup-continuous")
 	}
-	g.serve()
+	g.AwaitReady()
 	config := readFile(t, filepath.Join(monitoring, "prometheus.yaml"))
 	for name, put := range map[string]string{
 		"ca.pem": "ca.pem", "prometheus.pem": "admin.pem", "prometheus-key.pem": "admin-key.pem",
 	} {
-		config = strings.Replace(config, " "+name+"\n", " "+filepath.Join(g.certificate(), put)+"\n", 1)
+		config = strings.Replace(config, " "+name+"\n", " "+filepath.Join(g.Certificate(), put)+"\n", 1)
 	}
-	for i, m := range g.members {
-		config = strings.Replace(config, fmt.Sprintf("m%d.example.com:2379", i+1), strings.TrimPrefix(m.clientURL(), "https://"), 1)
+	for i, m := range g.Members {
+		config = strings.Replace(config, fmt.Sprintf("m%d.example.com:2379", i+1), strings.TrimPrefix(m.ClientURL(), "https://"), 1)
 	}
 	writeFile(t, filepath.Join(dir, "prometheus.yaml"), "global: {scrape_interval: 1s}\n"+config)
 	writeFile(t, filepath.Join(dir, "alerts.yaml"), readFile(t, filepath.Join(monitoring, "alerts.yaml")))
@@ -58,7 +58,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(monitoring, "dashboard.json"))), &dashboard); err != nil {
 		t.Fatal(err)
 	}
-	client, queries := g.members[0].dial(), 0
+	client, queries := g.Members[0].Client(), 0
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	for _, panel := range dashboard.Panels {

@@ -22,22 +22,22 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// proxied starts a proxy, by the name by which etcd's users know it, in front of a
+// startProxy starts a proxy, by the name by which etcd's users know it, in front of a
 // cluster, and returns where it listens.
-func (g *group) proxied(kind string, flags ...string) string {
-	g.t.Helper()
-	etcd := filepath.Join(g.t.TempDir(), "etcd")
+func startProxy(g *group, kind string, flags ...string) string {
+	g.T.Helper()
+	etcd := filepath.Join(g.T.TempDir(), "etcd")
 	if err := os.Symlink(conclave, etcd); err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
 	host := loopback()
-	at := host + ":" + freePort(g.t, host)
+	at := host + ":" + freePort(g.T)
 	argv := []string{etcd, kind, "start", "--listen-addr", at, "--endpoints", endpointsOf(g)}
 	if kind == "grpc-proxy" {
 		argv = append(argv, "--advertise-client-url", at)
 	}
-	proxy := launch(g.t, kind, g.dir, append(argv, flags...)...)
-	proxy.says(serveTimeout, "proxy", at)
+	proxy := launch(g.T, kind, g.Dir, append(argv, flags...)...)
+	proxy.AwaitOutput(serveTimeout, "proxy", at)
 	return at
 }
 
@@ -57,16 +57,16 @@ func TestProxy_members(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{conclave, realTool(t, "etcd")} {
 		g := newGroup(t, 3, false)
-		g.program = program
-		g.launch()
-		g.serve()
+		g.Program = program
+		g.Launch()
+		g.AwaitReady()
 		for _, kind := range []string{"gateway", "grpc-proxy"} {
-			client := dialAt(t, clientv3.Config{}, g.proxied(kind))
+			client := dialAt(t, clientv3.Config{}, startProxy(g, kind))
 			name := filepath.Base(program) + " behind " + kind
 			t.Run(name, func(t *testing.T) { proxyServes(t, client) })
 			watch := client.Watch(clientv3.WithRequireLeader(t.Context()), "watched")
-			away := g.members[0]
-			away.proc.kill()
+			away := g.Members[0]
+			away.Proc.Kill()
 			for i := range 6 { // two in three members are there
 				key := fmt.Sprint("without one/", i)
 				testkit.UntilNoError(t, time.Minute, name+" to write without a member", func() error {
@@ -87,8 +87,8 @@ func TestProxy_members(t *testing.T) {
 			case <-time.After(30 * time.Second):
 				t.Errorf("%s: a watch has heard nothing since a member has gone", name)
 			}
-			away.launch()
-			away.serves()
+			away.Launch()
+			away.AwaitReady()
 		}
 	}
 }
@@ -147,9 +147,9 @@ func TestProxy_grpc(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, false)
 	metrics := loopback()
-	metrics += ":" + freePort(t, metrics)
-	part := dialAt(t, clientv3.Config{}, g.proxied("grpc-proxy", "--namespace", "part/", "--metrics-addr", "http://"+metrics))
-	all := g.members[0].dial()
+	metrics += ":" + freePort(t)
+	part := dialAt(t, clientv3.Config{}, startProxy(g, "grpc-proxy", "--namespace", "part/", "--metrics-addr", "http://"+metrics))
+	all := g.Members[0].Client()
 	if _, err := all.Put(t.Context(), "parts", "not in it"); err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +171,7 @@ func TestProxy_grpc(t *testing.T) {
 		t.Errorf("health: %v, %v", resp, err)
 	}
 	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"auth", "enable"}} {
-		if out, err := g.members[0].ctl(conclave, args...); err != nil {
+		if out, err := g.Members[0].Ctl(conclave, args...); err != nil {
 			t.Fatal(out, err)
 		}
 	}
@@ -188,19 +188,19 @@ func TestProxy_grpc(t *testing.T) {
 func TestProxy_certificate(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, true)
-	client := dialAt(t, clientv3.Config{}, g.proxied("grpc-proxy", g.credentials()...))
+	client := dialAt(t, clientv3.Config{}, startProxy(g, "grpc-proxy", g.ClientFlags()...))
 	for _, args := range [][]string{{"user", "add", "admin", "--no-password"}, {"user", "grant-role", "admin", "root"}, {"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}} {
-		if out, err := g.members[0].ctl(conclave, args...); err != nil {
+		if out, err := g.Members[0].Ctl(conclave, args...); err != nil {
 			t.Fatal(out, err)
 		}
 	}
 	if _, err := client.Put(t.Context(), "k", "1"); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := g.members[0].ctl(conclave, "auth", "enable"); err != nil {
+	if out, err := g.Members[0].Ctl(conclave, "auth", "enable"); err != nil {
 		t.Fatal(out, err)
 	}
-	if out, err := g.members[0].ctl(conclave, "put", "k", "2"); err != nil {
+	if out, err := g.Members[0].Ctl(conclave, "put", "k", "2"); err != nil {
 		t.Fatalf("the certificate is root's: %s", out)
 	}
 	if got, err := client.Put(t.Context(), "k", "3"); !errors.Is(err, rpctypes.ErrInvalidAuthToken) {

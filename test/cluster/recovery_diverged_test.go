@@ -28,36 +28,36 @@ func advised(t *testing.T, text, prefix string, placeholders ...string) []string
 func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	keeper, behind, rolledBack := g.members[0], g.members[1], g.members[2]
+	keeper, behind, rolledBack := g.Members[0], g.Members[1], g.Members[2]
 	run := func(m *member, args ...string) (out string) {
 		t.Helper()
 		testkit.UntilNoError(t, serveTimeout, strings.Join(args, " "), func() (err error) {
-			out, err = m.ctl(conclave, args...)
+			out, err = m.Ctl(conclave, args...)
 			return err
 		})
 		return out
 	}
-	rolledBack.proc.stop()
-	old := rolledBack.copied().data
-	rolledBack.launch()
-	rolledBack.serves()
-	behind.proc.stop()
+	rolledBack.Proc.Stop()
+	old := copyMember(rolledBack).DataDir
+	rolledBack.Launch()
+	rolledBack.AwaitReady()
+	behind.Proc.Stop()
 	run(keeper, "put", "lost", "acknowledged")
 	run(keeper, "get", "lost")
 	signal := func(sig syscall.Signal) {
-		if err := keeper.proc.cmd.Process.Signal(sig); err != nil {
+		if err := keeper.Proc.Signal(sig); err != nil {
 			t.Fatal(err)
 		}
 	}
 	signal(syscall.SIGSTOP) // its state file may not have the write yet
-	rolledBack.proc.kill()
-	if err := errors.Join(os.RemoveAll(rolledBack.data), os.Rename(old, rolledBack.data)); err != nil {
+	rolledBack.Proc.Kill()
+	if err := errors.Join(os.RemoveAll(rolledBack.DataDir), os.Rename(old, rolledBack.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	behind.launch()
-	rolledBack.launch()
+	behind.Launch()
+	rolledBack.Launch()
 	run(behind, "put", "later", "value")
-	client := behind.dial()
+	client := behind.Client()
 	for range 30 { // with the shorter log, the keeper cannot win an election
 		testkit.UntilNoError(t, serveTimeout, "a write", func() error {
 			_, err := client.Put(t.Context(), "later", "value")
@@ -66,33 +66,31 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	}
 
 	signal(syscall.SIGCONT)
-	refusal(t, keeper.proc, "diverged", "Do not delete this data directory", "lost the revocations", "--initial-cluster-state existing")
-	diagnosis, err := output(g.dir, "", append([]string{conclave, "doctor"}, keeper.flags()...)...)
+	refusal(t, keeper.Proc, "diverged", "Do not delete this data directory", "lost the revocations", "--initial-cluster-state existing")
+	diagnosis, err := output(g.Dir, "", append([]string{conclave, "doctor"}, keeper.Flags()...)...)
 	if err == nil || !strings.Contains(diagnosis, "has diverged") {
 		t.Errorf("doctor on the host of the diverged member: %v\n%s", err, diagnosis)
 	}
-	advice := keeper.proc.said()
-	diff, _ := output(g.dir, "", append([]string{conclave}, advised(t, advice, "snapshot diff", " URL", " "+behind.clientURL())...)...) // differences exit with 1
+	advice := keeper.Proc.Output()
+	diff, _ := output(g.Dir, "", append([]string{conclave}, advised(t, advice, "snapshot diff", " URL", " "+behind.ClientURL())...)...) // differences exit with 1
 	contains(t, "snapshot diff", diff, "lost", "acknowledged", "later")
-	refusal(t, keeper.launch(), "diverged")
+	refusal(t, keeper.Launch(), "diverged")
 
-	recovered := keeper.copied()
-	readmitted := run(behind, advised(t, advice, "member readmit", "NAME", keeper.name)...)
-	if err := os.Rename(keeper.data, keeper.data+".diverged"); err != nil {
+	recovered := copyMember(keeper)
+	readmitted := run(behind, advised(t, advice, "member readmit", "NAME", keeper.Name)...)
+	if err := os.Rename(keeper.DataDir, keeper.DataDir+".diverged"); err != nil {
 		t.Fatal(err)
 	}
-	keeper.launch(strings.Fields(regexp.MustCompile(`--initial-cluster-state .*`).FindString(readmitted))...)
-	keeper.serves()
+	keeper.Launch(strings.Fields(regexp.MustCompile(`--initial-cluster-state .*`).FindString(readmitted))...)
+	keeper.AwaitReady()
 	contains(t, "the readmitted member", run(keeper, "get", "later"), "value")
 
 	// The alternative keeps the diverged member's data instead.
-	for _, m := range g.members {
-		m.proc.stop()
-	}
-	if err := errors.Join(os.RemoveAll(keeper.data), os.Rename(recovered.data, keeper.data)); err != nil {
+	stopAll(g)
+	if err := errors.Join(os.RemoveAll(keeper.DataDir), os.Rename(recovered.DataDir, keeper.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, "recover", run(keeper, append(advised(t, advice, "recover"), "--data-dir", keeper.data, "--yes")...), "only the others acknowledged are missing")
-	keeper.launch()
+	contains(t, "recover", run(keeper, append(advised(t, advice, "recover"), "--data-dir", keeper.DataDir, "--yes")...), "only the others acknowledged are missing")
+	keeper.Launch()
 	contains(t, "the recovered member", run(keeper, "get", "lost"), "acknowledged")
 }

@@ -27,19 +27,19 @@ type site struct {
 func newSite(t *testing.T, n int) *site {
 	t.Helper()
 	s := &site{group: newGroup(t, n, true)}
-	for _, m := range s.members {
-		s.giveSecret(m, s.secret)
+	for _, m := range s.Members {
+		s.giveSecret(m, s.Secret)
 		s.boot(m, "--cluster-secret-file", secretOf(m))
 	}
 	s.awaitHostKeys() // until the feature level is raised, a certificate does not record its host
-	s.issue("root", "--cluster-secret-file", s.secret)
+	s.issue("root", "--cluster-secret-file", s.Secret)
 	s.retry("root", "put", "k", "v")
 	s.retry("root", "recovery-key", "new", "--out", "recovery.key")
 	key, err := vault.LoadRecoveryKey(s.path("recovery.key"))
 	s.check(err)
-	for _, m := range s.members {
-		testkit.UntilNoError(t, serveTimeout, m.name+" to store the recovery key", func() error {
-			_, err := pki.ClientAuthority(m.data, vault.Keychain{Recovery: key})
+	for _, m := range s.Members {
+		testkit.UntilNoError(t, serveTimeout, m.Name+" to store the recovery key", func() error {
+			_, err := pki.ClientAuthority(m.DataDir, vault.Keychain{Recovery: key})
 			return err
 		})
 	}
@@ -47,20 +47,20 @@ func newSite(t *testing.T, n int) *site {
 	return s
 }
 
-func secretOf(m *member) string  { return filepath.Join(m.home, "etc", "cluster.secret") }
-func hostKeyOf(m *member) string { return filepath.Join(m.home, "etc", "host.key") }
+func secretOf(m *member) string  { return filepath.Join(m.Home, "etc", "cluster.secret") }
+func hostKeyOf(m *member) string { return filepath.Join(m.Home, "etc", "host.key") }
 
-func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+func (s *site) path(name string) string { return filepath.Join(s.Dir, name) }
 
 func (s *site) check(err error) {
-	s.t.Helper()
+	s.T.Helper()
 	if err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
 }
 
 func (s *site) giveSecret(m *member, file string) {
-	s.t.Helper()
+	s.T.Helper()
 	text, err := os.ReadFile(file)
 	s.check(err)
 	s.check(os.MkdirAll(filepath.Dir(secretOf(m)), 0o700))
@@ -69,7 +69,7 @@ func (s *site) giveSecret(m *member, file string) {
 
 // serverFlags are the flags of a member, with no secret unless more has one.
 func (s *site) serverFlags(m *member, more ...string) []string {
-	flags := m.flags()
+	flags := m.Flags()
 	at := slices.Index(flags, "--cluster-secret-file")
 	flags = slices.Replace(flags, at, at+2, "--host-key-file", hostKeyOf(m), "--election-timeout", "500", "--heartbeat-interval", "50")
 	if !slices.Contains(more, "--cluster-secret-file") {
@@ -83,27 +83,27 @@ func (s *site) serverFlags(m *member, more ...string) []string {
 }
 
 func (s *site) boot(m *member, more ...string) *process {
-	s.t.Helper()
+	s.T.Helper()
 	flags := s.serverFlags(m, more...)
 	s.ran = append(s.ran, flags)
-	m.proc = launch(s.t, m.name, m.home, append([]string{conclave}, flags...)...)
-	return m.proc
+	m.Proc = launch(s.T, m.Name, m.Home, append([]string{conclave}, flags...)...)
+	return m.Proc
 }
 
 func (s *site) bootAll(more ...string) {
-	s.t.Helper()
-	for _, m := range s.members {
+	s.T.Helper()
+	for _, m := range s.Members {
 		s.boot(m, more...)
 	}
 }
 
 func (s *site) try(args ...string) (string, error) {
 	s.ran = append(s.ran, args)
-	return output(s.dir, "", append([]string{conclave}, args...)...)
+	return output(s.Dir, "", append([]string{conclave}, args...)...)
 }
 
 func (s *site) run(args ...string) string {
-	s.t.Helper()
+	s.T.Helper()
 	out, err := s.try(args...)
 	s.check(err)
 	return out
@@ -111,15 +111,15 @@ func (s *site) run(args ...string) string {
 
 // as runs a client command at a member, with the certificate in the directory of that user.
 func (s *site) as(user string, m *member, args ...string) (string, error) {
-	return s.try(append(slices.Clone(args), "--endpoints", m.clientURL(), "--command-timeout", "2s", "--cacert", filepath.Join(user, "ca.pem"),
+	return s.try(append(slices.Clone(args), "--endpoints", m.ClientURL(), "--command-timeout", "2s", "--cacert", filepath.Join(user, "ca.pem"),
 		"--cert", filepath.Join(user, user+".pem"), "--key", filepath.Join(user, user+"-key.pem"))...)
 }
 
 // retry runs a client command at the first member until it succeeds.
 func (s *site) retry(user string, args ...string) (out string) {
-	s.t.Helper()
-	testkit.UntilNoError(s.t, serveTimeout, strings.Join(args, " "), func() (err error) {
-		out, err = s.as(user, s.members[0], args...)
+	s.T.Helper()
+	testkit.UntilNoError(s.T, serveTimeout, strings.Join(args, " "), func() (err error) {
+		out, err = s.as(user, s.Members[0], args...)
 		return err
 	})
 	return out
@@ -127,22 +127,22 @@ func (s *site) retry(user string, args ...string) (out string) {
 
 // issue issues a certificate from the first member's data directory.
 func (s *site) issue(user string, key ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	s.check(os.RemoveAll(s.path(user)))
-	testkit.UntilNoError(s.t, serveTimeout, "a certificate for "+user, func() error {
-		_, err := s.try(append([]string{"cert", "issue", "--profile", "client", "--cn", user, "--out", user, "--data-dir", s.members[0].data}, key...)...)
+	testkit.UntilNoError(s.T, serveTimeout, "a certificate for "+user, func() error {
+		_, err := s.try(append([]string{"cert", "issue", "--profile", "client", "--cn", user, "--out", user, "--data-dir", s.Members[0].DataDir}, key...)...)
 		return err
 	})
 }
 
 // awaitHostKeys waits until the host key of every member opens the CAs on its disk.
 func (s *site) awaitHostKeys() {
-	s.t.Helper()
-	for _, m := range s.members {
-		testkit.UntilNoError(s.t, serveTimeout, "the host key of "+m.name, func() error {
+	s.T.Helper()
+	for _, m := range s.Members {
+		testkit.UntilNoError(s.T, serveTimeout, "the host key of "+m.Name, func() error {
 			key, err := vault.LoadHostKey(hostKeyOf(m))
 			if err == nil {
-				_, err = pki.ClientAuthority(m.data, vault.Keychain{Host: key})
+				_, err = pki.ClientAuthority(m.DataDir, vault.Keychain{Host: key})
 			}
 			return err
 		})
@@ -151,15 +151,15 @@ func (s *site) awaitHostKeys() {
 
 // works waits until every member serves the key of newSite to a user, and accepts a write.
 func (s *site) works(user string) {
-	s.t.Helper()
-	for _, m := range s.members {
-		testkit.UntilNoError(s.t, serveTimeout, m.name+" to serve "+user, func() error {
-			if !m.proc.running() {
-				s.t.Fatalf("%s has exited:\n%s", m.name, tail(m.proc.said(), 5))
+	s.T.Helper()
+	for _, m := range s.Members {
+		testkit.UntilNoError(s.T, serveTimeout, m.Name+" to serve "+user, func() error {
+			if !m.Proc.Running() {
+				s.T.Fatalf("%s has exited:\n%s", m.Name, tail(m.Proc.Output(), 5))
 			}
 			out, err := s.as(user, m, "get", "k", "--print-value-only")
 			if err == nil && out != "v\n" {
-				s.t.Fatalf("%s has k=%q", m.name, out)
+				s.T.Fatalf("%s has k=%q", m.Name, out)
 			}
 			return err
 		})
@@ -169,12 +169,12 @@ func (s *site) works(user string) {
 
 // rejects checks that a serving cluster rejects a user's certificate, and not merely the user its CA.
 func (s *site) rejects(user string) {
-	s.t.Helper()
-	ca, err := os.ReadFile(filepath.Join(s.members[0].data, "pki", "client-ca.pem"))
+	s.T.Helper()
+	ca, err := os.ReadFile(filepath.Join(s.Members[0].DataDir, "pki", "client-ca.pem"))
 	s.check(err)
-	writeFile(s.t, filepath.Join(s.dir, user, "ca.pem"), string(ca))
-	if out, err := s.as(user, s.members[0], "get", "k"); err == nil || !strings.Contains(out, "certificate") {
-		s.t.Errorf("the certificate of %s is not rejected: %s", user, out)
+	writeFile(s.T, filepath.Join(s.Dir, user, "ca.pem"), string(ca))
+	if out, err := s.as(user, s.Members[0], "get", "k"); err == nil || !strings.Contains(out, "certificate") {
+		s.T.Errorf("the certificate of %s is not rejected: %s", user, out)
 	}
 }
 
@@ -182,13 +182,13 @@ func (s *site) backup() { s.retry("root", "snapshot", "save", "backup.db") }
 
 // rotateSecret makes the hosts' secret files stale, and returns the new one.
 func (s *site) rotateSecret() string {
-	s.t.Helper()
+	s.T.Helper()
 	s.retry("root", "cluster-secret", "rotate", "--out", "new.secret")
 	secret, err := vault.LoadSecret(s.path("new.secret"))
 	s.check(err)
-	for _, m := range s.members {
-		testkit.UntilNoError(s.t, serveTimeout, m.name+" to know the new secret", func() error {
-			_, err := pki.OpenClientAuthority(m.data, secret)
+	for _, m := range s.Members {
+		testkit.UntilNoError(s.T, serveTimeout, m.Name+" to know the new secret", func() error {
+			_, err := pki.OpenClientAuthority(m.DataDir, secret)
 			return err
 		})
 	}
@@ -197,29 +197,29 @@ func (s *site) rotateSecret() string {
 
 // evictLast evicts the last member, and waits until the others have recorded that.
 func (s *site) evictLast() {
-	s.t.Helper()
-	last := s.members[len(s.members)-1]
-	s.retry("root", "member", "evict", last.name, "--yes")
-	last.proc.kill()
-	s.members = s.members[:len(s.members)-1]
-	for _, m := range s.members {
-		testkit.UntilNoError(s.t, serveTimeout, m.name+" to record the eviction", func() error { return fileHas(hostKeyOf(m), "#distrusted ") })
+	s.T.Helper()
+	last := s.Members[len(s.Members)-1]
+	s.retry("root", "member", "evict", last.Name, "--yes")
+	last.Proc.Kill()
+	s.Members = s.Members[:len(s.Members)-1]
+	for _, m := range s.Members {
+		testkit.UntilNoError(s.T, serveTimeout, m.Name+" to record the eviction", func() error { return fileHas(hostKeyOf(m), "#distrusted ") })
 	}
 }
 
 func (s *site) loseDisks(members ...*member) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, m := range members {
-		if m.proc != nil {
-			m.proc.kill()
+		if m.Proc != nil {
+			m.Proc.Kill()
 		}
-		s.check(os.RemoveAll(m.data))
+		s.check(os.RemoveAll(m.DataDir))
 	}
 }
 
 // loseKeys removes the secret file and the host key of hosts.
 func (s *site) loseKeys(members ...*member) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, m := range members {
 		etc := filepath.Dir(secretOf(m))
 		s.check(os.RemoveAll(etc))
@@ -228,17 +228,17 @@ func (s *site) loseKeys(members ...*member) {
 }
 
 func (s *site) restoreArgs(m *member, backup string, more ...string) []string {
-	flags := m.flags()
+	flags := m.Flags()
 	return append([]string{
-		"snapshot", "restore", backup, "--data-dir", m.data, "--name", m.name,
-		"--initial-cluster", flags[len(flags)-1], "--initial-advertise-peer-urls", m.peerURL(),
+		"snapshot", "restore", backup, "--data-dir", m.DataDir, "--name", m.Name,
+		"--initial-cluster", flags[len(flags)-1], "--initial-advertise-peer-urls", m.PeerURL(),
 	}, more...)
 }
 
 // restore restores a backup for every member, and returns the output for the last one.
 func (s *site) restore(backup string, more ...string) (out string) {
-	s.t.Helper()
-	for _, m := range s.members {
+	s.T.Helper()
+	for _, m := range s.Members {
 		out = s.run(s.restoreArgs(m, backup, more...)...)
 	}
 	return out
@@ -246,20 +246,20 @@ func (s *site) restore(backup string, more ...string) (out string) {
 
 // refusesToStart checks that the first member exits with an error that has these parts.
 func (s *site) refusesToStart(flags []string, parts ...string) {
-	s.t.Helper()
-	p := s.boot(s.members[0], flags...)
-	if p.exit(serveTimeout) == 0 {
-		s.t.Error("exit code 0")
+	s.T.Helper()
+	p := s.boot(s.Members[0], flags...)
+	if p.AwaitExit(serveTimeout) == 0 {
+		s.T.Error("exit code 0")
 	}
-	contains(s.t, "the error", tail(p.said(), 3), parts...)
+	contains(s.T, "the error", tail(p.Output(), 3), parts...)
 }
 
 // diagnoses waits until the doctor on the first host prints a line that starts with state and
 // check and has the text.
 func (s *site) diagnoses(flags []string, state, check, text string) {
-	s.t.Helper()
-	testkit.UntilNoError(s.t, serveTimeout, "the doctor to say "+text, func() error {
-		out, err := s.try(append([]string{"doctor"}, s.serverFlags(s.members[0], flags...)...)...)
+	s.T.Helper()
+	testkit.UntilNoError(s.T, serveTimeout, "the doctor to say "+text, func() error {
+		out, err := s.try(append([]string{"doctor"}, s.serverFlags(s.Members[0], flags...)...)...)
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); len(f) > 1 && f[0] == state && f[1] == check && strings.Contains(line, text) && (state == "ok" || err != nil) {
 				return nil

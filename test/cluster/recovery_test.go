@@ -102,12 +102,12 @@ func lostClientCertificates(s *site) {
 	s.retry("root", "user", "add", "root", "--no-password")
 	s.retry("root", "user", "grant-role", "root", "root")
 	s.retry("root", "auth", "enable")
-	s.issue("root", "--host-key-file", hostKeyOf(s.members[0]))
+	s.issue("root", "--host-key-file", hostKeyOf(s.Members[0]))
 	s.works("root")
 }
 
 func lostSecret(s *site) {
-	m := s.members[0]
+	m := s.Members[0]
 	flags := []string{"--cluster-secret-file", secretOf(m)}
 	secret := s.rotateSecret()
 	s.diagnoses(flags, "failed", "cluster-secret", "is stale")
@@ -118,8 +118,8 @@ func lostSecret(s *site) {
 }
 
 func lostHostKey(s *site) {
-	m := s.members[0]
-	m.proc.kill()
+	m := s.Members[0]
+	m.Proc.Kill()
 	s.check(os.Remove(hostKeyOf(m)))
 	s.diagnoses(nil, "failed", "cluster-secret", "cannot renew")
 	s.boot(m, "--cluster-secret-file", secretOf(m))
@@ -130,11 +130,11 @@ func lostHostKey(s *site) {
 // encryptedBackup restarts the first member with a new backup key, and waits for a backup that
 // this key opens.
 func (s *site) encryptedBackup(keyFile string) {
-	s.t.Helper()
+	s.T.Helper()
 	public := regexp.MustCompile(`age1\w+`).FindString(s.run("snapshot", "keygen", "--out", keyFile))
-	s.members[0].proc.stop()
-	s.boot(s.members[0], "--backup-to", s.path("backups"), "--backup-encrypt-to", public)
-	testkit.UntilNoError(s.t, serveTimeout, "a backup for "+keyFile, func() error {
+	s.Members[0].Proc.Stop()
+	s.boot(s.Members[0], "--backup-to", s.path("backups"), "--backup-encrypt-to", public)
+	testkit.UntilNoError(s.T, serveTimeout, "a backup for "+keyFile, func() error {
 		_, err := s.try("snapshot", "status", "backups", "--decrypt-key-file", keyFile)
 		return err
 	})
@@ -143,50 +143,50 @@ func (s *site) encryptedBackup(keyFile string) {
 func lostBackupKey(s *site) {
 	s.encryptedBackup("lost.key")
 	s.encryptedBackup("backup.key")
-	contains(s.t, "the new backup", s.run("snapshot", "get", "backups", "k", "--decrypt-key-file", "backup.key"), "k\nv\n")
+	contains(s.T, "the new backup", s.run("snapshot", "get", "backups", "k", "--decrypt-key-file", "backup.key"), "k\nv\n")
 }
 
 func lostOneDisk(s *site) {
-	m := s.members[2]
+	m := s.Members[2]
 	s.loseDisks(m)
-	s.retry("root", "member", "readmit", m.name)
+	s.retry("root", "member", "readmit", m.Name)
 	s.boot(m, "--initial-cluster-state", "existing", "--cluster-secret-file", secretOf(m))
 	s.works("root")
 }
 
 func lostOneHost(s *site) {
-	m := s.members[2]
+	m := s.Members[2]
 	s.rotateSecret()
 	s.loseDisks(m)
 	s.loseKeys(m)
 	id := regexp.MustCompile(`(?m)^(\w+), started, m3,`).FindStringSubmatch(s.retry("root", "member", "list"))[1]
 	s.retry("root", "member", "remove", id)
-	s.retry("root", "member", "add", m.name, "--peer-urls", m.peerURL(), "--join-token", "m3.token")
-	s.boot(m, "--join-token-file", s.path("m3.token"), "--join", s.members[0].peerURL())
+	s.retry("root", "member", "add", m.Name, "--peer-urls", m.PeerURL(), "--join-token", "m3.token")
+	s.boot(m, "--join-token-file", s.path("m3.token"), "--join", s.Members[0].PeerURL())
 	s.works("root")
 }
 
 func lostQuorum(s *site) {
-	m := s.members[0]
+	m := s.Members[0]
 	stale := []string{"--cluster-secret-file", secretOf(m)}
 	s.rotateSecret()
-	s.loseDisks(s.members[1:]...)
+	s.loseDisks(s.Members[1:]...)
 	s.diagnoses(stale, "failed", "leader", "permanently lost")
-	m.proc.stop()
+	m.Proc.Stop()
 	s.diagnoses(stale, "failed", "service", "conclave recover")
-	contains(s.t, "recover", s.run("recover", "--data-dir", m.data, "--yes"), "evocations")
-	s.members = s.members[:1]
+	contains(s.T, "recover", s.run("recover", "--data-dir", m.DataDir, "--yes"), "evocations")
+	s.Members = s.Members[:1]
 	s.boot(m, stale...)
 	s.works("root")
 }
 
 func lostQuorumAndKeys(s *site) {
-	m := s.members[0]
-	m.proc.kill()
-	s.loseDisks(s.members[1:]...)
-	s.loseKeys(s.members...)
-	s.run("recover", "--data-dir", m.data, "--yes")
-	s.members = s.members[:1]
+	m := s.Members[0]
+	m.Proc.Kill()
+	s.loseDisks(s.Members[1:]...)
+	s.loseKeys(s.Members...)
+	s.run("recover", "--data-dir", m.DataDir, "--yes")
+	s.Members = s.Members[:1]
 	s.boot(m, "--recovery-key-file", s.path("recovery.key"))
 	s.works("root")
 	s.awaitHostKeys()
@@ -194,44 +194,42 @@ func lostQuorumAndKeys(s *site) {
 
 // The secret was rotated after the backup, so the restore makes the old one valid again.
 func lostAllDisks(s *site) {
-	m := s.members[0]
+	m := s.Members[0]
 	old := []string{"--cluster-secret-file", secretOf(m)}
 	s.encryptedBackup("backup.key")
 	s.rotateSecret()
-	testkit.UntilNoError(s.t, serveTimeout, "a record of the rotation", func() error { return fileHas(hostKeyOf(m), "#replaced-key ") })
+	testkit.UntilNoError(s.T, serveTimeout, "a record of the rotation", func() error { return fileHas(hostKeyOf(m), "#replaced-key ") })
 	s.loseDisks(m)
 	s.diagnoses(old, "failed", "service", "docs/recovery.md")
-	contains(s.t, "restore", s.restore("backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
+	contains(s.T, "restore", s.restore("backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
 	s.diagnoses(old, "failed", "cluster-secret", "valid again")
 	s.loseKeys(m)
 	s.refusesToStart([]string{"--cluster-secret-file", s.path("new.secret")}, "not encrypted to --cluster-secret-file", "--recovery-key-file with the public key")
-	s.boot(m, "--cluster-secret-file", s.secret)
+	s.boot(m, "--cluster-secret-file", s.Secret)
 	s.works("root")
 }
 
 func lostAllDisksWithStaleSecret(s *site) {
 	s.rotateSecret()
 	s.backup()
-	s.loseDisks(s.members...)
+	s.loseDisks(s.Members...)
 	s.restore("backup.db", "--keep-cas")
-	s.bootAll("--cluster-secret-file", s.secret)
+	s.bootAll("--cluster-secret-file", s.Secret)
 	s.works("root")
 	s.awaitHostKeys()
 }
 
 func lostAllHosts(s *site) {
 	s.backup()
-	s.loseDisks(s.members...)
-	s.loseKeys(s.members...)
+	s.loseDisks(s.Members...)
+	s.loseKeys(s.Members...)
 	s.restore("backup.db", "--keep-cas")
 	s.refusesToStart(nil, "no cluster secret, host key or recovery key")
 	s.refusesToStart([]string{"--cluster-secret-file", s.path("lost.secret")}, "a new secret cannot replace it", "--cluster-secret-file=")
 	s.bootAll("--recovery-key-file", s.path("recovery.key"))
 	s.works("root")
 	s.awaitHostKeys()
-	for _, m := range s.members {
-		m.proc.kill()
-	}
+	s.Kill()
 	s.bootAll()
 	s.works("root")
 	s.issue("alice", "--recovery-key-file", "recovery.key")
@@ -242,10 +240,10 @@ func lostAllHosts(s *site) {
 func lostAllKeys(s *site) {
 	s.retry("root", "cert", "issue", "--profile", "client", "--cn", "alice", "--out", "alice")
 	s.backup()
-	s.loseDisks(s.members...)
-	s.loseKeys(s.members...)
+	s.loseDisks(s.Members...)
+	s.loseKeys(s.Members...)
 	s.run("cluster-secret", "new", "--out", "new.secret")
-	contains(s.t, "restore", s.restore("backup.db"), "alice")
+	contains(s.T, "restore", s.restore("backup.db"), "alice")
 	s.bootAll("--cluster-secret-file", s.path("new.secret"))
 	s.issue("root", "--cluster-secret-file", "new.secret")
 	s.works("root")
@@ -259,21 +257,21 @@ func lostAllDisksWithCRL(s *site) {
 	s.retry("root", "cert", "issue", "--profile", "client", "--cn", "bob", "--out", "bob")
 	s.retry("root", "cert", "revoke", "alice/alice.pem")
 	s.retry("root", "cert", "revoke", "--user", "bob")
-	writeFile(s.t, s.path("good.crl"), s.retry("root", "cert", "crl"))
+	writeFile(s.T, s.path("good.crl"), s.retry("root", "cert", "crl"))
 	s.retry("root", "cert", "ca", "rotate")
-	testkit.UntilNoError(s.t, serveTimeout, "a list of the new CA", func() error {
+	testkit.UntilNoError(s.T, serveTimeout, "a list of the new CA", func() error {
 		lists := s.retry("root", "cert", "crl")
-		writeFile(s.t, s.path("rotated.crl"), lists)
+		writeFile(s.T, s.path("rotated.crl"), lists)
 		if n := strings.Count(lists, "BEGIN"); n != 4 {
 			return fmt.Errorf("%d lists", n)
 		}
 		return nil
 	})
-	s.loseDisks(s.members...)
+	s.loseDisks(s.Members...)
 	s.refusesToRestore("backup.db", "not signed by a CA of the snapshot", "--keep-cas", "--crl-file", "rotated.crl")
 	s.refusesToRestore("backup.db", "not a certificate revocation list", "--keep-cas", "--crl-file", "root/ca.pem")
 	s.refusesToRestore("backup.db", "requires --keep-cas", "--crl-file", "good.crl")
-	contains(s.t, "restore", s.restore("backup.db", "--keep-cas", "--crl-file", "good.crl"), "added: 2", "are undone")
+	contains(s.T, "restore", s.restore("backup.db", "--keep-cas", "--crl-file", "good.crl"), "added: 2", "are undone")
 	s.bootAll()
 	s.works("root")
 	s.rejects("alice")
@@ -289,14 +287,14 @@ func wrongData(s *site) {
 	s.evictLast()
 	s.retry("root", "snapshot", "save", "newer.db")
 	s.retry("root", "cert", "revoke", "--user", "alice")
-	s.members[0].proc.kill()
-	s.check(os.Rename(s.members[0].data, s.path("aside")))
-	s.loseDisks(s.members...)
+	s.Members[0].Proc.Kill()
+	s.check(os.Rename(s.Members[0].DataDir, s.path("aside")))
+	s.loseDisks(s.Members...)
 
 	s.refusesToRestore("newer.db", "not newer than the snapshot", "--keep-cas", "--revocations-from", "backup.db")
 	s.restore("backup.db", "--keep-cas")
 	s.refusesToStart(nil, "from before an eviction", "--revocations-from")
-	s.loseDisks(s.members...)
+	s.loseDisks(s.Members...)
 
 	s.restore("backup.db", "--keep-cas", "--revocations-from", "aside")
 	s.bootAll()
@@ -307,36 +305,36 @@ func wrongData(s *site) {
 
 func lostAllDisksAfterEviction(s *site) {
 	s.evictLast()
-	s.diagnoses([]string{"--cluster-secret-file", s.secret}, "failed", "cluster-secret", "has had no secret")
+	s.diagnoses([]string{"--cluster-secret-file", s.Secret}, "failed", "cluster-secret", "has had no secret")
 	secret := s.rotateSecret()
 	s.backup()
-	s.loseDisks(s.members...)
+	s.loseDisks(s.Members...)
 	s.restore("backup.db")
-	s.refusesToStart([]string{"--cluster-secret-file", s.secret}, "an evicted host has this secret", "cluster-secret rotate")
+	s.refusesToStart([]string{"--cluster-secret-file", s.Secret}, "an evicted host has this secret", "cluster-secret rotate")
 	s.bootAll("--cluster-secret-file", secret)
 	s.issue("root", "--cluster-secret-file", secret)
 	s.works("root")
 	s.awaitHostKeys()
-	s.members[0].proc.kill()
-	s.boot(s.members[0])
+	s.Members[0].Proc.Kill()
+	s.boot(s.Members[0])
 	s.works("root")
 }
 
 func lostDisksAndBackupKey(s *site) {
 	s.encryptedBackup("backup.key")
-	s.loseDisks(s.members...)
+	s.loseDisks(s.Members...)
 	s.refusesToRestore("backups", "is encrypted")
 }
 
 // refusesToRestore checks that a restore fails for the given reason, and leaves no directory.
 func (s *site) refusesToRestore(backup, why string, flags ...string) {
-	s.t.Helper()
-	m := s.members[0]
+	s.T.Helper()
+	m := s.Members[0]
 	out, err := s.try(s.restoreArgs(m, backup, flags...)...)
-	if left, _ := os.ReadDir(m.data); err == nil || len(left) > 0 {
-		s.t.Fatalf("restore %v: error %v, files %v", flags, err, left)
+	if left, _ := os.ReadDir(m.DataDir); err == nil || len(left) > 0 {
+		s.T.Fatalf("restore %v: error %v, files %v", flags, err, left)
 	}
-	contains(s.t, "the error", out, why)
+	contains(s.T, "the error", out, why)
 }
 
 func fileHas(path, part string) error {

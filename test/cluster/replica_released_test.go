@@ -14,26 +14,26 @@ func TestReplica_releasedLeader(t *testing.T) {
 	t.Parallel()
 	released.Each(t, func(t *testing.T, r released.Release) {
 		g := newGroup(t, 1, false)
-		g.program = r.Binary(t)
-		g.launch()
-		g.serve()
-		leader, m := g.members[0], g.layOut()
-		voter := leader.dial()
+		g.Program = r.Binary(t)
+		g.Launch()
+		g.AwaitReady()
+		leader, m := g.Members[0], g.Add()
+		voter := leader.Client()
 		until(t, "add a learner", func(ctx context.Context) error {
-			return second(voter.MemberAddAsLearner(ctx, []string{m.peerURL()}))
+			return second(voter.MemberAddAsLearner(ctx, []string{m.PeerURL()}))
 		})
-		g.program = conclave
-		m.launch("--initial-cluster-state", "existing", "--serve-as-learner")
-		m.serves()
+		g.Program = conclave
+		m.Launch("--initial-cluster-state", "existing", "--serve-as-learner")
+		m.AwaitReady()
 		for _, command := range [][]string{{"endpoint", "health"}, {"get", "k"}} {
-			if out, err := m.ctl(conclave, command...); err != nil {
+			if out, err := m.Ctl(conclave, command...); err != nil {
 				t.Errorf("%v: %v %s", command, err, out)
 			}
 		}
 		setUpUsers(t, voter)
-		root, alice := userClient(t, "root", leader.clientURL()), userClient(t, "alice", m.clientURL())
+		root, alice := userClient(t, "root", leader.ClientURL()), userClient(t, "alice", m.ClientURL())
 		enforcesPermissions(t, root, alice)
-		leader.proc.stop()
+		leader.Proc.Stop()
 		readsFail(t, alice, "a/1")
 	})
 }

@@ -18,13 +18,11 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	t.Parallel()
 	short := []string{"--snapshot-count", "100", "--snapshot-catchup-entries", "10"}
 	g := newGroup(t, 3, false)
-	for _, m := range g.members {
-		m.launch(short...)
-	}
-	g.serve()
-	away := g.members[2]
-	away.proc.stop()
-	client, value := g.dial(g.members[:2]...), strings.Repeat("x", 1<<20)
+	g.Launch(short...)
+	g.AwaitReady()
+	away := g.Members[2]
+	away.Proc.Stop()
+	client, value := g.Client(g.Members[:2]...), strings.Repeat("x", 1<<20)
 	put := func(from, to int) {
 		for i := from; i < to; i++ {
 			if _, err := client.Put(t.Context(), fmt.Sprint("key", i), value); err != nil {
@@ -33,10 +31,10 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 		}
 	}
 	put(0, 160)
-	awaitTruncation(g.members[:2])
+	awaitTruncation(g.Members[:2])
 	const received = 60 << 20
-	part := filepath.Join(away.data, "member", "snap", "db.part")
-	away.launch(short...)
+	part := filepath.Join(away.DataDir, "member", "snap", "db.part")
+	away.Launch(short...)
 	for deadline := time.Now().Add(serveTimeout); ; time.Sleep(time.Millisecond) {
 		if info, err := os.Stat(part); err == nil && info.Size() > received {
 			break
@@ -45,29 +43,29 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 			t.Fatal("no state arrives")
 		}
 	}
-	away.proc.kill()
+	away.Proc.Kill()
 	put(160, 165)
-	away.launch(short...)
-	away.serves()
-	if !strings.Contains(away.proc.said(), "installed a snapshot from the leader") {
+	away.Launch(short...)
+	away.AwaitReady()
+	if !strings.Contains(away.Proc.Output(), "installed a snapshot from the leader") {
 		t.Error("it caught up without an install, and this shows nothing")
 	}
 	got := 0.0 // from both peers, with all that they said besides
-	for _, count := range scrape(t, away.clientURL()+"/metrics")["etcd_network_peer_received_bytes_total"].counts {
+	for _, count := range scrape(t, away.ClientURL()+"/metrics")["etcd_network_peer_received_bytes_total"].counts {
 		bytes, err := strconv.ParseFloat(count, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
 		got += bytes
 	}
-	state, err := os.Stat(filepath.Join(away.data, "member", "snap", "db"))
+	state, err := os.Stat(filepath.Join(away.DataDir, "member", "snap", "db"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got < received || got > float64(state.Size()-received*2/3) {
 		t.Errorf("%.0f MiB of %d came after the restart", got/(1<<20), state.Size()>>20)
 	}
-	if out, err := away.ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
+	if out, err := away.Ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
 		t.Errorf("%v %s", err, out)
 	}
 }
@@ -76,6 +74,6 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 // after the writes, and until then another member can catch up without an install.
 func awaitTruncation(members []*member) {
 	for _, m := range members {
-		m.proc.says(serveTimeout, "truncated the log")
+		m.Proc.AwaitOutput(serveTimeout, "truncated the log")
 	}
 }

@@ -14,20 +14,20 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// copied is another process's member: the same identity, from a copy of the data
+// copyMember is another process's member: the same identity, from a copy of the data
 // directory as it is now, on ports of its own.
-func (m *member) copied() *member {
-	t := m.g.t
+func copyMember(m *member) *member {
+	t := m.Cluster.T
 	t.Helper()
 	c := *m
-	c.home = filepath.Join(m.g.dir, m.name+"-copy")
-	c.data = filepath.Join(c.home, "data")
-	c.peer, c.client = freePort(t, m.addr), freePort(t, m.addr)
-	if err := os.CopyFS(c.data, os.DirFS(m.data)); err != nil {
+	c.Home = filepath.Join(m.Cluster.Dir, m.Name+"-copy")
+	c.DataDir = filepath.Join(c.Home, "data")
+	c.PeerPort, c.ClientPort = freePort(t), freePort(t)
+	if err := os.CopyFS(c.DataDir, os.DirFS(m.DataDir)); err != nil {
 		t.Fatal(err)
 	}
 	// CopyFS makes files that all may read; keys must not be.
-	err := filepath.WalkDir(c.home, func(path string, d os.DirEntry, err error) error {
+	err := filepath.WalkDir(c.Home, func(path string, d os.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (m *member) copied() *member {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.proc = nil
+	c.Proc = nil
 	return &c
 }
 
@@ -57,48 +57,48 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			t.Parallel()
 			g := start(t, 3, c.secure)
 			if c.secure {
-				g.settle()
+				awaitCertificates(g)
 			}
-			original := g.members[2]
-			original.proc.stop() // so that the copy is a whole one
-			twin := original.copied()
-			original.launch()
-			original.serves()
-			client := original.dial()
+			original := g.Members[2]
+			original.Proc.Stop() // so that the copy is a whole one
+			twin := copyMember(original)
+			original.Launch()
+			original.AwaitReady()
+			client := original.Client()
 
-			p := twin.launch()
-			for p.running() {
+			p := twin.Launch()
+			for p.Running() {
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				if _, err := client.Put(ctx, "k", "v"); err != nil {
 					t.Errorf("the original: %v", err)
 				}
 				cancel()
 			}
-			refusal(t, p, "--data-dir", twin.data, "two processes run under one member id", original.peerURL(), "to make it a separate cluster")
+			refusal(t, p, "--data-dir", twin.DataDir, "two processes run under one member id", original.PeerURL(), "to make it a separate cluster")
 
 			testkit.Until(t, "the rejection on all members", func() bool {
-				return !slices.ContainsFunc(g.members, func(m *member) bool { return !strings.Contains(m.proc.said(), "rejected a process") })
+				return !slices.ContainsFunc(g.Members, func(m *member) bool { return !strings.Contains(m.Proc.Output(), "rejected a process") })
 			})
-			original.proc.kill()
+			original.Proc.Kill()
 			for range 20 { // more than the starts that a data directory remembers
-				refusal(t, twin.launch(), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
+				refusal(t, twin.Launch(), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
 			}
-			g.members[0].proc.kill()
-			g.members[1].proc.kill()
-			refusal(t, twin.launch(), "was rejected as a copy", "too few members respond")
-			g.members[0].launch()
-			g.members[1].launch()
-			g.members[1].serves()
+			g.Members[0].Proc.Kill()
+			g.Members[1].Proc.Kill()
+			refusal(t, twin.Launch(), "was rejected as a copy", "too few members respond")
+			g.Members[0].Launch()
+			g.Members[1].Launch()
+			g.Members[1].AwaitReady()
 			testkit.UntilNoError(t, time.Minute, "accept-copy", func() error {
-				_, err := g.members[0].ctl(conclave, "member", "accept-copy", original.name)
+				_, err := g.Members[0].Ctl(conclave, "member", "accept-copy", original.Name)
 				return err
 			})
-			twin.launch()
+			twin.Launch()
 			began := time.Now()
-			twin.serves()
+			twin.AwaitReady()
 			t.Logf("after the kill the copy served within %v", time.Since(began).Round(time.Millisecond))
-			refusal(t, original.launch(), "two processes run under one member id")
-			twin.serves()
+			refusal(t, original.Launch(), "two processes run under one member id")
+			twin.AwaitReady()
 		})
 	}
 }
@@ -107,13 +107,13 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 func TestCopied_quickRestarts(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	m := g.members[1]
+	m := g.Members[1]
 	var slowest time.Duration
 	for range 5 {
-		m.proc.kill()
+		m.Proc.Kill()
 		began := time.Now()
-		m.launch()
-		m.serves()
+		m.Launch()
+		m.AwaitReady()
 		slowest = max(slowest, time.Since(began))
 	}
 	t.Logf("the slowest of 5 restarts served after %v", slowest.Round(time.Millisecond))

@@ -17,19 +17,19 @@ const refusalTimeout = 30 * time.Second
 // the operator that begins with Error: and has the given parts.
 func refusal(t *testing.T, p *process, parts ...string) {
 	t.Helper()
-	if code := p.exit(refusalTimeout); code == 0 || code == -1 {
-		t.Errorf("%s ended with %s, not an exit code of its own", p.name, p.cmd.ProcessState)
+	if code := p.AwaitExit(refusalTimeout); code == 0 || code == -1 {
+		t.Errorf("%s ended with %s, not an exit code of its own", p.Name, p.Cmd.ProcessState)
 	}
 	var lines []string
-	for line := range strings.Lines(p.said()) {
+	for line := range strings.Lines(p.Output()) {
 		if !strings.HasPrefix(line, "{") { // a log line
 			lines = append(lines, strings.TrimSpace(line))
 		}
 	}
 	if len(lines) != 1 || !strings.HasPrefix(lines[0], "Error: ") {
-		t.Errorf("%s: want one line that begins with Error: besides the log, got %q", p.name, lines)
+		t.Errorf("%s: want one line that begins with Error: besides the log, got %q", p.Name, lines)
 	}
-	contains(t, p.name, strings.Join(lines, "\n"), parts...)
+	contains(t, p.Name, strings.Join(lines, "\n"), parts...)
 	t.Logf("%s", strings.Join(lines, "\n"))
 }
 
@@ -60,34 +60,34 @@ func TestWiped_isRefused(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			g := start(t, 3, c.secure)
 			if c.secure {
-				g.settle()
+				awaitCertificates(g)
 			}
-			clients := g.dial(g.members[0], g.members[1])
+			clients := g.Client(g.Members[0], g.Members[1])
 			// Twice: the second refusal must not have been weakened by the first, nor
 			// by a restart of the others in between.
 			for range 2 {
-				wiped := g.members[2]
-				if wiped.proc.running() {
-					wiped.proc.kill()
+				wiped := g.Members[2]
+				if wiped.Proc.Running() {
+					wiped.Proc.Kill()
 				}
-				if err := os.RemoveAll(wiped.data); err != nil {
+				if err := os.RemoveAll(wiped.DataDir); err != nil {
 					t.Fatal(err)
 				}
-				refusal(t, wiped.launch(), c.parts...)
-				untouched(t, wiped.data)
+				refusal(t, wiped.Launch(), c.parts...)
+				untouched(t, wiped.DataDir)
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				if _, err := clients.Put(ctx, "k", "v"); err != nil {
 					t.Errorf("the others: %v", err)
 				}
 				cancel()
-				for _, m := range g.members[:2] {
-					m.proc.stop()
+				for _, m := range g.Members[:2] {
+					m.Proc.Stop()
 				}
-				for _, m := range g.members[:2] {
-					m.launch()
+				for _, m := range g.Members[:2] {
+					m.Launch()
 				}
-				for _, m := range g.members[:2] {
-					m.serves()
+				for _, m := range g.Members[:2] {
+					m.AwaitReady()
 				}
 			}
 		})
@@ -98,15 +98,15 @@ func TestWiped_isRefused(t *testing.T) {
 func TestWiped_oneWitness(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	witness, down, wiped := g.members[0], g.members[1], g.members[2]
-	down.proc.stop()
-	wiped.proc.kill()
-	if err := os.RemoveAll(wiped.data); err != nil {
+	witness, down, wiped := g.Members[0], g.Members[1], g.Members[2]
+	down.Proc.Stop()
+	wiped.Proc.Kill()
+	if err := os.RemoveAll(wiped.DataDir); err != nil {
 		t.Fatal(err)
 	}
-	refusal(t, wiped.launch(), "another data directory")
-	untouched(t, wiped.data)
-	down.launch()
-	down.serves()
-	witness.serves()
+	refusal(t, wiped.Launch(), "another data directory")
+	untouched(t, wiped.DataDir)
+	down.Launch()
+	down.AwaitReady()
+	witness.AwaitReady()
 }

@@ -34,61 +34,61 @@ func kinds(t *testing.T) (ours, theirs kind) {
 // groupOf lays out members of a program.
 func groupOf(t *testing.T, k kind, n int) *group {
 	g := newGroup(t, n, false)
-	g.program = k.server
+	g.Program = k.server
 	return g
 }
 
-// restore makes the data directories of a group from a file.
-func (g *group) restore(k kind, file string, more ...string) {
-	g.t.Helper()
+// restoreAll makes the data directories of a group from a file.
+func restoreAll(g *group, k kind, file string, more ...string) {
+	g.T.Helper()
 	var all []string
-	for _, m := range g.members {
-		all = append(all, m.name+"="+m.peerURL())
+	for _, m := range g.Members {
+		all = append(all, m.Name+"="+m.PeerURL())
 	}
-	for _, m := range g.members {
-		args := append(append([]string{}, k.restore...), file, "--data-dir", m.data, "--name", m.name,
-			"--initial-cluster", strings.Join(all, ","), "--initial-advertise-peer-urls", m.peerURL(), "--initial-cluster-token", "after")
-		must(g.t, m.home, append(args, more...)...)
+	for _, m := range g.Members {
+		args := append(append([]string{}, k.restore...), file, "--data-dir", m.DataDir, "--name", m.Name,
+			"--initial-cluster", strings.Join(all, ","), "--initial-advertise-peer-urls", m.PeerURL(), "--initial-cluster-token", "after")
+		must(g.T, m.Home, append(args, more...)...)
 	}
 }
 
 // hashes are of the history of all members, which must agree.
-func (g *group) hash(revision int64) string {
-	g.t.Helper()
+func hashAt(g *group, revision int64) string {
+	g.T.Helper()
 	var first string
-	for i, m := range g.members {
-		client := m.dial()
-		if _, err := client.Get(g.t.Context(), "x"); err != nil { // it is level then
-			g.t.Fatal(err)
+	for i, m := range g.Members {
+		client := m.Client()
+		if _, err := client.Get(g.T.Context(), "x"); err != nil { // it is level then
+			g.T.Fatal(err)
 		}
-		resp, err := client.HashKV(g.t.Context(), client.Endpoints()[0], revision)
+		resp, err := client.HashKV(g.T.Context(), client.Endpoints()[0], revision)
 		if err != nil {
-			g.t.Fatal(err)
+			g.T.Fatal(err)
 		}
 		text := fmt.Sprintf("hash %d at %d, compacted %d", resp.Hash, resp.HashRevision, resp.CompactRevision)
 		if i == 0 {
 			first = text
 		} else if text != first {
-			g.t.Errorf("%s: %s, the first member: %s", m.name, text, first)
+			g.T.Errorf("%s: %s, the first member: %s", m.Name, text, first)
 		}
 	}
 	return first
 }
 
-func (g *group) stop() {
-	for _, m := range g.members {
-		m.proc.stop()
+func stopAll(g *group) {
+	for _, m := range g.Members {
+		m.Proc.Stop()
 	}
 }
 
-// storesVersion waits until a member has stored the version of its data, which its
+// awaitStoredVersion waits until a member has stored the version of its data, which its
 // snapshots then have too. etcd stores it some seconds after it serves. Until then
 // its status says 3.5.0, which is a guess.
-func (m *member) storesVersion() {
-	m.g.t.Helper()
-	client := m.dial()
-	testkit.UntilNoError(m.g.t, serveTimeout, m.name+" to store the version of its data", func() error {
-		status, err := client.Status(m.g.t.Context(), client.Endpoints()[0])
+func awaitStoredVersion(m *member) {
+	m.Cluster.T.Helper()
+	client := m.Client()
+	testkit.UntilNoError(m.Cluster.T, serveTimeout, m.Name+" to store the version of its data", func() error {
+		status, err := client.Status(m.Cluster.T.Context(), client.Endpoints()[0])
 		if err == nil && status.StorageVersion != "3.7.0" {
 			err = fmt.Errorf("it says %q", status.StorageVersion)
 		}
@@ -96,61 +96,61 @@ func (m *member) storesVersion() {
 	})
 }
 
-// fill gives a group a history with deletions and compactions.
-func (g *group) fill(seed uint64) {
-	g.t.Helper()
-	client := g.members[len(g.members)-1].dial()
+// fillKeys gives a group a history with deletions and compactions.
+func fillKeys(g *group, seed uint64) {
+	g.T.Helper()
+	client := g.Members[len(g.Members)-1].Client()
 	rng := rand.New(rand.NewPCG(seed, 1))
 	revision := int64(1)
 	for range 150 {
 		op, compact := randomRequest(rng, revision)
-		perform(g.t, client, op, compact)
-		if got, err := client.Get(g.t.Context(), "x"); err == nil {
+		perform(g.T, client, op, compact)
+		if got, err := client.Get(g.T.Context(), "x"); err == nil {
 			revision = got.Header.Revision
 		}
 	}
-	if _, err := client.Put(g.t.Context(), "last", "written"); err != nil {
-		g.t.Fatal(err)
+	if _, err := client.Put(g.T.Context(), "last", "written"); err != nil {
+		g.T.Fatal(err)
 	}
 }
 
-// grant gives a group three leases: one with two keys, one that had one of these keys
+// grantLeases gives a group three leases: one with two keys, one that had one of these keys
 // before, and one that never had a key.
-func (g *group) grant() {
-	g.t.Helper()
-	client := g.members[0].dial()
+func grantLeases(g *group) {
+	g.T.Helper()
+	client := g.Members[0].Client()
 	for id, ttl := range map[int64]int64{7: 500, 8: 1000, 1<<63 - 1: 3000} {
-		if _, err := pb.NewLeaseClient(client.ActiveConnection()).LeaseGrant(g.t.Context(), &pb.LeaseGrantRequest{ID: id, TTL: ttl}); err != nil {
-			g.t.Fatal(err)
+		if _, err := pb.NewLeaseClient(client.ActiveConnection()).LeaseGrant(g.T.Context(), &pb.LeaseGrantRequest{ID: id, TTL: ttl}); err != nil {
+			g.T.Fatal(err)
 		}
 	}
 	for _, put := range []struct {
 		key string
 		id  clientv3.LeaseID
 	}{{"leased/a", 7}, {"leased/b", 8}, {"leased/b", 7}} {
-		if _, err := client.Put(g.t.Context(), put.key, "value", clientv3.WithLease(put.id)); err != nil {
-			g.t.Fatal(err)
+		if _, err := client.Put(g.T.Context(), put.key, "value", clientv3.WithLease(put.id)); err != nil {
+			g.T.Fatal(err)
 		}
 	}
 }
 
-// leases returns the leases of a group, with the keys attached. Nearly all of their time
+// listLeases returns the leases of a group, with the keys attached. Nearly all of their time
 // must be left: a new leader of either program may add two seconds.
-func (g *group) leases() string {
-	g.t.Helper()
-	client := g.members[len(g.members)-1].dial()
-	list, err := client.Leases(g.t.Context())
+func listLeases(g *group) string {
+	g.T.Helper()
+	client := g.Members[len(g.Members)-1].Client()
+	list, err := client.Leases(g.T.Context())
 	if err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
 	var all []string
 	for _, l := range list.Leases {
-		ttl, err := client.TimeToLive(g.t.Context(), l.ID, clientv3.WithAttachedKeys())
+		ttl, err := client.TimeToLive(g.T.Context(), l.ID, clientv3.WithAttachedKeys())
 		if err != nil {
-			g.t.Fatal(err)
+			g.T.Fatal(err)
 		}
 		if ttl.TTL > ttl.GrantedTTL+2 || ttl.TTL < ttl.GrantedTTL-120 {
-			g.t.Errorf("lease %x has %d of %d seconds", ttl.ID, ttl.TTL, ttl.GrantedTTL)
+			g.T.Errorf("lease %x has %d of %d seconds", ttl.ID, ttl.TTL, ttl.GrantedTTL)
 		}
 		slices.SortFunc(ttl.Keys, bytes.Compare)
 		all = append(all, fmt.Sprintf("%x of %d: %q", ttl.ID, ttl.GrantedTTL, ttl.Keys))
@@ -177,44 +177,44 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			from := groupOf(t, tt.from, tt.members)
-			from.launch()
-			from.serve()
-			from.fill(uint64(tt.members))
-			from.grant()
-			file := filepath.Join(from.dir, "backup.db")
-			last := from.members[len(from.members)-1]
-			last.storesVersion()
-			out := must(t, from.dir, append(tt.from.save, file, "--endpoints", last.clientURL())...)
+			from.Launch()
+			from.AwaitReady()
+			fillKeys(from, uint64(tt.members))
+			grantLeases(from)
+			file := filepath.Join(from.Dir, "backup.db")
+			last := from.Members[len(from.Members)-1]
+			awaitStoredVersion(last)
+			out := must(t, from.Dir, append(tt.from.save, file, "--endpoints", last.ClientURL())...)
 			if !strings.Contains(out, "Snapshot saved at "+file) || !strings.Contains(out, "Server version 3.7.0") {
 				t.Errorf("saving says %s", out)
 			}
-			before, leases := from.hash(0), from.leases()
+			before, leases := hashAt(from, 0), listLeases(from)
 			if want := `7 of 500: ["leased/a" "leased/b"]; 7fffffffffffffff of 3000: []; 8 of 1000: []`; leases != want {
 				t.Errorf("leases %s, want %s", leases, want)
 			}
-			from.stop()
+			stopAll(from)
 			sameStatus(t, file)
 			etcdutl := realTool(t, "etcdutl")
-			must(t, from.dir, "cp", file, file+".copy") // which hashkv writes to
-			offline := strings.ReplaceAll(must(t, from.dir, etcdutl, "hashkv", file+".copy"), " ", "")
+			must(t, from.Dir, "cp", file, file+".copy") // which hashkv writes to
+			offline := strings.ReplaceAll(must(t, from.Dir, etcdutl, "hashkv", file+".copy"), " ", "")
 			if !strings.HasPrefix(before, "hash "+strings.Split(offline, ",")[0]+" ") {
 				t.Errorf("etcdutl hashkv of the file: %s, the members: %s", offline, before)
 			}
 
 			to := groupOf(t, tt.to, tt.restore)
-			to.restore(tt.to, file)
+			restoreAll(to, tt.to, file)
 			if tt.to.server != conclave {
-				must(t, to.dir, etcdutl, "defrag", "--data-dir", to.members[0].data)
+				must(t, to.Dir, etcdutl, "defrag", "--data-dir", to.Members[0].DataDir)
 			}
-			to.launch()
-			to.serve()
-			if after := to.hash(0); after != before {
+			to.Launch()
+			to.AwaitReady()
+			if after := hashAt(to, 0); after != before {
 				t.Errorf("restored: %s, saved: %s", after, before)
 			}
-			if after := to.leases(); after != leases {
+			if after := listLeases(to); after != leases {
 				t.Errorf("leases restored: %s, saved: %s", after, leases)
 			}
-			client := to.members[0].dial()
+			client := to.Members[0].Client()
 			if got, err := client.Get(t.Context(), "last"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "written" {
 				t.Errorf("the last write before the snapshot: %v, %v", got, err)
 			}
@@ -224,8 +224,8 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			if got, err := client.Get(t.Context(), "leased/", clientv3.WithPrefix()); err != nil || len(got.Kvs) != 0 {
 				t.Errorf("after the end of their lease: %v, %v", got, err)
 			}
-			to.fill(9)
-			to.hash(0)
+			fillKeys(to, 9)
+			hashAt(to, 0)
 		})
 	}
 }
@@ -235,29 +235,29 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 func TestSnapshot_progressOnTerminals(t *testing.T) {
 	t.Parallel()
 	g := start(t, 1, false)
-	if _, err := g.members[0].dial().Put(t.Context(), "key", strings.Repeat("v", 1<<20)); err != nil {
+	if _, err := g.Members[0].Client().Put(t.Context(), "key", strings.Repeat("v", 1<<20)); err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(g.dir, "backup.db")
+	file := filepath.Join(g.Dir, "backup.db")
 	for _, tt := range []struct{ verb, command string }{
-		{"saving", conclave + " snapshot save " + file + " --endpoints " + g.members[0].clientURL()},
+		{"saving", conclave + " snapshot save " + file + " --endpoints " + g.Members[0].ClientURL()},
 		{"restoring", conclave + " snapshot restore " + file + " --data-dir restored"},
 	} {
-		plain := must(t, g.dir, "sh", "-c", tt.command)
+		plain := must(t, g.Dir, "sh", "-c", tt.command)
 		if strings.ContainsAny(plain, "\r\x1b") || strings.Contains(plain, tt.verb) {
 			t.Errorf("into a pipe: %q", plain)
 		}
-		if err := os.RemoveAll(filepath.Join(g.dir, "restored")); err != nil {
+		if err := os.RemoveAll(filepath.Join(g.Dir, "restored")); err != nil {
 			t.Fatal(err)
 		}
-		drawn := must(t, g.dir, installed(t, "script"), "-qec", tt.command, "/dev/null")
+		drawn := must(t, g.Dir, installed(t, "script"), "-qec", tt.command, "/dev/null")
 		if want := regexp.MustCompile(`\r` + tt.verb + ` \[={30}\] 100% \d+\.\d MB of \d+\.\d MB, [\d.]+ [kMG]?B/s`); !want.MatchString(drawn) {
 			t.Errorf("on a terminal: %q", drawn)
 		}
 	}
 	// A text that does not fit into a line would be drawn again and again.
-	at := " --endpoints " + g.members[0].clientURL()
-	drawn := must(t, g.dir, installed(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+at+"; "+conclave+" defrag"+at, "/dev/null")
+	at := " --endpoints " + g.Members[0].ClientURL()
+	drawn := must(t, g.Dir, installed(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+at+"; "+conclave+" defrag"+at, "/dev/null")
 	if !regexp.MustCompile(`\rsaving 100% [^\r]{10,27}\x1b`).MatchString(drawn) || !strings.Contains(drawn, "\rdefragmenting 1 of 1: ") {
 		t.Errorf("on a narrow terminal: %q", drawn)
 	}
@@ -279,13 +279,13 @@ func sameStatus(t *testing.T, file string) {
 func saved(t *testing.T, k kind, seed uint64) (file, hash string) {
 	t.Helper()
 	from := groupOf(t, k, 1)
-	from.launch()
-	from.serve()
-	from.fill(seed)
-	file = filepath.Join(from.dir, "backup.db")
-	must(t, from.dir, append(k.save, file, "--endpoints", from.members[0].clientURL())...)
-	hash = from.hash(0)
-	from.stop()
+	from.Launch()
+	from.AwaitReady()
+	fillKeys(from, seed)
+	file = filepath.Join(from.Dir, "backup.db")
+	must(t, from.Dir, append(k.save, file, "--endpoints", from.Members[0].ClientURL())...)
+	hash = hashAt(from, 0)
+	stopAll(from)
 	return file, hash
 }
 
@@ -301,15 +301,15 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	mixed.restore = theirs.restore
 	var answers [3][]string
 	for i, k := range []kind{ours, theirs, mixed} {
-		g.program = k.server
-		for _, m := range g.members {
-			m.data = filepath.Join(m.home, fmt.Sprintf("data%d", i))
+		g.Program = k.server
+		for _, m := range g.Members {
+			m.DataDir = filepath.Join(m.Home, fmt.Sprintf("data%d", i))
 		}
-		g.restore(k, file, "--bump-revision", "1000000", "--mark-compacted")
-		g.launch()
-		g.serve()
-		answers[i] = g.answers()
-		g.stop()
+		restoreAll(g, k, file, "--bump-revision", "1000000", "--mark-compacted")
+		g.Launch()
+		g.AwaitReady()
+		answers[i] = authAnswers(g)
+		stopAll(g)
 	}
 	for i := range answers[0] {
 		if answers[0][i] != answers[1][i] || answers[2][i] != answers[1][i] {
@@ -318,35 +318,35 @@ func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	}
 }
 
-// answers returns the answers of a restored group to a client.
-func (g *group) answers() (out []string) {
-	g.t.Helper()
+// authAnswers returns the answers of a restored group to a client.
+func authAnswers(g *group) (out []string) {
+	g.T.Helper()
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
-	client := g.members[0].dial()
-	list, err := client.MemberList(g.t.Context())
+	client := g.Members[0].Client()
+	list, err := client.MemberList(g.T.Context())
 	if err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
 	for _, m := range list.Members {
 		say("member %x of %x: %s %v", m.ID, list.Header.ClusterId, m.Name, m.PeerURLs)
 	}
-	all, err := client.Get(g.t.Context(), "", clientv3.WithPrefix())
+	all, err := client.Get(g.T.Context(), "", clientv3.WithPrefix())
 	say("all: %v %v", all.Kvs, err)
 	revision := all.Header.Revision
 	for _, at := range []int64{revision - 1, revision - 1000000, 5} {
-		_, err := client.Get(g.t.Context(), "last", clientv3.WithRev(at))
+		_, err := client.Get(g.T.Context(), "last", clientv3.WithRev(at))
 		say("at %d: %v", at, err)
 	}
-	put, err := client.Put(g.t.Context(), "new", "value")
+	put, err := client.Put(g.T.Context(), "new", "value")
 	if err != nil {
-		g.t.Fatal(err)
+		g.T.Fatal(err)
 	}
 	say("put at %d, before it %d", put.Header.Revision, revision)
-	say("%s", g.hash(0))
-	say("%s", g.hash(revision))
-	if _, err := client.Compact(g.t.Context(), revision+1, clientv3.WithCompactPhysical()); err != nil {
-		g.t.Fatal(err)
+	say("%s", hashAt(g, 0))
+	say("%s", hashAt(g, revision))
+	if _, err := client.Compact(g.T.Context(), revision+1, clientv3.WithCompactPhysical()); err != nil {
+		g.T.Fatal(err)
 	}
-	say("%s", g.hash(0))
+	say("%s", hashAt(g, 0))
 	return out
 }

@@ -22,21 +22,21 @@ type solo struct {
 func newSolo(t *testing.T) *solo {
 	t.Helper()
 	g := newGroup(t, 2, true)
-	s := &solo{member: g.members[0], other: g.members[1]}
-	s.name = "one"
+	s := &solo{member: g.Members[0], other: g.Members[1]}
+	s.Name = "one"
 	z := &zone{}
-	z.a("one", s.addr)
-	z.a("alias", s.addr)
-	z.a("elsewhere", s.other.addr)
-	z.srv("_etcd-server-ssl-one._tcp", "one", s.peer)
-	z.srv("_etcd-server-ssl-others._tcp", "elsewhere", s.other.peer)
-	z.srv("_etcd-server-ssl-twice._tcp", "one", s.peer)
-	z.srv("_etcd-server-ssl-twice._tcp", "alias", s.peer)
-	z.srv("_etcd-server-ssl-double._tcp", "one", s.peer)
-	fmt.Fprintf(&z.text, "_etcd-server-ssl-double._tcp IN SRV 1 0 %s one\n", s.peer)
-	z.srv("_etcd-server-ssl-gone._tcp", "one", s.peer)
-	z.srv("_etcd-server-ssl-gone._tcp", "nowhere", s.peer)
-	z.srv("_etcd-server-plain._tcp", "one", s.peer)
+	z.a("one", s.IP)
+	z.a("alias", s.IP)
+	z.a("elsewhere", s.other.IP)
+	z.srv("_etcd-server-ssl-one._tcp", "one", s.PeerPort)
+	z.srv("_etcd-server-ssl-others._tcp", "elsewhere", s.other.PeerPort)
+	z.srv("_etcd-server-ssl-twice._tcp", "one", s.PeerPort)
+	z.srv("_etcd-server-ssl-twice._tcp", "alias", s.PeerPort)
+	z.srv("_etcd-server-ssl-double._tcp", "one", s.PeerPort)
+	fmt.Fprintf(&z.text, "_etcd-server-ssl-double._tcp IN SRV 1 0 %s one\n", s.PeerPort)
+	z.srv("_etcd-server-ssl-gone._tcp", "one", s.PeerPort)
+	z.srv("_etcd-server-ssl-gone._tcp", "nowhere", s.PeerPort)
+	z.srv("_etcd-server-plain._tcp", "one", s.PeerPort)
 	s.dns = onLoopback(t, z).addr
 	return s
 }
@@ -75,9 +75,9 @@ func (l line) argv() []string {
 
 // static is a correct command with the list of peers.
 func (s *solo) static() line {
-	peer, client := "https://"+s.addr+":"+s.peer, "https://"+s.addr+":"+s.client
+	peer, client := "https://"+s.IP+":"+s.PeerPort, "https://"+s.IP+":"+s.ClientPort
 	return line{
-		{"name", "one"}, {"data-dir", s.data}, {"cluster-secret-file", s.g.secret},
+		{"name", "one"}, {"data-dir", s.DataDir}, {"cluster-secret-file", s.Cluster.Secret},
 		{"listen-peer-urls", peer}, {"initial-advertise-peer-urls", peer},
 		{"listen-client-urls", client}, {"advertise-client-urls", client},
 		{"initial-cluster", "one=" + peer},
@@ -112,15 +112,15 @@ func TestBadInput_oneLineAndAnotherTry(t *testing.T) {
 	s := newSolo(t)
 	for _, c := range slices.Concat(s.badRecords(), s.badSecrets(t), s.badWords()) {
 		t.Run(c.name, func(t *testing.T) {
-			refusal(t, launch(t, "one", s.home, c.bad.argv()...), c.want...)
-			untouched(t, s.data)
+			refusal(t, launch(t, "one", s.Home, c.bad.argv()...), c.want...)
+			untouched(t, s.DataDir)
 			if c.good != nil {
 				s.works(t, c.good)
 			}
-			if err := os.RemoveAll(s.data); err != nil {
+			if err := os.RemoveAll(s.DataDir); err != nil {
 				t.Fatal(err)
 			}
-			litter, err := os.ReadDir(s.home)
+			litter, err := os.ReadDir(s.Home)
 			if err != nil || len(litter) != 1 {
 				t.Errorf("left in the working directory: %v %v", litter, err)
 			}
@@ -131,36 +131,36 @@ func TestBadInput_oneLineAndAnotherTry(t *testing.T) {
 // works runs the corrected command.
 func (s *solo) works(t *testing.T, l line) {
 	t.Helper()
-	p := launch(t, "one", s.home, l.argv()...)
-	p.says(serveTimeout, "ready to serve client requests")
-	p.stop()
+	p := launch(t, "one", s.Home, l.argv()...)
+	p.AwaitOutput(serveTimeout, "ready to serve client requests")
+	p.Stop()
 }
 
 func (s *solo) badRecords() []badInput {
 	static, plain := s.static(), s.plain()
 	good := s.byDNS(static, "one")
-	named := good.set("initial-advertise-peer-urls", "https://one.example.com:"+s.peer)
+	named := good.set("initial-advertise-peer-urls", "https://one.example.com:"+s.PeerPort)
 	return []badInput{
 		{"noRecord", s.byDNS(static, "none"), good,
 			[]string{"_etcd-server-ssl-none._tcp.example.com", "--discovery-timeout 2s", "publish one for each member", "--discovery-srv"}},
 		{"selfMissing", s.byDNS(static, "others"), good,
-			[]string{"--initial-advertise-peer-urls https://" + s.addr + ":" + s.peer, "elsewhere.example.com:" + s.other.peer, "publish a record for it, or correct the flag"}},
+			[]string{"--initial-advertise-peer-urls https://" + s.IP + ":" + s.PeerPort, "elsewhere.example.com:" + s.other.PeerPort, "publish a record for it, or correct the flag"}},
 		{"selfMissingWithoutURLs", s.byDNS(static, "others").set("name", "", "listen-peer-urls", "", "initial-advertise-peer-urls", "", "listen-client-urls", "", "advertise-client-urls", ""), good,
 			[]string{"no record of _etcd-server-ssl-others._tcp.example.com resolves to an address of this host", "loopback is ignored", "set --initial-advertise-peer-urls"}},
 		{"selfTwice", s.byDNS(static, "twice"), good,
-			[]string{"--initial-advertise-peer-urls https://" + s.addr + ":" + s.peer + " matches 2 records", "one.example.com:" + s.peer, "alias.example.com:" + s.peer, "specify the host and port as they appear"}},
+			[]string{"--initial-advertise-peer-urls https://" + s.IP + ":" + s.PeerPort + " matches 2 records", "one.example.com:" + s.PeerPort, "alias.example.com:" + s.PeerPort, "specify the host and port as they appear"}},
 		{"recordTwice", s.byDNS(named, "double"), named,
-			[]string{"_etcd-server-ssl-double._tcp.example.com has two records for one.example.com:" + s.peer, "remove one of them"}},
+			[]string{"_etcd-server-ssl-double._tcp.example.com has two records for one.example.com:" + s.PeerPort, "remove one of them"}},
 		{"plaintextRecordsWithSecret", s.byDNS(static, "plain"), s.byDNS(plain, "plain"),
 			[]string{"--discovery-srv example.com", "only plaintext records (_etcd-server-plain._tcp.example.com)", "publish _etcd-server-ssl-plain._tcp.example.com", "--cluster-secret-file"}},
 		{"tlsRecordsWithoutSecret", s.byDNS(plain, "one"), good,
 			[]string{"--discovery-srv example.com", "only TLS records (_etcd-server-ssl-one._tcp.example.com)", "set --cluster-secret-file"}},
 		{"unresolvable", s.byDNS(static, "gone"), good,
 			[]string{"nowhere.example.com, listed in _etcd-server-ssl-gone._tcp.example.com, does not resolve", "--discovery-timeout 2s", "publish its address or remove the record"}},
-		{"noServer", good.set("discovery-srv-server", net.JoinHostPort(s.other.addr, s.other.peer)), good,
-			[]string{"--discovery-srv example.com", s.other.addr + ":" + s.other.peer, "connection refused"}},
-		{"twoSources", good.set("initial-cluster", "one=https://"+s.addr+":"+s.peer), good,
-			[]string{"--initial-cluster", "--discovery-srv", "one=https://" + s.addr + ":" + s.peer, "example.com", "Choose one"}},
+		{"noServer", good.set("discovery-srv-server", net.JoinHostPort(s.other.IP, s.other.PeerPort)), good,
+			[]string{"--discovery-srv example.com", s.other.IP + ":" + s.other.PeerPort, "connection refused"}},
+		{"twoSources", good.set("initial-cluster", "one=https://"+s.IP+":"+s.PeerPort), good,
+			[]string{"--initial-cluster", "--discovery-srv", "one=https://" + s.IP + ":" + s.PeerPort, "example.com", "Choose one"}},
 		{"domainMalformed", good.set("discovery-srv", "https://example.com"), good,
 			[]string{`--discovery-srv "https://example.com" is not a domain name`, "specify only the domain"}},
 		{"serverMalformed", good.set("discovery-srv-server", "ns.example.com"), good,
@@ -171,61 +171,61 @@ func (s *solo) badRecords() []badInput {
 func (s *solo) badSecrets(t *testing.T) []badInput {
 	t.Helper()
 	static, plain := s.static(), s.plain()
-	text, err := os.ReadFile(s.g.secret)
+	text, err := os.ReadFile(s.Cluster.Secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := writeFile(t, filepath.Join(s.g.dir, "open.secret"), string(text))
+	open := writeFile(t, filepath.Join(s.Cluster.Dir, "open.secret"), string(text))
 	if err := os.Chmod(open, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	cut := writeFile(t, filepath.Join(s.g.dir, "cut.secret"), string(text[:len(text)/2]))
-	none := filepath.Join(s.g.dir, "no.secret")
-	list := "one=http://" + s.addr + ":" + s.peer
+	cut := writeFile(t, filepath.Join(s.Cluster.Dir, "cut.secret"), string(text[:len(text)/2]))
+	none := filepath.Join(s.Cluster.Dir, "no.secret")
+	list := "one=http://" + s.IP + ":" + s.PeerPort
 	return []badInput{
 		{"worldReadable", static.set("cluster-secret-file", open), static, []string{"--cluster-secret-file " + open, "mode 0644", "chmod 600 " + open}},
 		{"noSecretFile", static.set("cluster-secret-file", none), static, []string{"--cluster-secret-file " + none, "no such file", "conclave cluster-secret new"}},
 		{"cutSecretFile", static.set("cluster-secret-file", cut), static, []string{"--cluster-secret-file " + cut, "copy the file again"}},
-		{"plaintextListWithSecret", static.set("initial-cluster", list), static, []string{"http://" + s.addr + ":" + s.peer, "https"}},
-		{"plaintextURLsWithSecret", plain.set("cluster-secret-file", s.g.secret), plain,
-			[]string{"--listen-peer-urls http://" + s.addr + ":" + s.peer, "--cluster-secret-file " + s.g.secret, "use https, or remove the secret flag"}},
+		{"plaintextListWithSecret", static.set("initial-cluster", list), static, []string{"http://" + s.IP + ":" + s.PeerPort, "https"}},
+		{"plaintextURLsWithSecret", plain.set("cluster-secret-file", s.Cluster.Secret), plain,
+			[]string{"--listen-peer-urls http://" + s.IP + ":" + s.PeerPort, "--cluster-secret-file " + s.Cluster.Secret, "use https, or remove the secret flag"}},
 		{"tlsURLsWithoutSecret", static.set("cluster-secret-file", ""), static,
-			[]string{"--listen-peer-urls", "https://" + s.addr + ":" + s.peer, "--peer-cert-file", "--cluster-secret-file"}},
-		{"tlsListWithoutSecret", plain.set("initial-cluster", "one=https://"+s.addr+":"+s.peer), plain,
-			[]string{"--initial-cluster has one=https://" + s.addr + ":" + s.peer, "the two flags must match"}},
-		{"tlsPeerWithoutSecret", plain.set("initial-cluster", list+",two=https://"+s.other.addr+":"+s.other.peer), plain,
-			[]string{"https://" + s.other.addr + ":" + s.other.peer + " of two is https", "--cluster-secret-file"}},
-		{"plaintextPeerWithSecret", static.set("initial-cluster", "one=https://"+s.addr+":"+s.peer+",two=http://"+s.other.addr+":"+s.other.peer), static,
-			[]string{"http://" + s.other.addr + ":" + s.other.peer + " of two is plaintext", "--cluster-secret-file"}},
+			[]string{"--listen-peer-urls", "https://" + s.IP + ":" + s.PeerPort, "--peer-cert-file", "--cluster-secret-file"}},
+		{"tlsListWithoutSecret", plain.set("initial-cluster", "one=https://"+s.IP+":"+s.PeerPort), plain,
+			[]string{"--initial-cluster has one=https://" + s.IP + ":" + s.PeerPort, "the two flags must match"}},
+		{"tlsPeerWithoutSecret", plain.set("initial-cluster", list+",two=https://"+s.other.IP+":"+s.other.PeerPort), plain,
+			[]string{"https://" + s.other.IP + ":" + s.other.PeerPort + " of two is https", "--cluster-secret-file"}},
+		{"plaintextPeerWithSecret", static.set("initial-cluster", "one=https://"+s.IP+":"+s.PeerPort+",two=http://"+s.other.IP+":"+s.other.PeerPort), static,
+			[]string{"http://" + s.other.IP + ":" + s.other.PeerPort + " of two is plaintext", "--cluster-secret-file"}},
 	}
 }
 
 func (s *solo) badWords() []badInput {
 	good := s.static()
-	peer := "https://" + s.addr + ":" + s.peer
+	peer := "https://" + s.IP + ":" + s.PeerPort
 	var all []badInput
 	for _, name := range []string{"o ne", "o=ne", "o,ne", strings.Repeat("n", 300)} {
 		all = append(all, badInput{"name " + name[:4], good.set("name", name), nil, []string{"--name"}})
 	}
 	for _, c := range []struct{ flag, value, want string }{
-		{"listen-peer-urls", s.addr + ":" + s.peer, "scheme://host:port"},
-		{"listen-peer-urls", "https://" + s.addr, "add the port"},
-		{"listen-peer-urls", "ftp://" + s.addr + ":" + s.peer, "URL scheme must be http, https, unix, or unixs"},
-		{"listen-peer-urls", "https://one.example.com:" + s.peer, "use an address of this host"},
-		{"listen-peer-urls", "https://192.0.2.1:" + s.peer, "not an address of this host; use a local address"},
-		{"listen-client-urls", "https://" + s.addr + ":99999", "99999"},
+		{"listen-peer-urls", s.IP + ":" + s.PeerPort, "scheme://host:port"},
+		{"listen-peer-urls", "https://" + s.IP, "add the port"},
+		{"listen-peer-urls", "ftp://" + s.IP + ":" + s.PeerPort, "URL scheme must be http, https, unix, or unixs"},
+		{"listen-peer-urls", "https://one.example.com:" + s.PeerPort, "use an address of this host"},
+		{"listen-peer-urls", "https://192.0.2.1:" + s.PeerPort, "not an address of this host; use a local address"},
+		{"listen-client-urls", "https://" + s.IP + ":99999", "99999"},
 		{"listen-client-urls", peer + "/v3", "must not contain a path"},
-		{"listen-client-urls", peer, "--listen-peer-urls and --listen-client-urls both listen on " + s.addr + ":" + s.peer + ": use a separate port for each"},
-		{"initial-advertise-peer-urls", "https://:" + s.peer, "specify the name or address at which this member is reachable"},
+		{"listen-client-urls", peer, "--listen-peer-urls and --listen-client-urls both listen on " + s.IP + ":" + s.PeerPort + ": use a separate port for each"},
+		{"initial-advertise-peer-urls", "https://:" + s.PeerPort, "specify the name or address at which this member is reachable"},
 		{"advertise-client-urls", "localhost", "scheme://host:port"},
 		{"initial-cluster", "one", `"one" is not name=url`},
 		{"initial-cluster", "other=" + peer, `couldn't find local name "one" in the initial cluster configuration: --initial-cluster lists other; set --name to one of these`},
-		{"initial-cluster", "one=https://" + s.other.addr + ":" + s.other.peer, s.other.addr},
+		{"initial-cluster", "one=https://" + s.other.IP + ":" + s.other.PeerPort, s.other.IP},
 		{"initial-cluster", "one=" + peer + ",two=" + peer, "duplicate url " + peer + " among the initial members (\"one\" and \"two\"); list it once"},
 		{"initial-cluster-state", "old", `use "new"`},
 		{"initial-cluster-state", "existing", "add the other members of the cluster"},
 		{"election-timeout", "200", "--heartbeat-interval"},
-		{"data-dir", s.g.secret, "is not a directory"},
+		{"data-dir", s.Cluster.Secret, "is not a directory"},
 	} {
 		all = append(all, badInput{c.flag + " " + c.value, good.set(c.flag, c.value), nil, []string{c.flag, c.want}})
 	}

@@ -50,15 +50,15 @@ func TestBadInput_portTaken(t *testing.T) {
 	s := newSolo(t)
 	good := s.static()
 	for _, c := range []struct{ name, port, flag string }{
-		{"client", s.client, "--listen-client-urls"}, {"peer", s.peer, "--listen-peer-urls"},
+		{"client", s.ClientPort, "--listen-client-urls"}, {"peer", s.PeerPort, "--listen-peer-urls"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			taker, err := net.Listen("tcp", net.JoinHostPort(s.addr, c.port))
+			taker, err := net.Listen("tcp", net.JoinHostPort(s.IP, c.port))
 			if err != nil {
 				t.Fatal(err)
 			}
-			refusal(t, launch(t, "one", s.home, good.argv()...), c.flag, s.addr+":"+c.port, "already in use", "stop", "another")
-			untouched(t, s.data)
+			refusal(t, launch(t, "one", s.Home, good.argv()...), c.flag, s.IP+":"+c.port, "already in use", "stop", "another")
+			untouched(t, s.DataDir)
 			taker.Close()
 		})
 	}
@@ -68,14 +68,14 @@ func TestBadInput_portTaken(t *testing.T) {
 func TestBadInput_dataDirInUse(t *testing.T) {
 	t.Parallel()
 	s := newSolo(t)
-	first := launch(t, "one", s.home, s.static().argv()...)
-	first.says(serveTimeout, "ready to serve client requests")
-	client, peer := "https://"+s.other.addr+":"+s.other.client, "https://"+s.other.addr+":"+s.other.peer
+	first := launch(t, "one", s.Home, s.static().argv()...)
+	first.AwaitOutput(serveTimeout, "ready to serve client requests")
+	client, peer := "https://"+s.other.IP+":"+s.other.ClientPort, "https://"+s.other.IP+":"+s.other.PeerPort
 	second := s.static().set("name", "two", "listen-peer-urls", peer, "initial-advertise-peer-urls", peer,
 		"listen-client-urls", client, "advertise-client-urls", client, "initial-cluster", "two="+peer)
-	refusal(t, launch(t, "two", s.home, second.argv()...), fmt.Sprintf("--data-dir %q", s.data), "in use", "stop that process or use another directory")
-	s.works(t, second.set("data-dir", filepath.Join(s.home, "another")))
-	first.stop()
+	refusal(t, launch(t, "two", s.Home, second.argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "in use", "stop that process or use another directory")
+	s.works(t, second.set("data-dir", filepath.Join(s.Home, "another")))
+	first.Stop()
 	s.works(t, s.static())
 }
 
@@ -83,7 +83,7 @@ func TestBadInput_dataDirOfNewerVersion(t *testing.T) {
 	t.Parallel()
 	s := newSolo(t)
 	s.works(t, s.static())
-	path := filepath.Join(s.data, "member", "identity.json")
+	path := filepath.Join(s.DataDir, "member", "identity.json")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -95,8 +95,8 @@ func TestBadInput_dataDirOfNewerVersion(t *testing.T) {
 	if err := durable.WriteChecked(path, []byte(newer), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	unchanged(t, s.data, func() {
-		refusal(t, launch(t, "one", s.home, s.static().argv()...), fmt.Sprintf("--data-dir %q", s.data), "newer version", "format 99", "start it with that version")
+	unchanged(t, s.DataDir, func() {
+		refusal(t, launch(t, "one", s.Home, s.static().argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "newer version", "format 99", "start it with that version")
 	})
 	if err := durable.WriteChecked(path, text, 0o600); err != nil {
 		t.Fatal(err)
@@ -119,36 +119,34 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := newGroup(t, 3, c.secure)
-			moved := g.members[2]
-			kept := moved.data + "-of-a"
+			moved := g.Members[2]
+			kept := moved.DataDir + "-of-a"
 			form := func(token string) {
-				for _, m := range g.members {
-					m.launch("--initial-cluster-token", token)
+				for _, m := range g.Members {
+					m.Launch("--initial-cluster-token", token)
 				}
-				g.serve()
+				g.AwaitReady()
 			}
 			form("a")
-			for _, m := range g.members {
-				m.proc.stop()
-			}
-			if err := os.Rename(moved.data, kept); err != nil {
+			stopAll(g)
+			if err := os.Rename(moved.DataDir, kept); err != nil {
 				t.Fatal(err)
 			}
-			for _, m := range g.members[:2] {
-				os.RemoveAll(m.data)
+			for _, m := range g.Members[:2] {
+				os.RemoveAll(m.DataDir)
 			}
 			if c.secret {
-				g.secret = newSecret(t, t.TempDir())
+				g.Secret = newSecret(t, t.TempDir())
 			}
-			g.dir, g.admin = t.TempDir(), ""
+			g.Dir, g.Admin = t.TempDir(), ""
 			form("b")
-			moved.proc.stop()
-			own := moved.data
-			moved.data = kept
-			refusal(t, moved.launch("--initial-cluster-token", "a"), c.want...)
-			moved.data = own
-			moved.launch("--initial-cluster-token", "b")
-			moved.serves()
+			moved.Proc.Stop()
+			own := moved.DataDir
+			moved.DataDir = kept
+			refusal(t, moved.Launch("--initial-cluster-token", "a"), c.want...)
+			moved.DataDir = own
+			moved.Launch("--initial-cluster-token", "b")
+			moved.AwaitReady()
 		})
 	}
 }
@@ -158,21 +156,21 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 func TestBadInput_anotherSecret(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	first := g.secret
-	stranger := g.members[2]
-	for _, m := range g.members[:2] {
-		m.launch()
+	first := g.Secret
+	stranger := g.Members[2]
+	for _, m := range g.Members[:2] {
+		m.Launch()
 	}
-	for _, m := range g.members[:2] {
-		m.serves()
+	for _, m := range g.Members[:2] {
+		m.AwaitReady()
 	}
-	g.secret = newSecret(t, t.TempDir())
-	refusal(t, stranger.launch(), "trust domain", domain(t, first), domain(t, g.secret), "--cluster-secret-file must be the same file on every member")
-	untouched(t, stranger.data)
-	g.secret = first
-	stranger.launch()
-	stranger.serves()
-	g.one()
+	g.Secret = newSecret(t, t.TempDir())
+	refusal(t, stranger.Launch(), "trust domain", domain(t, first), domain(t, g.Secret), "--cluster-secret-file must be the same file on every member")
+	untouched(t, stranger.DataDir)
+	g.Secret = first
+	stranger.Launch()
+	stranger.AwaitReady()
+	sameMemberList(g)
 }
 
 // The remedy in the error for a damaged copy of the CAs is enough. The member makes the copy
@@ -180,21 +178,21 @@ func TestBadInput_anotherSecret(t *testing.T) {
 func TestBadInput_damagedMirror(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, true)
-	m := g.members[2]
-	m.proc.stop()
-	mirror := filepath.Join(m.data, "pki", "mirror.pb")
+	m := g.Members[2]
+	m.Proc.Stop()
+	mirror := filepath.Join(m.DataDir, "pki", "mirror.pb")
 	if err := durable.WriteChecked(mirror, []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	unchanged(t, m.data, func() {
-		refusal(t, m.launch(), mirror+" is damaged: remove the file, and start the member with --cluster-secret-file")
+	unchanged(t, m.DataDir, func() {
+		refusal(t, m.Launch(), mirror+" is damaged: remove the file, and start the member with --cluster-secret-file")
 	})
 	if err := os.Remove(mirror); err != nil {
 		t.Fatal(err)
 	}
-	m.launch()
-	m.serves()
-	g.one()
+	m.Launch()
+	m.AwaitReady()
+	sameMemberList(g)
 }
 
 // A member refuses a cluster secret if its cluster uses plaintext, and refuses other
@@ -204,24 +202,24 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprintf("secure=%t", secure), func(t *testing.T) {
 			g := start(t, 1, secure)
-			m := g.members[0]
-			m.proc.stop()
+			m := g.Members[0]
+			m.Proc.Stop()
 			again := func(more ...string) *process {
-				return launch(t, m.name, m.home, append([]string{conclave, "--name", m.name, "--data-dir", m.data}, more...)...)
+				return launch(t, m.Name, m.Home, append([]string{conclave, "--name", m.Name, "--data-dir", m.DataDir}, more...)...)
 			}
-			unchanged(t, m.data, func() {
+			unchanged(t, m.DataDir, func() {
 				if !secure {
-					secret := newSecret(t, g.dir)
-					refusal(t, again("--cluster-secret-file", secret), "--cluster-secret-file "+secret, m.data, m.peerURL(), "plaintext", "--cluster-secret-file=")
+					secret := newSecret(t, g.Dir)
+					refusal(t, again("--cluster-secret-file", secret), "--cluster-secret-file "+secret, m.DataDir, m.PeerURL(), "plaintext", "--cluster-secret-file=")
 					return
 				}
-				must(t, g.dir, conclave, "cert", "ca", "init", "--dir", "ca")
-				must(t, g.dir, conclave, "cert", "issue", "--ca-dir", "ca", "--profile", "server", "--cn", "own", "--hosts", m.addr, "--out", ".")
-				cert, key := filepath.Join(g.dir, "own.pem"), filepath.Join(g.dir, "own-key.pem")
-				refusal(t, again("--cert-file", cert, "--key-file", key), "certificate flags", m.data, "remove the flags")
+				must(t, g.Dir, conclave, "cert", "ca", "init", "--dir", "ca")
+				must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", "ca", "--profile", "server", "--cn", "own", "--hosts", m.IP, "--out", ".")
+				cert, key := filepath.Join(g.Dir, "own.pem"), filepath.Join(g.Dir, "own-key.pem")
+				refusal(t, again("--cert-file", cert, "--key-file", key), "certificate flags", m.DataDir, "remove the flags")
 			})
-			m.launch()
-			m.serves()
+			m.Launch()
+			m.AwaitReady()
 		})
 	}
 }
@@ -246,15 +244,15 @@ func TestDiscovery_waitsForAName(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(g *group, z *zone){
 		"name": func(g *group, z *zone) {
-			for _, m := range g.members {
-				z.srv("_etcd-server-ssl._tcp", m.name, m.peer)
+			for _, m := range g.Members {
+				z.srv("_etcd-server-ssl._tcp", m.Name, m.PeerPort)
 			}
-			z.a(g.members[0].name, g.members[0].addr)
+			z.a(g.Members[0].Name, g.Members[0].IP)
 		},
 		"record": func(g *group, z *zone) {
-			for _, m := range g.members[1:] {
-				z.srv("_etcd-server-ssl._tcp", m.name, m.peer)
-				z.a(m.name, m.addr)
+			for _, m := range g.Members[1:] {
+				z.srv("_etcd-server-ssl._tcp", m.Name, m.PeerPort)
+				z.a(m.Name, m.IP)
 			}
 		},
 		"zone": func(*group, *zone) {},
@@ -264,14 +262,14 @@ func TestDiscovery_waitsForAName(t *testing.T) {
 			early := &zone{}
 			change(g, early)
 			server := onLoopback(t, early)
-			g.findBy(server)
-			first := g.members[0].launch()
+			findByDNS(g, server)
+			first := g.Members[0].Launch()
 			missing := map[string]string{"name": "m2.example.com, listed in", "record": "--initial-advertise-peer-urls", "zone": "no SRV record"}
-			first.says(serveTimeout, "waiting for peer discovery", missing[name])
-			server.publish(t, g.zone(), 2)
-			first.says(serveTimeout, "found the initial members")
-			g.members[1].launch()
-			g.serve()
+			first.AwaitOutput(serveTimeout, "waiting for peer discovery", missing[name])
+			server.publish(t, zoneOf(g), 2)
+			first.AwaitOutput(serveTimeout, "found the initial members")
+			g.Members[1].Launch()
+			g.AwaitReady()
 		})
 	}
 }
@@ -281,14 +279,14 @@ func TestDiscovery_waitsForAName(t *testing.T) {
 func TestDiscovery_endedWhileWaiting(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	first := g.members[0]
-	first.launch().says(serveTimeout, "found the initial members")
-	first.proc.stop()
-	untouched(t, first.data)
-	first.launch().says(serveTimeout, "found the initial members")
-	first.proc.kill()
-	g.launch()
-	g.serve()
+	first := g.Members[0]
+	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
+	first.Proc.Stop()
+	untouched(t, first.DataDir)
+	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
+	first.Proc.Kill()
+	g.Launch()
+	g.AwaitReady()
 }
 
 // The others find a member that moves to another address once DNS has the new one,
@@ -296,24 +294,24 @@ func TestDiscovery_endedWhileWaiting(t *testing.T) {
 func TestDiscovery_movedMember(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	server := onLoopback(t, g.zone())
-	g.findBy(server)
-	g.launch()
-	g.serve()
-	for round, m := range g.members {
-		m.proc.stop()
-		m.addr = loopback()
-		server.publish(t, g.zone(), round+2)
-		m.launch()
-		m.serves()
+	server := onLoopback(t, zoneOf(g))
+	findByDNS(g, server)
+	g.Launch()
+	g.AwaitReady()
+	for round, m := range g.Members {
+		m.Proc.Stop()
+		m.IP = loopback()
+		server.publish(t, zoneOf(g), round+2)
+		m.Launch()
+		m.AwaitReady()
 	}
 	// No member has the address at which the cluster was formed.
-	g.serve()
-	g.one()
-	for _, m := range g.members {
-		out, err := m.ctl(conclave, "put", "k", m.name)
+	g.AwaitReady()
+	sameMemberList(g)
+	for _, m := range g.Members {
+		out, err := m.Ctl(conclave, "put", "k", m.Name)
 		if err != nil || out != "OK\n" {
-			t.Errorf("put through %s: %q, %v", m.name, out, err)
+			t.Errorf("put through %s: %q, %v", m.Name, out, err)
 		}
 	}
 }

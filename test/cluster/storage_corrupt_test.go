@@ -27,7 +27,7 @@ import (
 // after a fault in memory, so only a comparison with other members finds it.
 func rot(t *testing.T, m *member) {
 	t.Helper()
-	db, err := bbolt.Open(filepath.Join(m.data, "member", "snap", "db"), 0o600, &bbolt.Options{Timeout: time.Second})
+	db, err := bbolt.Open(filepath.Join(m.DataDir, "member", "snap", "db"), 0o600, &bbolt.Options{Timeout: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func rot(t *testing.T, m *member) {
 func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	client := g.dial(g.members[:2]...)
+	client := g.Client(g.Members[:2]...)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	var last int64
@@ -69,31 +69,29 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		last = resp.Header.Revision
 	}
-	bad := g.members[2]
-	status, err := bad.dial().Status(ctx, bad.clientURL())
+	bad := g.Members[2]
+	status, err := bad.Client().Status(ctx, bad.ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}
 	id := status.Header.MemberId
-	bad.serves()
-	converts(g.members...)
-	bad.proc.stop()
+	bad.AwaitReady()
+	converts(g.Members...)
+	bad.Proc.Stop()
 	rot(t, bad)
 
-	if code := bad.launch().exit(serveTimeout); code != 1 {
+	if code := bad.Launch().AwaitExit(serveTimeout); code != 1 {
 		t.Errorf("exit code %d", code)
 	}
-	if want := fmt.Sprintf("%016x found data inconsistency with peers", id); !strings.Contains(bad.proc.said(), want) {
+	if want := fmt.Sprintf("%016x found data inconsistency with peers", id); !strings.Contains(bad.Proc.Output(), want) {
 		t.Errorf("the member did not say %q", want)
 	}
 
-	for _, m := range g.members[:2] { // whoever leads looks often
-		m.proc.stop()
+	for _, m := range g.Members[:2] { // whoever leads looks often
+		m.Proc.Stop()
 	}
-	for _, m := range g.members {
-		m.launch("--feature-gates", "InitialCorruptCheck=false", "--compact-hash-check-time", "200ms")
-	}
-	g.serve()
+	g.Launch("--feature-gates", "InitialCorruptCheck=false", "--compact-hash-check-time", "200ms")
+	g.AwaitReady()
 	if _, err := client.Compact(ctx, last); err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +105,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		return nil
 	})
-	own := bad.dial()
+	own := bad.Client()
 	testkit.UntilNoError(t, serveTimeout, "the damaged member to refuse", func() error {
 		_, err := own.Get(ctx, "k01")
 		if _, err2 := own.Put(ctx, "k", "v"); !errors.Is(err, rpctypes.ErrCorrupt) || !errors.Is(err2, rpctypes.ErrCorrupt) {
@@ -115,7 +113,7 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		return nil
 	})
-	bad.proc.says(serveTimeout, "conclave member readmit "+strconv.FormatUint(id, 16))
+	bad.Proc.AwaitOutput(serveTimeout, "conclave member readmit "+strconv.FormatUint(id, 16))
 	if _, err := client.Put(ctx, "goes", "on"); err != nil {
 		t.Errorf("put to the others: %v", err)
 	}
@@ -131,13 +129,13 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 		}
 		return err
 	})
-	bad.proc.exit(serveTimeout)
-	bad.data = filepath.Join(bad.home, "another")
-	if _, err := client.MemberAdd(ctx, []string{bad.peerURL()}); err != nil {
+	bad.Proc.AwaitExit(serveTimeout)
+	bad.DataDir = filepath.Join(bad.Home, "another")
+	if _, err := client.MemberAdd(ctx, []string{bad.PeerURL()}); err != nil {
 		t.Fatal(err)
 	}
-	bad.launch("--initial-cluster-state", "existing")
-	bad.serves()
+	bad.Launch("--initial-cluster-state", "existing")
+	bad.AwaitReady()
 	holdsSame(ctx, t, g)
 }
 
@@ -145,13 +143,13 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 func holdsSame(ctx context.Context, t *testing.T, g *group) {
 	t.Helper()
 	sums := map[uint32]bool{}
-	first, err := g.members[0].dial().Get(ctx, "nothing")
+	first, err := g.Members[0].Client().Get(ctx, "nothing")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range g.members {
-		m.serves()
-		h, err := m.dial().HashKV(ctx, m.clientURL(), first.Header.Revision)
+	for _, m := range g.Members {
+		m.AwaitReady()
+		h, err := m.Client().HashKV(ctx, m.ClientURL(), first.Header.Revision)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ import (
 // wasted has a cluster write and compact until most of its state files is free.
 func wasted(t *testing.T, g *group) {
 	t.Helper()
-	client := g.dial(g.members...)
+	client := g.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var last int64
@@ -36,13 +36,13 @@ func wasted(t *testing.T, g *group) {
 	if _, err := client.Compact(ctx, last, clientv3.WithCompactPhysical()); err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range g.members {
-		own := m.dial()
-		testkit.UntilNoError(t, 20*time.Second, m.name+" to free its pages", func() error {
+	for _, m := range g.Members {
+		own := m.Client()
+		testkit.UntilNoError(t, 20*time.Second, m.Name+" to free its pages", func() error {
 			if _, err := client.Put(ctx, "small", "x"); err != nil {
 				return err
 			}
-			st, err := own.Status(ctx, m.clientURL())
+			st, err := own.Status(ctx, m.ClientURL())
 			if err == nil && (st.DbSizeInUse > st.DbSize/3 || st.DbSize < 20<<20) {
 				err = fmt.Errorf("%d of %d bytes are in use", st.DbSizeInUse, st.DbSize)
 			}
@@ -61,12 +61,12 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	took := regexp.MustCompile(`took [^ \n]+`)
 	quiet := latencies(t, g, func() { time.Sleep(3 * time.Second) })
 	busy := latencies(t, g, func() {
-		m := g.members[0]
-		theirs, err := m.ctl(realTool(t, "etcdctl"), "--command-timeout", "30s", "defrag", "--cluster")
+		m := g.Members[0]
+		theirs, err := m.Ctl(realTool(t, "etcdctl"), "--command-timeout", "30s", "defrag", "--cluster")
 		if err != nil {
 			t.Fatal(err)
 		}
-		ours, err := m.ctl(conclave, "--command-timeout", "30s", "defrag", "--cluster")
+		ours, err := m.Ctl(conclave, "--command-timeout", "30s", "defrag", "--cluster")
 		if err != nil || took.ReplaceAllString(ours, "took") != took.ReplaceAllString(theirs, "took") || strings.Count(ours, "Finished") != 3 {
 			t.Errorf("conclave says %q, etcdctl %q, %v", ours, theirs, err)
 		}
@@ -75,28 +75,28 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	if busy.worst > max(10*quiet.worst, time.Second) {
 		t.Errorf("a put took %v", busy.worst)
 	}
-	for _, m := range g.members {
-		st, err := m.dial().Status(t.Context(), m.clientURL())
+	for _, m := range g.Members {
+		st, err := m.Client().Status(t.Context(), m.ClientURL())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if st.DbSize > 12<<20 {
-			t.Errorf("%s has %d bytes, %d in use", m.name, st.DbSize, st.DbSizeInUse)
+			t.Errorf("%s has %d bytes, %d in use", m.Name, st.DbSize, st.DbSizeInUse)
 		}
 	}
-	if out, err := g.members[0].ctl(conclave, "--endpoints", "127.0.0.1:1", "--command-timeout", "1s", "defrag"); err == nil || !strings.Contains(out, "Failed to defragment etcd member[127.0.0.1:1]. took ") {
+	if out, err := g.Members[0].Ctl(conclave, "--endpoints", "127.0.0.1:1", "--command-timeout", "1s", "defrag"); err == nil || !strings.Contains(out, "Failed to defragment etcd member[127.0.0.1:1]. took ") {
 		t.Errorf("a member that is off: %q, %v", out, err)
 	}
 	sameOnDisk(t, g)
-	m := g.members[0]
+	m := g.Members[0]
 	before, _ := hashOnDisk(t, m, 0)
-	must(t, m.home, realTool(t, "etcdutl"), "defrag", "--data-dir", m.data)
+	must(t, m.Home, realTool(t, "etcdutl"), "defrag", "--data-dir", m.DataDir)
 	if after, _ := hashOnDisk(t, m, 0); after != before {
 		t.Errorf("etcdutl made %d of %d", after, before)
 	}
-	g.launch()
-	g.serve()
-	if entries, err := os.ReadDir(filepath.Join(m.data, "member", "snap")); err != nil || len(entries) != 1 {
+	g.Launch()
+	g.AwaitReady()
+	if entries, err := os.ReadDir(filepath.Join(m.DataDir, "member", "snap")); err != nil || len(entries) != 1 {
 		t.Errorf("beside the state file there are %v, %v", entries, err)
 	}
 }
@@ -108,7 +108,7 @@ type spread struct{ median, p99, worst time.Duration }
 func latencies(t *testing.T, g *group, do func()) spread {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	client := g.dial(g.members[0])
+	client := g.Client(g.Members[0])
 	var all []time.Duration
 	ended := make(chan struct{})
 	go func() {

@@ -23,16 +23,16 @@ const steps = 400
 func besideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *process) {
 	t.Helper()
 	s = newSolo(t)
-	ours = launch(t, "one", s.home, s.plain().set("bcrypt-cost", "4").argv()...)
+	ours = launch(t, "one", s.Home, s.plain().set("bcrypt-cost", "4").argv()...)
 	home := t.TempDir()
 	their = &solo{member: s.other, dns: s.dns}
-	their.data = filepath.Join(home, "data")
-	argv := append([]string{realTool(t, "etcd")}, their.plain().set("data-dir", their.data, "bcrypt-cost", "4").argv()[1:]...)
+	their.DataDir = filepath.Join(home, "data")
+	argv := append([]string{realTool(t, "etcd")}, their.plain().set("data-dir", their.DataDir, "bcrypt-cost", "4").argv()[1:]...)
 	theirs = launch(t, "etcd", home, argv...)
 	for _, p := range []*process{ours, theirs} {
-		p.says(serveTimeout, "ready to serve client requests")
+		p.AwaitOutput(serveTimeout, "ready to serve client requests")
 	}
-	s.g.secret = "" // the client speaks plaintext
+	s.Cluster.Secret = "" // the client speaks plaintext
 	return s, ours, their, theirs
 }
 
@@ -41,7 +41,7 @@ func besideEtcd(t *testing.T) (s *solo, ours *process, their *solo, theirs *proc
 func TestDataDirectory_equalsEtcds(t *testing.T) {
 	t.Parallel()
 	s, ours, their, theirs := besideEtcd(t)
-	a, b := s.dial(), their.dial()
+	a, b := s.Client(), their.Client()
 	rng := rand.New(rand.NewPCG(3, 7))
 	revision := int64(1)
 	for i := range steps {
@@ -54,15 +54,15 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 			revision = got.Header.Revision
 		}
 	}
-	must(t, s.home, conclave, "--endpoints", a.Endpoints()[0], "snapshot", "save", "ours.db")
-	theirs.stop()
-	ours.stop()
+	must(t, s.Home, conclave, "--endpoints", a.Endpoints()[0], "snapshot", "save", "ours.db")
+	theirs.Stop()
+	ours.Stop()
 	etcdutl := realTool(t, "etcdutl")
-	ourFile, theirFile := filepath.Join(s.home, "ours.db"), filepath.Join(their.data, "member", "snap", "db")
+	ourFile, theirFile := filepath.Join(s.Home, "ours.db"), filepath.Join(their.DataDir, "member", "snap", "db")
 	for _, at := range []int64{0, revision, revision - 1, revision - 10} {
 		rev := fmt.Sprintf("--rev=%d", at)
-		got, err := output(s.home, "", etcdutl, "hashkv", ourFile, rev, "-w", "json")
-		want, _ := output(s.home, "", etcdutl, "hashkv", theirFile, rev, "-w", "json") // may be compacted, for both
+		got, err := output(s.Home, "", etcdutl, "hashkv", ourFile, rev, "-w", "json")
+		want, _ := output(s.Home, "", etcdutl, "hashkv", theirFile, rev, "-w", "json") // may be compacted, for both
 		if got != want || at == 0 && err != nil {
 			t.Errorf("etcdutl hashkv %s of our file: %s, of etcd's: %s", rev, got, want)
 		}
@@ -127,7 +127,7 @@ func randomRequest(rng *rand.Rand, now int64) (op clientv3.Op, compact int64) {
 
 // perform sends a request and returns the answer as text, without what tells
 // one cluster from another.
-func perform(t *testing.T, client *clientv3.Client, op clientv3.Op, compact int64) string {
+func perform(t testing.TB, client *clientv3.Client, op clientv3.Op, compact int64) string {
 	t.Helper()
 	var msg proto.Message
 	var err error
@@ -165,7 +165,7 @@ func answer(resp clientv3.OpResponse, op clientv3.Op) proto.Message {
 }
 
 // anonymous is the answer with the revision alone in its header.
-func anonymous(t *testing.T, text []byte) string {
+func anonymous(t testing.TB, text []byte) string {
 	t.Helper()
 	var fields map[string]any
 	if err := json.Unmarshal(text, &fields); err != nil {
@@ -187,27 +187,27 @@ func anonymous(t *testing.T, text []byte) string {
 func TestDataDirectory_startsEtcd(t *testing.T) {
 	t.Parallel()
 	s := newSolo(t)
-	s.g.secret = ""
+	s.Cluster.Secret = ""
 	const keys = 20
-	ours := launch(t, "one", s.home, s.plain().argv()...)
-	ours.says(serveTimeout, "ready to serve client requests")
+	ours := launch(t, "one", s.Home, s.plain().argv()...)
+	ours.AwaitOutput(serveTimeout, "ready to serve client requests")
 	var last *clientv3.PutResponse
 	var err error
 	for i := range keys {
-		if last, err = s.dial().Put(t.Context(), fmt.Sprintf("k%02d", i), fmt.Sprint(i)); err != nil {
+		if last, err = s.Client().Put(t.Context(), fmt.Sprintf("k%02d", i), fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	ours.says(serveTimeout, "added checksums to the database")
-	must(t, s.home, conclave, "--endpoints", s.dial().Endpoints()[0], "snapshot", "save", "ours.db")
-	ours.stop()
+	ours.AwaitOutput(serveTimeout, "added checksums to the database")
+	must(t, s.Home, conclave, "--endpoints", s.Client().Endpoints()[0], "snapshot", "save", "ours.db")
+	ours.Stop()
 	restored := filepath.Join(t.TempDir(), "data")
-	peer := "http://" + s.addr + ":" + s.peer
-	must(t, s.home, realTool(t, "etcdutl"), "snapshot", "restore", "ours.db",
+	peer := "http://" + s.IP + ":" + s.PeerPort
+	must(t, s.Home, realTool(t, "etcdutl"), "snapshot", "restore", "ours.db",
 		"--data-dir", restored, "--name", "one", "--initial-cluster", "one="+peer, "--initial-advertise-peer-urls", peer)
-	etcd := launch(t, "etcd", s.home, append([]string{realTool(t, "etcd")}, s.plain().set("data-dir", restored).argv()[1:]...)...)
-	etcd.says(serveTimeout, "ready to serve client requests")
-	resp, err := s.dial().Get(t.Context(), "k", clientv3.WithPrefix())
+	etcd := launch(t, "etcd", s.Home, append([]string{realTool(t, "etcd")}, s.plain().set("data-dir", restored).argv()[1:]...)...)
+	etcd.AwaitOutput(serveTimeout, "ready to serve client requests")
+	resp, err := s.Client().Get(t.Context(), "k", clientv3.WithPrefix())
 	if err != nil || len(resp.Kvs) != keys {
 		t.Fatalf("etcd reads %v, %v", resp, err)
 	}

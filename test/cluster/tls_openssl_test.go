@@ -17,7 +17,7 @@ import (
 func TestTLS_openssl(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, true)
-	g.settle()
+	awaitCertificates(g)
 	t.Run("verify", func(t *testing.T) { testVerify(t, g) })
 	t.Run("clientPort", func(t *testing.T) { testClientPort(t, g) })
 	t.Run("peerPort", func(t *testing.T) { testPeerPort(t, g) })
@@ -25,16 +25,16 @@ func TestTLS_openssl(t *testing.T) {
 	t.Run("foreignMember", func(t *testing.T) { testForeignSecret(t, g) })
 }
 
-// pki is a file of the member's certificates.
-func (m *member) pki(name string) string { return filepath.Join(m.data, "pki", name) }
+// pkiFile is a file of the member's certificates.
+func pkiFile(m *member, name string) string { return filepath.Join(m.DataDir, "pki", name) }
 
-// settle waits until every member has its certificates of the running CAs.
-func (g *group) settle() {
-	g.t.Helper()
-	for _, m := range g.members {
+// awaitCertificates waits until every member has its certificates of the running CAs.
+func awaitCertificates(g *group) {
+	g.T.Helper()
+	for _, m := range g.Members {
 		for _, name := range []string{"peer.pem", "server.pem"} {
-			testkit.UntilNoError(g.t, serveTimeout, m.name+"'s "+name, func() error {
-				_, err := output(m.home, "", conclave, "cert", "show", m.pki(name))
+			testkit.UntilNoError(g.T, serveTimeout, m.Name+"'s "+name, func() error {
+				_, err := output(m.Home, "", conclave, "cert", "show", pkiFile(m, name))
 				return err
 			})
 		}
@@ -45,15 +45,15 @@ func (g *group) settle() {
 // for what it is not.
 func testVerify(t *testing.T, g *group) {
 	openssl := installed(t, "openssl")
-	admin := g.certificate()
+	admin := g.Certificate()
 	verify := func(ca, file, purpose string) (string, error) {
-		return output(g.dir, "", openssl, "verify", "-x509_strict", "-check_ss_sig", "-purpose", purpose,
+		return output(g.Dir, "", openssl, "verify", "-x509_strict", "-check_ss_sig", "-purpose", purpose,
 			"-no-CApath", "-no-CAstore", "-CAfile", ca, "-untrusted", file, file)
 	}
 	var good, bad [][3]string
 	client := filepath.Join(admin, "admin.pem")
-	for _, m := range g.members {
-		peer, server, peerCA, clientCA := m.pki("peer.pem"), m.pki("server.pem"), m.pki("peer-ca.pem"), m.pki("client-ca.pem")
+	for _, m := range g.Members {
+		peer, server, peerCA, clientCA := pkiFile(m, "peer.pem"), pkiFile(m, "server.pem"), pkiFile(m, "peer-ca.pem"), pkiFile(m, "client-ca.pem")
 		good = append(good, [3]string{peerCA, peer, "sslserver"}, [3]string{peerCA, peer, "sslclient"},
 			[3]string{clientCA, server, "sslserver"}, [3]string{clientCA, client, "sslclient"},
 			[3]string{filepath.Join(admin, "ca.pem"), server, "sslserver"})
@@ -82,20 +82,20 @@ func ask(t *testing.T, addr, path string, flags ...string) (string, error) {
 var versions = []string{"-tls1_2", "-tls1_3"}
 
 func testClientPort(t *testing.T, g *group) {
-	admin := g.certificate()
+	admin := g.Certificate()
 	ca := filepath.Join(admin, "ca.pem")
 	own := []string{"-cert", filepath.Join(admin, "admin.pem"), "-key", filepath.Join(admin, "admin-key.pem")}
-	for _, m := range g.members {
-		addr := net.JoinHostPort(m.addr, m.client)
+	for _, m := range g.Members {
+		addr := net.JoinHostPort(m.IP, m.ClientPort)
 		for _, version := range versions {
-			base := []string{version, "-CAfile", ca, "-verify_ip", m.addr}
+			base := []string{version, "-CAfile", ca, "-verify_ip", m.IP}
 			out, err := ask(t, addr, "/version", append(base, own...)...)
 			contains(t, "with a certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"etcdserver":"3.7.1"`)
 			if err != nil {
 				t.Errorf("with a certificate: %v", err)
 			}
 			refused(t, "without a certificate", addr, base)
-			peer := m.pki("peer.pem")
+			peer := pkiFile(m, "peer.pem")
 			refused(t, "with a member's certificate", addr, append(base, "-cert", peer, "-key", peer))
 		}
 	}
@@ -103,12 +103,12 @@ func testClientPort(t *testing.T, g *group) {
 
 // testPeerPort: members speak TLS 1.3 only, because all of them can.
 func testPeerPort(t *testing.T, g *group) {
-	admin := g.certificate()
-	for i, m := range g.members {
-		addr := net.JoinHostPort(m.addr, m.peer)
-		other := g.members[(i+1)%3]
-		trust := []string{"-CAfile", m.pki("peer-ca.pem"), "-verify_ip", m.addr}
-		peer, server := other.pki("peer.pem"), other.pki("server.pem")
+	admin := g.Certificate()
+	for i, m := range g.Members {
+		addr := net.JoinHostPort(m.IP, m.PeerPort)
+		other := g.Members[(i+1)%3]
+		trust := []string{"-CAfile", pkiFile(m, "peer-ca.pem"), "-verify_ip", m.IP}
+		peer, server := pkiFile(other, "peer.pem"), pkiFile(other, "server.pem")
 		base := append([]string{"-tls1_3"}, trust...)
 		out, err := ask(t, addr, "/version", append(base, "-cert", peer, "-key", peer)...)
 		contains(t, "with another member's certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"conclave":`)
@@ -141,19 +141,19 @@ func refused(t *testing.T, what, addr string, flags []string) {
 
 func testCurl(t *testing.T, g *group) {
 	curl := installed(t, "curl")
-	dir := g.certificate()
-	url := g.members[0].clientURL() + "/health"
+	dir := g.Certificate()
+	url := g.Members[0].ClientURL() + "/health"
 	cacert := filepath.Join(dir, "ca.pem")
-	if out, err := output(g.dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert, url); err == nil || strings.Contains(out, "health") {
+	if out, err := output(g.Dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert, url); err == nil || strings.Contains(out, "health") {
 		t.Errorf("curl without a certificate: %v %s", err, out)
 	}
-	out, err := output(g.dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert,
+	out, err := output(g.Dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert,
 		"--cert", filepath.Join(dir, "admin.pem"), "--key", filepath.Join(dir, "admin-key.pem"), url)
 	if err != nil || !strings.Contains(out, `"health":"true"`) {
 		t.Errorf("curl with a certificate: %v %s", err, out)
 	}
 	plain := strings.Replace(url, "https", "http", 1)
-	if out, err := output(g.dir, "", curl, "-sS", "--fail", "--max-time", "10", plain); err == nil {
+	if out, err := output(g.Dir, "", curl, "-sS", "--fail", "--max-time", "10", plain); err == nil {
 		t.Errorf("curl over plaintext: %s", out)
 	}
 }
@@ -162,11 +162,11 @@ func testCurl(t *testing.T, g *group) {
 // here.
 func testForeignSecret(t *testing.T, g *group) {
 	theirs := start(t, 1, true)
-	dir := theirs.certificate()
+	dir := theirs.Certificate()
 	cert := []string{"-cert", filepath.Join(dir, "admin.pem"), "-key", filepath.Join(dir, "admin-key.pem")}
-	m := g.members[0]
+	m := g.Members[0]
 	for _, version := range versions {
-		base := []string{version, "-CAfile", filepath.Join(g.certificate(), "ca.pem")}
-		refused(t, "with another cluster's certificate", net.JoinHostPort(m.addr, m.client), append(base, cert...))
+		base := []string{version, "-CAfile", filepath.Join(g.Certificate(), "ca.pem")}
+		refused(t, "with another cluster's certificate", net.JoinHostPort(m.IP, m.ClientPort), append(base, cert...))
 	}
 }

@@ -17,34 +17,32 @@ func TestOwnCertificates_sameFlagsAsEtcd(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			g := newGroup(t, 3, true)
 			issueOwn(t, g)
-			for _, m := range g.members {
-				m.launchOwn(program)
+			for _, m := range g.Members {
+				launchOwn(m, program)
 			}
-			g.serve()
-			g.one()
+			g.AwaitReady()
+			sameMemberList(g)
 			checkOwn(t, g)
-			for _, m := range g.members {
-				m.proc.stop()
-			}
+			stopAll(g)
 		})
 	}
 }
 
 // launchOwn starts the member with its own certificates in the place of the
 // cluster secret.
-func (m *member) launchOwn(program string, more ...string) {
-	m.launchWith(program, append(ownFlags(m), more...)...)
+func launchOwn(m *member, program string, more ...string) {
+	launchWith(m, program, append(ownFlags(m), more...)...)
 }
 
 // launchWith starts the member with these flags in the place of the cluster secret.
-func (m *member) launchWith(program string, own ...string) {
+func launchWith(m *member, program string, own ...string) {
 	argv := []string{program}
-	for _, word := range m.flags() {
-		if word != "--cluster-secret-file" && word != m.g.secret {
+	for _, word := range m.Flags() {
+		if word != "--cluster-secret-file" && word != m.Cluster.Secret {
 			argv = append(argv, word)
 		}
 	}
-	m.proc = launch(m.g.t, m.name, m.home, append(argv, own...)...)
+	m.Proc = launch(m.Cluster.T, m.Name, m.Home, append(argv, own...)...)
 }
 
 // A member with certificates of one's own joins a running cluster of such.
@@ -52,67 +50,67 @@ func TestOwnCertificates_join(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2, true)
 	issueOwn(t, g)
-	first, second := g.members[0], g.members[1]
-	g.members = g.members[:1]
-	first.launchOwn(conclave)
-	first.serves()
-	g.members = append(g.members, second)
-	second.launchOwn(conclave, "--initial-cluster-state", "existing")
-	refusal(t, second.proc, "run \"conclave member add m2 --peer-urls="+second.peerURL())
-	if out, err := first.ctl(realTool(t, "etcdctl"), "member", "add", second.name, "--peer-urls", second.peerURL()); err != nil {
+	first, second := g.Members[0], g.Members[1]
+	g.Members = g.Members[:1]
+	launchOwn(first, conclave)
+	first.AwaitReady()
+	g.Members = append(g.Members, second)
+	launchOwn(second, conclave, "--initial-cluster-state", "existing")
+	refusal(t, second.Proc, "run \"conclave member add m2 --peer-urls="+second.PeerURL())
+	if out, err := first.Ctl(realTool(t, "etcdctl"), "member", "add", second.Name, "--peer-urls", second.PeerURL()); err != nil {
 		t.Fatal(out, err)
 	}
-	second.launchOwn(conclave, "--initial-cluster-state", "existing")
-	second.serves()
-	g.votes(t)
-	g.one()
+	launchOwn(second, conclave, "--initial-cluster-state", "existing")
+	second.AwaitReady()
+	awaitVoters(t, g)
+	sameMemberList(g)
 }
 
 // issueOwn makes the CA, and from it a certificate for each port and for the
 // client.
 func issueOwn(t *testing.T, g *group) {
 	t.Helper()
-	ca := filepath.Join(g.dir, "ca")
-	must(t, g.dir, conclave, "cert", "ca", "init", "--dir", ca)
-	for _, m := range g.members {
+	ca := filepath.Join(g.Dir, "ca")
+	must(t, g.Dir, conclave, "cert", "ca", "init", "--dir", ca)
+	for _, m := range g.Members {
 		// Members compare where a peer comes from: on loopback, 127.0.0.1.
 		for _, profile := range []string{"server", "peer"} {
-			must(t, g.dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", profile, "--cn", m.name,
-				"--hosts", m.addr+",127.0.0.1", "--out", filepath.Join(m.home, profile))
+			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", profile, "--cn", m.Name,
+				"--hosts", m.IP+",127.0.0.1", "--out", filepath.Join(m.Home, profile))
 		}
 	}
-	g.admin = filepath.Join(g.dir, "admin")
-	must(t, g.dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.admin)
+	g.Admin = filepath.Join(g.Dir, "admin")
+	must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.Admin)
 }
 
 func ownFlags(m *member) []string {
-	file := func(profile, name string) string { return filepath.Join(m.home, profile, name) }
+	file := func(profile, name string) string { return filepath.Join(m.Home, profile, name) }
 	return []string{
-		"--cert-file", file("server", m.name+".pem"), "--key-file", file("server", m.name+"-key.pem"),
+		"--cert-file", file("server", m.Name+".pem"), "--key-file", file("server", m.Name+"-key.pem"),
 		"--trusted-ca-file", file("server", "ca.pem"), "--client-cert-auth",
-		"--peer-cert-file", file("peer", m.name+".pem"), "--peer-key-file", file("peer", m.name+"-key.pem"),
+		"--peer-cert-file", file("peer", m.Name+".pem"), "--peer-key-file", file("peer", m.Name+"-key.pem"),
 		"--peer-trusted-ca-file", file("peer", "ca.pem"), "--peer-client-cert-auth",
 	}
 }
 
 func checkOwn(t *testing.T, g *group) {
 	t.Helper()
-	ca, openssl := filepath.Join(g.admin, "ca.pem"), installed(t, "openssl")
-	own := []string{"-cert", filepath.Join(g.admin, "admin.pem"), "-key", filepath.Join(g.admin, "admin-key.pem")}
-	for _, m := range g.members {
-		for _, cert := range []string{filepath.Join(m.home, "server", m.name+".pem"), filepath.Join(m.home, "peer", m.name+".pem")} {
-			must(t, g.dir, openssl, "verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", ca, cert)
+	ca, openssl := filepath.Join(g.Admin, "ca.pem"), installed(t, "openssl")
+	own := []string{"-cert", filepath.Join(g.Admin, "admin.pem"), "-key", filepath.Join(g.Admin, "admin-key.pem")}
+	for _, m := range g.Members {
+		for _, cert := range []string{filepath.Join(m.Home, "server", m.Name+".pem"), filepath.Join(m.Home, "peer", m.Name+".pem")} {
+			must(t, g.Dir, openssl, "verify", "-x509_strict", "-purpose", "sslserver", "-CAfile", ca, cert)
 		}
-		addr := net.JoinHostPort(m.addr, m.client)
-		base := []string{"-tls1_3", "-CAfile", ca, "-verify_ip", m.addr}
+		addr := net.JoinHostPort(m.IP, m.ClientPort)
+		base := []string{"-tls1_3", "-CAfile", ca, "-verify_ip", m.IP}
 		out, err := ask(t, addr, "/version", append(base, own...)...)
 		if err != nil || !strings.Contains(out, "HTTP/1.1 200") {
 			t.Errorf("with a certificate: %v\n%s", err, out)
 		}
 		refused(t, "without a certificate", addr, base)
-		refused(t, "peer port without a certificate", net.JoinHostPort(m.addr, m.peer), base)
-		if out, err := m.ctl(realTool(t, "etcdctl"), "put", "k", m.name); err != nil || out != "OK\n" {
-			t.Errorf("etcdctl put through %s: %q %v", m.name, out, err)
+		refused(t, "peer port without a certificate", net.JoinHostPort(m.IP, m.PeerPort), base)
+		if out, err := m.Ctl(realTool(t, "etcdctl"), "put", "k", m.Name); err != nil || out != "OK\n" {
+			t.Errorf("etcdctl put through %s: %q %v", m.Name, out, err)
 		}
 	}
 }

@@ -18,42 +18,42 @@ import (
 func TestReleased_continuousBackup(t *testing.T) {
 	t.Parallel()
 	old, g := released.All[2].Binary(t), newGroup(t, 1, false)
-	m, store := g.members[0], filepath.Join(g.dir, "backups")
+	m, store := g.Members[0], filepath.Join(g.Dir, "backups")
 	flags := []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
 	want := ""
 	for i, step := range []struct {
 		program string
 		restore bool
 	}{{old, false}, {old, true}, {conclave, false}, {conclave, true}, {conclave, true}} {
-		if g.program = step.program; step.restore {
-			if err := os.RemoveAll(m.data); err != nil {
+		if g.Program = step.program; step.restore {
+			if err := os.RemoveAll(m.DataDir); err != nil {
 				t.Fatal(err)
 			}
-			m.launch(append(flags, "--restore-from", store)...)
+			m.Launch(append(flags, "--restore-from", store)...)
 		} else {
-			m.launch(flags...)
+			m.Launch(flags...)
 		}
-		m.serves()
-		if out, err := m.ctl(conclave, "get", "--prefix", "k", "--keys-only"); err != nil || strings.Join(strings.Fields(out), "") != want {
+		m.AwaitReady()
+		if out, err := m.Ctl(conclave, "get", "--prefix", "k", "--keys-only"); err != nil || strings.Join(strings.Fields(out), "") != want {
 			t.Fatalf("step %d: keys %q, want %q: %v", i, out, want, err)
 		}
 		key := fmt.Sprint("k", i)
-		if _, err := m.ctl(conclave, "put", key, "v"); err != nil {
+		if _, err := m.Ctl(conclave, "put", key, "v"); err != nil {
 			t.Fatal(err)
 		}
 		want += key
 		testkit.UntilNoError(t, serveTimeout, "the backup of "+key, func() error {
 			dir := filepath.Join(t.TempDir(), "data")
-			_, err := output(g.dir, "", step.program, "snapshot", "restore", store, "--data-dir", dir)
+			_, err := output(g.Dir, "", step.program, "snapshot", "restore", store, "--data-dir", dir)
 			if err != nil {
 				return err
 			}
-			out, err := output(g.dir, "", conclave, "snapshot", "get", filepath.Join(dir, "member", "snap", "db"), key)
+			out, err := output(g.Dir, "", conclave, "snapshot", "get", filepath.Join(dir, "member", "snap", "db"), key)
 			if err == nil && !strings.Contains(out, key) {
 				err = fmt.Errorf("a restore lacks it: %q", out)
 			}
 			return err
 		})
-		m.proc.stop()
+		m.Proc.Stop()
 	}
 }

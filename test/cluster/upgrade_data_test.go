@@ -36,14 +36,14 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 	c.want = c.state()
 	c.verify("before the upgrade")
 
-	c.restart(conclave, c.members[0])
+	c.restart(conclave, c.Members[0])
 	c.verify("with one upgraded member")
-	if out, err := c.members[0].ctl(conclave, "upgrade", "finish"); c.level() != r.Level {
+	if out, err := c.Members[0].Ctl(conclave, "upgrade", "finish"); c.level() != r.Level {
 		t.Fatalf("the feature level rose although members of the release remain: %v %s", err, out)
 	} else if err == nil {
 		t.Errorf("upgrade finish succeeded although members of the release remain: %s", out)
 	}
-	c.restart(conclave, c.members[1:]...)
+	c.restart(conclave, c.Members[1:]...)
 	c.verify("with all members upgraded")
 	// What the current version records now must be readable after the rollback.
 	c.issue(conclave, "carol")
@@ -51,36 +51,36 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 	c.valid, c.revoked = slices.DeleteFunc(c.valid, func(user string) bool { return user == "carol" }), append(c.revoked, "carol")
 	c.redeem(conclave, "dave")
 
-	c.restart(old, c.members...)
+	c.restart(old, c.Members...)
 	c.verify("after the rollback")
 
-	c.restart(conclave, c.members...)
+	c.restart(conclave, c.Members...)
 	testkit.UntilNoError(t, serveTimeout, "the newest feature level", func() error {
-		out, err := c.members[0].ctl(conclave, "upgrade", "finish")
+		out, err := c.Members[0].Ctl(conclave, "upgrade", "finish")
 		if level := c.level(); level != fsm.NewestLevel {
 			return fmt.Errorf("level %d: %w %s", level, err, out)
 		}
 		return nil
 	})
 	if r.Level < fsm.ChecksumLevel {
-		converts(c.members...)
+		converts(c.Members...)
 	}
 	c.redeem(conclave, "erin")
-	c.stop()
-	c.restart(conclave, c.members...)
+	stopAll(c.group)
+	c.restart(conclave, c.Members...)
 	c.verify("after upgrade finish")
 
-	c.stop()
-	for _, m := range c.members {
-		if err := os.RemoveAll(m.data); err != nil {
+	stopAll(c.group)
+	for _, m := range c.Members {
+		if err := os.RemoveAll(m.DataDir); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.restore(kind{restore: []string{conclave, "snapshot", "restore"}}, backups, "--keep-cas", "--decrypt-key-file", c.path("backup.key"))
+	restoreAll(c.group, kind{restore: []string{conclave, "snapshot", "restore"}}, backups, "--keep-cas", "--decrypt-key-file", c.path("backup.key"))
 	c.valid, c.revoked = []string{"alice"}, []string{"bob"}
 	c.token = "" // a restore deletes discovery tokens
-	c.restart(conclave, c.members...)
-	converts(c.members...)
+	c.restart(conclave, c.Members...)
+	converts(c.Members...)
 	c.verify("after restoring the release's backup")
 }
 
@@ -96,22 +96,22 @@ type releasedCluster struct {
 }
 
 func newReleasedCluster(t *testing.T, old string) *releasedCluster {
-	c := &releasedCluster{group: newGroup(t, 3, false), old: old, discovery: freePort(t, "")}
-	c.secret, c.admin = c.path("cluster.secret"), c.path("admin")
-	must(t, c.dir, old, "cluster-secret", "new", "--out", c.secret)
-	c.program = old
-	for _, m := range c.members {
-		m.launch(c.flags(m)...)
+	c := &releasedCluster{group: newGroup(t, 3, false), old: old, discovery: freePort(t)}
+	c.Secret, c.Admin = c.path("cluster.secret"), c.path("admin")
+	must(t, c.Dir, old, "cluster-secret", "new", "--out", c.Secret)
+	c.Program = old
+	for _, m := range c.Members {
+		m.Launch(c.flags(m)...)
 	}
 	testkit.UntilNoError(t, serveTimeout, "a client certificate", func() error {
-		_, err := output(c.dir, "", old, "cert", "issue", "--profile", "client", "--cn", "admin",
-			"--cluster-secret-file", c.secret, "--data-dir", c.members[0].data, "--out", c.admin)
+		_, err := output(c.Dir, "", old, "cert", "issue", "--profile", "client", "--cn", "admin",
+			"--cluster-secret-file", c.Secret, "--data-dir", c.Members[0].DataDir, "--out", c.Admin)
 		return err
 	})
-	c.serve()
+	c.AwaitReady()
 	testkit.UntilNoError(t, serveTimeout, "a key for each host", func() error {
-		out, err := c.members[0].ctl(old, "cert", "ca", "status")
-		if err == nil && strings.Count(out, "its host has a key of its own")+strings.Count(out, "has a host key") != len(c.members) {
+		out, err := c.Members[0].Ctl(old, "cert", "ca", "status")
+		if err == nil && strings.Count(out, "its host has a key of its own")+strings.Count(out, "has a host key") != len(c.Members) {
 			err = fmt.Errorf("%s", out)
 		}
 		return err
@@ -120,79 +120,79 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 }
 
 func (c *releasedCluster) path(name ...string) string {
-	return filepath.Join(c.dir, filepath.Join(name...))
+	return filepath.Join(c.Dir, filepath.Join(name...))
 }
 
 func (c *releasedCluster) flags(m *member) []string {
 	return []string{
-		"--compress-values", "--host-key-file", c.path(m.name, "host.key"),
-		"--enable-discovery", "--listen-discovery-urls", "http://" + m.addr + ":" + c.discovery,
+		"--compress-values", "--host-key-file", c.path(m.Name, "host.key"),
+		"--enable-discovery", "--listen-discovery-urls", "http://" + m.IP + ":" + c.discovery,
 	}
 }
 
 // restart replaces the binary of the members, one at a time while they are running.
 func (c *releasedCluster) restart(program string, members ...*member) {
-	c.t.Helper()
-	c.program = program
+	c.T.Helper()
+	c.Program = program
 	for _, m := range members {
-		rolling := m.proc.running()
+		rolling := m.Proc.Running()
 		if rolling {
-			m.proc.stop()
+			m.Proc.Stop()
 		}
-		m.launch(c.flags(m)...)
+		m.Launch(c.flags(m)...)
 		if rolling {
-			m.serves()
+			m.AwaitReady()
 		}
 	}
-	c.serve()
+	c.AwaitReady()
 }
 
 // run runs a client command that must succeed.
 func (c *releasedCluster) run(program string, args ...string) string {
-	c.t.Helper()
-	out, err := c.members[0].ctl(program, args...)
+	c.T.Helper()
+	out, err := c.Members[0].Ctl(program, args...)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	return out
 }
 
 func (c *releasedCluster) level() (level int) {
-	c.t.Helper()
+	c.T.Helper()
 	out := c.run(c.old, "upgrade", "status")
 	_, current, _ := strings.Cut(out, "Feature level ")
 	if _, err := fmt.Sscan(current, &level); err != nil {
-		c.t.Fatalf("upgrade status: %v\n%s", err, out)
+		c.T.Fatalf("upgrade status: %v\n%s", err, out)
 	}
 	return level
 }
 
 func (c *releasedCluster) issue(program, user string) {
-	c.t.Helper()
+	c.T.Helper()
 	c.run(program, "cert", "issue", "--profile", "client", "--cn", user, "--out", c.path(user))
 	c.valid = append(c.valid, user)
 }
 
 // redeem exchanges a join token of the release for a certificate.
 func (c *releasedCluster) redeem(program, user string) {
-	c.t.Helper()
-	must(c.t, c.dir, program, "cert", "request", "--join-token-file", c.path(user+".token"), "--out", c.path(user))
+	c.T.Helper()
+	must(c.T, c.Dir, program, "cert", "request", "--join-token-file", c.path(user+".token"), "--out", c.path(user))
 	c.valid = append(c.valid, user)
 }
 
 // populate stores every kind of data, with the released binary as server and client.
 func (c *releasedCluster) populate() {
-	c.t.Helper()
-	client := c.members[0].dial()
+	c.T.Helper()
+	client := c.Members[0].Client()
 	for i := range 300 {
 		value := strings.Repeat(fmt.Sprintf(`{"containerPort":%d,"protocol":"TCP"}`, i), 300)
-		if _, err := client.Put(c.t.Context(), fmt.Sprint("/pods/", i%200), value); err != nil {
-			c.t.Fatal(err)
+		if _, err := client.Put(c.T.Context(), fmt.Sprint("/pods/", i%200), value); err != nil {
+			c.T.Fatal(err)
 		}
 	}
-	c.grant()
-	c.discover(http.MethodPut, c.members[0], "value=7")
-	c.token = c.discover(http.MethodGet, c.members[0], "")
+	grantLeases(c.group)
+	c.discover(http.MethodPut, c.Members[0], "value=7")
+	c.token = c.discover(http.MethodGet, c.Members[0], "")
 	for _, line := range []string{
 		"user add app --no-password", "role add backups", "user grant-role app backups", "role grant-right backups backup",
 		"role grant-permission backups --prefix read /pods/", "limits set --user app --reads 123",
@@ -204,7 +204,7 @@ func (c *releasedCluster) populate() {
 	plain, errPlain := os.Stat(c.path("plain.db"))
 	native, errNative := os.Stat(c.path("native.db"))
 	if errPlain != nil || errNative != nil || native.Size() > plain.Size()/3 {
-		c.t.Fatalf("the values are not compressed: %v, %v, %v, %v", plain, native, errPlain, errNative)
+		c.T.Fatalf("the values are not compressed: %v, %v, %v, %v", plain, native, errPlain, errNative)
 	}
 	c.issue(c.old, "bob")
 	c.run(c.old, "cert", "revoke", c.path("bob", "bob.pem"))
@@ -214,15 +214,15 @@ func (c *releasedCluster) populate() {
 
 // takeBackup lets a member of the release store an encrypted backup, and returns the directory.
 func (c *releasedCluster) takeBackup() string {
-	c.t.Helper()
-	out := must(c.t, c.dir, c.old, "snapshot", "keygen", "--out", "backup.key")
+	c.T.Helper()
+	out := must(c.T, c.Dir, c.old, "snapshot", "keygen", "--out", "backup.key")
 	recipient := strings.Fields(out[strings.Index(out, "age1"):])[0]
-	m, dir := c.members[0], c.path("backups")
-	m.proc.stop()
-	m.launch(append(c.flags(m), "--backup-to", dir, "--backup-encrypt-to", recipient)...)
-	m.serves()
-	testkit.UntilNoError(c.t, 2*serveTimeout, "a backup", func() error {
-		_, err := output(c.dir, "", c.old, "snapshot", "status", dir, "--decrypt-key-file", "backup.key")
+	m, dir := c.Members[0], c.path("backups")
+	m.Proc.Stop()
+	m.Launch(append(c.flags(m), "--backup-to", dir, "--backup-encrypt-to", recipient)...)
+	m.AwaitReady()
+	testkit.UntilNoError(c.T, 2*serveTimeout, "a backup", func() error {
+		_, err := output(c.Dir, "", c.old, "snapshot", "status", dir, "--decrypt-key-file", "backup.key")
 		return err
 	})
 	return dir
@@ -230,30 +230,30 @@ func (c *releasedCluster) takeBackup() string {
 
 // discover reads or sets the size of a discovery token.
 func (c *releasedCluster) discover(method string, m *member, form string) string {
-	c.t.Helper()
-	url := "http://" + m.addr + ":" + c.discovery + "/v2/keys/discovery/0123456789abcdef0123456789abcdef/_config/size"
-	request, err := http.NewRequestWithContext(c.t.Context(), method, url, strings.NewReader(form))
+	c.T.Helper()
+	url := "http://" + m.IP + ":" + c.discovery + "/v2/keys/discovery/0123456789abcdef0123456789abcdef/_config/size"
+	request, err := http.NewRequestWithContext(c.T.Context(), method, url, strings.NewReader(form))
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.Close = true
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode >= 300 {
-		c.t.Fatalf("%s %s: %s %s %v", method, url, response.Status, body, err)
+		c.T.Fatalf("%s %s: %s %s %v", method, url, response.Status, body, err)
 	}
 	return string(body)
 }
 
 // state describes what populate stored, as the released client reads it.
 func (c *releasedCluster) state() string {
-	c.t.Helper()
-	state := c.hash(0) + "\n"
+	c.T.Helper()
+	state := hashAt(c.group, 0) + "\n"
 	for _, line := range []string{"get /pods/7", "user get app", "role get backups", "limits list", "lease list"} {
 		state += strings.Join(slices.Sorted(strings.Lines(c.run(c.old, strings.Fields(line)...))), "")
 	}
@@ -262,32 +262,32 @@ func (c *releasedCluster) state() string {
 
 // verify checks the data, the certificates, and that each kind of key still opens the CA.
 func (c *releasedCluster) verify(stage string) {
-	c.t.Helper()
+	c.T.Helper()
 	if got := c.state(); got != c.want {
-		c.t.Errorf("%s the state is\n%s\nwant\n%s", stage, got, c.want)
+		c.T.Errorf("%s the state is\n%s\nwant\n%s", stage, got, c.want)
 	}
-	first := c.members[0]
+	first := c.Members[0]
 	for flag, file := range map[string]string{
-		"--cluster-secret-file": c.secret, "--host-key-file": c.path(first.name, "host.key"), "--recovery-key-file": c.path("recovery.key"),
+		"--cluster-secret-file": c.Secret, "--host-key-file": c.path(first.Name, "host.key"), "--recovery-key-file": c.path("recovery.key"),
 	} {
 		c.offline++
 		user := fmt.Sprint("offline", c.offline)
-		must(c.t, c.dir, c.program, "cert", "issue", "--profile", "client", "--cn", user, flag, file, "--data-dir", first.data, "--out", c.path(user))
+		must(c.T, c.Dir, c.Program, "cert", "issue", "--profile", "client", "--cn", user, flag, file, "--data-dir", first.DataDir, "--out", c.path(user))
 		c.valid = append(c.valid, user)
 	}
 	for i, user := range c.valid {
-		m := c.members[i%len(c.members)]
+		m := c.Members[i%len(c.Members)]
 		if err := c.readAs(user, m); err != nil {
-			c.t.Errorf("%s %s rejects %s: %v", stage, m.name, user, err)
+			c.T.Errorf("%s %s rejects %s: %v", stage, m.Name, user, err)
 		}
 	}
-	for _, m := range c.members {
+	for _, m := range c.Members {
 		if c.token != "" && c.discover(http.MethodGet, m, "") != c.token {
-			c.t.Errorf("%s %s does not serve the discovery token %s", stage, m.name, c.token)
+			c.T.Errorf("%s %s does not serve the discovery token %s", stage, m.Name, c.token)
 		}
 		for _, user := range c.revoked {
 			if err := c.readAs(user, m); err == nil || !strings.Contains(err.Error(), "revoked") {
-				c.t.Errorf("%s %s does not reject the revoked certificate of %s: %v", stage, m.name, user, err)
+				c.T.Errorf("%s %s does not reject the revoked certificate of %s: %v", stage, m.Name, user, err)
 			}
 		}
 	}
@@ -295,7 +295,7 @@ func (c *releasedCluster) verify(stage string) {
 
 // readAs reads a key with the certificate of a user.
 func (c *releasedCluster) readAs(user string, m *member) error {
-	_, err := output(c.dir, "", c.old, "--endpoints", m.clientURL(), "--cacert", c.path(user, "ca.pem"),
+	_, err := output(c.Dir, "", c.old, "--endpoints", m.ClientURL(), "--cacert", c.path(user, "ca.pem"),
 		"--cert", c.path(user, user+".pem"), "--key", c.path(user, user+"-key.pem"), "get", "nothing")
 	return err
 }

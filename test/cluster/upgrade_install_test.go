@@ -26,34 +26,34 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 		t.Run(name, func(t *testing.T) {
 			short := []string{"--snapshot-count", "100", "--snapshot-catchup-entries", "10"}
 			g := newGroup(t, 3, false)
-			away := g.members[2]
-			for _, m := range g.members {
-				g.program = c.sender
+			away := g.Members[2]
+			for _, m := range g.Members {
+				g.Program = c.sender
 				if m == away {
-					g.program = c.receiver
+					g.Program = c.receiver
 				}
-				m.launch(short...)
+				m.Launch(short...)
 			}
-			g.serve()
-			away.proc.stop()
-			client, value := g.dial(g.members[:2]...), strings.Repeat("x", 20<<10)
+			g.AwaitReady()
+			away.Proc.Stop()
+			client, value := g.Client(g.Members[:2]...), strings.Repeat("x", 20<<10)
 			for i := range 500 {
 				if _, err := client.Put(t.Context(), fmt.Sprint("key", i), value); err != nil {
 					t.Fatal(err)
 				}
 			}
-			awaitTruncation(g.members[:2])
-			g.program = c.receiver
-			away.launch(short...)
-			away.serves()
-			if said := away.proc.said(); !strings.Contains(said, "installed a snapshot from the leader") &&
+			awaitTruncation(g.Members[:2])
+			g.Program = c.receiver
+			away.Launch(short...)
+			away.AwaitReady()
+			if said := away.Proc.Output(); !strings.Contains(said, "installed a snapshot from the leader") &&
 				!strings.Contains(said, "installed a state from the leader") { // as released versions log it
 				t.Error("it caught up without an install, and this shows nothing")
 			}
-			if out, err := away.ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
+			if out, err := away.Ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
 				t.Errorf("%v %s", err, out)
 			}
-			if got, err := away.dial().Get(t.Context(), "key499"); err != nil || len(got.Kvs) != 1 {
+			if got, err := away.Client().Get(t.Context(), "key499"); err != nil || len(got.Kvs) != 1 {
 				t.Errorf("got %v, %v", got, err)
 			}
 		})

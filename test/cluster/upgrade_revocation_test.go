@@ -19,20 +19,20 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 	released.Each(t, func(t *testing.T, r released.Release) {
 		old := r.Binary(t)
 		g := newGroup(t, 3, true)
-		g.program = old
-		g.launch()
-		g.serve()
-		g.program = conclave
-		first, last := g.members[0], g.members[2]
+		g.Program = old
+		g.Launch()
+		g.AwaitReady()
+		g.Program = conclave
+		first, last := g.Members[0], g.Members[2]
 		issue := func(program, user, dir string) {
 			t.Helper()
 			testkit.UntilNoError(t, serveTimeout, "a certificate of "+user, func() error {
-				_, err := output(g.dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.secret, "--data-dir", last.data, "--out", dir)
+				_, err := output(g.Dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir, "--out", dir)
 				return err
 			})
 		}
 		put := func(user, dir string) error {
-			_, err := output(g.dir, "", conclave, "--endpoints", first.clientURL(), "--cacert", filepath.Join(dir, "ca.pem"),
+			_, err := output(g.Dir, "", conclave, "--endpoints", first.ClientURL(), "--cacert", filepath.Join(dir, "ca.pem"),
 				"--cert", filepath.Join(dir, user+".pem"), "--key", filepath.Join(dir, user+"-key.pem"), "put", "a", "b")
 			return err
 		}
@@ -43,7 +43,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		says := func(want string, args ...string) {
 			t.Helper()
 			testkit.UntilNoError(t, serveTimeout, want, func() error {
-				out, err := first.ctl(conclave, args...)
+				out, err := first.Ctl(conclave, args...)
 				if err == nil && !strings.Contains(out, want) {
 					err = fmt.Errorf("%s", out)
 				}
@@ -52,7 +52,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		}
 		lateReport := func(user string) {
 			t.Helper()
-			last.proc.stop()
+			last.Proc.Stop()
 			if r.Level >= 4 {
 				issue(old, user, user+"-before")
 			} else { // 0.1.0 cannot read the CAs of an upgraded directory
@@ -60,8 +60,8 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 			}
 			works(user, user+"-before")
 			says("so far are revoked", "cert", "revoke", "--user", user)
-			last.launch()
-			last.serves()
+			last.Launch()
+			last.AwaitReady()
 			says("client, "+user+",", "cert", "list")
 			if err := put(user, user+"-before"); err == nil {
 				t.Errorf("the certificate of %s is valid again", user)
@@ -71,17 +71,17 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		}
 
 		issue(old, "alice", "alice")
-		first.proc.stop()
-		first.launch()
-		first.serves()
+		first.Proc.Stop()
+		first.Launch()
+		first.AwaitReady()
 		if r.Level >= 4 {
 			lateReport("mallory")
-			g.members[1].serves() // the released member has applied all of it
+			g.Members[1].AwaitReady() // the released member has applied all of it
 		}
-		for _, m := range g.members[1:] {
-			m.proc.stop()
-			m.launch()
-			m.serves()
+		for _, m := range g.Members[1:] {
+			m.Proc.Stop()
+			m.Launch()
+			m.AwaitReady()
 		}
 		works("alice", "alice")
 		says("all members support", "upgrade", "status")

@@ -184,7 +184,7 @@ func TestWatch_badInputAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
 	var said [2][]string
-	for i, client := range []*clientv3.Client{s.dial(), their.dial()} {
+	for i, client := range []*clientv3.Client{s.Client(), their.Client()} {
 		said[i] = (&badWatch{t: t, client: client}).play()
 	}
 	compareTalks(t, said[0], said[1])

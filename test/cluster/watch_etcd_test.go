@@ -134,7 +134,7 @@ func TestWatch_answersAsEtcd(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
 	// Etcd notes that a watch wants parts after it has begun, which may be too late.
-	got, want := playWatches(t, s.dial(), 2<<20), playWatches(t, their.dial(), 4<<20)
+	got, want := playWatches(t, s.Client(), 2<<20), playWatches(t, their.Client(), 4<<20)
 	if got != want {
 		g, w := strings.Split(got, "\n"), strings.Split(want, "\n")
 		for i := range min(len(g), len(w)) {

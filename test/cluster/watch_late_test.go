@@ -29,17 +29,17 @@ const (
 func secureBesideEtcd(t *testing.T) (ours, theirs *solo) {
 	t.Helper()
 	ours = newSolo(t)
-	ours.proc = launch(t, "one", ours.home, ours.static().argv()...)
-	ours.serves()
+	ours.Proc = launch(t, "one", ours.Home, ours.static().argv()...)
+	ours.AwaitReady()
 	theirs = &solo{member: ours.other, dns: ours.dns}
-	theirs.addr, theirs.host = ours.addr, ours.addr // which is in the certificate
+	theirs.IP, theirs.Host = ours.IP, ours.IP // which is in the certificate
 	home := t.TempDir()
-	theirs.data = filepath.Join(home, "data")
-	line := theirs.plain().set("listen-client-urls", theirs.clientURL(), "advertise-client-urls", theirs.clientURL(),
-		"cert-file", ours.pki("server.pem"), "key-file", ours.pki("server.pem"), // which holds both
-		"trusted-ca-file", ours.pki("client-ca.pem"), "client-cert-auth", "true")
+	theirs.DataDir = filepath.Join(home, "data")
+	line := theirs.plain().set("listen-client-urls", theirs.ClientURL(), "advertise-client-urls", theirs.ClientURL(),
+		"cert-file", pkiFile(ours.member, "server.pem"), "key-file", pkiFile(ours.member, "server.pem"), // which holds both
+		"trusted-ca-file", pkiFile(ours.member, "client-ca.pem"), "client-cert-auth", "true")
 	argv := append([]string{realTool(t, "etcd")}, line.argv()[1:]...)
-	launch(t, "etcd", home, argv...).says(serveTimeout, "ready to serve client requests")
+	launch(t, "etcd", home, argv...).AwaitOutput(serveTimeout, "ready to serve client requests")
 	return ours, theirs
 }
 
@@ -54,7 +54,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	writer := s.dial()
+	writer := s.Client()
 	for i := range 5 {
 		if _, err := writer.Put(ctx, "big"+string(rune('0'+i)), strings.Repeat("v", 1<<20)); err != nil {
 			t.Fatal(err)
@@ -64,7 +64,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	var read, begun atomic.Int64
 	ctx, stop := context.WithCancel(ctx)
 	for range lateReaders {
-		client := s.dial()
+		client := s.Client()
 		readers.Go(func() {
 			for ctx.Err() == nil {
 				resp, err := client.Get(ctx, "big", clientv3.WithPrefix())
@@ -91,7 +91,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	})
 	read.Store(0)
 	w := &lateWatch{t: t, answers: make(chan *pb.WatchResponse)}
-	if w.stream, err = pb.NewWatchClient(s.dial().ActiveConnection()).Watch(ctx); err != nil {
+	if w.stream, err = pb.NewWatchClient(s.Client().ActiveConnection()).Watch(ctx); err != nil {
 		t.Fatal(err)
 	}
 	w.create("k")

@@ -22,7 +22,7 @@ var watchSample = regexp.MustCompile(`(?m)^etcd_debugging_mvcc_((?:watch_stream|
 // watchFigures are a member's figures of watches, as text.
 func watchFigures(t *testing.T, m *member) string {
 	t.Helper()
-	resp, err := http.Get(m.clientURL() + "/metrics")
+	resp, err := http.Get(m.ClientURL() + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,11 +45,11 @@ func TestMetrics_watchesAsEtcds(t *testing.T) {
 	t.Parallel()
 	s, _, their, _ := besideEtcd(t)
 	for _, m := range []*member{s.member, their.member} {
-		client := m.dial()
+		client := m.Client()
 		shows := func(what string, events, streams, watchers int) {
 			t.Helper()
 			want := fmt.Sprintf("events %d, pending_events 0, slow_watcher 0, watch_stream %d, watcher %d", events, streams, watchers)
-			testkit.UntilNoError(t, serveTimeout, what+" on "+m.clientURL(), func() error {
+			testkit.UntilNoError(t, serveTimeout, what+" on "+m.ClientURL(), func() error {
 				if got := watchFigures(t, m); got != want {
 					return fmt.Errorf("%s; want %s", got, want)
 				}

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +16,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/test/diskdamage"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -55,14 +54,7 @@ func program(t *testing.T) string {
 	if *etcd != "" {
 		return *etcd
 	}
-	binary := os.Getenv("CONCLAVE_BINARY")
-	if binary == "" {
-		binary = filepath.Join(t.TempDir(), "conclave")
-		if out, err := exec.Command("go", "build", "-trimpath", "-o", binary, "../../cmd/conclave").CombinedOutput(); err != nil {
-			t.Fatalf("build conclave: %v\n%s", err, out)
-		}
-	}
-	return binary
+	return testproc.Binary(t)
 }
 
 func TestCampaign(t *testing.T) {

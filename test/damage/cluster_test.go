@@ -5,8 +5,6 @@ package damage_test
 import (
 	"crypto/tls"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,15 +12,12 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -49,45 +44,25 @@ func catch(f func()) (err error) {
 	return nil
 }
 
-// eventually polls until try succeeds, and otherwise returns its last error.
-func eventually(limit time.Duration, try func() error) error {
-	deadline := time.Now().Add(limit)
-	for pause := 30 * time.Millisecond; ; pause = min(pause*3/2, 300*time.Millisecond) {
-		late := time.Now().After(deadline) // a stall of the machine must not use up the last attempt
-		if err := try(); err == nil || late {
-			return err
-		}
-		time.Sleep(pause)
-	}
-}
-
 // member is a process with its addresses and files.
 type member struct {
-	name, dir                 string
-	peer, client, metricsAddr string
-	command                   []string
-	id                        uint64
-	conn                      *grpc.ClientConn // as root
-	process                   *testproc.Process
+	testproc.URLs
+	name, dir string
+	command   []string
+	id        uint64
+	conn      *grpc.ClientConn // as root
+	process   *testproc.Process
 }
 
 func newMembers(v variant, binary, dir string) (members []*member) {
-	ports, err := testkit.FindPorts(3 * v.size)
-	must(err)
-	scheme := map[bool]string{false: "https://", true: "http://"}[v.etcd]
-	var peers []string
+	scheme := map[bool]string{false: "https", true: "http"}[v.etcd]
 	for i := range v.size {
-		m := &member{name: fmt.Sprint("m", i+1), peer: "127.0.0.1:" + ports[3*i], client: "127.0.0.1:" + ports[3*i+1], metricsAddr: "127.0.0.1:" + ports[3*i+2]}
-		m.dir = filepath.Join(dir, m.name)
-		members, peers = append(members, m), append(peers, m.name+"="+scheme+m.peer)
+		name := fmt.Sprint("m", i+1)
+		members = append(members, &member{URLs: got(testproc.NewURLs(scheme)), name: name, dir: filepath.Join(dir, name)})
 	}
+	peers := testproc.InitialCluster(members, func(m *member) (string, string) { return m.name, m.PeerURL })
 	for _, m := range members {
-		m.command = []string{
-			binary, "--name", m.name, "--data-dir", m.dir, "--initial-cluster", strings.Join(peers, ","),
-			"--listen-peer-urls", scheme + m.peer, "--initial-advertise-peer-urls", scheme + m.peer,
-			"--listen-client-urls", scheme + m.client, "--advertise-client-urls", scheme + m.client,
-			"--listen-metrics-urls", "http://" + m.metricsAddr, "--bcrypt-cost", "4",
-		}
+		m.command = append([]string{binary, "--initial-cluster", peers, "--bcrypt-cost", "4"}, m.Flags(m.name, m.dir)...)
 		if v.etcd {
 			continue
 		}
@@ -117,12 +92,7 @@ func halt(sig syscall.Signal, members ...*member) {
 		}
 	}
 	for _, m := range members {
-		if m.hasExited() {
-			continue
-		}
-		select {
-		case <-m.process.Exited():
-		case <-time.After(*timeout):
+		if !m.process.ExitsWithin(*timeout) {
 			m.process.Signal(syscall.SIGQUIT) // for the stacks in its log
 			<-m.process.Exited()
 			must(fmt.Errorf("%s does not exit after the signal %q", m.name, sig))
@@ -148,29 +118,18 @@ func (m *member) dial(config *tls.Config) *grpc.ClientConn {
 	if config != nil {
 		creds = credentials.NewTLS(config)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+m.client, grpc.WithTransportCredentials(creds), grpc.WithNoProxy(),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.3, MaxDelay: 200 * time.Millisecond}, MinConnectTimeout: 2 * time.Second,
-		}))
-	must(err)
-	return conn
+	return got(grpc.NewClient("passthrough:///"+m.ClientAddr(), grpc.WithTransportCredentials(creds), grpc.WithNoProxy(), testproc.ReconnectQuickly))
 }
 
 func (m *member) kv() pb.KVClient                   { return pb.NewKVClient(m.conn) }
 func (m *member) maintenance() pb.MaintenanceClient { return pb.NewMaintenanceClient(m.conn) }
 
 func (m *member) get(path string) (string, error) {
-	c := http.Client{Timeout: requestTimeout, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true}}
-	resp, err := c.Get("http://" + m.metricsAddr + path)
+	body, _, err := m.Get(path, requestTimeout)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", m.name, err)
+		err = fmt.Errorf("%s: %w", m.name, err)
 	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s%s: %s", m.name, path, strings.Join(strings.Fields(string(body)), " "))
-	}
-	return string(body), err
+	return body, err
 }
 
 // reportsDamage returns the reason if /readyz fails because of damaged data.

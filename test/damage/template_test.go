@@ -24,8 +24,8 @@ import (
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/vault"
-
 	"github.com/conclave-kv/conclave/test/diskdamage"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // template is a stopped cluster with data, and the model of that data.
@@ -57,12 +57,12 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 		m.start()
 	}
 	for _, m := range t.members {
-		must(eventually(*timeout, func() error { _, err := m.get("/readyz"); return err }))
+		must(testproc.Poll(*timeout, func() error { _, err := m.get("/readyz"); return err }))
 	}
 	if !v.etcd {
 		t.awaitLog("added checksums")
 		var ca *certificate.Authority
-		must(eventually(*timeout, func() (err error) { ca, err = pki.OpenClientAuthority(t.members[0].dir, secret); return err }))
+		must(testproc.Poll(*timeout, func() (err error) { ca, err = pki.OpenClientAuthority(t.members[0].dir, secret); return err }))
 		t.root = clientTLS(ca, func(csr []byte) []byte {
 			return got(ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: csr, Now: time.Now()})).Raw
 		})
@@ -122,7 +122,7 @@ func (t *template) takeImages() {
 
 func (t *template) awaitLog(text string) {
 	for _, m := range t.members {
-		must(eventually(*timeout, func() error {
+		must(testproc.Poll(*timeout, func() error {
 			if log := m.log(); !strings.Contains(log, text) {
 				return fmt.Errorf("%s has not logged %q:\n%s", m.name, text, log)
 			}
@@ -132,7 +132,7 @@ func (t *template) awaitLog(text string) {
 }
 
 func (t *template) findLeader(ctx context.Context) (found *member) {
-	must(eventually(*timeout, func() error {
+	must(testproc.Poll(*timeout, func() error {
 		status, err := t.members[0].maintenance().Status(ctx, &pb.StatusRequest{})
 		for _, m := range t.members {
 			if m.id == status.GetLeader() {

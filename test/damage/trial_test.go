@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // The outcomes of a fault, apart from "repaired: KIND". Those in capitals are failures.
@@ -100,7 +101,7 @@ func (c *trial) play(ctx context.Context) error {
 	first := c.leader
 	if c.plan.state != cold {
 		c.start(c.members)
-		must(eventually(*timeout, func() error { return c.each(func(m *member) error { return c.write(ctx, m, nil) }) }))
+		must(testproc.Poll(*timeout, func() error { return c.each(func(m *member) error { return c.write(ctx, m, nil) }) }))
 		first = c.findLeader(ctx)
 	}
 	i := slices.Index(c.members, first)
@@ -181,7 +182,7 @@ func (c *trial) damage() {
 // disturb uses the victims as soon as they respond, so that requests can find the damage before the scrub.
 func (c *trial) disturb(ctx context.Context) {
 	for _, m := range c.victims {
-		eventually(time.Second, func() error { return c.try(ctx, m, "range of keys", c.probes["range of keys"]) })
+		testproc.Poll(time.Second, func() error { return c.try(ctx, m, "range of keys", c.probes["range of keys"]) })
 		limited, cancel := context.WithTimeout(ctx, requestTimeout)
 		switch c.plan.maintenance { // these may fail
 		case "compact":
@@ -258,7 +259,7 @@ func (c *trial) startClients(ctx context.Context) (stop func()) {
 func (c *trial) await(try func() error) error {
 	var final error
 	start, mayStop := time.Now(), !c.plan.recoverable()
-	err := eventually(*timeout, func() error {
+	err := testproc.Poll(*timeout, func() error {
 		final = c.each(func(m *member) error {
 			if m.hasExited() {
 				return fmt.Errorf("%s exited: %s", m.name, lastLine(m.log()))

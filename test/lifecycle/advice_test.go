@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // memberCommand matches a membership command in a message, with its verb and its argument.
@@ -27,7 +29,7 @@ func (w *world) followStartAdvice(h *host) {
 	for end := time.Now().Add(adviceTimeout); advice == "" && time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
 		w.checkOutsiders()
 		exited := h.hasExited()
-		if advice = adviceIn(w.output(h)); exited {
+		if advice = adviceIn(h.process.Output()); exited {
 			break
 		}
 	}
@@ -56,13 +58,13 @@ func adviceIn(output string) (advice string) {
 
 // followDirectoryAdvice does what a member prints when it exits because it cannot use its data directory.
 func (w *world) followDirectoryAdvice(h *host) {
-	out := w.output(h)
+	out := h.process.Output()
 	h.started, h.data = false, stale
 	switch advice := adviceIn(out); {
 	case advice != "":
 		w.follow(h, advice)
 	case !strings.Contains(out, "another directory") && !strings.Contains(out, "empty data directory"):
-		fail(available, "%s exits without a remedy: %s", h.name, lastLines(out, 2))
+		fail(available, "%s exits without a remedy: %s", h.name, testproc.Tail(out, 2))
 	case w.autopilot:
 		w.returnWiped(h)
 	default:
@@ -79,7 +81,7 @@ var moveAdvice = regexp.MustCompile(`to move this host to that cluster instead, 
 func (w *world) followMoveAdvice(h *host) {
 	w.eventually(available, func() error {
 		w.checkRunning()
-		if match := moveAdvice.FindStringSubmatch(w.output(h)); match != nil {
+		if match := moveAdvice.FindStringSubmatch(h.process.Output()); match != nil {
 			w.sh("rm %s", match[1])
 			return nil
 		}
@@ -114,7 +116,7 @@ func (w *world) follow(h *host, advice string) {
 			argument = h.name
 		}
 		if verb == "add" {
-			w.ctl(alreadyAdded, "member", "add", argument, "--peer-urls", h.peerURL)
+			w.ctl(alreadyAdded, "member", "add", argument, "--peer-urls", h.PeerURL)
 		} else {
 			w.ctl("", "member", "readmit", argument)
 		}

@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"syscall"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // stores is what the operator knows about continuous backup. A store is a directory that all hosts share.
@@ -28,7 +30,7 @@ type stores struct {
 // A shipment is a state of the cluster that has reached a store.
 type shipment struct {
 	cluster
-	writes        []write
+	writes        testproc.Writes
 	evictions     int
 	store, branch string
 	objects       map[string][sha256.Size]byte // of a rival, by path
@@ -37,7 +39,7 @@ type shipment struct {
 // diskCopy is the state in a copy of all members' disks.
 type diskCopy struct {
 	cluster
-	writes []write
+	writes testproc.Writes
 }
 
 // rivalIn returns the newest rival in one of the stores, or nil.
@@ -99,8 +101,8 @@ var branchID = regexp.MustCompile(`[0-9a-f]{32}`)
 // last of them must be newer than any other change. The next restore shows whether the report was true.
 func (w *world) awaitShipped() (r backupReport) {
 	var newest int64
-	for _, wr := range w.writers.acknowledged() {
-		newest = max(newest, wr.revision)
+	for _, wr := range w.writers.Acknowledged() {
+		newest = max(newest, wr.Revision)
 	}
 	var branch string
 	w.eventually(shipping, func() (err error) {
@@ -116,7 +118,7 @@ func (w *world) awaitShipped() (r backupReport) {
 		}
 		return nil
 	})
-	writes := slices.DeleteFunc(w.writers.acknowledged(), func(wr write) bool { return wr.revision > r.Continuous.Revision })
+	writes := slices.DeleteFunc(w.writers.Acknowledged(), func(wr testproc.Write) bool { return wr.Revision > r.Continuous.Revision })
 	w.shipped = &shipment{cluster: w.cluster.clone(), writes: writes, evictions: w.evictions, store: w.destination, branch: branch}
 	return r
 }
@@ -177,7 +179,7 @@ func (w *world) leaveBranch() {
 // copyDisks takes simultaneous snapshots of all members' virtual machines.
 func (w *world) copyDisks(string) {
 	members := w.all((*host).up)
-	w.disks = &diskCopy{w.cluster.clone(), w.writers.acknowledged()}
+	w.disks = &diskCopy{w.cluster.clone(), w.writers.Acknowledged()}
 	w.freeze(members...)
 	for _, h := range members {
 		w.sh("rm -rf %s.disk; cp -a --sparse=always %[1]s %[1]s.disk", h.name)
@@ -190,7 +192,7 @@ func (w *world) rollBackDisks(string) {
 	members, disks := w.all((*host).up), w.disks
 	w.halt(syscall.SIGKILL, w.hosts...)
 	w.leaveBranch()
-	w.writers.reset(func([]write) []write { return disks.writes })
+	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return disks.writes })
 	w.rewind(disks.cluster, true)
 	w.membershipChanged()
 	if w.backup != nil {

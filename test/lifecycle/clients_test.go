@@ -15,13 +15,16 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 const (
-	keyPrefix      = "w/"
+	keyPrefix      = testproc.KeyPrefix
 	requestTimeout = 2 * time.Second
 	writeInterval  = 250 * time.Millisecond
 )
@@ -62,7 +65,7 @@ func (c *client) call(h *host, route string, request, response any) error {
 	if err != nil {
 		return err
 	}
-	resp, err := c.Post(h.clientURL+"/v3/"+route, "application/json", bytes.NewReader(body))
+	resp, err := c.Post(h.ClientURL+"/v3/"+route, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("%s: %w", h.name, err)
 	}
@@ -82,7 +85,7 @@ func (c *client) call(h *host, route string, request, response any) error {
 // keys returns the written keys, by a linearizable read.
 func (c *client) keys(h *host) (map[string]bool, error) {
 	var response struct{ Kvs []struct{ Key []byte } }
-	err := c.call(h, "kv/range", map[string]any{"key": []byte(keyPrefix), "range_end": []byte("w0"), "keys_only": true}, &response)
+	err := c.call(h, "kv/range", map[string]any{"key": []byte(keyPrefix), "range_end": []byte(clientv3.GetPrefixRangeEnd(keyPrefix)), "keys_only": true}, &response)
 	keys := map[string]bool{}
 	for _, kv := range response.Kvs {
 		keys[string(kv.Key)] = true
@@ -97,55 +100,29 @@ func (c *client) read(h *host) error {
 
 // ready reports whether /readyz of h succeeds within the timeout.
 func ready(h *host, timeout time.Duration) bool {
-	c := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := c.Get(h.metricsURL + "/readyz")
-	if err != nil {
-		return false
-	}
-	resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
-}
-
-// write is an acknowledged write. Each has its own key.
-type write struct {
-	key, by  string
-	revision int64
+	_, _, err := h.Get("/readyz", timeout)
+	return err == nil
 }
 
 // writers write to every host all the time, whatever its state, with the operator's certificate.
 type writers struct {
-	client   atomic.Pointer[client]
-	lastKey  atomic.Int64
-	inFlight sync.RWMutex // read-locked during each write
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
-
-	mu     sync.Mutex
-	writes []write
+	*testproc.Load
+	hosts  []*host // one for each writer
+	client atomic.Pointer[client]
 }
 
 func (ws *writers) start(hosts []*host) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ws.cancel = cancel
+	var all []testproc.Writer
 	for _, h := range hosts {
-		ws.running.Go(func() {
-			for tick := time.Tick(writeInterval); ; {
-				select {
-				case <-ctx.Done():
-					return
-				case <-tick:
-					ws.put(h)
-				}
-			}
-		})
+		all = append(all, func(_ context.Context, key string) (int64, error) { return ws.client.Load().put(h, key) })
 	}
+	ws.hosts, ws.Load = hosts, testproc.StartLoad(writeInterval, all...)
 }
 
 func (ws *writers) stop() {
-	if ws.cancel != nil {
-		ws.cancel()
+	if ws.Load != nil {
+		ws.Stop()
 	}
-	ws.running.Wait()
 	ws.use(nil)
 }
 
@@ -156,40 +133,18 @@ func (ws *writers) use(c *client) {
 }
 
 func (ws *writers) put(h *host) error {
-	ws.inFlight.RLock()
-	defer ws.inFlight.RUnlock()
-	c := ws.client.Load()
+	return ws.Write(context.Background(), slices.Index(ws.hosts, h))
+}
+
+func (c *client) put(h *host, key string) (revision int64, err error) {
 	if c == nil {
-		return errors.New("there is no client certificate yet")
+		return 0, errors.New("there is no client certificate yet")
 	}
-	key := fmt.Sprint(keyPrefix, ws.lastKey.Add(1))
 	var response struct {
 		Header struct {
 			Revision int64 `json:",string"`
 		}
 	}
-	if err := c.call(h, "kv/put", map[string]any{"key": []byte(key)}, &response); err != nil {
-		return err
-	}
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	ws.writes = append(ws.writes, write{key, h.name, response.Header.Revision})
-	return nil
-}
-
-// acknowledged returns the writes that must be readable.
-func (ws *writers) acknowledged() []write {
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	return slices.Clone(ws.writes)
-}
-
-// reset replaces the writes that must be readable, after those in flight have completed. No member
-// may accept writes meanwhile.
-func (ws *writers) reset(keep func([]write) []write) {
-	ws.inFlight.Lock()
-	defer ws.inFlight.Unlock()
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	ws.writes = slices.Clone(keep(ws.writes))
+	err = c.call(h, "kv/put", map[string]any{"key": []byte(key)}, &response)
+	return response.Header.Revision, err
 }

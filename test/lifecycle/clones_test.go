@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // rejectionLogged is what each member logs when the cluster has recorded the rejection of a copy.
@@ -30,7 +32,7 @@ func (m *model) hasClone(h *host) bool {
 // addresses. They list only each other, as in a test system.
 func (w *world) cloneHosts(originals ...*host) {
 	var clones []*host
-	want := strings.Count(w.output(originals[0]), rejectionLogged) + len(originals)
+	want := strings.Count(originals[0].process.Output(), rejectionLogged) + len(originals)
 	w.freeze(originals...)
 	for _, h := range originals {
 		c := w.newExtra(h.name + "clone")
@@ -44,7 +46,7 @@ func (w *world) cloneHosts(originals ...*host) {
 	}
 	w.startClones(originals...)
 	w.eventually(copyStops, func() error {
-		if got := strings.Count(w.output(originals[0]), rejectionLogged); got < want {
+		if got := strings.Count(originals[0].process.Output(), rejectionLogged); got < want {
 			return fmt.Errorf("%s has logged %d rejections of copies, want %d", originals[0].name, got, want)
 		}
 		return nil
@@ -77,9 +79,9 @@ func (w *world) startClones(originals ...*host) {
 
 // printedCommand returns the arguments of a command in the error with which a clone has exited.
 func (w *world) printedCommand(clone *host, command *regexp.Regexp) string {
-	match := command.FindStringSubmatch(w.output(clone))
+	match := command.FindStringSubmatch(clone.process.Output())
 	if match == nil {
-		fail(copyStops, "%s exits without the remedy %s: %s", clone.name, command, lastLines(w.output(clone), 2))
+		fail(copyStops, "%s exits without the remedy %s: %s", clone.name, command, testproc.Tail(clone.process.Output(), 2))
 	}
 	return match[1]
 }
@@ -96,7 +98,7 @@ func (w *world) acceptCopy(h *host) {
 		w.sh("rm -f %s", h.secretFile())
 	}
 	h.key = c.key
-	w.move(h, c.addresses)
+	w.move(h, c.URLs)
 	w.start(h)
 	w.awaitAddresses(h)
 }

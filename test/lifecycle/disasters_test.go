@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -21,7 +23,7 @@ var (
 )
 
 func (w *world) backUp(string) {
-	b := &backup{cluster: w.cluster.clone(), file: fmt.Sprint("backup", w.newID(), ".db"), writes: w.writers.acknowledged(), evictions: w.evictions}
+	b := &backup{cluster: w.cluster.clone(), file: fmt.Sprint("backup", w.newID(), ".db"), writes: w.writers.Acknowledged(), evictions: w.evictions}
 	for _, h := range w.all((*host).isMember) {
 		b.keys = append(b.keys, h.key)
 	}
@@ -100,7 +102,7 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 		w.wipe(h)
 		h.member = false
 	}
-	w.writers.reset(func([]write) []write { return w.backup.writes })
+	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return w.backup.writes })
 	w.recoverAdvice, w.backup.diverged, w.disks = "", true, nil
 	if w.destination != "" {
 		w.rivals, w.mixedUp = nil, append(w.mixedUp, w.source, w.destination)
@@ -108,7 +110,7 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 	w.restoredOn(hosts)
 	for _, h := range hosts {
 		out = w.run("", append([]string{"snapshot", "restore", w.backup.file, "--name", h.name, "--data-dir", h.dataDir(),
-			"--initial-cluster", initialCluster(hosts), "--initial-advertise-peer-urls", h.peerURL}, flags...)...)
+			"--initial-cluster", initialCluster(hosts), "--initial-advertise-peer-urls", h.PeerURL}, flags...)...)
 		h.member, h.data, h.knows = true, intact, cluster{}
 		h.plan(hosts, "new")
 	}
@@ -194,8 +196,8 @@ func (w *world) recovered(survivor *host, out string) {
 	if match := completeRevision.FindStringSubmatch(out); match != nil {
 		complete, err := strconv.ParseInt(match[1], 10, 64)
 		must(err)
-		w.writers.reset(func(writes []write) []write {
-			return slices.DeleteFunc(writes, func(wr write) bool { return wr.revision > complete })
+		w.writers.Rewind(func(writes testproc.Writes) testproc.Writes {
+			return slices.DeleteFunc(writes, func(wr testproc.Write) bool { return wr.Revision > complete })
 		})
 	}
 	for _, h := range w.hosts {

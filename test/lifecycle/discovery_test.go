@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // discoverScript is the command of --discovery-exec.
@@ -15,7 +17,7 @@ const discoverScript = "./discover"
 func addressList(hosts []*host) string {
 	var list []string
 	for _, h := range hosts {
-		list = append(list, strings.TrimPrefix(h.peerURL, "https://"))
+		list = append(list, strings.TrimPrefix(h.PeerURL, "https://"))
 	}
 	return strings.Join(list, " ")
 }
@@ -47,10 +49,8 @@ func (w *world) listOnly(h *host, peers ...*host) {
 }
 
 // move gives a stopped member other addresses, and updates the flags of the hosts that list it.
-func (w *world) move(h *host, to addresses) {
-	w.writers.inFlight.Lock()
-	h.addresses = to
-	w.writers.inFlight.Unlock()
+func (w *world) move(h *host, to testproc.URLs) {
+	w.writers.Between(func() { h.URLs = to })
 	for _, o := range w.all(func(o *host) bool { return slices.Contains(o.planned, h) }) {
 		o.plan(o.planned, o.peers[len(o.peers)-1])
 	}
@@ -125,7 +125,7 @@ func (w *world) unlistOtherCluster(string) {
 	w.neighbor = nil
 	w.listMembers(nil)
 	if w.quorum() {
-		w.awaitStatus(n.peerURL, false)
+		w.awaitStatus(n.PeerURL, false)
 	}
 	w.halt(syscall.SIGKILL, n)
 }
@@ -144,7 +144,7 @@ func (w *world) checkNeighbor() {
 		fail(ownCluster, "the cluster of %s has the members %v", n.name, list.Members)
 	}
 	if w.quorum() {
-		w.awaitStatus(n.peerURL, true)
+		w.awaitStatus(n.PeerURL, true)
 	}
 }
 
@@ -152,7 +152,7 @@ func (w *world) checkNeighbor() {
 func (w *world) awaitReady(h *host) {
 	w.eventually(available, func() error {
 		if h.hasExited() {
-			fail(available, "%s exited: %s", h.name, lastLines(w.output(h), 2))
+			fail(available, "%s exited: %s", h.name, testproc.Tail(h.process.Output(), 2))
 		}
 		if !ready(h, requestTimeout) {
 			return fmt.Errorf("%s is not ready", h.name)

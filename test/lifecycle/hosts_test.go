@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 const usersFile = `version: 1
@@ -30,7 +32,7 @@ func (w *world) form(kind string) {
 		founders = w.hosts[:1]
 	}
 	for _, h := range w.hosts {
-		h.addresses = newAddresses()
+		h.URLs = newAddresses()
 	}
 	w.sh("mkdir -p %s/etc", strings.Join(hostNames, "/etc "))
 	for _, h := range founders {
@@ -59,11 +61,7 @@ func (w *world) newSecret() string {
 func (w *world) giveSecret(h *host, file string) { w.sh("cp -p %s %s", file, h.secretFile()) }
 
 func initialCluster(hosts []*host) string {
-	var list []string
-	for _, h := range hosts {
-		list = append(list, cmp.Or(h.memberName, h.name)+"="+h.peerURL)
-	}
-	return strings.Join(list, ",")
+	return testproc.InitialCluster(hosts, func(h *host) (string, string) { return cmp.Or(h.memberName, h.name), h.PeerURL })
 }
 
 func (h *host) plan(members []*host, state string) {
@@ -130,10 +128,10 @@ func (w *world) rollBack(h *host) {
 // It is paused or stopped meanwhile.
 func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	others := w.all(func(h *host) bool { return h.up() && h != keeper })
-	before := w.writers.acknowledged()
+	before := w.writers.Acknowledged()
 	w.copyDirectories(others...)
 	w.await(w.writers.put)
-	forgotten := w.writers.acknowledged()
+	forgotten := w.writers.Acknowledged()
 	w.checkWrites()
 	w.checkBackups()
 	if paused {
@@ -145,7 +143,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	term := w.term()
 	w.halt(syscall.SIGKILL, others...)
 	w.leaveBranch()
-	w.writers.reset(func([]write) []write { return before })
+	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return before })
 	for _, h := range others {
 		w.revertDirectory(h)
 	}
@@ -174,8 +172,8 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 	keeper.started = false
 	kept := strings.Fields(w.run("", "snapshot", "get", keeper.dataDir()+"/member/snap/db", "--prefix", keyPrefix, "--keys-only"))
 	for _, wr := range forgotten {
-		if !slices.Contains(kept, wr.key) {
-			fail(durable, "%s has discarded the only copy of %s", keeper.name, wr.key)
+		if !slices.Contains(kept, wr.Key) {
+			fail(durable, "%s has discarded the only copy of %s", keeper.name, wr.Key)
 		}
 	}
 }
@@ -212,7 +210,7 @@ func (w *world) memberIDAt(via, h *host) (id string) {
 		}
 		err := w.writers.client.Load().call(via, "cluster/member/list", struct{}{}, &list)
 		for _, m := range list.Members {
-			if slices.Contains(m.PeerURLs, h.peerURL) {
+			if slices.Contains(m.PeerURLs, h.PeerURL) {
 				id = strconv.FormatUint(m.ID, 16)
 				return nil
 			}
@@ -229,7 +227,7 @@ const (
 
 func (w *world) add(h *host) {
 	w.prepareToJoin(h)
-	w.ctl(alreadyAdded, "member", "add", h.name, "--peer-urls", h.peerURL)
+	w.ctl(alreadyAdded, "member", "add", h.name, "--peer-urls", h.PeerURL)
 	w.join(h, true)
 }
 
@@ -252,8 +250,8 @@ func (w *world) join(h *host, printedFlags bool) {
 	if w.secret == "" {
 		token := h.name + "/etc/join.token"
 		w.sh("rm -f %s %s", h.secretFile(), token)
-		w.ctl("", "join-token", "create", "--member", h.name, "--peer-urls", h.peerURL, "--out", token)
-		h.planned, h.peers = nil, []string{"--join", w.via(h).peerURL, "--join-token-file", token}
+		w.ctl("", "join-token", "create", "--member", h.name, "--peer-urls", h.PeerURL, "--out", token)
+		h.planned, h.peers = nil, []string{"--join", w.via(h).PeerURL, "--join-token-file", token}
 	} else {
 		w.giveSecret(h, w.secret)
 		if printedFlags || h.planned == nil {

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 type invariant string
@@ -71,7 +73,7 @@ func (w *world) await(try func(*host) error) {
 func (w *world) checkRunning() {
 	for _, h := range w.all((*host).up) {
 		if h.hasExited() {
-			fail(available, "%s exited: %s", h.name, lastLines(w.output(h), 2))
+			fail(available, "%s exited: %s", h.name, testproc.Tail(h.process.Output(), 2))
 		}
 	}
 }
@@ -100,8 +102,8 @@ func (w *world) settle() {
 func (w *world) hasRecord(h *host) error {
 	text, err := os.ReadFile(w.path(h.recordFile()))
 	for _, o := range w.all((*host).isMember) {
-		if err == nil && o != h && !strings.Contains(string(text), o.peerURL) {
-			err = fmt.Errorf("%s lacks %s at %s: %s", h.recordFile(), o.name, o.peerURL, text)
+		if err == nil && o != h && !strings.Contains(string(text), o.PeerURL) {
+			err = fmt.Errorf("%s lacks %s at %s: %s", h.recordFile(), o.name, o.PeerURL, text)
 		}
 	}
 	return err
@@ -156,16 +158,16 @@ func hasCurrentKeys(c *client, h *host, id uint64) error {
 
 // checkWrites reads on every member what settle and the writers have written through all of them.
 func (w *world) checkWrites() {
-	writes := w.writers.acknowledged()
+	writes := w.writers.Acknowledged()
 	w.await(func(h *host) error { return w.hasWrites(h, writes) })
 }
 
 // hasWrites returns an error if h does not respond. A missing write is a violation.
-func (w *world) hasWrites(h *host, writes []write) error {
+func (w *world) hasWrites(h *host, writes testproc.Writes) error {
 	keys, err := w.writers.client.Load().keys(h)
 	for _, wr := range writes {
-		if err == nil && !keys[wr.key] {
-			fail(durable, "%s does not have %s, which %s acknowledged at revision %d", h.name, wr.key, wr.by, wr.revision)
+		if err == nil && !keys[wr.Key] {
+			fail(durable, "%s does not have %s, which %s acknowledged at revision %d", h.name, wr.Key, w.hosts[wr.Writer].name, wr.Revision)
 		}
 	}
 	return err

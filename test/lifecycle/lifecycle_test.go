@@ -5,16 +5,15 @@ package lifecycle_test
 import (
 	"flag"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -70,14 +69,11 @@ var longRegressions = map[string]string{
 
 func newSetup(t *testing.T) setup {
 	t.Helper()
-	binary := os.Getenv("CONCLAVE_BINARY")
-	if binary == "" {
-		binary = filepath.Join(t.TempDir(), "conclave")
-		if out, err := exec.Command("go", "build", "-trimpath", "-o", binary, "../../cmd/conclave").CombinedOutput(); err != nil {
-			t.Fatalf("build conclave: %v\n%s", err, out)
-		}
+	s := setup{binary: testproc.Binary(t), timeout: *timeout}
+	if *sequences > 0 || *replayText != "" || testkit.Long() { // the short sequences do not need it
+		s.previousBinary = released.Latest.Binary(t)
 	}
-	return setup{binary: binary, previousBinary: released.Latest.Binary(t), timeout: *timeout}
+	return s
 }
 
 func TestLifecycle(t *testing.T) {

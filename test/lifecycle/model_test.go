@@ -5,6 +5,8 @@ package lifecycle_test
 import (
 	"maps"
 	"slices"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // model is what an operator who has read the documentation knows about the cluster.
@@ -110,8 +112,8 @@ func (h *host) hasData() bool  { return h.data == intact }
 type backup struct {
 	cluster
 	file      string
-	writes    []write // acknowledged before it was taken
-	keys      []int   // the members' host keys
+	writes    testproc.Writes // acknowledged before it was taken
+	keys      []int           // the members' host keys
 	evictions int
 	diverged  bool // the cluster was restored or recovered since, so it may lack what the backup has
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -80,7 +82,7 @@ func (w *world) loseEverything(hosts []*host, want *shipment) {
 	for _, h := range w.hosts {
 		w.wipe(h)
 	}
-	w.writers.reset(func([]write) []write { return want.writes })
+	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return want.writes })
 	w.rewind(want.cluster, true)
 	if w.recoverAdvice, w.disks = "", nil; w.backup != nil {
 		w.backup.diverged = true
@@ -101,8 +103,8 @@ func (w *world) tryRestore(hosts []*host, flags ...string) (refusal string) {
 	}
 	w.eventually(available, func() error {
 		if i := slices.IndexFunc(hosts, (*host).hasExited); i >= 0 {
-			if _, refusal, _ = strings.Cut("\n"+w.output(hosts[i]), "\nError: "); refusal == "" {
-				fail(available, "%s exited: %s", hosts[i].name, lastLines(w.output(hosts[i]), 2))
+			if _, refusal, _ = strings.Cut("\n"+hosts[i].process.Output(), "\nError: "); refusal == "" {
+				fail(available, "%s exited: %s", hosts[i].name, testproc.Tail(hosts[i].process.Output(), 2))
 			}
 			w.halt(syscall.SIGTERM, hosts...)
 		} else if !slices.ContainsFunc(hosts, func(h *host) bool { return ready(h, requestTimeout) }) {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 type step struct {
@@ -109,8 +111,8 @@ func play(s setup, next source) (r result) {
 		r.transcript = w.transcript
 		if r.violation, _ = p.(*violation); r.violation != nil {
 			for _, h := range slices.Concat(w.hosts, w.extras) {
-				if out := w.output(h); out != "" {
-					r.logs += fmt.Sprintf("%s:\n%s\n", h.name, lastLines(out, 4))
+				if out := h.process.Output(); out != "" {
+					r.logs += fmt.Sprintf("%s:\n%s\n", h.name, testproc.Tail(out, 4))
 				}
 			}
 		}

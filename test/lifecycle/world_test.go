@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // world is one sequence's hosts and clients, with the model of them. Commands run in dir, and name
@@ -40,20 +40,16 @@ type setup struct {
 
 // runtime is the part of a host that is not in the model.
 type runtime struct {
-	addresses
-	memberName string // --name, if it is not the host's name
-	script     string // --discovery-exec, if it is not the cluster's
-	process    *os.Process
-	exited     chan struct{}
-	logStart   int // where the output of the last start begins in the log
+	testproc.URLs
+	memberName string            // --name, if it is not the host's name
+	script     string            // --discovery-exec, if it is not the cluster's
+	process    *testproc.Process // of its last start
 }
 
-type addresses struct{ peerURL, clientURL, metricsURL string }
-
-func newAddresses() addresses {
-	p, err := testkit.FindPorts(3)
+func newAddresses() testproc.URLs {
+	urls, err := testproc.NewURLs("https")
 	must(err)
-	return addresses{"https://127.0.0.1:" + p[0], "https://127.0.0.1:" + p[1], "http://127.0.0.1:" + p[2]}
+	return urls
 }
 
 func (h *host) recordFile() string { return h.name + "/etc/membership/" + h.name + ".json" }
@@ -61,14 +57,7 @@ func (h *host) dataDir() string    { return h.name + "/data" }
 func (h *host) secretFile() string { return h.name + "/etc/cluster.secret" }
 func (h *host) hostKey() string    { return h.name + "/etc/host.key" }
 
-func (h *host) hasExited() bool {
-	select {
-	case <-h.exited:
-		return true
-	default:
-		return h.process == nil
-	}
-}
+func (h *host) hasExited() bool { return !h.process.Running() }
 
 func newWorld(s setup, dir string) *world {
 	w := &world{setup: s, dir: dir}
@@ -81,17 +70,14 @@ func newWorld(s setup, dir string) *world {
 
 // newExtra returns a host that the cluster must never admit.
 func (w *world) newExtra(kind string) *host {
-	h := &host{name: fmt.Sprint(kind, w.newID()), runtime: runtime{addresses: newAddresses()}}
+	h := &host{name: fmt.Sprint(kind, w.newID()), runtime: runtime{URLs: newAddresses()}}
 	w.extras = append(w.extras, h)
 	return h
 }
 
 func (w *world) close() {
 	for _, h := range slices.Concat(w.hosts, w.extras) {
-		if !h.hasExited() {
-			h.process.Kill()
-			<-h.exited
-		}
+		h.process.Kill()
 	}
 	w.writers.stop()
 }
@@ -118,28 +104,19 @@ func must(err error) {
 
 // eventually polls until try succeeds. If it does not, the invariant is violated.
 func (w *world) eventually(broken invariant, try func() error) {
-	deadline := time.Now().Add(w.timeout)
-	for pause := 50 * time.Millisecond; ; pause = min(pause*3/2, time.Second) {
-		late := time.Now().After(deadline) // a stall of the machine must not use up the last attempt
-		err := try()
-		if err == nil {
-			return
-		}
-		if late && rejected(err) {
+	if err := testproc.Poll(w.timeout, try); err != nil {
+		if rejected(err) {
 			broken = validWorks
 		}
-		if late {
-			fail(broken, "after %v: %v", w.timeout, err)
-		}
-		time.Sleep(pause)
+		fail(broken, "after %v: %v", w.timeout, err)
 	}
 }
 
 func (w *world) command(ctx context.Context, binary string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, binary, args...)
 	// Dozens of processes share the processors, and idle threads of each would spin.
-	cmd.Dir, cmd.Env = w.dir, []string{"PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1", "GOGC=400"}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Dir, cmd.Env = w.dir, []string{"PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1", "GOGC=400", "GORACE=" + os.Getenv("GORACE")}
+	cmd.SysProcAttr = testproc.DieWithParent()
 	return cmd
 }
 
@@ -196,7 +173,7 @@ func (w *world) run(done string, args ...string) (out string) {
 
 // as returns the arguments of a client command that c sends to h.
 func as(c *cert, h *host, args ...string) []string {
-	return slices.Concat(args, []string{"--endpoints", h.clientURL, "--cacert", c.caFile(), "--cert", c.file(), "--key", c.keyFile()})
+	return slices.Concat(args, []string{"--endpoints", h.ClientURL, "--cacert", c.caFile(), "--cert", c.file(), "--key", c.keyFile()})
 }
 
 // ctl runs a client command as the operator.
@@ -211,14 +188,10 @@ func (m *model) via(not *host) *host {
 }
 
 func (w *world) serverFlags(h *host) []string {
-	flags := []string{
-		"--name", cmp.Or(h.memberName, h.name), "--data-dir", h.dataDir(), "--host-key-file", h.hostKey(),
-		"--listen-peer-urls", h.peerURL, "--initial-advertise-peer-urls", h.peerURL,
-		"--listen-client-urls", h.clientURL, "--advertise-client-urls", h.clientURL, "--listen-metrics-urls", h.metricsURL,
-		// The strict check would delay most membership changes by five seconds. The preconditions
-		// of the actions protect the quorum instead.
-		"--election-timeout", "500", "--strict-reconfig-check=false",
-	}
+	// The strict check would delay most membership changes by five seconds. The preconditions
+	// of the actions protect the quorum instead.
+	flags := append(h.Flags(cmp.Or(h.memberName, h.name), h.dataDir()),
+		"--host-key-file", h.hostKey(), "--election-timeout", "500", "--strict-reconfig-check=false")
 	if w.destination != "" && slices.Contains(w.hosts, h) {
 		flags = append(flags, w.backupFlags(w.destination)...)
 	}
@@ -237,21 +210,9 @@ func (w *world) start(h *host, extra ...string) {
 	binary, name := w.program(h.previous)
 	args := append(w.serverFlags(h), extra...)
 	w.record("%s %s & %s=$!", name, strings.Join(args, " "), h.name)
-	log, err := os.OpenFile(w.path(h.name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	process, err := testproc.Start(w.command(context.Background(), binary, args...), w.path(h.name+".log"))
 	must(err)
-	defer log.Close()
-	info, err := log.Stat()
-	must(err)
-	cmd := w.command(context.Background(), binary, args...)
-	cmd.Stdout, cmd.Stderr = log, log
-	must(cmd.Start())
-	exited := make(chan struct{})
-	h.process, h.exited, h.logStart, h.started = cmd.Process, exited, int(info.Size()), true
-	h.discovers = w.autopilot
-	go func() {
-		cmd.Wait()
-		close(exited)
-	}()
+	h.process, h.started, h.discovers = process, true, w.autopilot
 }
 
 var signalNames = map[syscall.Signal]string{syscall.SIGTERM: "TERM", syscall.SIGKILL: "KILL", syscall.SIGSTOP: "STOP", syscall.SIGCONT: "CONT"}
@@ -269,12 +230,8 @@ func (w *world) signal(sig syscall.Signal, hosts ...*host) {
 func (w *world) halt(sig syscall.Signal, hosts ...*host) {
 	w.signal(sig, hosts...)
 	for _, h := range hosts {
-		if !h.hasExited() {
-			select {
-			case <-h.exited:
-			case <-time.After(w.timeout):
-				fail(available, "%s does not exit after SIG%s", h.name, signalNames[sig])
-			}
+		if !h.process.ExitsWithin(w.timeout) {
+			fail(available, "%s does not exit after SIG%s", h.name, signalNames[sig])
 		}
 		h.started = false
 	}
@@ -284,25 +241,6 @@ func (w *world) halt(sig syscall.Signal, hosts ...*host) {
 func (w *world) freeze(hosts ...*host) {
 	w.signal(syscall.SIGSTOP, hosts...)
 	for _, h := range hosts {
-		w.eventually(testError, func() error {
-			threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", h.process.Pid))
-			for _, thread := range threads {
-				if stat, err := os.ReadFile(thread); err == nil && !bytes.Contains(stat, []byte(") T ")) && !h.hasExited() {
-					return fmt.Errorf("%s still runs", h.name)
-				}
-			}
-			return nil
-		})
+		must(h.process.Pause())
 	}
-}
-
-// output returns what h has printed since its last start.
-func (w *world) output(h *host) string {
-	log, _ := os.ReadFile(w.path(h.name + ".log"))
-	return string(log[min(h.logStart, len(log)):])
-}
-
-func lastLines(text string, n int) string {
-	lines := strings.Split(strings.TrimSpace(text), "\n")
-	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }

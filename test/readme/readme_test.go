@@ -1,15 +1,14 @@
 package readme
 
 import (
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // root is the top of the repository, seen from this package.
@@ -44,48 +43,27 @@ var shell = regexp.MustCompile(`\s#|\||&&|>|\s--(\s|$)|\s\.\.\.|\s{3,}|;|'`)
 // quotedTime is a flag with a time of several words.
 var quotedTime = regexp.MustCompile(`(--(?:at|since|until|to|restore-to)) '[^']*'`)
 
-// binary is the program, built once for all tests.
-var binary string
-
-func TestMain(m *testing.M) {
-	os.Exit(buildAndRun(m))
-}
-
-func buildAndRun(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "conclave-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binary = filepath.Join(dir, "conclave")
-	cmd := exec.Command("go", "build", "-o", binary, "./cmd/conclave")
-	cmd.Dir = root
-	if out, err := cmd.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
-		return 1
-	}
-	testcluster.SetConfigHome(filepath.Join(dir, "config"))
-	return m.Run()
-}
-
 // The program accepts every command line in the documentation. The program itself parses each
 // line, and --help keeps it from doing anything.
 func TestDocs_commandsAndFlagsExist(t *testing.T) {
-	checked := 0
+	t.Parallel()
+	checked := map[string]bool{}
 	for _, name := range pages(t) {
 		if name == "docs/reference/commands.md" { // says what the program says
 			continue
 		}
 		for _, line := range lines(t, name) {
-			checked++
-			out, err := exec.Command(binary, append(strings.Fields(line)[1:], "--help")...).CombinedOutput()
-			if err != nil {
-				t.Errorf("%s: %s: %v: %s", name, line, err, out)
+			if checked[line] {
+				continue
+			}
+			checked[line] = true
+			argv := slices.Concat([]string{testproc.Binary(t)}, strings.Fields(line)[1:], []string{"--help"})
+			if _, err := testproc.Try("", "", argv...); err != nil {
+				t.Errorf("%s: %v", name, err)
 			}
 		}
 	}
-	if checked < 50 {
-		t.Errorf("only %d command lines were found", checked)
+	if len(checked) < 50 {
+		t.Errorf("only %d command lines were found", len(checked))
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var recordTo = flag.String("recording", "", "file that TestRecording writes what the README shows into, as a moving picture")
@@ -44,7 +46,7 @@ func TestRecording(t *testing.T) {
 	server, client := &terminal{title: "first terminal"}, &terminal{title: "second terminal"}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	dev := exec.CommandContext(ctx, binary, "dev")
+	dev := exec.CommandContext(ctx, testproc.Binary(t), "dev")
 	dev.Dir = dir
 	dev.Cancel = func() error { return dev.Process.Signal(os.Interrupt) }
 	dev.WaitDelay = 20 * time.Second

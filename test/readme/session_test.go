@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -19,6 +21,7 @@ var (
 
 // The commands of docs/tutorial.md print what the page shows, and its program reads what they wrote.
 func TestTutorial(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile(filepath.Join(root, "docs", "tutorial.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +57,7 @@ func TestTutorial(t *testing.T) {
 	shell := exec.CommandContext(ctx, "bash", "-ec", script.String(), program)
 	shell.Dir = root
 	shell.WaitDelay = time.Second
-	shell.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "CONCLAVE_ENDPOINTS=http://"+startMember(t))
+	shell.Env = append(testproc.Environ(), "PATH="+filepath.Dir(testproc.Binary(t))+":"+os.Getenv("PATH"), "CONCLAVE_ENDPOINTS="+startMember(t))
 	var stderr strings.Builder
 	shell.Stderr = &stderr
 	if got, err := shell.Output(); err != nil || string(got) != want.String() {

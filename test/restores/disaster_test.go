@@ -10,12 +10,15 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -25,29 +28,8 @@ var (
 	changes  = flag.Int("changes", 360_000, "writes after its snapshot; the default is an hour at 100 a second")
 )
 
-// workload writes until it is stopped, and notes when each revision was acknowledged.
-type workload struct {
-	stop  func()
-	mu    sync.Mutex
-	acked map[int64]time.Time
-}
-
-func startWorkload(d *deployment) *workload {
-	ctx, cancel := context.WithCancel(d.t.Context())
-	var running sync.WaitGroup
-	w := &workload{acked: map[int64]time.Time{}, stop: func() { cancel(); running.Wait() }}
-	d.t.Cleanup(w.stop)
-	for range 4 {
-		running.Go(func() {
-			for tick := time.Tick(40 * time.Millisecond); ctx.Err() == nil; <-tick {
-				w.write(ctx, d.client)
-			}
-		})
-	}
-	return w
-}
-
-func (w *workload) write(ctx context.Context, c *clientv3.Client) {
+// write is a Writer that overwrites and deletes a few keys, some of them with leases.
+func (d *deployment) write(ctx context.Context, _ string) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	key := func() string { return fmt.Sprint("/k/", rand.N(200)) }
@@ -56,15 +38,15 @@ func (w *workload) write(ctx context.Context, c *clientv3.Client) {
 	case 0:
 		ops = append(ops, clientv3.OpDelete(key()))
 	case 1:
-		if lease, err := c.Grant(ctx, 2+rand.Int64N(60)); err == nil {
+		if lease, err := d.client.Grant(ctx, 2+rand.Int64N(60)); err == nil {
 			ops = append(ops, clientv3.OpPut(key(), "leased", clientv3.WithLease(lease.ID)))
 		}
 	}
-	if resp, err := c.Txn(ctx).Then(ops...).Commit(); err == nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.acked[resp.Header.Revision] = time.Now()
+	resp, err := d.client.Txn(ctx).Then(ops...).Commit()
+	if err != nil {
+		return 0, err
 	}
+	return resp.Header.Revision, nil
 }
 
 // state is a revision, and the JSON of its keys with their values, versions, revisions and leases.
@@ -83,24 +65,25 @@ func (d *deployment) stateOf(report, pattern, keys string) state {
 // After leader kills and store outages, all members are destroyed while clients write.
 func TestDisaster(t *testing.T) {
 	d := deploy(t)
-	w := startWorkload(d)
+	load := testproc.StartLoad(40*time.Millisecond, d.write, d.write, d.write, d.write)
+	defer load.Stop()
 	first := d.awaitBackup(10).Last.Time
 	for i := 0; i < *faults || time.Since(first) < time.Duration(*targets+10)*time.Second; i++ {
 		d.outage.Store(i%3 != 0)
-		leader := d.leader()
+		leader := d.AwaitLeader()
 		if i%3 != 1 {
-			d.members[leader].Kill()
+			leader.Proc.Kill()
 		}
 		time.Sleep(3*time.Second + rand.N(5*time.Second)) // the duration of the fault
 		if d.outage.Store(false); i%3 != 1 {
-			d.start(leader)
+			leader.Launch(d.flags()...)
 		}
 	}
-	d.leader()
+	d.AwaitLeader()
 	original := map[string]state{}
 	for _, second := range rand.Perm(int(time.Since(first).Seconds()) - 1)[:*targets] {
 		at := first.Add(time.Duration(second) * time.Second).Format(time.RFC3339)
-		keys, report := d.run("get", "--prefix", "/", "--at", at, "-w", "json", "--endpoints", d.urls[d.leader()])
+		keys, report := d.run("get", "--prefix", "/", "--at", at, "-w", "json", "--endpoints", d.AwaitLeader().ClientURL())
 		original[at] = d.stateOf(report, `Using revision (\d+)`, keys)
 	}
 	now, err := d.client.Get(t.Context(), "none")
@@ -108,7 +91,7 @@ func TestDisaster(t *testing.T) {
 	d.awaitBackup(now.Header.Revision)  // the bound holds only once the last outage is over
 	time.Sleep(rand.N(5 * time.Second)) // any moment between two segments
 	d.destroy()
-	w.stop()
+	load.Stop()
 
 	for at, want := range original {
 		report, _ := d.run("snapshot", "restore", d.location, "--decrypt-key-file", "backup.key", "--restore-to", at, "--data-dir", "past")
@@ -116,11 +99,12 @@ func TestDisaster(t *testing.T) {
 		if got := d.stateOf(report, `Target: .* \(revision (\d+)\)`, keys); got != want {
 			t.Errorf("at %s: restored %v, the original had %v", at, got, want)
 		}
-		must(t, os.RemoveAll(filepath.Join(d.dir, "past")))
+		must(t, os.RemoveAll(filepath.Join(d.Dir, "past")))
 	}
 	took := d.restore()
-	lost := w.lost(d)
-	t.Logf("%d target times match; the restore took %v; %.1f seconds of %d acknowledged writes were lost", len(original), took, lost.Seconds(), len(w.acked))
+	acked := load.Acknowledged()
+	lost := d.lost(acked)
+	t.Logf("%d target times match; the restore took %v; %.1f seconds of %d acknowledged writes were lost", len(original), took, lost.Seconds(), len(acked))
 	if lost > 5*time.Second {
 		t.Error("more than 5 seconds were lost")
 	}
@@ -128,7 +112,7 @@ func TestDisaster(t *testing.T) {
 
 // lost returns the time from the first to the last acknowledged write that the cluster lacks. It
 // also checks that the leases of its keys exist.
-func (w *workload) lost(d *deployment) time.Duration {
+func (d *deployment) lost(acked testproc.Writes) time.Duration {
 	resp, err := d.client.Get(d.t.Context(), "/", clientv3.WithPrefix())
 	must(d.t, err)
 	var newest int64
@@ -143,19 +127,11 @@ func (w *workload) lost(d *deployment) time.Duration {
 			d.t.Errorf("the lease of %s is missing", kv.Key)
 		}
 	}
-	var first, last time.Time
-	for revision, at := range w.acked {
-		if revision <= newest {
-			continue
-		}
-		if first.IsZero() || at.Before(first) {
-			first = at
-		}
-		if at.After(last) {
-			last = at
-		}
+	lost := slices.DeleteFunc(slices.Clone(acked), func(w testproc.Write) bool { return w.Revision <= newest })
+	if len(lost) == 0 {
+		return 0
 	}
-	return last.Sub(first)
+	return lost[len(lost)-1].Ended.Sub(lost[0].Ended)
 }
 
 // fill writes n random values to at most keys keys, and returns the last revision.
@@ -195,7 +171,7 @@ func TestSpeed(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			d := deploy(t)
 			d.fill("/state/", *stateMiB*128, *stateMiB*128, 8<<10)
-			d.run("snapshot", "take", "--endpoints", d.urls[d.leader()])
+			d.run("snapshot", "take", "--endpoints", d.AwaitLeader().ClientURL())
 			w := d.awaitBackup(d.fill("/changes/", n, 10_000, 256))
 			d.destroy()
 			took[i] = d.restore()

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
@@ -20,6 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 func must(t *testing.T, err error) {
@@ -69,7 +71,7 @@ func startSiteOf(t *testing.T, size int, secure bool) *site {
 }
 
 func (s *site) client(m *testcluster.Member, user string) *clientv3.Client {
-	cfg := clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()}
+	cfg := clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{testproc.ReconnectQuickly}}
 	if user != "" {
 		cfg.TLS = s.ClientTLS(user)
 	}

@@ -14,14 +14,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
-	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var record = flag.Bool("record", false, "write testdata anew")
@@ -57,34 +55,17 @@ type server struct {
 
 func startServer(t *testing.T, programs string) *server {
 	t.Helper()
-	ports := testcluster.FreePorts(t, 2)
-	s := &server{t: t, programs: programs, endpoint: "http://127.0.0.1:" + ports[0]}
-	peer := "http://127.0.0.1:" + ports[1]
-	cmd := exec.Command(filepath.Join(programs, "etcd"), "--name", "old", "--data-dir", filepath.Join(t.TempDir(), "data"), "--log-level", "error",
-		"--listen-client-urls", s.endpoint, "--advertise-client-urls", s.endpoint,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "old="+peer)
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
+	c := testproc.NewCluster(t, 1)
+	m := c.Members[0]
+	program, _ := filepath.Abs(filepath.Join(programs, "etcd")) // Stat fails too
+	c.Program, m.Name = program, "old"
+	if _, err := os.Stat(program); err != nil {
 		t.Fatalf("%v; make record T=snapshots gets it", err)
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // the test has what it wants of it
-		_ = cmd.Wait()
-		if t.Failed() {
-			t.Logf("etcd said: %s", said.String())
-		}
-	})
+	m.Launch("--log-level", "error")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	s.ctx = ctx
-	var err error
-	if s.client, err = clientv3.New(clientv3.Config{Endpoints: []string{s.endpoint}, Context: ctx, Logger: zap.NewNop()}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = s.client.Close() })
-	return s
+	return &server{t: t, ctx: ctx, programs: programs, endpoint: m.ClientURL(), client: m.Client()}
 }
 
 func (s *server) must(err error) {

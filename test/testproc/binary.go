@@ -41,18 +41,18 @@ var FindBinary = sync.OnceValues(func() (string, error) {
 	if path := os.Getenv("CONCLAVE_BINARY"); path != "" {
 		return filepath.Abs(path)
 	}
-	return Build(nil)
+	return Build("cmd/conclave", nil)
 })
 
-// Build builds conclave with GOFLAGS, further variables and further flags, and returns its path. The
-// file is named conclave, and is alone in a directory below bin/test that all users may read. The same
-// settings give the same path, so go build links only if the source has changed.
-func Build(env []string, flags ...string) (string, error) {
+// Build builds the program in a directory of the repository, with GOFLAGS, further variables and further
+// flags. It returns the path of the binary, which is alone in a directory below bin/test that all users
+// may read. The same arguments give the same path, so go build links only if the source has changed.
+func Build(program string, env []string, flags ...string) (string, error) {
 	top, err := Repository()
 	if err != nil {
 		return "", err
 	}
-	settings := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", os.Getenv("GOFLAGS"), env, flags))
+	settings := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", program, os.Getenv("GOFLAGS"), env, flags))
 	dir := filepath.Join(top, "bin", "test", fmt.Sprintf("%x", settings[:6]))
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
@@ -65,11 +65,11 @@ func Build(env []string, flags ...string) (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", dir, err)
 	}
-	built, path := dir+".out", filepath.Join(dir, "conclave")
-	cmd := exec.Command("go", append(append([]string{"build", "-o", built}, flags...), "./cmd/conclave")...)
-	cmd.Dir, cmd.Env = top, append(os.Environ(), env...)
+	built, path := dir+".out", filepath.Join(dir, filepath.Base(program))
+	cmd := exec.Command("go", append([]string{"build", "-o", built}, flags...)...)
+	cmd.Dir, cmd.Env = filepath.Join(top, program), append(os.Environ(), env...)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build conclave: %w\n%s", err, out)
+		return "", fmt.Errorf("build %s: %w\n%s", program, err, out)
 	}
 	// go build deletes its output before it writes a new one. Other tests may start the binary at that
 	// moment, so they get a hard link, which is replaced atomically.

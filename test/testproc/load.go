@@ -111,14 +111,21 @@ func (l *Load) Failures() []error {
 	return slices.Clone(l.failures)
 }
 
-// Rewind replaces the acknowledged writes, for a cluster that has returned to an earlier state. It first
-// waits for the writes in flight. No member may accept writes meanwhile.
-func (l *Load) Rewind(keep func(Writes) Writes) {
+// Between calls f while no write is in flight.
+func (l *Load) Between(f func()) {
 	l.inFlight.Lock()
 	defer l.inFlight.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.writes = slices.Clone(keep(l.writes))
+	f()
+}
+
+// Rewind replaces the acknowledged writes, for a cluster that has returned to an earlier state. No member
+// may accept writes meanwhile.
+func (l *Load) Rewind(keep func(Writes) Writes) {
+	l.Between(func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.writes = slices.Clone(keep(l.writes))
+	})
 }
 
 // AwaitWrite waits until a write that begins after the call is acknowledged, and returns how long that took.

@@ -93,7 +93,8 @@ func Try(dir, stdin string, argv ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), RunTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir, cmd.Env, cmd.Stdin, cmd.WaitDelay = dir, Environ(), strings.NewReader(stdin), time.Second
+	cmd.Dir, cmd.Stdin, cmd.WaitDelay = dir, strings.NewReader(stdin), time.Second
+	cmd.Env = append(Environ(), "GOGC=400") // a short command then needs no garbage collection
 	out, err := cmd.CombinedOutput()
 	if err = errors.Join(ctx.Err(), err); err != nil {
 		err = fmt.Errorf("%s: %w\n%s", strings.Join(argv, " "), err, out)

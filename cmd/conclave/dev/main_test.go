@@ -3,9 +3,10 @@ package dev
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // TestMain builds the program, whose members dev runs, and has it found by its name.
@@ -18,11 +19,11 @@ func buildAndRun(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(dir, "conclave"), "..").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build conclave: %v\n%s", err, out)
-		return 1
+	binary, err := testproc.FindBinary()
+	if err == nil {
+		err = os.Setenv("PATH", filepath.Dir(binary)+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	}
-	if err := os.Setenv("PATH", dir+string(filepath.ListSeparator)+os.Getenv("PATH")); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // These tests try each row of the two tables about web pages in docs/security.md:
@@ -23,7 +25,7 @@ import (
 
 func TestKeys_textStaysText(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
-	stranger := freeURLs(t, "http", 1)[0] // nobody listens there: the page must not even try
+	stranger := "http://" + testkit.Addr(t) // nobody listens there: the page must not even try
 	for i, markup := range []string{
 		`<img src="` + stranger + `/a" onerror="document.title='taken'">`,
 		`<script>document.title='taken'</script>`,

@@ -17,6 +17,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // authority is a CA of the tests, with its files in dir.
@@ -77,7 +79,7 @@ func (a *authority) launchMember() (*member, string) {
 	a.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}})
 	a.issue("root", &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	console := freeURLs(a.t, "https", 1)[0]
+	console := "https://" + testkit.Addr(a.t)
 	m := launchMembers(a.t, 1, "https", func(int) []string {
 		return []string{"--cert-file", a.file("server.pem"), "--key-file", a.file("server-key.pem"), "--trusted-ca-file", a.file("ca.pem"),
 			"--client-cert-auth", "--listen-console-urls", console}

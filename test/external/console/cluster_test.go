@@ -10,7 +10,7 @@ import (
 func signal(t *testing.T, s syscall.Signal, members ...*member) {
 	t.Helper()
 	for _, m := range members {
-		if err := m.cmd.Process.Signal(s); err != nil {
+		if err := m.proc.Signal(s); err != nil {
 			t.Fatal(err)
 		}
 	}

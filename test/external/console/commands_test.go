@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // paste runs the command that the page offers within an element, in a shell in dir.
@@ -17,11 +19,11 @@ func (p *page) paste(dir, within string) {
 		p.t.Fatalf("the command has a control character: %q", line)
 	}
 	bin := p.t.TempDir()
-	if err := os.Symlink(binary(p.t), filepath.Join(bin, "conclave")); err != nil {
+	if err := os.Symlink(testproc.Binary(p.t), filepath.Join(bin, "conclave")); err != nil {
 		p.t.Fatal(err)
 	}
 	cmd := exec.CommandContext(p.t.Context(), "bash", "-c", line)
-	cmd.Dir, cmd.Env = dir, append(environment(), "PATH="+bin+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME="+dir)
+	cmd.Dir, cmd.Env = dir, append(testproc.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		p.t.Fatalf("%s: %v\n%s", line, err, out)
 	}

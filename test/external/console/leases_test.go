@@ -1,24 +1,16 @@
 package console_test
 
 import (
-	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 func TestLeases_revokedHolder(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	for _, host := range []string{"host-1", "host-2"} {
-		cmd := exec.Command(binary(t), "--endpoints", m.url, "elect", "app/leader", host)
-		cmd.Env, cmd.SysProcAttr = environment(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			_ = cmd.Process.Kill() // it may have ended
-			_ = cmd.Wait()
-		})
+		testproc.Launch(t, host, m.dir, conclave(t, "--endpoints", m.url, "elect", "app/leader", host)...)
 		m.until(host+" to stand", func() bool { return strings.Contains(m.run("get", "--prefix", "app/leader/"), host) })
 	}
 	p := shared(t).open(t, m.url+"/console/#leases")

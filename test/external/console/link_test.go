@@ -1,8 +1,7 @@
 package console_test
 
 import (
-	"os"
-	"os/exec"
+	"fmt"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -11,38 +10,38 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // printedLink starts a command that serves the console, and returns the link that it prints.
 func printedLink(t *testing.T, config string, args ...string) string {
 	t.Helper()
-	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	cmd := exec.Command(binary(t), args...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = out, out, append(environment(), "XDG_CONFIG_HOME="+config)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	p := testproc.Launch(t, "console", t.TempDir(), withContexts(t, config, args...)...)
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGINT) // Wait reports an early exit
-		if err := cmd.Wait(); err != nil {
-			t.Errorf("conclave %s: %v", strings.Join(args, " "), err)
+		_ = p.Signal(syscall.SIGINT) // the exit code shows an early exit
+		if p.AwaitExit(time.Minute) != 0 {
+			t.Errorf("conclave %s: %v", strings.Join(args, " "), p.Err)
 		}
 	})
-	link := regexp.MustCompile(`(http://127\.0\.0\.1:\d+/#\w+)\n`)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		text, err := os.ReadFile(out.Name())
-		if found := link.FindSubmatch(text); found != nil {
-			return string(found[1])
+	return awaitMatch(p, `(http://127\.0\.0\.1:\d+/#\w+)\n`)
+}
+
+// withContexts returns a command line of conclave that saves its contexts in a directory.
+func withContexts(t *testing.T, config string, args ...string) []string {
+	return append([]string{"env", "XDG_CONFIG_HOME=" + config}, conclave(t, args...)...)
+}
+
+// awaitMatch waits until the output of p matches a pattern, and returns the first group.
+func awaitMatch(p *testproc.Program, pattern string) string {
+	var found []string
+	p.Await(time.Minute, "to print", func() error {
+		if found = regexp.MustCompile(pattern).FindStringSubmatch(p.Output()); found == nil {
+			return fmt.Errorf("no match of %s", pattern)
 		}
-		if err != nil || time.Now().After(deadline) {
-			t.Fatalf("no link (%v) in:\n%s", err, text)
-		}
-	}
+		return nil
+	})
+	return found[1]
 }
 
 // A browser without any certificate follows the link of conclave dev, and edits a key.
@@ -51,13 +50,8 @@ func TestLink_devToEditedKey(t *testing.T) {
 	link := printedLink(t, config, "dev", "--dir", filepath.Join(t.TempDir(), "dev"))
 	run := func(args ...string) string {
 		t.Helper()
-		cmd := exec.Command(binary(t), append([]string{"--context", "dev", "--command-timeout", "1m"}, args...)...)
-		cmd.Env = append(environment(), "XDG_CONFIG_HOME="+config)
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
-		}
-		return strings.TrimSpace(string(out))
+		args = append([]string{"--context", "dev", "--command-timeout", "1m"}, args...)
+		return strings.TrimSpace(testproc.Run(t, "", withContexts(t, config, args...)...))
 	}
 	run("put", "greeting", "hello")
 	p := shared(t).open(t, "about:blank")

@@ -6,47 +6,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
+	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// binary is the conclave under test.
-func binary(t testing.TB) string {
-	t.Helper()
-	path := os.Getenv("CONCLAVE_BINARY")
-	if path == "" {
-		path = "../../../bin/conclave"
-	}
-	path, err := filepath.Abs(path)
-	if err == nil {
-		_, err = os.Stat(path)
-	}
-	if err != nil {
-		t.Fatalf("%v: run make build, or name the program in CONCLAVE_BINARY", err)
-	}
-	return path
-}
-
-// freeURLs are addresses of this machine where nobody listens.
-func freeURLs(t testing.TB, scheme string, n int) []string {
-	t.Helper()
-	var urls []string
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		urls = append(urls, scheme+"://"+l.Addr().String())
-	}
-	return urls
+// conclave returns a command line of the binary under test.
+func conclave(t testing.TB, args ...string) []string {
+	return append([]string{testproc.Binary(t)}, args...)
 }
 
 // member is a running conclave.
@@ -55,7 +27,7 @@ type member struct {
 	name   string
 	url    string // of clients
 	dir    string
-	cmd    *exec.Cmd
+	proc   *testproc.Program
 	client []string // flags of client commands
 	api    *http.Client
 }
@@ -63,85 +35,41 @@ type member struct {
 // launchMembers starts a cluster that answers. flags get the number of the member.
 func launchMembers(t testing.TB, n int, scheme string, flags func(i int) []string) []*member {
 	t.Helper()
-	clients, peers := freeURLs(t, scheme, n), freeURLs(t, "http", n)
-	var initial []string
-	for i, p := range peers {
-		initial = append(initial, fmt.Sprintf("m%d=%s", i+1, p))
-	}
+	c := testproc.NewCluster(t, n)
 	var members []*member
-	for i := range n {
-		m := &member{t: t, name: fmt.Sprintf("m%d", i+1), url: clients[i], dir: t.TempDir(), api: http.DefaultClient}
+	for i, host := range c.Members {
+		m := &member{t: t, name: host.Name, url: scheme + "://127.0.0.1:" + host.ClientPort, dir: host.Home, api: http.DefaultClient}
 		m.client = []string{"--endpoints", m.url}
-		argv := []string{"--name", m.name, "--data-dir", filepath.Join(m.dir, "data"), "--enable-console",
-			"--listen-client-urls", m.url, "--advertise-client-urls", m.url,
-			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i], "--initial-cluster", strings.Join(initial, ",")}
+		argv := []string{"--enable-console", "--listen-client-urls", m.url, "--advertise-client-urls", m.url}
 		if flags != nil {
 			argv = append(argv, flags(i)...)
 		}
-		m.start(argv)
+		m.proc = host.Launch(argv...)
 		members = append(members, m)
 	}
 	return members
 }
 
-func (m *member) start(argv []string) {
-	m.t.Helper()
-	said := &bytes.Buffer{}
-	m.cmd = exec.Command(binary(m.t), argv...)
-	m.cmd.Stdout, m.cmd.Stderr, m.cmd.Env = said, said, environment()
-	m.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := m.cmd.Start(); err != nil {
-		m.t.Fatal(err)
-	}
-	m.t.Cleanup(func() {
-		m.kill()
-		if m.t.Failed() {
-			text := said.String()
-			m.t.Logf("%s said last:\n%s", m.name, text[max(0, len(text)-3000):])
-		}
-	})
-}
-
-// environment is ours without what would change conclave.
-func environment() []string {
-	var env []string
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "CONCLAVE_") && !strings.HasPrefix(kv, "ETCD") {
-			env = append(env, kv)
-		}
-	}
-	return append(env, "XDG_CONFIG_HOME="+os.DevNull) // no contexts, and none can be saved
-}
-
 // kill ends the member at once.
-func (m *member) kill() {
-	_ = m.cmd.Process.Kill() // it may have ended
-	_ = m.cmd.Wait()
-}
+func (m *member) kill() { m.proc.Kill() }
 
 // run runs a client command and returns what it prints.
 func (m *member) run(args ...string) string {
 	m.t.Helper()
-	cmd := exec.Command(binary(m.t), append(append([]string(nil), m.client...), args...)...)
-	cmd.Env = environment()
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		m.t.Fatalf("conclave %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return strings.TrimSpace(string(out))
+	return strings.TrimSpace(testproc.Run(m.t, "", conclave(m.t, slices.Concat(m.client, args)...)...))
 }
 
 // ready waits until the member answers reads.
 func (m *member) ready() *member {
 	m.t.Helper()
-	var last error
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if last = m.post("kv/range", map[string]any{"key": "AA=="}, nil); last == nil || strings.Contains(last.Error(), "user name is empty") {
-			return m
+	testkit.UntilNoError(m.t, patience, m.name+" to serve", func() error {
+		err := m.post("kv/range", map[string]any{"key": "AA=="}, nil)
+		if err != nil && strings.Contains(err.Error(), "user name is empty") {
+			return nil
 		}
-	}
-	m.t.Fatalf("%s does not answer: %v", m.name, last)
-	return nil
+		return err
+	})
+	return m
 }
 
 // post sends a request to the JSON gateway.

@@ -10,16 +10,16 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -35,31 +35,9 @@ const largest = 200_000
 func launchDev(t *testing.T) (*member, *authority) {
 	t.Helper()
 	dir := t.TempDir()
-	said, err := os.Create(filepath.Join(dir, "said"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer said.Close()
-	cmd := exec.Command(binary(t), "dev", "--dir", filepath.Join(dir, "demo"))
-	cmd.Stdout, cmd.Stderr, cmd.Env = said, said, environment()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGINT) // it may have ended
-		_ = cmd.Wait()
-	})
-	address := regexp.MustCompile(`(?s)\nm1 +\w+ +(https://\S+).*Ctrl-C`)
-	var text []byte
-	for deadline := time.Now().Add(time.Minute); address.Find(text) == nil; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("conclave dev said:\n%s", text)
-		}
-		if text, err = os.ReadFile(said.Name()); err != nil {
-			t.Fatal(err)
-		}
-	}
+	dev := testproc.Launch(t, "dev", dir, conclave(t, "dev", "--dir", filepath.Join(dir, "demo"))...)
+	t.Cleanup(dev.Stop)
+	url := awaitMatch(dev, `(?s)\nm1 +\w+ +(https://\S+).*Ctrl-C`)
 	a := &authority{t: t, dir: t.TempDir()}
 	for from, to := range map[string]string{"ca.crt": "ca.pem", "root.crt": "root.pem", "root.key": "root-key.pem"} {
 		pem, err := os.ReadFile(filepath.Join(dir, "demo", from))
@@ -70,7 +48,7 @@ func launchDev(t *testing.T) (*member, *authority) {
 			t.Fatal(err)
 		}
 	}
-	m := &member{t: t, name: "m1", url: string(address.FindSubmatch(text)[1]), api: a.client("root")}
+	m := &member{t: t, name: "m1", url: url, api: a.client("root")}
 	m.client = []string{"--command-timeout", "1m", "--dial-timeout", "1m", "--endpoints", m.url, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem")}
 	return m, a
 }
@@ -81,21 +59,22 @@ func launchShop(t *testing.T) ([]*member, *authority) {
 	a := &authority{t: t, dir: t.TempDir()}
 	offline := &member{t: t}
 	offline.run("cluster-secret", "new", "--out", a.file("secret"))
+	c := testproc.NewCluster(t, 3)
+	c.Secret = a.file("secret")
+	for i, host := range c.Members { // the pictures show the addresses
+		host.IP = fmt.Sprint("127.0.0.", i+1)
+		host.Host, host.PeerPort, host.ClientPort = host.IP, "2380", "2379"
+	}
 	var members []*member
-	for i := 1; i <= 3; i++ {
-		host := fmt.Sprint("https://127.0.0.", i)
-		m := &member{t: t, name: fmt.Sprint("m", i), url: host + ":2379", dir: t.TempDir()}
-		m.start([]string{"--name", m.name, "--data-dir", filepath.Join(m.dir, "data"), "--cluster-secret-file", a.file("secret"), "--enable-console",
-			"--initial-cluster-token", "shop-production", "--initial-cluster", "m1=https://127.0.0.1:2380,m2=https://127.0.0.2:2380,m3=https://127.0.0.3:2380",
-			"--listen-peer-urls", host + ":2380", "--initial-advertise-peer-urls", host + ":2380", "--listen-client-urls", m.url, "--advertise-client-urls", m.url,
-			"--backup-to", filepath.Join(m.dir, "backups"), "--audit-log", filepath.Join(m.dir, "audit.log")})
-		members = append(members, m)
+	for _, host := range c.Members {
+		host.Launch("--enable-console", "--initial-cluster-token", "shop-production",
+			"--backup-to", filepath.Join(host.Home, "backups"), "--audit-log", filepath.Join(host.Home, "audit.log"))
+		members = append(members, &member{t: t, name: host.Name, url: host.ClientURL(), dir: host.Home, proc: host.Proc})
 	}
 	members[0].until("a certificate for root", func() bool {
-		cmd := exec.Command(binary(t), "cert", "issue", "--profile", "client", "--cn", "root", "--out", a.dir,
-			"--cluster-secret-file", a.file("secret"), "--data-dir", filepath.Join(members[0].dir, "data"))
-		cmd.Env = environment()
-		return cmd.Run() == nil
+		_, err := testproc.Try("", "", conclave(t, "cert", "issue", "--profile", "client", "--cn", "root", "--out", a.dir,
+			"--cluster-secret-file", c.Secret, "--data-dir", c.Members[0].DataDir)...)
+		return err == nil
 	})
 	for _, m := range members {
 		m.api = a.client("root")
@@ -133,15 +112,7 @@ func furnish(t *testing.T, m *member) {
 	}
 	for _, line := range []string{"lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/backup",
 		"elect shop/leader shop-1.example.com", "elect shop/leader shop-2.example.com"} {
-		cmd := exec.Command(binary(t), append(append([]string(nil), m.client...), strings.Fields(line)...)...)
-		cmd.Env, cmd.SysProcAttr = environment(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			_ = cmd.Process.Kill() // without a quorum, it would wait to release its lock
-			_ = cmd.Wait()
-		})
+		testproc.Launch(t, "holder", t.TempDir(), conclave(t, slices.Concat(m.client, strings.Fields(line))...)...)
 		time.Sleep(200 * time.Millisecond) // so that they stand in this order
 	}
 }

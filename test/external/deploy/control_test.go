@@ -16,11 +16,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // control is a real control plane of Kubernetes, whose store is a member of conclave, with
@@ -157,9 +158,8 @@ func (c *control) store() external {
 	}
 	issue := strings.Fields(strings.NewReplacer("/etc/conclave/cluster.secret", "store.secret", "/var/lib/conclave", "store").Replace(string(found[1])))
 	c.eventually("a certificate", func() error {
-		cmd := exec.Command(c.binary, issue...)
-		cmd.Dir = c.home
-		return cmd.Run()
+		_, err := testproc.Try(c.home, "", append([]string{c.binary}, issue...)...)
+		return err
 	})
 	e, issued := config.Etcd.External, map[string]string{}
 	for _, line := range regexp.MustCompile(`(?m)^#   (apiserver/\S+) +(/\S+)$`).FindAllSubmatch(text, -1) {
@@ -177,20 +177,9 @@ func (c *control) here(program string, args ...string) []string {
 }
 
 // serve runs a program until the test ends.
-func (c *control) serve(program string, args ...string) {
+func (c *control) serve(program string, args ...string) *testproc.Program {
 	c.t.Helper()
-	argv, log := c.here(program, args...), new(bytes.Buffer)
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = c.home, log, log
-	c.check(cmd.Start())
-	c.t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		timer := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
-		err := cmd.Wait()
-		if timer.Stop(); c.t.Failed() {
-			c.t.Logf("%s: %v\n%s", program, err, log.Bytes()[max(0, log.Len()-4000):])
-		}
-	})
+	return testproc.Launch(c.t, filepath.Base(program), c.home, c.here(program, args...)...)
 }
 
 // use runs a client of Kubernetes, and pods meanwhile.

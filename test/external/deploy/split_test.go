@@ -10,14 +10,13 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // splitObjects has an object of each kind, and the override that must store it. "" is --etcd-servers.
@@ -125,37 +124,20 @@ func (s *split) startMember(override string) (stop func()) {
 	s.t.Helper()
 	urls := strings.Join(s.servers[override], ",")
 	peer := strings.NewReplacer("https:", "http:", ":2379", ":2380").Replace(s.servers[override][0])
-	argv := s.here(s.binary, "--data-dir=data"+strings.ReplaceAll(override, "/", "-"), "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer,
+	member := s.serve(s.binary, "--data-dir=data"+strings.ReplaceAll(override, "/", "-"), "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer,
 		"--listen-client-urls="+urls, "--advertise-client-urls="+urls,
 		"--cert-file=member/member.pem", "--key-file=member/member-key.pem", "--trusted-ca-file=ca/ca.pem", "--client-cert-auth")
-	var log strings.Builder
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = s.home, &log, &log
-	s.check(cmd.Start())
-	stop = sync.OnceFunc(func() {
-		_ = cmd.Process.Signal(syscall.SIGKILL)
-		if err := cmd.Wait(); s.t.Failed() {
-			s.t.Logf("the member for %q: %v\n%s", override, err, log.String()[max(0, log.Len()-2000):])
-		}
-	})
-	s.t.Cleanup(stop)
 	s.eventually("the member at "+urls, func() error {
 		_, err := s.ctl(override, "get", "k")
 		return err
 	})
-	return stop
+	return member.Kill
 }
 
 // ctl runs a client command against the cluster for an override.
 func (s *split) ctl(override string, args ...string) (string, error) {
 	argv := s.here(s.binary, "--endpoints="+s.servers[override][0], "--cacert=ca/ca.pem", "--cert=apiserver/apiserver.pem", "--key=apiserver/apiserver-key.pem")
-	cmd := exec.Command(argv[0], append(argv[1:], args...)...)
-	cmd.Dir = s.home
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%v: %w: %s", args, err, out)
-	}
-	return string(out), err
+	return testproc.Try(s.home, "", append(argv, args...)...)
 }
 
 func (s *split) startAPIServer(overrides string) {

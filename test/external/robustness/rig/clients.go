@@ -14,8 +14,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // Endpoints returns one plaintext host:port for each member. A relay adds TLS with root's
@@ -42,7 +43,7 @@ func (c *Cluster) Client(t testing.TB, user string, member int) *clientv3.Client
 		return c.dial(ctx, c.members()[slot], id)
 	}
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial), reconnectQuickly},
+		Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial), testproc.ReconnectQuickly},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -53,13 +54,9 @@ func (c *Cluster) Client(t testing.TB, user string, member int) *clientv3.Client
 
 const redialEvery = 50 * time.Millisecond
 
-var reconnectQuickly = grpc.WithConnectParams(grpc.ConnectParams{
-	Backoff: backoff.Config{BaseDelay: redialEvery, Multiplier: 1, MaxDelay: redialEvery}, MinConnectTimeout: attemptTimeout,
-})
-
 // connect returns a connection that neither retries requests nor fails over.
 func (c *Cluster) connect(m *member, id *identity) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+m.client, reconnectQuickly,
+	return grpc.NewClient("passthrough:///"+m.ClientAddr(), testproc.ReconnectQuickly,
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the dialer adds TLS
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return c.dial(ctx, m, id) }))
 }
@@ -69,7 +66,7 @@ func (c *Cluster) dial(ctx context.Context, m *member, id *identity) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", m.client)
+	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", m.ClientAddr())
 }
 
 // forward opens the endpoint of a slot. While its member is down, a new connection waits. If it were

@@ -31,7 +31,7 @@ func (m *member) setClock(ctx context.Context, offset time.Duration) error {
 		return err
 	}
 	return awaitEach(ctx, "to show the new time", []*member{m}, func(ctx context.Context, _ *member) error {
-		header, err := m.get(ctx, "/livez")
+		_, header, err := m.Get("/livez", attemptTimeout)
 		if err != nil {
 			return err
 		}

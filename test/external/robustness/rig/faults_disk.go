@@ -262,7 +262,7 @@ func (m *member) awaitRepair(ctx context.Context) error {
 		if time.Now().Before(deadline) {
 			return errors.New("it has not logged a repair")
 		}
-		_, err := m.get(ctx, "/readyz")
+		_, _, err := m.Get("/readyz", attemptTimeout)
 		return err
 	})
 	if err == nil && !m.logged(repaired) {

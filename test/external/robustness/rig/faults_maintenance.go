@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/test/diskdamage"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // compaction compacts all history twice, and kills a member right after the second request.
@@ -129,7 +130,7 @@ func (m *member) awaitFile(ctx context.Context, name string) error {
 // upgrade restarts one released member after the other with the current binary, and raises the
 // feature level.
 func upgrade(ctx context.Context, c *Cluster) error {
-	current, err := currentBinary()
+	current, err := testproc.FindBinary()
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func (c *Cluster) add(ctx context.Context, members []*member, learner bool) (*me
 	}
 	err = changeMember(ctx, c.pick(members), m, "added", func(e *pb.Member) bool { return e != nil },
 		func(ctx context.Context, cluster pb.ClusterClient, _ *pb.Member) error {
-			_, err := cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{m.peerURL}, IsLearner: learner})
+			_, err := cluster.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{m.PeerURL}, IsLearner: learner})
 			return err
 		})
 	if err != nil {
@@ -145,7 +145,7 @@ func changeMember(ctx context.Context, via, m *member, result string, done func(
 		}
 		var entry *pb.Member
 		for _, e := range list.GetMembers() {
-			if slices.Contains(e.GetPeerURLs(), m.peerURL) {
+			if slices.Contains(e.GetPeerURLs(), m.PeerURL) {
 				entry = e
 			}
 		}

@@ -7,8 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,16 +18,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // member is a host with its addresses and files.
 type member struct {
+	testproc.URLs
 	name, home, output string
-	client, metrics    string // addresses
-	peerURL            string
 	files              string // the data directory, bypassing the faults of the disk
 	binary             string
 	flags, env         []string
@@ -41,35 +37,32 @@ type member struct {
 
 // newMember prepares a host. Its flags lack the list of members.
 func (c *Cluster) newMember() (*member, error) {
-	ports, err := testkit.FindPorts(3)
+	urls, err := testproc.NewURLs("https")
 	if err != nil {
 		return nil, err
 	}
-	m := &member{name: fmt.Sprint("m", len(c.all)+1), binary: c.binary, client: loopback(ports[0]), metrics: loopback(ports[1])}
+	m := &member{name: fmt.Sprint("m", len(c.all)+1), binary: c.binary, URLs: urls}
 	m.home, m.output = filepath.Join(c.dir, m.name), filepath.Join(cmp.Or(c.o.Dir, c.dir), m.name+".log")
 	m.files = filepath.Join(m.home, "data")
 	c.all = append(c.all, m)
 	if err := os.Mkdir(m.home, 0o700); err != nil {
 		return nil, err
 	}
-	data, peer := m.files, loopback(ports[2])
-	advertised := peer
+	data := m.files
 	switch f := c.o.Fault; {
 	case f.NeedsRoot:
 		data, err = m.mount()
 	case f.links:
-		advertised, err = c.link(m, peer)
+		var relay string
+		relay, err = c.link(m, strings.TrimPrefix(m.PeerURL, "https://"))
+		m.ListenPeerURL, m.PeerURL = m.PeerURL, "https://"+relay
 	case f.clock:
 		err = m.addClock()
 	}
 	if err != nil {
 		return nil, err
 	}
-	m.peerURL = "https://" + advertised
-	m.flags = append(m.flags, "--name", m.name, "--data-dir", data, "--bcrypt-cost", "4", "--client-cert-auth",
-		"--listen-metrics-urls", "http://"+m.metrics,
-		"--listen-peer-urls", "https://"+peer, "--initial-advertise-peer-urls", m.peerURL,
-		"--listen-client-urls", "https://"+m.client, "--advertise-client-urls", "https://"+m.client,
+	m.flags = append(m.Flags(m.name, data), "--bcrypt-cost", "4", "--client-cert-auth",
 		"--election-timeout", fmt.Sprint(ElectionTimeout.Milliseconds()), "--heartbeat-interval", fmt.Sprint(ElectionTimeout.Milliseconds()/10))
 	if c.o.Etcd == "" {
 		m.flags = append(m.flags, "--cluster-secret-file", c.secretFile(), "--host-key-file", filepath.Join(m.home, "host.key"),
@@ -83,14 +76,8 @@ func (c *Cluster) newMember() (*member, error) {
 	return m, err
 }
 
-func loopback(port string) string { return net.JoinHostPort("127.0.0.1", port) }
-
 func initialCluster(members []*member) string {
-	var pairs []string
-	for _, m := range members {
-		pairs = append(pairs, m.name+"="+m.peerURL)
-	}
-	return strings.Join(pairs, ",")
+	return testproc.InitialCluster(members, func(m *member) (string, string) { return m.name, m.PeerURL })
 }
 
 // launch starts the members' processes, and does not wait for them.
@@ -117,16 +104,11 @@ func (m *member) exited() error {
 
 // kill kills the members at the same time.
 func kill(members ...*member) {
+	var all []*testproc.Process
 	for _, m := range members {
-		if m.process.Running() {
-			_ = m.process.Signal(syscall.SIGKILL) // fails only if it has just exited
-		}
+		all, m.down = append(all, m.process), true
 	}
-	for _, m := range members {
-		if m.down = true; m.process != nil {
-			m.process.Kill()
-		}
-	}
+	testproc.KillAll(all...)
 }
 
 // mustKill is kill, and verifies that the signal is what ended each process.
@@ -171,23 +153,6 @@ func (m *member) status(ctx context.Context) (*pb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	return m.maintenance().Status(ctx, &pb.StatusRequest{})
-}
-
-// get requests a health check, and returns the header of a successful response.
-func (m *member) get(ctx context.Context, path string) (http.Header, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.metrics+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s of %s: %s", path, m.name, resp.Status)
-	}
-	return resp.Header, nil
 }
 
 var probe = []byte("rig")

@@ -27,7 +27,7 @@ func newRelays() *relays {
 // listen opens a port on loopback, and returns its address. dial opens the other connection for each
 // one that is accepted. The gate may be nil.
 func (r *relays) listen(dial func(ctx context.Context, client net.Conn) (net.Conn, gate, error)) (string, error) {
-	ln, err := net.Listen("tcp", loopback("0"))
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", err
 	}
