@@ -69,7 +69,7 @@ func TestAuth_asEtcd(t *testing.T) {
 	var said [2][]string
 	for i, k := range []kind{ours, theirs} {
 		g := groupOf(t, k, 1)
-		g.Launch()
+		g.Launch("--bcrypt-cost", "4")
 		g.AwaitReady()
 		for _, c := range rbac {
 			argv := append([]string{etcdctl, "--endpoints", g.Members[0].ClientURL()}, strings.Split(c.line, " ")...)
@@ -106,7 +106,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 				return noise.ReplaceAllString(out, ""), err
 			}
 			from := groupOf(t, tt.from, 1)
-			from.Launch()
+			from.Launch("--bcrypt-cost", "4")
 			from.AwaitReady()
 			for _, line := range []string{
 				"user add root:rootpw", "user grant-role root root", "role add app", "role grant-permission app --prefix=true readwrite app/",
@@ -135,7 +135,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 			stopAll(from)
 			to := groupOf(t, tt.to, 1)
 			restoreAll(to, tt.to, file)
-			to.Launch()
+			to.Launch("--bcrypt-cost", "4")
 			testkit.UntilNoError(t, serveTimeout, "users to be served", func() error {
 				_, err := ctl(to, "--user=root:rootpw get secret")
 				return err

@@ -307,7 +307,7 @@ func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 		writers.Go(func() {
 			for ctx.Err() == nil {
 				l.write()
-				time.Sleep(5 * time.Millisecond) // a small load
+				time.Sleep(lightLoad)
 			}
 		})
 	}

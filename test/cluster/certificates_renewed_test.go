@@ -41,6 +41,7 @@ func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 		if _, err := client.Put(t.Context(), fmt.Sprintf("from/%06d", keys), ""); err != nil {
 			t.Fatal(err)
 		}
+		time.Sleep(2 * briskLoad)
 	}
 	testkit.UntilNoError(t, serveTimeout, "all keys to be copied", func() error {
 		resp, err := client.Get(t.Context(), "to/", clientv3.WithPrefix(), clientv3.WithCountOnly())

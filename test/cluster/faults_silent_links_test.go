@@ -133,7 +133,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 				return err
 			})
 			t.Logf("a write succeeded %v after the cut", time.Since(cut).Round(10*time.Millisecond))
-			for c.spared && time.Since(cut) < spareTime {
+			for ; c.spared && time.Since(cut) < spareTime; time.Sleep(200 * time.Millisecond) {
 				for _, h := range []*host{leader, writer} {
 					if _, err := w.ctl(h, "put", "x", value); err != nil {
 						t.Errorf("a majority has its leader, and %v", err)

@@ -67,7 +67,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			client := original.Client()
 
 			p := twin.Launch()
-			for p.Running() {
+			for ; p.Running(); time.Sleep(briskLoad) {
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				if _, err := client.Put(ctx, "k", "v"); err != nil {
 					t.Errorf("the original: %v", err)

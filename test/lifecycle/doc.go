@@ -19,7 +19,8 @@
 // A sequence that violates an invariant is shrunk, and printed both as steps for -replay and as
 // shell commands.
 //
-//	go test ./test/lifecycle                               short regression sequences and a fixed seed
+//	go test ./test/lifecycle                               three short regression sequences
+//	TEST_LONG=1 go test ./test/lifecycle                   all short regression sequences and a fixed seed
 //	make soak T=lifecycle                                  long regression sequences and 300 seeds
 //	go test ./test/lifecycle -v -sequences 1 -first 17     one seed
 //	go test ./test/lifecycle -v -sequences 1 -run /wiped   long regression sequences by name

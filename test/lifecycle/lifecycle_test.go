@@ -46,6 +46,9 @@ var regressions = map[string]string{
 	"lateCertificateAndClones": "form 3; stop m3; issue-offline alice@m3; revoke-user alice; start m3; clone-two m1; stop m1; start-clones; accept-copy m1",
 }
 
+// plainRegressions are those that run without TEST_LONG. The fixed seeds do not.
+var plainRegressions = []string{"evictOneOfTwo", "lateCertificateAndClones", "recoverAdvice"}
+
 // longRegressions run before the random sequences of a run that begins with the first seed.
 var longRegressions = map[string]string{
 	"backupsAfterFile":       "form 1; enable-backups; issue alice; back-up; revoke alice; restore-keep-cas 1; drill undeclared; restore-from; restore 1; restore-from",
@@ -70,7 +73,7 @@ var longRegressions = map[string]string{
 func newSetup(t *testing.T) setup {
 	t.Helper()
 	s := setup{binary: testproc.Binary(t), timeout: *timeout}
-	if *sequences > 0 || *replayText != "" || testkit.Long() { // the short sequences do not need it
+	if *sequences > 0 || *replayText != "" || testkit.Long() || testing.Short() { // plainRegressions do not need it
 		s.previousBinary = released.Latest.Binary(t)
 	}
 	return s
@@ -95,7 +98,12 @@ func TestLifecycle(t *testing.T) {
 	)
 	if *sequences == 0 && !testing.Short() {
 		for name, text := range regressions {
-			running.Go(func() { t.Run(name, func(t *testing.T) { testReplay(t, s, text) }) })
+			if testkit.Long() || slices.Contains(plainRegressions, name) {
+				running.Go(func() { t.Run(name, func(t *testing.T) { testReplay(t, s, text) }) })
+			}
+		}
+		if !testkit.Long() {
+			seeds, results = nil, nil
 		}
 	}
 	if *sequences > 0 && *first == 1 {

@@ -24,6 +24,8 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
+func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -192,6 +194,9 @@ func TestRestoreFrom_allHosts(t *testing.T) {
 	if _, err := alice.Get(ctx, "a"); err == nil {
 		t.Error("the revoked certificate works again")
 	}
+	if !testkit.Long() {
+		return // each further disaster takes seconds
+	}
 	seen = s.put(root, "d")
 	s.awaitBackup(seen)
 
@@ -218,6 +223,9 @@ func TestRestoreFrom_majority(t *testing.T) {
 	s.awaitBackup(next) // the cluster has all features without the missing host
 	start(m[2])
 	s.wantKeys(s.client(m[2], ""), "ab", seen)
+	if !testkit.Long() {
+		return // each further disaster takes seconds
+	}
 
 	s.destroy(m...)
 	s.wantRefusal("out of date", m[0], m[2])

@@ -10,9 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -23,6 +21,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -56,7 +55,7 @@ func TestInject_etcd(t *testing.T) {
 	if !*control {
 		t.Skip("the control runs only with -etcd")
 	}
-	top, err := repository()
+	top, err := testproc.Repository()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,31 +86,24 @@ func inject(t *testing.T, o Options) {
 	began := time.Now()
 	c := Start(t, o)
 	started := time.Now()
-	ctx, stop := context.WithCancel(t.Context())
-	var writers sync.WaitGroup
-	defer writers.Wait()
-	defer stop()
-	acked := make([][]string, o.Members)
 	var clients []*clientv3.Client
-	for i, endpoint := range c.Endpoints() {
+	var writers []testproc.Writer
+	for _, endpoint := range c.Endpoints() {
 		client := plainClient(t, endpoint)
-		clients = append(clients, client)
-		writers.Go(func() {
-			for n := 0; sleep(ctx, 20*time.Millisecond) == nil; n++ {
-				if key := fmt.Sprintf("key/%d/%d/", i, n); put(ctx, client, key) == nil {
-					acked[i] = append(acked[i], key)
-				}
-			}
-		})
+		clients, writers = append(clients, client), append(writers, testproc.Put(client, time.Second))
 	}
+	ctx, load := t.Context(), testproc.StartLoad(20*time.Millisecond, writers...)
+	defer load.Stop()
 	if err := errors.Join(sleep(ctx, 300*time.Millisecond), c.Inject(ctx)); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("the start took %v, and the fault %v", started.Sub(began).Round(time.Millisecond), time.Since(started).Round(time.Millisecond))
-	stop()
-	writers.Wait()
+	load.Stop()
 	for _, client := range append(clients, c.Client(t, "root", -1)) {
-		testkit.UntilNoError(t, time.Minute, "a write after the fault", func() error { return put(t.Context(), client, "last") })
+		testkit.UntilNoError(t, time.Minute, "a write after the fault", func() error {
+			_, err := testproc.Put(client, time.Second)(ctx, "last")
+			return err
+		})
 	}
 	if c.Stop(); o.Etcd != "" {
 		return
@@ -128,9 +120,9 @@ func inject(t *testing.T, o Options) {
 			}
 		}
 	}
-	for _, key := range append(slices.Concat(acked...), "last") {
-		if !bytes.Contains(log, []byte(key)) {
-			t.Fatalf("the logs lack the acknowledged key %s", key)
+	for _, w := range append(load.Acknowledged(), testproc.Write{Key: "last"}) {
+		if !bytes.Contains(log, []byte(w.Key)) {
+			t.Fatalf("the logs lack the acknowledged key %s", w.Key)
 		}
 	}
 }
@@ -142,13 +134,6 @@ func plainClient(t *testing.T, endpoint string) *clientv3.Client {
 	}
 	t.Cleanup(func() { client.Close() })
 	return client
-}
-
-func put(ctx context.Context, client *clientv3.Client, key string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	_, err := client.Put(ctx, key, key)
-	return err
 }
 
 func TestStart_authenticatesAtRevisionOne(t *testing.T) {
