@@ -11,9 +11,9 @@
 //	Try: -tags interop ./test/cluster -run ^TestKill_ -kills 10
 //
 // A Try line has the arguments of go test: optional build tags, one package of the main module, an
-// optional -run, and then the test's own flags. Other lines before the diff are comments. To add a bug, edit
-// the code, and append the output of git diff -U1 to such a header. The hunk must match in exactly one
-// place; its line numbers are ignored.
+// optional -run, and then the test's own flags. Tests run with TEST_LONG set, as in CI. Other lines before the
+// diff are comments. To add a bug, edit the code, and append the output of git diff -U1 to such a header. The
+// hunk must match in exactly one place; its line numbers are ignored.
 //
 // The working tree is not changed. The patched file is an overlay in GOFLAGS, so it also applies to
 // the programs that tests build.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 const top = "../.."
@@ -124,6 +126,7 @@ func TestProgram(t *testing.T) {
 
 // The command runs on a small module, with one patch for each result.
 func TestRun_results(t *testing.T) {
+	testkit.SkipUnlessLong(t)
 	const change = "-const answer = 42\n+const answer = 41\n"
 	cases := []struct{ name, tries, hunk, row, log string }{
 		{"built", "./toy -run Weak\nTry: ./toy -run Program", change, "toy TestProgram yes", ""},
