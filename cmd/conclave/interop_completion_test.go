@@ -30,6 +30,7 @@ var typing = []struct{ keys, want string }{
 
 // Shells complete lines with what is in the cluster, and run none of it.
 func TestCompletion_inShells(t *testing.T) {
+	t.Parallel()
 	endpoint := startEtcd(t, "")
 	for _, key := range []string{
 		"/registry/pods/a", "/registry/pods/b", "/registry/services/b", "a:b=c", "with blank", `quo"'$(touch ran)` + "`touch ran`", "semi;touch ran", "line\ntouch ran",

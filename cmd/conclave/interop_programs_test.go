@@ -16,6 +16,7 @@ var digitsPattern = regexp.MustCompile(`3\.7\.\d+|[0-9a-f]{9}|Not provided.*|unk
 // Under the names of etcd's programs the program begins its answers as they do, ends with
 // their exit codes, and has their commands.
 func TestPrograms_answerAsEtcds(t *testing.T) {
+	t.Parallel()
 	for _, line := range []string{"etcd --version", "etcdctl version", "etcdutl version"} {
 		program, args, _ := strings.Cut(line, " ")
 		want := call(t, realTool(t, program), "", "", args)
@@ -41,6 +42,7 @@ func TestPrograms_answerAsEtcds(t *testing.T) {
 var commandPattern = regexp.MustCompile(`(?m)^  ([a-z-]+) {1,}[A-Z]`)
 
 func TestPrograms_haveEtcdsCommands(t *testing.T) {
+	t.Parallel()
 	without := map[string]string{
 		"etcdctl": " help options ",
 		"etcdutl": " help defrag migrate ", // these say what there is instead
@@ -64,6 +66,7 @@ func TestPrograms_haveEtcdsCommands(t *testing.T) {
 
 // etcdutl and conclave under the name etcdutl print the same status of a snapshot.
 func TestPrograms_sameStatusOfAFile(t *testing.T) {
+	t.Parallel()
 	endpoint := startEtcd(t, "")
 	file := filepath.Join(t.TempDir(), "f.db")
 	for _, args := range [][]string{{"put", "a", "b"}, {"snapshot", "save", file}} {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -44,17 +46,17 @@ func startEtcd(t *testing.T, advertise string) string {
 
 func awaitClusterVersion(t *testing.T, url string) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
-		if resp, err := http.Get(url); err == nil {
-			var body bytes.Buffer
-			_, _ = body.ReadFrom(resp.Body)
-			_ = resp.Body.Close()
-			if strings.Contains(body.String(), `"etcdcluster":"3.7`) {
-				return
-			}
+	testkit.UntilNoError(t, time.Minute, "the cluster version", func() error {
+		resp, err := http.Get(url)
+		if err != nil {
+			return err
 		}
-	}
-	t.Fatalf("%s never told the cluster version", url)
+		defer resp.Body.Close()
+		if body, _ := io.ReadAll(resp.Body); !bytes.Contains(body, []byte(`"etcdcluster":"3.7`)) {
+			return fmt.Errorf("%s returns %s", url, body)
+		}
+		return nil
+	})
 }
 
 func freePort(t *testing.T) string {

@@ -1,22 +1,25 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
-	"os/exec"
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // An operator sets limits, and sees who uses the cluster.
 func TestLimits_commands(t *testing.T) {
+	t.Parallel()
 	c := testcluster.Start(t, 3, testcluster.Options{})
-	run := func(args ...string) (string, error) {
-		out, err := exec.CommandContext(t.Context(), "conclave", append([]string{"--endpoints", c.Endpoints()[0]}, args...)...).CombinedOutput()
-		return string(out), err
-	}
+	run := func(args ...string) (string, error) { return runAt(t, c.Endpoints()[0], args...) }
 	want := func(text string, args ...string) {
 		t.Helper()
 		if out, err := run(args...); err != nil || out != text {
@@ -52,22 +55,16 @@ func TestLimits_commands(t *testing.T) {
 	refused(`--bytes "5 apples" is not a valid size`, "limits", "set", "--user", "a", "--bytes", "5 apples")
 	refused("--by", "top", "--by", "color")
 
-	done := make(chan struct{})
-	defer func() { <-done }()
-	stop := make(chan struct{})
-	defer close(stop)
-	go func() {
-		defer close(done)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
-				_, _ = run("put", "/jobs/a/1", "v")
-			}
+	ctx, stop := context.WithCancel(t.Context())
+	var load sync.WaitGroup
+	defer load.Wait()
+	defer stop()
+	load.Go(func() {
+		for wait.For(ctx, 10*time.Millisecond) {
+			stderrOf(cmdline.Conclave, c.Endpoints()[0], "1m", "put", "/jobs/a/1", "v")
 		}
-	}()
-	for deadline := time.Now().Add(time.Minute); ; {
+	})
+	testkit.UntilNoError(t, time.Minute, "the busiest prefix", func() error {
 		out, err := run("top", "--by", "prefix", "--interval", "500ms", "-w", "json")
 		var rows []struct {
 			Prefix string
@@ -76,11 +73,9 @@ func TestLimits_commands(t *testing.T) {
 		if err != nil || json.Unmarshal([]byte(out), &rows) != nil {
 			t.Fatalf("conclave top: %s, %v", out, err)
 		}
-		if len(rows) == 1 && rows[0].Prefix == "/jobs/a/" && rows[0].Writes > 0 {
-			return
+		if len(rows) != 1 || rows[0].Prefix != "/jobs/a/" || rows[0].Writes <= 0 {
+			return fmt.Errorf("conclave top says %s", out)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("conclave top says %s", out)
-		}
-	}
+		return nil
+	})
 }

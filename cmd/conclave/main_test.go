@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -41,13 +43,16 @@ func (u unset) Run() int {
 		}
 	}
 	testcluster.SetConfigHome(os.DevNull)
-	return u.M.Run()
+	return testkit.RunParallel(u.M, 3)
 }
+
+// lateGC saves a quarter of the CPU time of a short command, whose initialization would start a collection.
+const lateGC = "GOGC=400"
 
 // childEnv returns a minimal environment for a child process. GORACE makes the child report data
 // races where .ci/race finds them.
 func childEnv(extra ...string) []string {
-	return append([]string{"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE")}, extra...)
+	return append([]string{"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE"), lateGC}, extra...)
 }
 
 var longRunning = regexp.MustCompile(`/(follow|mirror|proxy|dns|discovery|leases)`)
@@ -58,11 +63,29 @@ func TestScripts(t *testing.T) {
 	if testing.Short() { // only the commands that keep running, and so have races to find
 		files = slices.DeleteFunc(files, func(file string) bool { return !longRunning.MatchString(file) })
 	}
+	runScripts(t, files)
+}
+
+// TestCertScripts runs the sessions in testdata/certs.
+func TestCertScripts(t *testing.T) {
+	files, _ := filepath.Glob("testdata/certs/*.txtar")
+	runScripts(t, files)
+}
+
+// runScripts runs sessions in parallel. The condition [long] holds if TEST_LONG is set.
+func runScripts(t *testing.T, files []string) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Files: files,
 		Setup: func(env *testscript.Env) error {
-			env.Setenv("HOME", env.WorkDir)
+			env.Vars = append(env.Vars, "HOME="+env.WorkDir, lateGC)
 			return nil
+		},
+		Condition: func(name string) (bool, error) {
+			if name != "long" {
+				return false, fmt.Errorf("unknown condition %q", name)
+			}
+			return testkit.Long(), nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"freeports": cmdFreePorts,
@@ -71,6 +94,8 @@ func TestScripts(t *testing.T) {
 			"probes":    cmdProbes,
 			"json":      cmdJSON,
 			"aged":      cmdAged,
+			"appears":   cmdAppears,
+			"killed":    cmdKilled,
 
 			"probesocket": cmdProbeSocket,
 			"says":        cmdSays,
@@ -78,6 +103,19 @@ func TestScripts(t *testing.T) {
 			"zone":        cmdZone,
 		},
 	})
+}
+
+// repeat calls done until it returns true, and reports whether it did within a minute. The pauses grow,
+// because each attempt starts a process.
+func repeat(done func() bool) bool {
+	deadline := time.Now().Add(time.Minute)
+	for pause := 20 * time.Millisecond; !done(); pause = min(2*pause, 300*time.Millisecond) {
+		if time.Now().After(deadline) {
+			return false
+		}
+		time.Sleep(pause)
+	}
+	return true
 }
 
 // cmdFreePorts sets each named variable to a port of 127.0.0.1 that nobody
@@ -98,13 +136,12 @@ func cmdReachable(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: reachable ENDPOINT")
 	}
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-		err := ts.Exec("conclave", "--endpoints", args[0], "--command-timeout", "1s", "endpoint", "health")
-		if err == nil {
-			return
-		}
+	healthy := func() bool {
+		return ts.Exec("conclave", "--endpoints", args[0], "--command-timeout", "1s", "endpoint", "health") == nil
 	}
-	ts.Fatalf("%s did not become healthy", args[0])
+	if !repeat(healthy) {
+		ts.Fatalf("%s did not become healthy", args[0])
+	}
 }
 
 // cmdSays runs a program again and again, until what it prints matches.
@@ -114,13 +151,13 @@ func cmdSays(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	pattern, err := regexp.Compile(args[0])
 	ts.Check(err)
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	said := func() bool {
 		_ = ts.Exec(args[1], args[2:]...) // what it says counts
-		if pattern.MatchString(ts.ReadFile("stdout")) {
-			return
-		}
+		return pattern.MatchString(ts.ReadFile("stdout"))
 	}
-	ts.Fatalf("%v never said %q", args[1:], args[0])
+	if !repeat(said) {
+		ts.Fatalf("%v never said %q", args[1:], args[0])
+	}
 }
 
 // cmdSettles runs a program until it exits with a code, and one of its outputs matches. It is for
@@ -132,14 +169,15 @@ func cmdSettles(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	pattern, err := regexp.Compile("(?m)" + args[1])
 	ts.Check(err)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		code := exitCodeOf(ts, args[2:])
-		if code == args[0] && (pattern.MatchString(ts.ReadFile("stdout")) || pattern.MatchString(ts.ReadFile("stderr"))) {
-			return
+	var code string
+	settled := func() bool {
+		if code = exitCodeOf(ts, args[2:]); code != args[0] {
+			return code == "0"
 		}
-		if code == "0" && args[0] != "0" || time.Now().After(deadline) {
-			ts.Fatalf("%v exited with %s, want %s and %q", args[2:], code, args[0], args[1])
-		}
+		return pattern.MatchString(ts.ReadFile("stdout")) || pattern.MatchString(ts.ReadFile("stderr"))
+	}
+	if !repeat(settled) || code != args[0] {
+		ts.Fatalf("%v exited with %s, want %s and %q", args[2:], code, args[0], args[1])
 	}
 }
 
@@ -201,5 +239,32 @@ func probe(ts *testscript.TestScript, client *http.Client, url string) {
 		if resp.StatusCode != http.StatusOK || !strings.Contains(string(body), want) {
 			ts.Fatalf("%s answers %s, and no %q: %s", path, resp.Status, want, body)
 		}
+	}
+}
+
+// cmdKilled kills the member with a name, unless it has already exited.
+func cmdKilled(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: killed NAME")
+	}
+	for _, cmd := range ts.BackgroundCmds() {
+		if i := slices.Index(cmd.Args, "--name"); i < 0 || cmd.Args[i+1] != args[0] {
+			continue
+		}
+		if err := cmd.Process.Kill(); !errors.Is(err, os.ErrProcessDone) {
+			ts.Check(err)
+		}
+		return
+	}
+	ts.Fatalf("no background command runs the member %s", args[0])
+}
+
+// cmdAppears waits until a file exists.
+func cmdAppears(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: appears FILE")
+	}
+	if !repeat(func() bool { _, err := os.Stat(ts.MkAbs(args[0])); return err == nil }) {
+		ts.Fatalf("%s did not appear", args[0])
 	}
 }
