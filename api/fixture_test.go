@@ -8,13 +8,14 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"flag"
 	"math/big"
 	"net"
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
+	"runtime/pprof"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -28,6 +29,8 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
+
+func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
 
 // testPKI is one CA with a server and a client certificate.
 type testPKI struct {
@@ -123,7 +126,7 @@ var grpcGo = flag.Bool("grpc-go", false, "serve clients with grpc-go's server, a
 // goroutines at the end of the test.
 func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	t.Helper()
-	before := runtime.NumGoroutine()
+	awaitGoroutines := trackGoroutines(t)
 	f := &fixture{backend: newFakeBackend(), log: &lockedBuffer{}}
 	cfg := ListenConfig{MetricsURLs: parseURLs(t, "http://127.0.0.1:0")}
 	addr := testkit.Addr(t) // tests bind it again after Close
@@ -155,7 +158,7 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 		if err := <-served; err != nil {
 			t.Errorf("Serve: %v", err)
 		}
-		waitForGoroutines(t, before)
+		awaitGoroutines()
 	})
 	return f
 }
@@ -188,12 +191,22 @@ func (f *fixture) etcd(t testing.TB, u url.URL) *clientv3.Client {
 	return c
 }
 
-func waitForGoroutines(t testing.TB, want int) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); runtime.NumGoroutine() > want; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			buf := make([]byte, 1<<20)
-			t.Fatalf("%d goroutines, %d before:\n%s", runtime.NumGoroutine(), want, buf[:runtime.Stack(buf, true)])
-		}
+// trackGoroutines returns a function that waits until all goroutines have exited that the caller starts
+// from now on, directly or not. They inherit a label, which tells them from those of parallel tests.
+func trackGoroutines(t testing.TB) (await func()) {
+	label := rand.Text()
+	pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("fixture", label)))
+	return func() {
+		pprof.SetGoroutineLabels(t.Context())
+		testkit.UntilNoError(t, time.Minute, "the fixture's goroutines exit", func() error {
+			var stacks strings.Builder
+			must(t, pprof.Lookup("goroutine").WriteTo(&stacks, 1))
+			for stack := range strings.SplitSeq(stacks.String(), "\n\n") {
+				if strings.Contains(stack, label) {
+					return errors.New(stack)
+				}
+			}
+			return nil
+		})
 	}
 }

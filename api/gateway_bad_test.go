@@ -16,6 +16,7 @@ import (
 // A client that begins a message and then continues byte by byte, or not at all, gets an answer
 // and is disconnected.
 func TestGateway_slowBodies(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.BodyTimeout = 100 * time.Millisecond })
 	for name, drip := range map[string]time.Duration{"nothing": time.Hour, "byte by byte": 20 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
@@ -62,6 +63,7 @@ func TestGateway_slowBodies(t *testing.T) {
 // A client that breaks off in the middle of HTTP/2, or of a pipeline of garbage, leaves nothing
 // behind. The fixture counts the goroutines.
 func TestGateway_pipelinedGarbage(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http https", nil)
 	good := "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 14\r\n\r\n{\"key\":\"Zm9v\"}"
 	garbage := []string{

@@ -336,6 +336,7 @@ func TestGateway_clientGoes(t *testing.T) {
 
 // Close lets JSON calls end, like others.
 func TestClose_letsJSONCallsEnd(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.StopTimeout = time.Minute })
 	release := make(chan struct{})
 	started := f.backend.blockPuts(release)

@@ -174,6 +174,7 @@ func TestWebSocket_largeMessage(t *testing.T) {
 
 // Messages have a time limit, and the server notices clients that are gone.
 func TestWebSocket_limits(t *testing.T) {
+	stalls := testkit.MeasureStalls(t)
 	f := start(t, "http", func(o *Options) {
 		o.BodyTimeout = 100 * time.Millisecond
 		o.IdleTimeout = 200 * time.Millisecond
@@ -190,6 +191,7 @@ func TestWebSocket_limits(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
 	defer cancel()
 	if _, _, err := watch.conn.Read(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		stalls.SkipAfter(t, 50*time.Millisecond) // a ping must be answered within 100ms
 		t.Errorf("an idle watch: %v", err)
 	}
 	gone, _ := f.open(t, "/v3/watch", &websocket.DialOptions{

@@ -16,6 +16,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // renewing is a program that gets a new certificate each second, valid for nine. It shows the
@@ -41,6 +43,8 @@ func (f *fixture) renewing(t *testing.T) *tls.Config {
 // If a program renews its certificate in time, none of its requests fails when a connection's
 // certificate expires, whatever protocol it uses.
 func TestGoAway_noRequestFails(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	t.Parallel()
 	f := start(t, "https", nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 	defer cancel()
@@ -91,6 +95,7 @@ func TestGoAway_noRequestFails(t *testing.T) {
 
 // A watch lasts until the certificate expires.
 func TestGoAway_streamsLiveOn(t *testing.T) {
+	t.Parallel()
 	f := start(t, "https", nil)
 	end := time.Now().Add(4 * time.Second)
 	config := f.pki.client.Clone()

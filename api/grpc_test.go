@@ -52,9 +52,7 @@ func TestGRPC_requestsCostNoPings(t *testing.T) {
 			r = &recorder{Conn: c}
 			return r, err
 		}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	const puts = 20
 	for range puts {

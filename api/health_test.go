@@ -74,6 +74,7 @@ func TestHealth_forms(t *testing.T) {
 }
 
 func TestHealth_waitsForAStalledQuorum(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.RequestTimeout = time.Minute })
 	f.backend.stall()
 	tr := &http.Transport{}

@@ -65,9 +65,7 @@ func newLeaseService(b Backend) *leaseService {
 func TestLease_keepAliveGoesOn(t *testing.T) {
 	stream := &fakeKeepAlive{ctx: t.Context(), ids: []int64{5, 6, 5}}
 	s := newLeaseService(newFakeBackend())
-	if err := s.LeaseKeepAlive(stream); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.LeaseKeepAlive(stream))
 	if len(stream.sent) != 3 || stream.sent[0].TTL != 10 || stream.sent[1].TTL != 0 || stream.sent[2].TTL != 10 {
 		t.Errorf("answers %v", stream.sent)
 	}
@@ -111,9 +109,7 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 	stream := &fakeKeepAlive{ctx: ctx, ids: ids}
 	together := make(chan struct{})
 	s := newLeaseService(&slowRenewals{Backend: newFakeBackend(), many: together, enough: together})
-	if err := s.LeaseKeepAlive(stream); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.LeaseKeepAlive(stream))
 	s.receive.Wait()
 	if len(stream.sent) != len(ids) {
 		t.Fatalf("%d answers", len(stream.sent))

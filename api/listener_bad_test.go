@@ -19,6 +19,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // endsSoon fails the test when the server keeps c.
@@ -87,6 +89,7 @@ func TestListener_grpcOfTheOtherKind(t *testing.T) {
 // A client that sends a header byte by byte is disconnected after the time for a whole header,
 // on every kind of port.
 func TestListener_slowloris(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.HandshakeTimeout, o.HeaderTimeout = 300*time.Millisecond, 300*time.Millisecond })
 	for name, text := range map[string]string{
 		"preface": preface, "request line": "GET /" + strings.Repeat("x", 5000),
@@ -120,6 +123,7 @@ func TestListener_slowloris(t *testing.T) {
 
 // The same holds for a client that announces a body and does not send it, whatever the path is.
 func TestListener_bodyThatDoesNotCome(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.BodyTimeout = 200 * time.Millisecond })
 	for _, head := range []string{
 		"POST /v3/kv/put HTTP/1.1\r\n", "POST /v3/none HTTP/1.1\r\n", "POST /none HTTP/1.1\r\n",
@@ -152,6 +156,7 @@ func TestListener_halfOpen(t *testing.T) {
 // Ten thousand silent connections are ten times as many as the listener examines at once. Clients
 // that send something are served meanwhile, and the memory of the silent ones is bounded.
 func TestListener_tenThousandSilent(t *testing.T) {
+	testkit.SkipUnlessLong(t)
 	var lim syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim))
 	n := min(10_000, int(min(lim.Cur, 1<<20)-500)/2)

@@ -49,6 +49,7 @@ func (f *fixture) curl(t *testing.T, args ...string) (proto, code, body string, 
 }
 
 func TestListener_matrix(t *testing.T) {
+	t.Parallel()
 	for _, schemes := range []string{"http", "https", "http https"} {
 		t.Run(schemes, func(t *testing.T) {
 			f := start(t, schemes, nil)
@@ -256,6 +257,7 @@ func TestListener_identityReachesGRPC(t *testing.T) {
 }
 
 func TestGHSA6vchq96h7gc3_noHandshake(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http https", func(o *Options) {
 		o.HandshakeTimeout, o.HeaderTimeout = 300*time.Millisecond, 300*time.Millisecond
 	})
@@ -289,6 +291,7 @@ func TestGHSA6vchq96h7gc3_noHandshake(t *testing.T) {
 }
 
 func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
+	t.Parallel()
 	f := start(t, "https", nil)
 	cfg := f.pki.client.Clone()
 	cfg.NextProtos, cfg.ServerName = []string{"h2"}, "localhost"

@@ -92,6 +92,7 @@ func TestSnapshot_streamsWithTrailer(t *testing.T) {
 // A client that takes nothing, or too little, is disconnected, and the snapshot is closed. That
 // also holds for a pace that would last for ever.
 func TestSnapshot_endsSlowReaders(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name string
 		pace snapshotPace

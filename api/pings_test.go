@@ -25,6 +25,7 @@ func framer(t *testing.T, f *fixture) (net.Conn, *http2.Framer) {
 
 // Without a least time, a client may ping as often as it likes.
 func TestKeepalive_anyPing(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.KeepaliveMinTime = -1 })
 	conn, h := framer(t, f)
 	must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
@@ -46,6 +47,7 @@ func TestKeepalive_anyPing(t *testing.T) {
 
 // The server sends no pings if it would not wait for the answers.
 func TestKeepalive_noPings(t *testing.T) {
+	t.Parallel()
 	pinged := func(timeout time.Duration) bool {
 		f := start(t, "http", func(o *Options) { o.KeepaliveInterval, o.KeepaliveTimeout = time.Second, timeout })
 		conn, h := framer(t, f)

@@ -14,6 +14,7 @@ import (
 // A member of a cluster that follows another one is ready only while it can serve clients. It is
 // alive throughout, because a restart would not help.
 func TestRelay_health(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", nil)
 	expect := func(path string, code int, text string) {
 		t.Helper()

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"errors"
-	"net/http"
 	"testing"
 	"time"
 
@@ -186,11 +185,8 @@ func TestRelay_processThatLeaves(t *testing.T) {
 
 // A client of a member without a follow process is served by another member.
 func TestRelay_absent(t *testing.T) {
+	t.Parallel()
 	alone := start(t, "http", nil)
-	testkit.Until(t, "the first member", func() bool { // or it would start goroutines beside the second
-		code, _, _ := get(t, http.MethodGet, alone.metrics[0].Host, "/health")
-		return code == http.StatusOK
-	})
 	alone.backend.following.Store(&member.Following{})
 	served := start(t, "http", nil)
 	p := follow(t, served)
@@ -211,6 +207,7 @@ func TestRelay_absent(t *testing.T) {
 
 // While the followed cluster refuses everything, requests wait. Then this cluster answers them.
 func TestRelay_switch(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http", nil)
 	p := follow(t, f)
 	c := f.etcd(t, f.urls[0])

@@ -122,6 +122,7 @@ func TestClose_cutsOffAfterStopTimeout(t *testing.T) {
 }
 
 func TestClose_withConnectionsInEveryState(t *testing.T) {
+	t.Parallel()
 	f := start(t, "http https", func(o *Options) { o.HandshakeTimeout = time.Minute })
 	dial := func(say string) net.Conn {
 		c, err := net.Dial("tcp", f.addr())

@@ -45,6 +45,7 @@ func rangeOverHTTP(t *testing.T, c *http.Client, base string) {
 
 // After a gRPC call, HTTP requests on the same connection get the responses of net/http's server.
 func TestSharedConnection(t *testing.T) {
+	t.Parallel()
 	large := base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), 1400<<10))
 	for _, scheme := range []string{"http", "https"} {
 		f := start(t, scheme, func(o *Options) { o.GRPCServer, o.HandshakeTimeout = false, 10*time.Minute })
@@ -140,6 +141,7 @@ func TestFirstSettings_haveTheStreamLimit(t *testing.T) {
 }
 
 func TestCloseLog_namesTheReason(t *testing.T) {
+	t.Parallel()
 	const message = "closed a client connection"
 	bothServers(t, func(t *testing.T, choose func(*Options)) {
 		f := start(t, "http", choose)

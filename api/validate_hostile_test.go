@@ -36,9 +36,7 @@ func BenchmarkTxn_hostile(b *testing.B) {
 	const maxOps = 128
 	b.ReportMetric(float64(proto.Size(r)), "bytes")
 	for b.Loop() {
-		if err := validateTxn(r, maxOps); err != nil {
-			b.Fatal(err)
-		}
+		must(b, validateTxn(r, maxOps))
 	}
 }
 
@@ -46,9 +44,7 @@ func BenchmarkTxn_hostile(b *testing.B) {
 func TestTxn_hostileDuplicate(t *testing.T) {
 	r := hostile(3 << 18)
 	const maxOps = 128
-	if err := validateTxn(r, maxOps); err != nil {
-		t.Fatal(err)
-	}
+	must(t, validateTxn(r, maxOps))
 	r.Success = append(r.Success, opPut(fmt.Sprintf("%05x", 7919)))
 	if err := validateTxn(r, maxOps); !errors.Is(err, rpctypes.ErrGRPCDuplicateKey) {
 		t.Errorf("got %v", err)

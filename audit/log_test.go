@@ -109,6 +109,7 @@ func ask(l *Log, key string) error {
 // With fail-closed no request is let in whose record would have no place, and each
 // that was let in has its record.
 func TestLog_failsClosed(t *testing.T) {
+	t.Parallel()
 	for name, bound := range map[string]func(q *queue){
 		"places": func(q *queue) { q.records = 4 },
 		"bytes":  func(q *queue) { q.most = 4*put("b").weight() + 1 },
@@ -159,6 +160,7 @@ func TestLog_failsClosed(t *testing.T) {
 // While nothing can be written requests are refused at once; what was written in
 // part is completed, and nothing is lost.
 func TestLog_brokenOutput(t *testing.T) {
+	t.Parallel()
 	h := &held{half: true}
 	l := on(t, h, true, func(*queue) {}) // it is not for want of room
 	if err := ask(l, "a"); err != nil {

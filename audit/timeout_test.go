@@ -14,6 +14,7 @@ import (
 // record are refused, the log ends when it is asked to, and nothing is written twice
 // or left out when the output goes on.
 func TestLog_stalledOutput(t *testing.T) {
+	t.Parallel()
 	gate := make(chan struct{})
 	h := &held{}
 	stalls := &timeoutSink{sink: h, timeout: 50 * time.Millisecond}

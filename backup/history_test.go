@@ -89,11 +89,13 @@ func runFor(t *testing.T, o Options, d time.Duration) Stats {
 // A cluster that starts again from scratch overtakes the revision of its predecessor and applies
 // retention for days. It deletes none of the predecessor's backups, and keeps reporting them.
 func TestKeeper_otherHistoryIsKept(t *testing.T) {
+	t.Parallel()
 	for name, ids := range map[string][2]string{
 		"new incarnation": {incarnationA, incarnationB}, "no incarnations": {"", ""}, "only the new one has one": {"", incarnationB},
 		"only the old one has one": {incarnationA, ""}, "rolled back": {incarnationA, incarnationA},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				store := &simStore{files: map[Name]string{}}
 				if s := runFor(t, soleLeader(t, store, ids[0]), 20*time.Hour); s.Conflict != "" || s.Others != "" {

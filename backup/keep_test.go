@@ -36,6 +36,7 @@ func times(list []Stored) map[string]bool {
 // After a quarter of backups each hour, those of the last day are there, the last one of each
 // day before, and the last one of each week.
 func TestKeep_daysAndWeeks(t *testing.T) {
+	t.Parallel()
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	// The interval is two hours, so that the time decides about the last day, not the number.
 	list := thinned(Keep{Days: 7, Weeks: 4}, nil, begin, 90*24+13, 2*time.Hour) // to Wednesday, April 1, 12:00

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // The simulated cluster writes all the time: its revision is the number of seconds since
@@ -333,6 +335,7 @@ func week(t *testing.T, seed uint64, store *simStore, own bool, longest time.Dur
 // At any moment a restore loses at most the interval, and the leader names the backup to
 // take. While the store fails for long, that is a file on a member.
 func TestKeeper_weekOfFaults(t *testing.T) {
+	t.Parallel()
 	for name, tt := range map[string]struct {
 		longest time.Duration // of the store's failures
 		noList  bool
@@ -346,6 +349,9 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if testing.Short() && (tt.noList || tt.own) {
 				t.Skip("short: the other cases run the same goroutines")
+			}
+			if name != "long failures" {
+				testkit.SkipUnlessLong(t)
 			}
 			t.Parallel()
 			for seed := range *weeks {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A watch far behind gets much history at a time, even if the archive has small segments
@@ -69,7 +71,8 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 // Each piece of history has every event of the watch up to its end, and the watch makes progress.
 // That holds for any limits, and after any reads of other watches at any view.
 func TestArchive_random(t *testing.T) {
-	for seed := range uint64(50) {
+	t.Parallel()
+	for seed := range testkit.Cases[uint64](8, 50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		limits := replayLimits{revisions: 1 + rnd.IntN(12), bytes: 1 + rnd.IntN(200)}
 		f := newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, limits})

@@ -8,6 +8,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func get(t *testing.T, v *View, key string, rev int64) (string, error) {
@@ -262,10 +264,7 @@ func TestView_readsWhatWasCompactedMeanwhile(t *testing.T) {
 // Keys that are created and deleted in ascending order must not leave nodes behind.
 func TestTree_shrinksWithItsKeys(t *testing.T) {
 	f := newFixture(t, Options{PruneStep: 100_000})
-	rounds := 40
-	if testing.Short() {
-		rounds = 8
-	}
+	rounds := testkit.Cases(8, 40)
 	for i := range rounds {
 		f.batch(func(b *Batch) {
 			for j := range 500 {

@@ -267,6 +267,7 @@ func flipped(b []byte, bit int) []byte {
 }
 
 func TestStore_everyFlippedBit(t *testing.T) {
+	t.Parallel()
 	c := newDamageCampaign(t)
 	for k, stored := range c.records {
 		id := []byte(k)
@@ -344,6 +345,7 @@ func TestStore_commitsDoNotHideDamage(t *testing.T) {
 
 // A scrub and a hash take several steps, which end within blocks.
 func TestStore_verifiesInSteps(t *testing.T) {
+	t.Parallel()
 	f, legacy := newDamageFixture(t, Options{}), newFixture(t, Options{})
 	for _, f := range []*fixture{f.fixture, legacy} {
 		for i := range 2500 {

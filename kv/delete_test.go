@@ -9,14 +9,17 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Ranges of many nodes are deleted, and many keys detached from leases, in one pass. Older
 // views do not change.
 func TestBatch_deleteLongRanges(t *testing.T) {
+	t.Parallel()
 	const keys = 5000
 	key := func(i int) string { return fmt.Sprintf("k%05d", i) }
-	for seed := range uint64(4) {
+	for seed := range testkit.Cases[uint64](1, 4) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		f := newFixture(t, Options{})
 		f.grant(1, 10)

@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func (f *fixture) grant(id, ttl int64) {
@@ -187,7 +189,8 @@ func TestLease_undoneTransactionKeepsAttachments(t *testing.T) {
 // TestLease_random compares the attached keys with the leases in the keys, through restarts,
 // lost changes, compactions and old views.
 func TestLease_random(t *testing.T) {
-	for seed := range uint64(30) {
+	t.Parallel()
+	for seed := range testkit.Cases[uint64](6, 30) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			f := newFixture(t, Options{MaxInline: 4, PruneStep: 3})

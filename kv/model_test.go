@@ -56,15 +56,13 @@ func within(k, key, end []byte) bool {
 
 // at returns copies of the records visible at rev, by key.
 func (m *model) at(key, end []byte, rev int64) []*mvccpb.KeyValue {
-	newest := map[string]modelRec{}
-	for _, r := range m.recs {
-		if r.main <= rev && within(r.kv.Key, key, end) {
-			newest[string(r.kv.Key)] = r
-		}
-	}
+	seen := map[string]bool{}
 	var kvs []*mvccpb.KeyValue
-	for _, r := range newest {
-		if !r.tomb {
+	for _, r := range slices.Backward(m.recs) {
+		if r.main > rev || !within(r.kv.Key, key, end) || seen[string(r.kv.Key)] {
+			continue
+		}
+		if seen[string(r.kv.Key)] = true; !r.tomb {
 			kvs = append(kvs, proto.Clone(r.kv).(*mvccpb.KeyValue))
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A runner performs the same random requests on a store and on the model.
@@ -313,10 +315,8 @@ func (r *runner) run(batches int) {
 
 // One goroutine does everything, so a part of it is enough for the race detector (-short).
 func TestStore_randomAgainstModel(t *testing.T) {
-	seeds := uint64(6)
-	if testing.Short() {
-		seeds = 1
-	}
+	t.Parallel()
+	seeds := testkit.Cases[uint64](1, 6)
 	for name, opts := range map[string]Options{
 		"inline":              {},
 		"none inline":         {MaxInline: -1, PruneStep: 1},

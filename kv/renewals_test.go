@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // listed returns the number of lists of renewals in the file, and of the IDs in them.
@@ -41,7 +43,8 @@ func leasesOf(v *View) map[int64]Lease {
 // After a crash at any point, leases have the deadlines of the last changes that reached the
 // file. The stored renewals do not grow without limit.
 func TestRenewals_random(t *testing.T) {
-	for seed := range uint64(20) {
+	t.Parallel()
+	for seed := range testkit.Cases[uint64](4, 20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 2))
 			f := newFixture(t, Options{})
@@ -151,6 +154,7 @@ func (f *fixture) contents(buckets ...[]byte) map[string]string {
 
 // Renewals of leases that are spread over the file change only a few of its pages.
 func TestRenewals_fewPages(t *testing.T) {
+	t.Parallel()
 	const leases, rounds, each = 20_000, 100, 400
 	f := newFixture(t, Options{})
 	rnd := rand.New(rand.NewPCG(1, 3))

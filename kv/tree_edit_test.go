@@ -18,6 +18,7 @@ func countLeaves(n *node) (leaves int) {
 
 // Ascending keys fill their leaves, even if they ascend in many places at once.
 func TestTree_fillsLeaves(t *testing.T) {
+	t.Parallel()
 	const keys, namespaces = 100_000, 50
 	random := rand.New(rand.NewPCG(1, 2))
 	for name, c := range map[string]struct {

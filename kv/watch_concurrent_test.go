@@ -7,6 +7,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A liveHub has separate goroutines that write, compact, replace the store and route, as in a
@@ -253,10 +255,7 @@ func TestHub_manyGoroutines(t *testing.T) {
 		"narrow": {60, 3, 300, 500, replayLimits{revisions: 3, bytes: 60}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := &liveHub{hubFixture: newHubFixture(t, limits), over: make(chan struct{}), keyAt: make([]string, 2), writes: 10000}
-			if testing.Short() {
-				h.writes = 2000
-			}
+			h := &liveHub{hubFixture: newHubFixture(t, limits), over: make(chan struct{}), keyAt: make([]string, 2), writes: testkit.Cases(2000, 10000)}
 			var all sync.WaitGroup
 			var clients []*liveClient
 			for i := range uint64(3) {

@@ -8,6 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A watcher is a client's knowledge of one watch.
@@ -243,10 +245,8 @@ func (r *watchRunner) play(steps int) {
 }
 
 func TestHub_randomAgainstModel(t *testing.T) {
-	seeds := uint64(8)
-	if testing.Short() {
-		seeds = 1
-	}
+	t.Parallel()
+	seeds := testkit.Cases[uint64](1, 8)
 	for name, limits := range map[string]hubLimits{
 		"wide":   {streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay},
 		"narrow": {60, 3, 300, 500, replayLimits{revisions: 3, bytes: 60}},

@@ -47,6 +47,7 @@ func configure(m *Member, conf *conclavepb.Configuration) {
 
 // The committer writes soon after a change, and sleeps while there is none.
 func TestCommitter_sleepsWhenIdle(t *testing.T) {
+	t.Parallel()
 	f := newFixtures(t, 1)[0]
 	configure(f.Member, f.conf)
 	runCommitter(t, f.Member)
@@ -155,6 +156,7 @@ func TestMember_refusesWhileTheDiskIsBehind(t *testing.T) {
 // Applied entries are in the state file soon, also after an idle time. The committer of an idle
 // member sleeps.
 func TestCommitter_restsAndWakes(t *testing.T) {
+	t.Parallel()
 	f := startCluster(t, 1)[0]
 	synced := func() uint64 {
 		index, _ := f.machine.Synced().Position()

@@ -228,6 +228,7 @@ func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 
 // Members with equal data raise no alarm, in whatever way they compact and write.
 func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
+	t.Parallel()
 	all := newFixtures(t, 3)
 	for _, f := range all {
 		f.cfg.CompactHashCheck, f.cfg.CompactHashCheckTime = true, 10*time.Millisecond

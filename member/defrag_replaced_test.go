@@ -33,6 +33,7 @@ func takesSpace(t *testing.T, dir string) bool {
 // If a snapshot is read slowly during a defragmentation, it ends after a while. Then the old
 // file is deleted, which takes its space until then.
 func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
+	t.Parallel()
 	f := newFixtures(t, 1)[0]
 	f.keepReplaced = 100 * time.Millisecond
 	f.begin(t)

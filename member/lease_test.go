@@ -15,6 +15,7 @@ import (
 // Any member accepts any request about leases. The keys are deleted when the lease ends, and not
 // before.
 func TestLease_throughEveryMember(t *testing.T) {
+	t.Parallel()
 	members := startCluster(t, 3)
 	before, _ := members[0].node.Leadership()
 	ctx := t.Context()
@@ -80,6 +81,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 
 // A new leader keeps the promises of the old one.
 func TestLease_leaderChange(t *testing.T) {
+	t.Parallel()
 	members := startCluster(t, 3)
 	ctx := t.Context()
 	granted, err := members[0].LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 3})
@@ -106,6 +108,7 @@ func TestLease_leaderChange(t *testing.T) {
 // While a user's CORRUPT alarm is raised no lease ends, because keys do not change, and the
 // leader proposes no ends. When the alarm is cleared, leases end.
 func TestLease_corruptAlarm(t *testing.T) {
+	t.Parallel()
 	f := startCluster(t, 1)[0]
 	ctx := limited(t)
 	alarm := func(action pb.AlarmRequest_AlarmAction) {
@@ -185,6 +188,7 @@ func TestLease_renewalWithoutAny(t *testing.T) {
 
 // A member that knows no leader reports that when the timeout ends, as etcd does.
 func TestLease_withoutLeader(t *testing.T) {
+	t.Parallel()
 	all := newFixtures(t, 3)
 	for _, f := range all {
 		f.cfg.RequestTimeout = 2 * time.Second

@@ -12,6 +12,7 @@ import (
 // If there is no leader, a request without a deadline is still answered, as in etcd. The client
 // then asks another member.
 func TestMember_readEndsWithoutLeader(t *testing.T) {
+	t.Parallel()
 	f := newFixtures(t, 3)[0] // the others never start
 	f.cfg.RequestTimeout = 300 * time.Millisecond
 	f.begin(t)

@@ -88,6 +88,7 @@ func timesWritten(t *testing.T, f *fixture, key string) int64 {
 // Connections break again and again while clients write through all members, and leaders change.
 // All acknowledged writes are there, and each only once.
 func TestMember_writesOnceUnderConnectionLoss(t *testing.T) {
+	t.Parallel()
 	all := startCluster(t, 3)
 	const seed = 1
 	rng := rand.New(rand.NewPCG(seed, 0))

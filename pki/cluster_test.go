@@ -17,6 +17,13 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // clock is a clock under the test's hand.
 type clock struct {
 	mu sync.Mutex
@@ -56,9 +63,7 @@ type agreed struct {
 func newAgreed(t testing.TB, restored ...*ledger.Changes) *agreed {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer db.Close()
 	a := &agreed{changed: make(chan struct{}), leader: 1, level: ledger.OriginLevel}
 	if len(restored) > 0 {
@@ -182,9 +187,7 @@ func (w *world) options(id uint64, dir string) RenewerOptions {
 func (w *world) start(id uint64, dir string) *Renewer {
 	w.t.Helper()
 	r, err := NewRenewer(w.options(id, dir))
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	return r
 }
 
@@ -222,12 +225,8 @@ func opened(t testing.TB, s *vault.Secret, g *pb.Generation) *authorities {
 	t.Helper()
 	trust := &pb.Trust{Generations: []*pb.Generation{g}}
 	keys, err := vault.Keychain{Secret: s}.Open(trust)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cas, err := openAuthorities(trust, keys)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return cas
 }

@@ -48,6 +48,7 @@ func TestCurrent_rotatedSecret(t *testing.T) {
 }
 
 func TestCurrent_eviction(t *testing.T) {
+	t.Parallel()
 	p := newPorch(t, 3)
 	m := p.members
 	root, trusts := user(t, m[0], "root")
@@ -63,17 +64,11 @@ func TestCurrent_eviction(t *testing.T) {
 	}
 
 	token, err := m[1].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{User: "bob", Key: make([]byte, ed25519.PublicKeySize)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	config, err := p.joins[1].TLS()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	presented, err := x509.ParseCertificate(config.Certificates[0].Certificate[1])
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if presented.Equal(stolen.Certificate()) || !slices.EqualFunc(token.GetCaKeys(), [][]byte{caKeyOf(presented)}, bytes.Equal) {
 		t.Error("a new join token does not trust exactly the new CA")
 	}
@@ -86,9 +81,7 @@ func TestCurrent_olderLedgerIsIgnored(t *testing.T) {
 	before := r.view()
 	_, rotateErr := r.Issuer().RotateCA(t.Context(), nil)
 	_, retireErr := r.Issuer().RetireCA(t.Context(), &pb.RetireCARequest{Confirmed: true})
-	if err := errors.Join(rotateErr, retireErr); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(rotateErr, retireErr))
 	w.settle(r)
 	w.log.view = before
 	pkitest.WantError(t, r.ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")

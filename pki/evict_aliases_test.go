@@ -40,13 +40,12 @@ func evict(t *testing.T, by *Renewer, req *pb.EvictRequest) *pb.EvictResponse {
 	t.Helper()
 	req.Confirmed = true
 	resp, err := by.Issuer().Evict(t.Context(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return resp
 }
 
 func TestEvict_earlierIDsOfTheHost(t *testing.T) {
+	t.Parallel()
 	for level := uint32(4); level <= ledger.HostKeyLevel; level++ {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			w := newWorldAt(t, level)
@@ -77,6 +76,7 @@ func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 }
 
 func TestEvict_earlierKeyOfTheHost(t *testing.T) {
+	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	m := w.hosts(3)
 	safe, stolen := issueOffline(t, m[1], "admin", 0), issueOffline(t, m[2], "root", 0)
@@ -97,6 +97,7 @@ func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 }
 
 func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	m := w.hosts(3)
 	o := m[2].o
@@ -110,6 +111,7 @@ func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
 }
 
 func TestEvict_interruptedBelowTheLevel(t *testing.T) {
+	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel-1)
 	m := w.hosts(3)
 	stolen := issueOffline(t, m[2], "root", 0)
@@ -132,6 +134,7 @@ func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 
 // A restore changes the IDs and drops the members' host keys from the ledger.
 func TestEvict_identityBeforeARestore(t *testing.T) {
+	t.Parallel()
 	for _, level := range []uint32{ledger.HostKeyLevel - 1, ledger.HostKeyLevel} {
 		t.Run(fmt.Sprint("backup at level ", level), func(t *testing.T) {
 			w := newWorldAt(t, level)
@@ -158,6 +161,7 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 }
 
 func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
+	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel-1)
 	hosts := w.hosts(2)
 	cert := issueOffline(t, hosts[1], "app", 0)
@@ -176,6 +180,7 @@ func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
 }
 
 func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
+	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	hosts := w.hosts(3)
 	issueOffline(t, hosts[1], "app", 0)
@@ -194,14 +199,13 @@ func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
 }
 
 func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
+	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	hosts := w.hosts(3)
 	key := hosts[2].recipient()
 	evict(t, hosts[0], &pb.EvictRequest{Member: 3})
 	secret, err := hosts[0].Issuer().RotateSecret(t.Context(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	w.settle(hosts[:2]...)
 	_, err = hosts[0].Issuer().SetRecoveryKey(t.Context(), &pb.SetRecoveryKeyRequest{Recipient: key})
 	pkitest.WantError(t, err, certificate.ErrRequest, "evicted host")
@@ -215,18 +219,14 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	r := w.run(o)
 	_, err = r.maintainOnce(t.Context(), w.seat(4), w.log.view)
 	pkitest.WantError(t, err, ErrStolenCAs, o.HostKeyFile, "delete that file and start")
-	if err := Seed(o.DataDir, 4, w.log.view); err != nil {
-		t.Fatal(err)
-	}
+	must(t, Seed(o.DataDir, 4, w.log.view))
 	_, err = NewRenewer(o)
 	pkitest.WantError(t, err, ErrStolenCAs, "delete that file and start")
 
 	// A member that has not applied the eviction yet proposes its key.
 	certify := func(id uint64) error {
 		cmd, err := ledger.Certify(&pb.CertifiedMember{Id: id, Generation: 2, Serial: []byte{1}, NotAfter: 1, HostKey: key}, nil, w.clock.now().Unix())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return w.seat(id).Propose(t.Context(), cmd)
 	}
 	if err := certify(4); err != nil { // as on members of earlier versions
@@ -237,14 +237,13 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	w.log.level = ledger.HostKeyLevel
 	pkitest.WantError(t, certify(5), ledger.ErrRejected, "evicted host")
 
-	if err := os.Remove(o.HostKeyFile); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(o.HostKeyFile))
 	w.join(w.run(o))
 }
 
 // The host joins again after the eviction was planned, and before it is committed.
 func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
+	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	m := w.hosts(3)
 	again := w.run(w.rejoin(m[2], 4))

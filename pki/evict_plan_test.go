@@ -18,13 +18,9 @@ func requestWith(t *testing.T, r *Renewer, parent *x509.Certificate, user string
 	t.Helper()
 	resp, err := r.Issuer().IssueFor(t.Context(), ledger.Caller{Name: parent.Subject.CommonName, Serial: parent.SerialNumber.Bytes()},
 		&pb.IssueRequest{Profile: "client", Cn: user, Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return cert
 }
 
@@ -33,15 +29,14 @@ func evict3(t *testing.T, m []*Renewer, req *pb.EvictRequest) *pb.EvictResponse 
 	t.Helper()
 	req.Member, req.Confirmed = 3, true
 	resp, err := m[0].Issuer().Evict(t.Context(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return resp
 }
 
 func serialOf(c *x509.Certificate) string { return c.SerialNumber.Text(16) }
 
 func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
+	t.Parallel()
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m := w.hosts(3)
 		admin, stolen, kept := issueOffline(t, m[0], "admin", 0), issueOffline(t, m[2], "root", 0), issueOffline(t, m[2], "app", 0)
@@ -69,6 +64,7 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 }
 
 func TestEvict_followsRequests(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
 	admin, stolen := issueOffline(t, m[0], "root", 0), issueOffline(t, m[2], "root", 0)
@@ -89,6 +85,7 @@ func TestEvict_followsRequests(t *testing.T) {
 }
 
 func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
 	first, safe := issueOffline(t, m[2], "root", 0), issueOffline(t, m[0], "root", 0)
@@ -108,6 +105,7 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 }
 
 func TestEvict_ownCertificate(t *testing.T) {
+	t.Parallel()
 	for _, reported := range []bool{true, false} {
 		atBothLevels(t, func(t *testing.T, w *world) {
 			m := w.hosts(3)

@@ -31,32 +31,25 @@ func signAs(t *testing.T, thief *certificate.Authority, like *x509.Certificate, 
 		SerialNumber: new(big.Int).Set(like.SerialNumber), Subject: like.Subject, URIs: like.URIs, NotBefore: like.NotBefore, NotAfter: like.NotAfter.Add(time.Hour),
 		KeyUsage: like.KeyUsage, ExtKeyUsage: like.ExtKeyUsage, DNSNames: like.DNSNames, IPAddresses: like.IPAddresses, BasicConstraintsValid: true,
 	}, &parent, key.Public(), pkitest.KeyOf(t, thief))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: cert}
 }
 
 func TestEvict_stolenDiskOpensNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
 	root, trusts := user(t, m[0], "root")
 	w.settle(m...)
 
 	stolen := filepath.Join(t.TempDir(), "stolen")
-	if err := os.CopyFS(stolen, os.DirFS(m[2].o.DataDir)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(stolen, os.DirFS(m[2].o.DataDir)))
 	theirs := m[2].o
 	theirs.DataDir = stolen
 	thief, err := NewRenewer(theirs) // with its secret file and host key
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cas := thief.ring.Load().cas
 	if cas == nil {
 		t.Fatal("the stolen disk, host key and secret do not even open the CAs of before")
@@ -106,9 +99,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	}
 	newest := m[0].ring.Load().roots
 	other, err := NewRenewer(w.options(4, t.TempDir()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	in("the member itself", thief.PeerClient(0))
 	in("a new member with the old secret", other.PeerClient(0))
 	in("root, signed again", pkitest.Outsider(signAs(t, cas.client, root.Leaf, nil)))
@@ -129,6 +120,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 }
 
 func TestEvict_explainsAStaleSecret(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(4)
 	for id := uint64(4); id > 2; id-- { // each eviction makes the members' certificate chain longer
@@ -137,9 +129,7 @@ func TestEvict_explainsAStaleSecret(t *testing.T) {
 		}
 		w.settle(m[:id-1]...)
 		stale, err := NewRenewer(w.options(5, t.TempDir()))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		h := pkitest.Shake(t, stale.PeerClient(0), m[0].PeerServer())
 		pkitest.WantError(t, h.ClientErr, certificate.ErrForeign, "--cluster-secret-file is stale")
 	}

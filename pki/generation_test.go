@@ -10,14 +10,10 @@ import (
 func TestAuthority_cross(t *testing.T) {
 	s := pkitest.NewSecret(t)
 	g, err := s.NewGeneration(1, pkitest.Start)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cas := opened(t, s, g)
 	r, err := parseGeneration(g)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	leaf := pkitest.Issue(t, cas.peer, certificate.Request{Profile: certificate.ProfilePeer, Member: 1, Hosts: []string{"h"}}).Leaf
 	pkitest.Strict(t, "sslserver", r.peer, leaf)
 	pkitest.Strict(t, "sslserver", s.Admission().Certificate(), leaf, r.peerCross)

@@ -21,9 +21,7 @@ func (w *world) restoreOn(hosts ...*Renewer) (members []*Renewer) {
 		o.Members = func() *pb.ClusterMembers { return table }
 		table.Members = append(table.Members, &pb.ClusterMember{Id: o.Member})
 		w.members[o.Member] = true
-		if err := Seed(o.DataDir, o.Member, w.log.view); err != nil {
-			w.t.Fatal(err)
-		}
+		must(w.t, Seed(o.DataDir, o.Member, w.log.view))
 		members = append(members, w.run(o))
 	}
 	return members
@@ -43,6 +41,7 @@ func (w *world) wantOpens(when string, hosts []*Renewer, want ...bool) {
 }
 
 func TestHostKey_keptAfterARestore(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	hosts := w.hosts(3)
 	m := w.restoreOn(hosts[:2]...)
@@ -58,6 +57,7 @@ func TestHostKey_keptAfterARestore(t *testing.T) {
 }
 
 func TestHostKey_ofAFormerHostOpensNoNewKeys(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	hosts := w.hosts(3)
 	m := w.restoreOn(hosts[:2]...)
@@ -71,6 +71,7 @@ func TestHostKey_ofAFormerHostOpensNoNewKeys(t *testing.T) {
 
 // A restored cluster has the lowest feature level until all of its members have started.
 func TestHostKey_noneRegisteredForARotation(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	hosts := w.hosts(2)
 	if _, err := hosts[0].Issuer().ForgetSecret(t.Context(), nil); err != nil {

@@ -19,9 +19,7 @@ func TestRenewer_readOnlyLogsNoIssue(t *testing.T) {
 	o.ServerHosts, o.ReadOnly, o.Log = []string{"other.example.com"}, true, zerolog.New(&log).Level(zerolog.InfoLevel)
 	shown := func() *x509.Certificate {
 		r, err := NewRenewer(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return r.ring.Load().peer.leaf()
 	}
 	stored := members[0].ring.Load().peer.leaf()

@@ -24,18 +24,12 @@ func TestIssuer_client(t *testing.T) {
 	resp, err := members[0].Issuer().Issue(context.Background(), &pb.IssueRequest{
 		Profile: "client", Cn: "admin", Csr: pkitest.NewRequest(t, pkitest.NewKey(t)), LifetimeSeconds: 3600,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	block, _ := pem.Decode(resp.GetCertificatePem())
 	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ca, err := certificate.FirstCertificate(resp.GetCaPem())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	pkitest.Strict(t, "sslclient", ca, cert)
 	if cert.NotAfter.Unix() != resp.GetNotAfter() || !cert.NotAfter.Equal(pkitest.Start.Add(time.Hour)) || cert.SerialNumber.Text(16) != resp.GetSerial() {
 		t.Fatalf("certificate ends %v, answer %v", cert.NotAfter, resp)
@@ -83,9 +77,7 @@ func TestIssuer_refusals(t *testing.T) {
 	o := w.options(1, dirs[0])
 	o.Secret = nil
 	keyless, err := NewRenewer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	pkitest.WantError(t, ask(keyless, &pb.IssueRequest{Profile: "client", Cn: "a"}), ErrNoIssuer)
 }
 
@@ -93,18 +85,14 @@ func TestOffline_clientCertificateOpensTheClientPort(t *testing.T) {
 	w := newWorld(t)
 	members, dirs := w.formed(1)
 	a, err := OpenClientAuthority(dirs[0], w.secret)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	admin := pkitest.Issue(t, a, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
 	h := pkitest.Shake(t, pkitest.Outsider(admin), members[0].ClientServer())
 	if h.ClientErr != nil || h.ServerErr != nil {
 		t.Fatalf("%v, %v", h.ClientErr, h.ServerErr)
 	}
 	p, err := OpenPeerAuthority(dirs[0], w.secret)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	two := pkitest.Issue(t, p, certificate.Request{Profile: certificate.ProfilePeer, Member: 2, Hosts: []string{"h"}})
 	if h := pkitest.Shake(t, pkitest.Outsider(two), members[0].PeerServer()); h.ServerErr != nil {
 		t.Fatal(h.ServerErr)
@@ -122,14 +110,10 @@ func TestOffline_refusals(t *testing.T) {
 	pkitest.WantError(t, err, vault.ErrSecretFile, other.TrustDomain(), w.secret.TrustDomain())
 	// Same trust domain, another seal key: not possible by accident, and refused.
 	forged, err := vault.NewSecretOf(w.secret.TrustDomain(), pkitest.Start)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	_, err = OpenClientAuthority(dirs[0], forged)
 	pkitest.WantError(t, err, vault.ErrUnseal, "--cluster-secret-file")
-	if err := durable.WriteChecked(mirrorPath(dirs[0], mirrorFile), []byte{0xff}, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, durable.WriteChecked(mirrorPath(dirs[0], mirrorFile), []byte{0xff}, 0o600))
 	_, err = OpenClientAuthority(dirs[0], w.secret)
 	pkitest.WantError(t, err, nil, "--data-dir "+dirs[0], "damaged")
 }

@@ -16,18 +16,14 @@ func TestJoin_member(t *testing.T) {
 	p := newPorch(t, 1)
 	ask, dir := p.memberToken(), t.TempDir()
 	joined, err := ask.JoinAsMember(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if joined.GetId() != newcomer || joined.GetName() != "m4" || joined.GetCluster().GetClusterId() != 9 || len(joined.GetCluster().GetMembers()) != 2 {
 		t.Errorf("the answer is %v", joined)
 	}
 	o := p.options(newcomer, dir)
 	o.Secret = nil
 	r, err := NewRenewer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	p.join(r)
 	for name, h := range map[string]pkitest.Handshake{
 		"dials":      pkitest.Shake(t, r.PeerClient(1), p.members[0].PeerServer()),
@@ -119,18 +115,12 @@ func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 	o := p.options(newcomer, dir)
 	o.Secret = nil
 	r, err := NewRenewer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := r.adopt(old); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, r.adopt(old))
 	if r, err = NewRenewer(o); err != nil {
 		t.Fatalf("killed and started again there: %v", err)
 	}
-	if err := r.adopt(p.seat(1).Ledger().Trust()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.adopt(p.seat(1).Ledger().Trust()))
 	if ring := r.ring.Load(); ring.admission || ring.server == nil {
 		t.Error("the member has lost its certificates")
 	}

@@ -67,9 +67,7 @@ func newPorch(t *testing.T, n uint64) *porch {
 func (p *porch) serve(i int, members bool) string {
 	p.t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	p.t.Cleanup(func() { ln.Close() })
 	go func() {
 		for {
@@ -95,23 +93,15 @@ func (p *porch) serve(i int, members bool) string {
 func (p *porch) token(req *pb.CreateJoinTokenRequest) JoinRequest {
 	p.t.Helper()
 	key, err := NewJoinKey()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	req.Key, req.By = key.Public().(ed25519.PublicKey), "root"
 	resp, err := p.members[0].Issuer().CreateJoinToken(context.Background(), req)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	made := NewJoinToken(key, resp)
 	path := filepath.Join(p.t.TempDir(), "token")
-	if err := made.Write(path, p.clock.now()); err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, made.Write(path, p.clock.now()))
 	read, err := LoadJoinToken(path)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must(p.t, err)
 	return JoinRequest{Token: read, Now: p.clock.now}
 }
 
@@ -139,9 +129,7 @@ func TestJoin_client(t *testing.T) {
 		t.Fatal(err)
 	}
 	pair, err := tls.LoadX509KeyPair(out.Cert, out.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	roots := x509.NewCertPool()
 	if ca, err := os.ReadFile(out.CA); err != nil || !roots.AppendCertsFromPEM(ca) {
 		t.Fatalf("ca.pem: %v", err)
@@ -202,14 +190,13 @@ func (d *deaf) Read(b []byte) (int, error) {
 
 // A refusal changes nothing: the token can be used afterwards.
 func TestJoin_refusals(t *testing.T) {
+	t.Parallel()
 	p := newPorch(t, 1)
 	key := pkitest.NewKey(t)
 	ask := p.clientToken()
 	request := func(change func(*pb.JoinRequest)) *pb.JoinRequest {
 		req, err := ask.request(key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		change(req)
 		return req
 	}
@@ -217,9 +204,7 @@ func TestJoin_refusals(t *testing.T) {
 		req.Signature, _ = ask.Token.key.Sign(nil, joinSigned(req), crypto.Hash(0))
 	}
 	greedy, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}}, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	before := p.seat(1).Ledger().Digest()
 	for name, c := range map[string]struct {
 		change func(*pb.JoinRequest)
@@ -265,9 +250,7 @@ func TestJoin_ended(t *testing.T) {
 	}
 	refused("revoked", "was revoked: create a new one", revoked)
 	forged, err := revoked.request(pkitest.NewKey(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	forged.Signature[0]++
 	if resp := p.joins[0].answer(t.Context(), forged); !strings.Contains(resp.GetRefusal(), "not signed by the token's key") {
 		t.Errorf("somebody without the key is told: %v", resp)
@@ -290,9 +273,7 @@ func TestJoin_posers(t *testing.T) {
 	p := newPorch(t, 1)
 	ask, domain := p.clientToken(), p.secret.TrustDomain()
 	clientCA, err := OpenClientAuthority(p.members[0].o.DataDir, p.secret)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	other := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: domain})
 	for name, shown := range map[string]tls.Certificate{
 		"a CA of its own":          pkitest.Issue(t, other, certificate.Request{Profile: certificate.ProfileServer, Member: 1, Hosts: []string{"localhost"}}),
@@ -311,21 +292,17 @@ func TestJoin_posers(t *testing.T) {
 			t.Errorf("%s is believed", name)
 		}
 	}
-	h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: ask.verify}, must(p.joins[0].TLS()))
+	member, err := p.joins[0].TLS()
+	must(t, err)
+	h := pkitest.Shake(t, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}, VerifyConnection: ask.verify}, member)
 	if h.ClientErr != nil {
 		t.Errorf("a member is not believed: %v", h.ClientErr)
 	}
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // A member that cannot sign has another one do it; where nobody can, that is said.
 func TestJoin_passedOn(t *testing.T) {
+	t.Parallel()
 	p := newPorch(t, 3)
 	blind := func(i int) {
 		ring := *p.members[i].ring.Load()
@@ -369,9 +346,7 @@ func TestJoinToken_file(t *testing.T) {
 	p := newPorch(t, 1)
 	token := p.clientToken().Token
 	text, err := token.Encode(pkitest.Start)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if s := token.String() + token.GoString(); strings.Contains(s, hex.EncodeToString(token.key.Seed())) {
 		t.Error("the token prints its key")
 	}
@@ -387,9 +362,7 @@ func TestJoinToken_file(t *testing.T) {
 		"later":    {strings.Replace(string(text), "Version: 1", "Version: 2", 1), "format", 0o600},
 	} {
 		path := pkitest.WriteFile(t, "token", []byte(c.text))
-		if err := os.Chmod(path, c.mode); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Chmod(path, c.mode))
 		if _, err := LoadJoinToken(path); !errors.Is(err, ErrJoinTokenFile) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -401,6 +374,7 @@ func TestJoinToken_file(t *testing.T) {
 
 // A token outlives the replacement of the CAs by which it was made, until they are retired.
 func TestJoin_afterRotation(t *testing.T) {
+	t.Parallel()
 	p := newPorch(t, 1)
 	ask, late := p.clientToken(), p.clientToken()
 	if _, err := p.members[0].Issuer().RotateCA(t.Context(), nil); err != nil {
@@ -427,6 +401,7 @@ func TestJoin_afterRotation(t *testing.T) {
 // After a member was thrown out, whose host has the keys of the CAs, a new token trusts the
 // newest CA alone, although clients are shown certificates of the one before.
 func TestJoin_afterEviction(t *testing.T) {
+	t.Parallel()
 	p := newPorch(t, 3)
 	before := p.clientToken()
 	if _, err := p.members[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {

@@ -25,9 +25,7 @@ func fixedToken(t testing.TB, holder *pb.JoinToken, caKey []byte, urls ...string
 	token := NewJoinToken(ed25519.NewKeyFromSeed(bytes.Repeat([]byte("seed"), 8)),
 		&pb.CreateJoinTokenResponse{Token: holder, TrustDomain: "example.internal", CaKeys: [][]byte{hash}, Urls: urls})
 	text, err := token.Encode(time.Unix(0, 0))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return token, text
 }
 

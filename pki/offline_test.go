@@ -23,13 +23,9 @@ import (
 func issueOffline(t *testing.T, r *Renewer, user string, skew time.Duration) *x509.Certificate {
 	t.Helper()
 	ca, err := ClientAuthority(r.o.DataDir, r.keychain())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user, Now: r.o.Now().Add(skew)}).Leaf
-	if err := Note(r.o.DataDir, certificate.ProfileClient, cert); err != nil {
-		t.Fatal(err)
-	}
+	must(t, Note(r.o.DataDir, certificate.ProfileClient, cert))
 	return cert
 }
 
@@ -65,6 +61,7 @@ func wantStanding(t *testing.T, r *Renewer, want ledger.Status, what string, cer
 }
 
 func TestOffline_reportedAfterTheRevocation(t *testing.T) {
+	t.Parallel()
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m, _ := w.formed(2)
 		w.clock.advance(2 * time.Hour)
@@ -87,6 +84,7 @@ func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 }
 
 func TestOffline_userDeletedAndCreatedAgain(t *testing.T) {
+	t.Parallel()
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m, _ := w.formed(2)
 		rounds := 2
@@ -121,6 +119,7 @@ func (s *racingSeat) Propose(ctx context.Context, cmd []byte) error {
 }
 
 func TestOffline_revocationOvertakesTheReport(t *testing.T) {
+	t.Parallel()
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m, _ := w.formed(2)
 		cert := issueOffline(t, m[1], "mallory", 0)
@@ -134,6 +133,7 @@ func TestOffline_revocationOvertakesTheReport(t *testing.T) {
 
 // Notes of version 0.2.0 have no generation, and a restore can lose the history that one refers to.
 func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
+	t.Parallel()
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m, dirs := w.formed(1)
 		for _, suffix := range []string{"", ".99"} {
@@ -144,9 +144,7 @@ func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 				if err := errors.Join(err, proto.Unmarshal(b, note)); err != nil || note.GetOrigin() != nil {
 					t.Fatalf("a note that would stop a member of version 0.2.0: %v, %v", note, err)
 				}
-				if err := os.Rename(path, path[:strings.LastIndex(path, ".")]+suffix); err != nil {
-					t.Fatal(err)
-				}
+				must(t, os.Rename(path, path[:strings.LastIndex(path, ".")]+suffix))
 			}
 			revoke(t, m[0], &pb.RevokeRequest{User: "alice"})
 			w.join(m[0])
@@ -162,9 +160,7 @@ func TestOffline_notesSurviveARecovery(t *testing.T) {
 	before := issueOffline(t, m[0], "root", 0)
 	revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 	dir := t.TempDir()
-	if err := errors.Join(saveGeneration(dirs[0], w.log.view.RevocationGeneration()), Inherit(dirs[0], dir, 2)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(saveGeneration(dirs[0], w.log.view.RevocationGeneration()), Inherit(dirs[0], dir, 2)))
 	recovered := w.start(2, dir)
 	after := issueOffline(t, recovered, "root", 0)
 	w.join(recovered)
@@ -179,9 +175,7 @@ func TestOffline_inARestoredDirectory(t *testing.T) {
 	m, _ := w.formed(1)
 	revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 	dir := t.TempDir()
-	if err := Seed(dir, 2, w.log.view); err != nil {
-		t.Fatal(err)
-	}
+	must(t, Seed(dir, 2, w.log.view))
 	restored := w.start(2, dir)
 	cert := issueOffline(t, restored, "root", 0)
 	w.join(restored)
@@ -189,6 +183,7 @@ func TestOffline_inARestoredDirectory(t *testing.T) {
 }
 
 func TestCatchUp_runningAndStoppedMember(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m, dirs := w.formed(2)
 	if err := CatchUp(t.Context(), dirs[1]); !errors.Is(err, ErrMemberStopped) {
@@ -205,9 +200,7 @@ func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 		}
 	}
 	cert := issueOffline(t, m[1], "root", 0)
-	if err := AwaitNotes(ctx, dirs[1]); err != nil {
-		t.Fatal(err)
-	}
+	must(t, AwaitNotes(ctx, dirs[1]))
 	wantStanding(t, m[0], ledger.Valid, "issued right after the revocation", cert)
 }
 
@@ -223,9 +216,7 @@ func TestRevoke_namesTheOthersOfTheHolder(t *testing.T) {
 		left   []*x509.Certificate
 	}{{first, []*x509.Certificate{second, third}}, {third, []*x509.Certificate{second}}, {second, nil}} {
 		resp, err := m[0].Issuer().Revoke(t.Context(), &pb.RevokeRequest{Certificate: c.revoke.Raw})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		wantSerials(t, "still valid", resp.GetStillValid(), c.left...)
 	}
 }
@@ -234,9 +225,7 @@ func TestRevoke_reportsAnUnknownUser(t *testing.T) {
 	w := newWorld(t)
 	m, _ := w.formed(2)
 	issueTo(t, m[0], "listed")
-	if err := m[0].ClientRevoked([]*x509.Certificate{issueOffline(t, m[1], "connected", 0)}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, m[0].ClientRevoked([]*x509.Certificate{issueOffline(t, m[1], "connected", 0)}))
 	for user, want := range map[string]bool{"listed": false, "connected": false, "mistyped": true} {
 		if resp, err := m[0].Issuer().Revoke(t.Context(), &pb.RevokeRequest{User: user}); err != nil || resp.GetUnmatched() != want {
 			t.Errorf("%s: %v, %v", user, resp, err)

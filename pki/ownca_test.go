@@ -43,9 +43,7 @@ func certify(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) *cer
 	t.Helper()
 	cert, key := below(t, c, edit)
 	a, err := certificate.JoinAuthority(cert, key, "", c.Cert)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return a
 }
 
@@ -72,13 +70,9 @@ func withChain(t *testing.T, r *Renewer, name string) (cert tls.Certificate, caP
 	t.Helper()
 	key := pkitest.NewKey(t)
 	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	certs, err := certificate.ParseCertificates(resp.GetCertificatePem())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return tls.Certificate{Certificate: rawOf(certs), PrivateKey: key, Leaf: certs[0]}, resp.GetCaPem()
 }
 
@@ -100,6 +94,7 @@ func retire(t *testing.T, r *Renewer) {
 
 // From the cluster's own CA to one of the company, and back.
 func TestRotateCA_belowCompanyRoot(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(2)
 	company := lastingCompany(t)
@@ -116,9 +111,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	bob, bobTrusts := withChain(t, m[1], "bob")
 	for _, r := range m {
 		peers(t, m[0], m[1])
-		if err := errors.Join(opens(t, r, alice, aliceTrusts), opens(t, r, bob, poolOf(t, bobTrusts))); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(opens(t, r, alice, aliceTrusts), opens(t, r, bob, poolOf(t, bobTrusts))))
 	}
 	retire(t, m[0])
 	w.settle(m...)
@@ -140,9 +133,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 		t.Fatalf("clients are to trust %s (%v)", trusts, err)
 	}
 	list, err := m[0].Issuer().RevocationList(context.Background(), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := certificate.ParseRevocations(list.GetCrlPem()); err != nil {
 		t.Fatal(err)
 	}
@@ -150,9 +141,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	// After a restart, with what is on disk.
 	again := w.run(m[1].o)
 	w.join(again)
-	if err := opens(t, again, bob, root); err != nil {
-		t.Fatal(err)
-	}
+	must(t, opens(t, again, bob, root))
 
 	// The next ones are the cluster's own again.
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
@@ -160,14 +149,10 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	}
 	w.settle(m...)
 	dora, doraTrusts := withChain(t, m[0], "dora")
-	if err := errors.Join(opens(t, m[0], bob, root), opens(t, m[0], dora, poolOf(t, doraTrusts))); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(opens(t, m[0], bob, root), opens(t, m[0], dora, poolOf(t, doraTrusts))))
 	retire(t, m[0])
 	w.settle(m...)
-	if err := opens(t, m[0], dora, poolOf(t, doraTrusts)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, opens(t, m[0], dora, poolOf(t, doraTrusts)))
 	if opens(t, m[0], bob, poolOf(t, doraTrusts)) == nil {
 		t.Fatal("a certificate of a CA that was retired opens the client port")
 	}
@@ -180,27 +165,20 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 
 // One CA after the other below the same root, each with a key that companies use.
 func TestRotateCA_keysOfCompanies(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(1)
 	company := lastingCompany(t)
 	ofRSA, err := rsa.GenerateKey(rand.Reader, 2048)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ofP384, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	_, ofEd25519, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for i, key := range []crypto.Signer{ofRSA, ofP384, ofEd25519} {
 		cert := company.Sign(t, key.Public(), func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(certificate.CALifetime) })
 		ca, err := certificate.JoinAuthority(cert, key, "", company.Cert)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := rotateTo(m[0], ca); err != nil {
 			t.Fatalf("%T: %v", key, err)
 		}
@@ -232,9 +210,7 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 	w.settle(m...)
 	roots := poolOf(t, certificate.EncodeCertificates(company.Cert))
 	root, err := certificate.JoinAuthority(company.Cert, company.Key, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	as := func(by *certificate.Authority, between ...*x509.Certificate) tls.Certificate {
 		t.Helper()
 		var err error
@@ -245,9 +221,7 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 		cert.Certificate = append(cert.Certificate, rawOf(between)...)
 		return cert
 	}
-	if err := opens(t, m[0], as(ca, ca.Certificate()), roots); err != nil {
-		t.Fatal(err)
-	}
+	must(t, opens(t, m[0], as(ca, ca.Certificate()), roots))
 	other := certify(t, company, func(c *x509.Certificate) { c.Subject.CommonName = "another department" })
 	under := companyOf(t, ca)
 	below := certify(t, under, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
@@ -269,6 +243,7 @@ func companyOf(t *testing.T, a *certificate.Authority) pkitest.Company {
 
 // A stolen host had the key of the company's CA, so that clients must trust the root no more.
 func TestEvict_ownCA(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(2)
 	company := lastingCompany(t)
@@ -284,15 +259,11 @@ func TestEvict_ownCA(t *testing.T) {
 		t.Fatalf("%v, %v", resp, err)
 	}
 	w.settle(m[0])
-	if err := opens(t, m[0], alice, poolOf(t, root)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, opens(t, m[0], alice, poolOf(t, root)))
 	retire(t, m[0])
 	w.settle(m[0])
 	bob, trusts := withChain(t, m[0], "bob")
-	if err := opens(t, m[0], bob, poolOf(t, trusts)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, opens(t, m[0], bob, poolOf(t, trusts)))
 	if bytes.Contains(trusts, root) || opens(t, m[0], alice, poolOf(t, trusts)) == nil {
 		t.Fatal("the company's CA still counts")
 	}
@@ -304,21 +275,15 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 	m := w.hosts(1)
 	company := lastingCompany(t)
 	weak, err := rsa.GenerateKey(rand.Reader, 1024) //nolint:gosec // to be refused
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	department, err := asn1.Marshal(pkix.Name{Organization: []string{"Example"}}.ToRDNSequence())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	subjects := slices.Concat([]byte{0x30, byte(len(department) + 6), 0xa0, byte(len(department) + 4), 0x30, byte(len(department) + 2), 0xa4, byte(len(department))}, department)
 	with := func(edit func(*x509.Certificate)) func(*pb.OwnCA) {
 		return func(own *pb.OwnCA) {
 			cert, key := below(t, company, edit)
 			keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			proto.Reset(own)
 			proto.Merge(own, &pb.OwnCA{Certificate: cert.Raw, Issuers: [][]byte{company.Cert.Raw}, Key: keyDER})
 		}
@@ -351,9 +316,7 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			own, err := OwnCA(certify(t, company, nil))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			switch name {
 			case "the cluster's own":
 				if own, err = OwnCA(m[0].ring.Load().cas.client); err != nil {

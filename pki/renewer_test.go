@@ -17,6 +17,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -41,6 +42,7 @@ func TestRenewer_writesNothingBeforeFormation(t *testing.T) {
 }
 
 func TestRenewer_formation(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	members, dirs := w.formed(3)
 	g, ok := w.seat(1).Ledger().Generation()
@@ -48,9 +50,7 @@ func TestRenewer_formation(t *testing.T) {
 		t.Fatalf("generation %v", g)
 	}
 	roots, err := parseGeneration(g)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for i, r := range members {
 		ring := r.ring.Load()
 		pkitest.Strict(t, "sslserver", roots.peer, ring.peer.leaf())
@@ -92,9 +92,7 @@ func modes(t *testing.T, dir string) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 }
 
 func TestRenewer_firstGenerationWins(t *testing.T) {
@@ -104,9 +102,7 @@ func TestRenewer_firstGenerationWins(t *testing.T) {
 	for _, r := range []*Renewer{one, two} {
 		s := w.seat(r.o.Member)
 		s.agreed.leader = r.o.Member
-		if err := r.form(context.Background(), s); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.form(context.Background(), s))
 	}
 	w.join(one)
 	w.join(two)
@@ -122,21 +118,15 @@ func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 	var secrets [][]byte
 	for _, a := range []*certificate.Authority{cas.peer, cas.client, w.secret.Admission()} {
 		der, err := a.KeyDER()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		text, err := certificate.EncodeKey(pkitest.KeyOf(t, a))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		lines := bytes.Split(text, []byte("\n"))
 		// The scalar of a P-256 key, raw, and a line of its PEM form.
 		secrets = append(secrets, der[36:68], lines[2])
 	}
 	text, err := w.secret.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	seal, _ := pem.Decode(text)
 	secrets = append(secrets, seal.Bytes)
 	files := 0
@@ -158,9 +148,7 @@ func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 	}
 	g, _ := w.seat(1).Ledger().Generation()
 	b, err := proto.Marshal(g)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, s := range secrets {
 		if bytes.Contains(b, s) {
 			t.Error("the ledger holds a secret in clear")
@@ -178,9 +166,7 @@ func TestRenewer_restartKeepsCertificates(t *testing.T) {
 		o := w.options(1, dirs[0])
 		o.Secret = secret
 		r, err := NewRenewer(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		after := r.ring.Load()
 		if !after.peer.leaf().Equal(before.peer.leaf()) || !after.server.leaf().Equal(before.server.leaf()) || after.admission {
 			t.Fatal("a restart made other certificates")
@@ -219,6 +205,7 @@ func TestRenewer_restartAfterExpiry(t *testing.T) {
 // Certificates that were issued while the clock was ahead are replaced when it is
 // right again, at once where the member runs and at its next start.
 func TestRenewer_clockAhead(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	_, dirs := w.formed(2)
 	w.clock.advance(365 * 24 * time.Hour)
@@ -259,17 +246,11 @@ func TestRenewer_refusedStarts(t *testing.T) {
 
 	path := mirrorPath(dirs[0], mirrorFile)
 	good, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	later, err := proto.Marshal(&pb.Mirror{Format: 3})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for content, word := range map[string]string{"\xff": "damaged", string(later): "format 3", string(good[:len(good)/2]): "damaged"} {
-		if err := durable.WriteChecked(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, durable.WriteChecked(path, []byte(content), 0o600))
 		pkitest.WantError(t, start(func(*RenewerOptions) {}), nil, "--data-dir", path, word)
 	}
 }
@@ -282,16 +263,13 @@ func TestRenewer_clockBeforeTheSecret(t *testing.T) {
 }
 
 func TestRenewer_damagedOwnCertificate(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	_, dirs := w.formed(2)
 	foreign, err := os.ReadFile(mirrorPath(dirs[1], mirrorPeer))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for name, content := range map[string]string{"garbage": "garbage", "another member's": string(foreign), "empty": ""} {
-		if err := durable.WriteChecked(mirrorPath(dirs[0], mirrorPeer), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, durable.WriteChecked(mirrorPath(dirs[0], mirrorPeer), []byte(content), 0o600))
 		r := w.start(1, dirs[0])
 		if n, err := certificate.NameOf(r.ring.Load().peer.leaf()); err != nil || n.Member != 1 {
 			t.Errorf("%s: goes on as %v, %v", name, n, err)
@@ -306,12 +284,8 @@ func TestRenewer_otherHostsReissue(t *testing.T) {
 	o := w.options(1, dirs[0])
 	o.ServerHosts = append(o.ServerHosts, "new.example.com")
 	r, err := NewRenewer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := r.ring.Load().server.leaf().VerifyHostname("new.example.com"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, r.ring.Load().server.leaf().VerifyHostname("new.example.com"))
 	// Without the secret the present certificate goes on serving.
 	o = w.options(1, dirs[0])
 	o.Secret, o.ServerHosts = nil, []string{"third.example.com"}
@@ -337,16 +311,10 @@ func TestRenewer_generationOfAnotherDomain(t *testing.T) {
 	w := newWorld(t)
 	r := w.start(1, t.TempDir())
 	g, err := pkitest.NewSecret(t).NewGeneration(1, pkitest.Start)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cmd, err := ledger.Create(g)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := w.seat(1).Propose(context.Background(), cmd); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, w.seat(1).Propose(context.Background(), cmd))
 	_, err = r.maintainOnce(context.Background(), w.seat(1), w.seat(1).Ledger())
 	pkitest.WantError(t, err, nil, g.GetTrustDomain(), w.secret.TrustDomain(), "--cluster-secret-file F")
 }
@@ -355,9 +323,7 @@ func TestRenewer_admissionRenewsItself(t *testing.T) {
 	w := newWorld(t)
 	r := w.start(1, t.TempDir())
 	first, err := r.peerCertificate()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	swapped := r.Swapped()
 	w.clock.advance(certificate.AdmissionLifetime / 2)
 	if c, _ := r.peerCertificate(); c != first {
@@ -396,6 +362,7 @@ func TestRenewAt_spread(t *testing.T) {
 }
 
 func TestRun_renewsAndStops(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		var err error
@@ -403,11 +370,11 @@ func TestRun_renewsAndStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		o := w.options(1, t.TempDir())
-		o.Now = nil // the bubble's own time
+		o.Now = nil                                     // the bubble's own time
+		day := testkit.Cases(2*time.Hour, 24*time.Hour) // Run wakes up every minute, so weeks take seconds
+		o.Lifetime = testkit.Cases(30*day, 0)
 		r, err := NewRenewer(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		r.notePoll = time.Hour // the test spans weeks
@@ -420,7 +387,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 			began := time.Now()
 			<-swapped
 			synctest.Wait()
-			if d := time.Since(began); d < 17*24*time.Hour || d > 23*24*time.Hour {
+			if d := time.Since(began); d < 17*day || d > 23*day {
 				t.Fatalf("renewed after %v", d)
 			}
 			m, ok := w.seat(1).Ledger().Certified(1)
@@ -456,9 +423,7 @@ func TestRun_retriesProposals(t *testing.T) {
 		var logged bytes.Buffer
 		o.Log = o.Log.Output(&logged)
 		r, err := NewRenewer(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		r.notePoll = time.Hour // the test spans weeks

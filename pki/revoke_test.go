@@ -20,22 +20,16 @@ import (
 func issueTo(t *testing.T, r *Renewer, user string) *x509.Certificate {
 	t.Helper()
 	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: user, Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return cert
 }
 
 func revoke(t *testing.T, r *Renewer, req *pb.RevokeRequest) []*pb.CertificateRecord {
 	t.Helper()
 	resp, err := r.Issuer().Revoke(context.Background(), req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return resp.GetCertificates()
 }
 
@@ -97,9 +91,7 @@ func TestRevoke_memberMakesItselfNewOnes(t *testing.T) {
 	if fresh.Equal(old) {
 		t.Fatal("the member goes on with the revoked certificate")
 	}
-	if err := two.Refusal(tls.ConnectionState{PeerCertificates: []*x509.Certificate{fresh}}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, two.Refusal(tls.ConnectionState{PeerCertificates: []*x509.Certificate{fresh}}))
 }
 
 // A member that slept through the revocation learns of it from its peers alone.
@@ -176,9 +168,7 @@ func TestRevocationList_openssl(t *testing.T) {
 	bad, good := issueTo(t, r, "alice"), issueTo(t, r, "bob")
 	revoke(t, r, &pb.RevokeRequest{Certificate: bad.Raw})
 	resp, err := r.Issuer().RevocationList(context.Background(), &pb.RevocationListRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if resp.GetNextUpdate() != pkitest.Start.Add(certificate.ListLifetime).Unix() {
 		t.Errorf("next update %v", time.Unix(resp.GetNextUpdate(), 0))
 	}
@@ -216,20 +206,14 @@ func TestNote_enteredByTheMember(t *testing.T) {
 	revoke(t, r, &pb.RevokeRequest{User: "alice"})
 	w.join(r) // the data directory learns of the revocation
 	ca, err := OpenClientAuthority(dirs[0], w.secret)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
 	if r.revoked(cert) == nil {
 		t.Fatal("a certificate that nobody noted counts")
 	}
-	if err := Note(dirs[0], certificate.ProfileClient, cert); err != nil {
-		t.Fatal(err)
-	}
+	must(t, Note(dirs[0], certificate.ProfileClient, cert))
 	w.join(r)
-	if err := r.revoked(cert); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.revoked(cert))
 	proposals := w.log.proposals
 	w.join(r)
 	if w.log.proposals != proposals {

@@ -27,9 +27,7 @@ func (w *world) onHost(id uint64, dir string) RenewerOptions {
 func (w *world) run(o RenewerOptions) *Renewer {
 	w.t.Helper()
 	r, err := NewRenewer(o)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	return r
 }
 
@@ -77,13 +75,9 @@ func user(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPoo
 	t.Helper()
 	key := pkitest.NewKey(t)
 	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(resp.GetCaPem())
 	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}, pool
@@ -97,6 +91,7 @@ func opens(t *testing.T, r *Renewer, cert tls.Certificate, trusts *x509.CertPool
 }
 
 func TestRotateCA_nobodyIsCutOff(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
 	alice, aliceTrusts := user(t, m[0], "alice")
@@ -115,9 +110,7 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	pkitest.Strict(t, "sslclient", ring.roots.peer, ring.peer.leaf())
 	bob, bobTrusts := user(t, m[1], "bob")
 	for _, r := range m {
-		if err := errors.Join(opens(t, r, alice, aliceTrusts), opens(t, r, bob, bobTrusts)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(opens(t, r, alice, aliceTrusts), opens(t, r, bob, bobTrusts)))
 	}
 
 	resp, err := m[2].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{})
@@ -133,14 +126,13 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	if opens(t, m[0], alice, bobTrusts) == nil {
 		t.Fatal("a certificate of a retired CA opens the client port")
 	}
-	if err := opens(t, m[0], bob, bobTrusts); err != nil {
-		t.Fatal(err)
-	}
+	must(t, opens(t, m[0], bob, bobTrusts))
 	_, err = m[0].Issuer().RetireCA(context.Background(), &pb.RetireCARequest{Confirmed: true})
 	pkitest.WantError(t, err, certificate.ErrRequest, "rotate")
 }
 
 func TestRotateCA_sleeperComesBack(t *testing.T) {
+	t.Parallel()
 	for name, asleep := range map[string]time.Duration{"a day": 24 * time.Hour, "longer than its certificate": 2 * certificate.MemberLifetime} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -184,9 +176,7 @@ func TestRotateCA_clockAhead(t *testing.T) {
 	w.settle(m...)
 	peers(t, m[0], m[1])
 	alice, trusts := user(t, m[0], "alice")
-	if err := opens(t, m[1], alice, trusts); err != nil {
-		t.Fatal(err)
-	}
+	must(t, opens(t, m[1], alice, trusts))
 }
 
 // A member whose disk is full in the middle of a rotation goes on as it was, and comes after.
@@ -194,9 +184,7 @@ func TestRotateCA_fullDisk(t *testing.T) {
 	w := newWorld(t)
 	m := w.hosts(2)
 	path := mirrorPath(m[1].o.DataDir, mirrorFile)
-	if err := errors.Join(os.Rename(path, path+".kept"), os.MkdirAll(filepath.Join(path, "in the way"), 0o700)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(os.Rename(path, path+".kept"), os.MkdirAll(filepath.Join(path, "in the way"), 0o700)))
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -206,9 +194,7 @@ func TestRotateCA_fullDisk(t *testing.T) {
 		t.Fatal("the new CAs were adopted without being kept")
 	}
 	peers(t, m[0], m[1])
-	if err := os.RemoveAll(path); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.RemoveAll(path))
 	w.settle(m...)
 	peers(t, m[0], m[1])
 	if m[1].ring.Load().roots.generation != 2 {
@@ -217,6 +203,7 @@ func TestRotateCA_fullDisk(t *testing.T) {
 }
 
 func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(2)
 	resp, err := m[1].Issuer().RotateSecret(context.Background(), nil)
@@ -236,13 +223,9 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 	}
 	pkitest.WantError(t, late(w.secret).ClientErr, certificate.ErrForeign, "use the current file")
 	now, err := vault.ParseSecret(resp.GetSecret())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	h := late(now)
-	if err := errors.Join(h.ClientErr, h.ServerErr, m[0].Refusal(h.Server)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(h.ClientErr, h.ServerErr, m[0].Refusal(h.Server)))
 	// New CAs are known by the new file too.
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
@@ -261,6 +244,7 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 }
 
 func TestForgetSecret_needsHostKeys(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(2)
 	w.join(w.run(w.options(3, t.TempDir())))
@@ -285,9 +269,7 @@ func TestRecoveryKey_whenAllHostsAreLost(t *testing.T) {
 	m := w.hosts(1)
 	path := filepath.Join(t.TempDir(), "recovery.key")
 	key, err := vault.NewRecoveryKey(path, pkitest.Start)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := m[0].Issuer().SetRecoveryKey(context.Background(), &pb.SetRecoveryKeyRequest{Recipient: key.Recipient()}); err != nil {
 		t.Fatal(err)
 	}
@@ -296,9 +278,7 @@ func TestRecoveryKey_whenAllHostsAreLost(t *testing.T) {
 	}
 	w.settle(m...)
 	o := m[0].o
-	if err := os.Remove(o.HostKeyFile); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(o.HostKeyFile))
 	w.clock.advance(2 * certificate.MemberLifetime)
 	if _, err := NewRenewer(o); err == nil {
 		t.Fatal("a member without any key renewed its certificate")

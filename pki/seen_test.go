@@ -17,9 +17,7 @@ import (
 func recordOf(t *testing.T, r *Renewer, cert *x509.Certificate) *pb.CertificateRecord {
 	t.Helper()
 	list, err := r.Issuer().List(context.Background(), &pb.ListRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, c := range list.GetCertificates() {
 		if c.GetSerial() == cert.SerialNumber.Text(16) {
 			return c
@@ -40,9 +38,7 @@ func TestSeen_onAnyMember(t *testing.T) {
 	if got := recordOf(t, members[1], alice); got.GetSeen() != 0 || !got.GetWatched() || got.GetIssued() != pkitest.Start.Unix() || got.GetGeneration() != 1 {
 		t.Fatalf("before it was shown: %v", got)
 	}
-	if err := members[0].ClientRevoked([]*x509.Certificate{alice}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, members[0].ClientRevoked([]*x509.Certificate{alice}))
 	if got := recordOf(t, members[0], alice).GetSeen(); got != w.clock.now().Unix() {
 		t.Errorf("the member that sees it says %d", got)
 	}
@@ -56,9 +52,7 @@ func TestSeen_onAnyMember(t *testing.T) {
 	before := w.log.proposals
 	for range 2 * int(seenEvery/reportInterval) {
 		w.clock.advance(reportInterval)
-		if err := members[0].ClientRevoked([]*x509.Certificate{alice}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, members[0].ClientRevoked([]*x509.Certificate{alice}))
 		look()
 	}
 	if got := w.log.proposals - before; got < 2 || got > 4 { // the member's own certificates have an hour of their own
@@ -97,9 +91,7 @@ func TestIssuer_quota(t *testing.T) {
 	}
 	ci := ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "app-*", Max: 1}}}
 	cert, err := ask(members[0], ci, &pb.IssueRequest{Profile: "client", Cn: "app-1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got := recordOf(t, members[1], cert).GetBy(); got != "ci" {
 		t.Errorf("issued by %q", got)
 	}
@@ -131,12 +123,8 @@ func TestIssuer_boundForAll(t *testing.T) {
 			list = append(list, &pb.Issued{Serial: []byte(fmt.Sprint("busy", n)), Profile: "client", Subject: "x", NotAfter: pkitest.Start.Add(time.Hour).Unix(), Generation: 1, By: "busy"})
 		}
 		cmd, err := ledger.Record(list, pkitest.Start.Unix())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := w.seat(1).Propose(context.Background(), cmd); err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
+		must(t, w.seat(1).Propose(context.Background(), cmd))
 	}
 	ask := func(by string) error {
 		_, err := members[0].Issuer().IssueFor(context.Background(), ledger.Caller{Name: by}, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
@@ -165,13 +153,9 @@ func TestIssuer_beforeTheUpgrade(t *testing.T) {
 	_, err := ask(ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "x", Max: 1}}})
 	pkitest.WantError(t, err, ErrNoIssuer, "conclave upgrade finish")
 	resp, err := ask(ledger.Caller{Name: "root"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got := recordOf(t, members[0], cert); got.GetBy() != "" || got.GetIssued() != 0 || got.GetWatched() {
 		t.Errorf("an earlier version would stop at %v", got)
 	}

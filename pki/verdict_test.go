@@ -14,9 +14,7 @@ import (
 func judge(t *testing.T, text []byte, e verdict.Evidence) *verdict.Verdict {
 	t.Helper()
 	v, err := verdict.Verify(text, e)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return v
 }
 
@@ -24,13 +22,9 @@ func judge(t *testing.T, text []byte, e verdict.Evidence) *verdict.Verdict {
 func (w *world) asked(r *Renewer, text []byte, authentication, user bool) verdict.Evidence {
 	w.t.Helper()
 	cert, err := certificate.FirstCertificate(text)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	resp, err := r.Issuer().Verify(context.Background(), &pb.VerifyRequest{Certificate: cert.Raw})
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must(w.t, err)
 	resp.Authentication, resp.User = authentication, user
 	return verdict.Evidence{Now: w.clock.now(), Cluster: resp}
 }

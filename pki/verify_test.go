@@ -35,9 +35,7 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 	one, two, late := w.start(1, t.TempDir()), w.start(2, t.TempDir()), w.start(3, t.TempDir())
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}} {
 		h := good(t, pair[0], pair[1])
-		if err := pair[1].Refusal(h.Server); err != nil {
-			t.Fatal(err)
-		}
+		must(t, pair[1].Refusal(h.Server))
 		if end := SessionExpiry(h.Server); !end.Equal(pkitest.Start.Add(certificate.AdmissionLifetime)) {
 			t.Fatalf("session ends %v", end)
 		}
@@ -48,9 +46,7 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 	// Certified members among themselves, and with one that has no ledger.
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}, {late, one}, {late, two}} {
 		h := good(t, pair[0], pair[1])
-		if err := pair[1].Refusal(h.Server); err != nil {
-			t.Fatal(err)
-		}
+		must(t, pair[1].Refusal(h.Server))
 	}
 	h := pkitest.Shake(t, dial, two.PeerServer())
 	if h.ClientErr != nil || !h.Server.PeerCertificates[0].Equal(one.ring.Load().peer.leaf()) {
@@ -74,9 +70,7 @@ func TestPeers_wipedMemberIsToldWhy(t *testing.T) {
 	pkitest.WantError(t, h.ClientErr, certificate.ErrCertified, "member 2 is already certified")
 	// The member that was not wiped is not refused.
 	h = good(t, members[1], members[0])
-	if err := members[0].Refusal(h.Server); err != nil {
-		t.Fatal(err)
-	}
+	must(t, members[0].Refusal(h.Server))
 }
 
 func TestPeers_stillStarting(t *testing.T) {
@@ -219,9 +213,7 @@ func TestPeers_clocks(t *testing.T) {
 		o := w.options(2, t.TempDir())
 		o.Now = func() time.Time { return w.clock.now().Add(c.off) }
 		ahead, err := NewRenewer(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		h := pkitest.Shake(t, here.PeerClient(2), ahead.PeerServer())
 		pkitest.WantError(t, h.ClientErr, certificate.ErrClock, "member 2", c.word, "the clock of this host or of the peer")
 		careless := ahead.PeerClient(1)
@@ -233,9 +225,7 @@ func TestPeers_clocks(t *testing.T) {
 	o := w.options(2, t.TempDir())
 	o.Now = func() time.Time { return w.clock.now().Add(72 * time.Hour) }
 	ahead, err := NewRenewer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	h := pkitest.Shake(t, ahead.PeerClient(1), here.PeerServer())
 	pkitest.WantError(t, h.ClientErr, certificate.ErrClock, "expired", "clock", "48h0m0s")
 	// A little is nothing.
@@ -257,13 +247,9 @@ func twoNames(t *testing.T, ca *certificate.Authority, cn, user string) tls.Cert
 		SerialNumber: right.SerialNumber, Subject: pkix.Name{CommonName: cn}, URIs: right.URIs, NotBefore: right.NotBefore, NotAfter: right.NotAfter,
 		KeyUsage: right.KeyUsage, ExtKeyUsage: right.ExtKeyUsage, BasicConstraintsValid: true,
 	}, ca.Certificate(), key.Public(), pkitest.KeyOf(t, ca))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}
 }
 
@@ -305,9 +291,7 @@ func TestClients_port(t *testing.T) {
 		t.Error("a suite without authenticated encryption is let in")
 	}
 	admission, err := fresh.issueAdmission()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	expired := pkitest.Issue(t, ring.cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: "admin", Lifetime: time.Minute, Now: pkitest.Start.Add(-4 * time.Minute)})
 	for name, cert := range map[string][]tls.Certificate{
 		"none":         nil,
@@ -366,9 +350,7 @@ func TestSettings_noTickets(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
 	inner, err := members[0].ClientServer().GetConfigForClient(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for i, c := range []*tls.Config{members[0].PeerServer(), members[0].PeerClient(2), members[0].ClientServer(), inner} {
 		if !c.SessionTicketsDisabled || c.ClientSessionCache != nil || c.MinVersion < tls.VersionTLS12 {
 			t.Errorf("configuration %d: tickets, or an old TLS", i)

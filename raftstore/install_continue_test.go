@@ -54,6 +54,7 @@ func largeState(index, term uint64, seed uint64) (*raft.InstallSnapshotRequest, 
 
 // An install continues with what is there, also after a restart of the receiver.
 func TestInstall_continues(t *testing.T) {
+	t.Parallel()
 	for name, restart := range map[string]bool{"connection lost": false, "receiver restarted": true} {
 		t.Run(name, func(t *testing.T) {
 			b := openBed(t, t.TempDir(), nil)
@@ -83,6 +84,7 @@ func TestInstall_continues(t *testing.T) {
 
 // Whatever the part has, the state is installed as the leader has it.
 func TestInstall_continuesWithDamage(t *testing.T) {
+	t.Parallel()
 	args, content := largeState(50, 3, 1)
 	for name, damage := range map[string]func(part []byte) []byte{
 		"a byte":            func(part []byte) []byte { part[5*chunkBytes+17] ^= 4; return part },
@@ -115,12 +117,13 @@ func TestInstall_continuesWithDamage(t *testing.T) {
 
 // Installs of several leaders break off anywhere, and the last one is installed.
 func TestInstall_breaksAnywhere(t *testing.T) {
+	t.Parallel()
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
 	b := openBed(t, t.TempDir(), nil)
 	b.begin(t)
-	for range 12 {
+	for range testkit.Cases(3, 12) {
 		args, content := largeState(50+rng.Uint64N(3), 3, rng.Uint64N(2))
 		b.breakOff(t, args, content, rng.IntN(len(content)))
 		if rng.IntN(3) == 0 {

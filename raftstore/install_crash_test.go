@@ -126,6 +126,7 @@ func exists(path string) bool {
 // A crash at any step of an install leaves the old state with its log, or leads to the new
 // state. All acknowledged entries are there, and the member catches up.
 func TestInstall_crashAnywhere(t *testing.T) {
+	t.Parallel()
 	b, c := crashBed(t)
 	b.begin(t)
 	args, content := leaderState(50, 3, 300_000)
@@ -147,7 +148,7 @@ func TestInstall_crashAnywhere(t *testing.T) {
 		t.Fatalf("%d points", len(points))
 	}
 	for i, p := range points {
-		if testing.Short() && i%4 != 0 {
+		if i%testkit.Cases(4, 1) != 0 {
 			continue
 		}
 		if exists(statePath(p.dir) + intentSuffix) {

@@ -100,6 +100,7 @@ func paced(t *testing.T, clients int, think time.Duration, speed float64, test f
 
 // An install takes the room that writes leave, on slow and on fast machines.
 func TestInstallPace_findsTheRoom(t *testing.T) {
+	t.Parallel()
 	for _, speed := range []float64{100 << 20, 1 << 30, 10 << 30} {
 		paced(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
 			rate, slower := h.send(30 * time.Second)

@@ -56,6 +56,7 @@ func TestRecover_intentFromItsCopy(t *testing.T) {
 }
 
 func TestRecover_damagedIntent(t *testing.T) {
+	t.Parallel()
 	for _, text := range []string{"", "{", `{"index":0}`} {
 		dir := interrupted(t, "rename the staged file")
 		intent := statePath(dir) + intentSuffix

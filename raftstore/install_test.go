@@ -172,6 +172,7 @@ func TestInstall_oldTermMeanwhile(t *testing.T) {
 
 // A file that is not the announced state changes nothing, and the next install succeeds.
 func TestPR22145_snapshotOfAnySize(t *testing.T) {
+	t.Parallel()
 	args, content := leaderState(50, 3, 1<<20)
 	for name, c := range map[string]struct {
 		change func(args *raft.InstallSnapshotRequest, content []byte) []byte

@@ -37,6 +37,7 @@ func damagedMember(t *testing.T, step func(string)) (dir string, logs *wal.Log) 
 }
 
 func TestAdopt_crashAnywhere(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		index, term           uint64
 		after, last, wantTerm uint64 // of the log afterwards

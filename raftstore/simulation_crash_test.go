@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var allCrashes = flag.Bool("all-crashes", false, "TestCrashAtEveryWrite also tries every assignment of roles, and power failures")
@@ -20,14 +22,11 @@ type crashRoles struct{ current, lagging, leader uint64 }
 // just after one of its durable writes, and restarts it immediately. The runs cover every write of
 // every member.
 func TestCrashAtEveryWrite(t *testing.T) {
-	roles, power := []crashRoles{{1, 2, 3}}, []bool{false}
+	t.Parallel()
+	roles, power, scenarios := []crashRoles{{1, 2, 3}}, []bool{false}, testkit.Cases(crashScenarios[:1], crashScenarios)
 	if *allCrashes {
 		roles = []crashRoles{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}}
-		power = []bool{false, true}
-	}
-	scenarios := crashScenarios
-	if testing.Short() {
-		scenarios = scenarios[:1]
+		power, scenarios = []bool{false, true}, crashScenarios
 	}
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 // it was lost. In that case raft continues with a pipeline, which alone would send only 16
 // entries in a quarter of an election timeout or longer.
 func TestNode_followerIsLevelSoon(t *testing.T) {
+	t.Parallel()
 	const entries = 3000
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)

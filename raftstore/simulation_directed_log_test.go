@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // try proposes a value. It waits for an answer as long as a leader may be without its followers.
@@ -155,6 +157,8 @@ func (s *simulation) mark(t *testing.T, number int, lead *simRun, term uint64) s
 // Members whose timers end at nearly the same time do not split their votes. That also holds if
 // messages take long, and votes take time to be written.
 func TestNode_votesDoNotSplit(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("short: a statistic of 300 elections in fake time; TestSimulation has races in elections looked for")
 	}

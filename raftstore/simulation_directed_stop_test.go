@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -56,10 +57,7 @@ func lockOf(l *wal.Log) sync.Locker {
 // test holds the log's lock to make that moment long.
 func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 	const batches = 40
-	rounds := 50
-	if testing.Short() {
-		rounds = 10
-	}
+	rounds := testkit.Cases(10, 50)
 	for round := range rounds {
 		directed(t, 3, func(t *testing.T, s *simulation) {
 			lead, term := s.leader(t)

@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
 	simSeed      = flag.Uint64("seed", 0, "run only the schedule of this seed, and log")
-	simSchedules = flag.Uint64("schedules", 100, "how many schedules TestSimulation runs; at most 15 with -short")
+	simSchedules = flag.Uint64("schedules", testkit.Cases[uint64](30, 100), "how many schedules TestSimulation runs; at most 15 with -short")
 	simFirst     = flag.Uint64("first", 1, "seed of the first schedule")
 )
 

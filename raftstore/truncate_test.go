@@ -78,6 +78,7 @@ func TestLogHolds_expire(t *testing.T) {
 // A node removes entries from its log that are in the state file, by count. A restart does not need
 // the removed entries.
 func TestTruncate_behindTheState(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := openBed(t, dir, func(cfg *Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 100, 20 })
 	var data []string
@@ -109,6 +110,7 @@ func TestTruncate_behindTheState(t *testing.T) {
 
 // After a crash at any step of a truncation the log continues from the state.
 func TestTruncate_crashAnywhere(t *testing.T) {
+	t.Parallel()
 	b, c := crashBed(t, func(cfg *Config) {
 		cfg.SnapshotCount, cfg.SnapshotCatchUpEntries, cfg.truncateEvery = 1, 30, time.Hour // by hand, below
 	})

@@ -92,6 +92,7 @@ func source(t *testing.T, address string) *URL {
 }
 
 func TestURL_forming(t *testing.T) {
+	t.Parallel()
 	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
 		s := serve(t)
 		token := s.newToken(t, len(world.Peers))
@@ -160,6 +161,7 @@ func TestGHSA9gp76833wv89_clusterSize(t *testing.T) {
 
 // Tokens are there after a kill, since an answer comes after the file has it.
 func TestFile_reopened(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "registry")
 	for i := range 3 {
 		f, err := OpenFile(path)

@@ -14,7 +14,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
+
+func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
 
 func self(i int) bootstrap.Self {
 	return bootstrap.Self{
@@ -140,6 +143,7 @@ func TestURL_badServices(t *testing.T) {
 
 // A service that has trouble is asked again, until the time has passed.
 func TestURL_troubledServices(t *testing.T) {
+	t.Parallel()
 	for name, answer := range map[string]http.HandlerFunc{
 		"it fails": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "later", http.StatusBadGateway) },
 		"it hangs": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },

@@ -16,6 +16,7 @@ import (
 // The sample zone holds what `conclave dns zone` prints, and real servers load it by their
 // sample configurations. Members find each other through them.
 func TestInterop_deployedZone(t *testing.T) {
+	t.Parallel()
 	sample := func(name string) string {
 		text, err := os.ReadFile(filepath.Join("..", "..", "deploy", "dns", name))
 		if err != nil {

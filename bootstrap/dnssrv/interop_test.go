@@ -140,11 +140,15 @@ func run(t *testing.T, zone string, command func(dir string, port int) *exec.Cmd
 
 func eachServer(t *testing.T, test func(t *testing.T, start realServer)) {
 	for name, start := range realServers {
-		t.Run(name, func(t *testing.T) { test(t, start) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, start)
+		})
 	}
 }
 
 func TestInterop_conformance(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, start realServer) {
 		bootstraptest.Run(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
 			var zone strings.Builder
@@ -184,6 +188,7 @@ host IN A 192.0.2.12
 `
 
 func TestInterop_fullZone(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, start realServer) {
 		var zone strings.Builder
 		zone.WriteString(fullZone)

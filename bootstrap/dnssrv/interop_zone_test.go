@@ -32,6 +32,7 @@ func printed(t *testing.T, hosts string) (records []Record, zone string) {
 
 // Real name servers load the printed zone and give the answers that ours gives.
 func TestInterop_printedZone(t *testing.T) {
+	t.Parallel()
 	records, zone := printed(t, "m1 192.0.2.1\nm2 192.0.2.2 2390 2391\nm3 2001:db8::3\n")
 	file := filepath.Join(t.TempDir(), "zone")
 	write(t, file, zoneHead+zone)
@@ -90,6 +91,7 @@ func digs(t *testing.T, server, question string) []string {
 
 // Members of a cluster form through the printed zone on a real name server.
 func TestInterop_printedConformance(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, start realServer) {
 		bootstraptest.Run(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
 			var out bytes.Buffer

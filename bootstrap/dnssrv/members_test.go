@@ -37,6 +37,7 @@ func TestLayout_conformance(t *testing.T) {
 
 // Before the members are known the server fails every question, and members wait.
 func TestLayout_forming(t *testing.T) {
+	t.Parallel()
 	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
 		server := serve(t, laidOut(t, world)...)
 		publish := func(records ...Record) {

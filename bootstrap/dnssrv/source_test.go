@@ -17,7 +17,10 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
+
+func TestMain(m *testing.M) { testkit.RunParallel(m, 8) }
 
 // recordsOf is the zone of a world.
 func recordsOf(t *testing.T, world bootstraptest.World) (records []Record) {
@@ -57,6 +60,7 @@ func TestSource_ownHost(t *testing.T) {
 
 // The members' records may be published after the members were started.
 func TestSource_forming(t *testing.T) {
+	t.Parallel()
 	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
 		records := recordsOf(t, world)
 		server := serve(t, records...)

@@ -96,6 +96,7 @@ func TestCertificate_kept(t *testing.T) {
 
 // Answers of an ACME server that gives no certificate. The one from before stays.
 func TestCertificate_refusals(t *testing.T) {
+	t.Parallel()
 	other, err := certificate.NewKey()
 	if err != nil {
 		t.Fatal(err)

@@ -57,6 +57,7 @@ func (h *host) requests(path string) (n int) {
 }
 
 func TestRetryAfter_holdsAcrossRestarts(t *testing.T) {
+	t.Parallel()
 	for _, path := range []string{"/directory", "/nonce", "/account", "/new-order", "/authz", "/challenge", "/order", "/finalize", "/cert"} {
 		for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable} {
 			t.Run(path[1:]+"/"+http.StatusText(status), func(t *testing.T) {
@@ -107,6 +108,7 @@ func TestRetryAfter_forms(t *testing.T) {
 // Certificates that cannot be used leave some of Let's Encrypt's allowance: five at once, and one
 // more every 34 hours.
 func TestJournal_unusableCertificates(t *testing.T) {
+	t.Parallel()
 	for name, fault := range map[string]func(*host){
 		"lacks a host":   func(h *host) { h.edit = func(cert *x509.Certificate) any { cert.DNSNames = nil; return nil } },
 		"clock is ahead": func(h *host) { h.ahead = 2 * time.Hour },

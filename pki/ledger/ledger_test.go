@@ -220,6 +220,7 @@ func TestLedger_refusals(t *testing.T) {
 }
 
 func TestLedger_fullInventory(t *testing.T) {
+	t.Parallel()
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	for n := 0; n < maxIssued; n += maxBatch {
@@ -270,6 +271,7 @@ func TestLedger_unknownCommand(t *testing.T) {
 }
 
 func TestLedger_batchSizesAgree(t *testing.T) {
+	t.Parallel()
 	var cmds [][]byte
 	add := func(cmd []byte, err error) {
 		if err != nil {

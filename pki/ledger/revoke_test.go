@@ -131,6 +131,7 @@ func TestRevoke_refusals(t *testing.T) {
 }
 
 func TestDisown_oldestMakesRoom(t *testing.T) {
+	t.Parallel()
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	for n := range maxNoted {

@@ -258,6 +258,7 @@ func dumpAll(t *testing.T, m *Machine) string {
 // Rights, tokens and decisions do not depend on how entries are grouped, or on where the process
 // is killed in between.
 func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
+	t.Parallel()
 	const n = 150
 	enabled := 0
 	for seed := range uint64(20) {

@@ -16,9 +16,11 @@ import (
 	"github.com/rs/zerolog"
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -86,8 +88,9 @@ func content(m *Machine) (string, error) {
 	}
 	index, conf := m.Synced().Membership()
 	at, term := m.Synced().Position()
+	kvs, err := proto.Marshal(&pb.RangeResponse{Kvs: resp.Kvs}) // much faster than printing them
 	return fmt.Sprint(h, v.KV.CompactRev(), v.Members.All(), v.Members.removed, v.ClusterVersion,
-		fmt.Sprintf("%x", v.Ledger.Digest()), index, conf, at, term, resp.Kvs), nil
+		fmt.Sprintf("%x", v.Ledger.Digest()), index, conf, at, term, string(kvs)), err
 }
 
 // A region is a part of the file, [from, to).
@@ -137,6 +140,7 @@ func records(t *testing.T, path string, content []byte) (list []region) {
 // content is the same, or Open returns an error. Only changes in the bytes of a record may go
 // unnoticed, because they have no checksum.
 func TestOpen_damage(t *testing.T) {
+	t.Parallel()
 	path := damageable(t)
 	good, err := os.ReadFile(path)
 	if err != nil {
@@ -200,16 +204,13 @@ func TestOpen_damage(t *testing.T) {
 	for at := 0; at+4096 <= len(good); at += 4096 {
 		kind := binary.NativeEndian.Uint16(good[at+8:])
 		step, limit := 1, 80 // heads and first elements of each kind of page, then samples
-		if pages[kind]++; pages[kind] > 1 || testing.Short() {
+		if pages[kind]++; pages[kind] > testkit.Cases(0, 1) {
 			step, limit = 7, 40
 		}
 		for i := 0; i < limit; i += step {
 			flip(at+i, 1<<(i%8))
 		}
-		sampled := 531
-		if testing.Short() {
-			sampled = 2003
-		}
+		sampled := testkit.Cases(2003, 531)
 		for i := limit; i < 4096; i += sampled {
 			flip(at+i, 0x80)
 		}

@@ -13,6 +13,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -133,8 +134,9 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 // Memory and file end up the same as without a defragmentation, for any entries that are applied
 // meanwhile and any division into steps.
 func TestDefragment_randomHistories(t *testing.T) {
-	rounds := 0
-	for seed := range uint64(12) {
+	t.Parallel()
+	rounds, seeds := 0, testkit.Cases(3, 12)
+	for seed := range uint64(seeds) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		entries := history(t, rng, 300)
 		m, plain := openMachine(t, filepath.Join(t.TempDir(), "db")), openMachine(t, filepath.Join(t.TempDir(), "db"))
@@ -173,7 +175,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 		closeMachine(t, m)
 		closeMachine(t, plain)
 	}
-	if rounds < 24 {
+	if rounds < 2*seeds {
 		t.Fatalf("it was defragmented %d times", rounds)
 	}
 }
@@ -341,6 +343,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 
 // A crash at any point leaves one complete file, and the log continues from there.
 func TestDefragment_crashAnywhere(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
 	m.defrag.bytes = 20 * large

@@ -115,6 +115,7 @@ func flipStored(tx *bbolt.Tx, bucket string, k []byte) error {
 }
 
 func TestCopies_damageDoesNotLeave(t *testing.T) {
+	t.Parallel()
 	id := revisionKey(1100, 0) // of key ki
 	flip := func(tx *bbolt.Tx) error { return flipStored(tx, "key", id) }
 	missing := func(tx *bbolt.Tx) error {

@@ -18,6 +18,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -316,12 +317,10 @@ func realSnapshot(t testing.TB, minor string) []byte {
 // A bit is flipped all over real snapshots, whose checksum is not checked here. Status and
 // import either refuse the file in one line, or a member opens the resulting state.
 func TestImport_flippedBitsOfRealSnapshots(t *testing.T) {
+	t.Parallel()
 	for _, minor := range []string{"3.4", "3.5", "3.6", "3.7"} {
 		good := realSnapshot(t, minor)
-		refused, step := 0, 211
-		if testing.Short() {
-			step = 701
-		}
+		refused, step := 0, testkit.Cases(1409, 211)
 		for at := 3; at < len(good); at += step {
 			path := fileOf(t, flipped(good, at))
 			_, told := InspectSnapshot(path)

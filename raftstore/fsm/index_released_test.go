@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
@@ -58,6 +59,8 @@ func TestWriteOn(t *testing.T) {
 // After a downgrade, 0.1.0 keeps writing without updating the index, which it does not know. The current
 // version detects the stale index and reads the whole state, also after it has saved a new index.
 func TestSaveIndex_released(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	t.Parallel()
 	program := released.First.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": releasedDriver})
 	x := newIndexed(t)
 	for _, how := range []string{"CRASH=1", "", "DEFRAGMENT=1"} {
@@ -107,6 +110,8 @@ func TestWriteOn(t *testing.T) {
 
 // A release and the current version each start from the index that the other saved.
 func TestSaveIndex_sharedWithReleases(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	t.Parallel()
 	for _, r := range released.All[1:] { // 0.1.0 saves no index
 		t.Run(r.Version, func(t *testing.T) { sharesIndex(t, r) })
 	}

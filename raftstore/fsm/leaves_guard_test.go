@@ -33,6 +33,7 @@ func (x *unread) readAll() (answers map[int64]*pb.RangeResponse, damaged int) {
 // A read either returns what was written, or finds the damage. Then CheckPages returns it too, which ends the
 // member.
 func TestPages_read(t *testing.T) {
+	t.Parallel()
 	x := newUnread(t)
 	x.m = openMachine(t, x.path)
 	want, damaged := x.readAll()

@@ -102,6 +102,7 @@ func (x *unread) told(err error) {
 // A damaged leaf that a start does not read is found before a commit reads it, or by CheckPages. The next
 // start then ends at once, as one does that needs the leaf.
 func TestUnreadLeaves_damage(t *testing.T) {
+	t.Parallel()
 	x := newUnread(t)
 	old, newest := x.leaves[3], x.leaves[len(x.leaves)-1]
 	for name, damage := range leafDamages {

@@ -42,6 +42,7 @@ func plainSnapshot(t *testing.T, m *Machine) (path string) {
 // A snapshot in etcd's form is what a member without compressed values would send: the same records in
 // all buckets, and in whole pages that bbolt can change.
 func TestMakePlain_isEtcdsForm(t *testing.T) {
+	t.Parallel()
 	m := openPacking(t, filepath.Join(t.TempDir(), "db"), true, PackedLevel)
 	feedObjects(t, m, 1, 3000)
 	i := m.Applied() + 1

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // bigSnapshot writes a file of 64 KiB values.
@@ -73,6 +74,7 @@ func peak(t *testing.T) int {
 // Inspecting a snapshot reads all of it. Besides the keys, it has no more of it in memory than
 // one step reads.
 func TestInspectSnapshot_takesLittleMemory(t *testing.T) {
+	testkit.SkipUnlessLong(t)
 	if testing.Short() {
 		t.Skip("short: measures memory, which means nothing under the race detector")
 	}

@@ -95,6 +95,7 @@ func sameHashes(t *testing.T, when string, a, b *Machine) {
 // Values are compressed from feature level 4 on, and only by members that are told to. All members
 // have the same hashes, and take over each other's files.
 func TestCompressValues_amongMembers(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	early := openPacking(t, filepath.Join(dir, "early"), true, PackedLevel-1)
 	feedObjects(t, early, 1, 50)
@@ -146,6 +147,7 @@ func TestCompressValues_amongMembers(t *testing.T) {
 // A defragmentation gives all values the form that the option asks for, while others are written. A
 // crash before its end changes nothing.
 func TestCompressValues_defragment(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
 	twin := openPacking(t, filepath.Join(dir, "twin"), false, PackedLevel)

@@ -144,6 +144,7 @@ func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 // A process that was stopped for so long that another one took its place ends
 // when it goes on.
 func TestMesh_supersededProcessLearnsIt(t *testing.T) {
+	t.Parallel()
 	a, urlA := tcpMesh(t, 1, brief)
 	var stopped atomic.Bool
 	first, _ := tcpMesh(t, 2, func(c *Config) {

@@ -16,6 +16,7 @@ import (
 
 // A removed member learns of its removal, and tries again rarely.
 func TestMesh_removedIsTold(t *testing.T) {
+	t.Parallel()
 	a, urlA := tcpMesh(t, 1, nil)
 	b, urlB := tcpPeer(t, 2, urlA)
 	a.SetPeers(map[uint64][]string{2: {urlB}})

@@ -104,6 +104,7 @@ func TestMesh_refusalCodes(t *testing.T) {
 
 // Garbage from a stranger must end its connection and leave no memory behind.
 func TestMesh_garbageOnThePort(t *testing.T) {
+	t.Parallel()
 	a, url := tcpMesh(t, 1, func(c *Config) { c.Times = Times{Handshake: time.Second} })
 	rng := rand.New(rand.NewSource(1))
 	noise := make([]byte, 4096)
@@ -197,6 +198,7 @@ func TestMesh_callersAreBounded(t *testing.T) {
 }
 
 func TestMesh_laterIncarnationClosesSessions(t *testing.T) {
+	t.Parallel()
 	var learned atomic.Value
 	learned.Store("")
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Incarnation = func() string { return learned.Load().(string) } })

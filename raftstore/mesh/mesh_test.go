@@ -20,6 +20,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
+func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
+
 const kindEcho Kind = 77
 
 // patience is for what takes no time at all unless the machine is busy.

@@ -11,9 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
-
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // traffic is calls in both directions, some answered late, that go on until
@@ -97,6 +96,8 @@ func (ca *testCA) rotating(t *testing.T, id uint64, life time.Duration) func(*Co
 // Connections end with the certificates and are replaced before: no call fails.
 // Member 1's are renewed too, because 2 ends them when 1's certificate ends.
 func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("short tests run under the race detector, too slow for certificates that end after seconds")
 	}
@@ -147,6 +148,7 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 
 // Without a new certificate the connection ends with the old one.
 func TestMesh_connectionEndsWithItsCertificate(t *testing.T) {
+	t.Parallel()
 	ca := newTestCA(t)
 	quick := func(c *Config) { c.Times = Times{Ping: 20 * time.Millisecond} }
 	a, _ := tcpMesh(t, 1, func(c *Config) { ca.secured(t, 1, time.Hour)(c); quick(c) })

@@ -117,6 +117,7 @@ func proxiedPair(t *testing.T, limits Times) (a, b *Mesh, p *proxy) {
 // off in both directions until the dead connection is noticed, and be back
 // after that, because its own connection carries everything then.
 func TestMesh_blackholedAddressCutsOff(t *testing.T) {
+	t.Parallel()
 	a, b, p := proxiedPair(t, Times{Silence: 2 * time.Second, Ping: 100 * time.Millisecond, Handshake: 300 * time.Millisecond})
 	var heard [3]atomic.Int32
 	for _, m := range []*Mesh{a, b} {
@@ -321,6 +322,8 @@ func stuckPeer(t *testing.T, url string, id uint64) net.Conn {
 }
 
 func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	t.Parallel()
 	shorten := func(c *Config) { c.Times = Times{Silence: 5 * time.Second, Write: 5 * time.Second} }
 	a, urlA := tcpMesh(t, 1, shorten)
 	b, urlB := tcpMesh(t, 2, nil)

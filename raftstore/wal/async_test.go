@@ -22,9 +22,7 @@ func TestLog_groups(t *testing.T) {
 		b.hooks(slowly, nil)
 		start := time.Now()
 		for i := uint64(1); i <= 100; i++ {
-			if err := s.StoreLogs(entries(i, i, 1)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait()
 		}
 		var l raft.Log
@@ -52,9 +50,7 @@ func TestLog_configurationIsDurable(t *testing.T) {
 		logs := entries(1, 3, 1)
 		logs[1].Type = raft.LogConfiguration
 		for _, l := range logs[:2] {
-			if err := s.StoreLog(l); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.StoreLog(l))
 		}
 		if s.Durable() != 2 {
 			t.Errorf("%d is durable", s.Durable())
@@ -74,9 +70,7 @@ func TestLog_waitersOfFailedWrite(t *testing.T) {
 		s.fatal = func(error) { fatal++ }
 		broken := errors.New("broken")
 		b.hooks(slowly, func(string) error { return broken })
-		if err := s.StoreLogs(entries(1, 2, 1)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(entries(1, 2, 1)))
 		answers := make(chan error, 3)
 		go func() { answers <- s.AwaitDurable(1, nil) }()
 		go func() { answers <- s.AwaitDurable(9, nil) }()
@@ -105,27 +99,19 @@ func TestLog_tailRemovedInQueue(t *testing.T) {
 		s := openMemory(t, b, true)
 		b.hooks(slowly, nil)
 		for i := uint64(1); i <= 6; i++ { // 1 is being written, the rest is queued
-			if err := s.StoreLogs(entries(i, i, 1)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait()
 		}
 		flushed := make(chan error, 1)
 		go func() { flushed <- s.Flush(nil) }()
 		synctest.Wait()
-		if err := s.DeleteRange(3, 6); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.StoreLogs(entries(3, 4, 2)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.DeleteRange(3, 6))
+		must(t, s.StoreLogs(entries(3, 4, 2)))
 		if err := <-flushed; err != nil || s.Durable() < 2 {
 			t.Errorf("flush of removed entries: %v at %d", err, s.Durable())
 		}
 		time.Sleep(slowWrite / 2) // 3 and 4 are being written
-		if err := s.DeleteRange(4, 4); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.DeleteRange(4, 4))
 		if last, _ := b.LastIndex(); last != 3 || s.Durable() != 3 {
 			t.Errorf("the disk's log ends at %d, %d is durable", last, s.Durable())
 		}
@@ -140,12 +126,8 @@ func TestLog_tailRemovedInQueue(t *testing.T) {
 func TestLog_headRemovedKeepsCache(t *testing.T) {
 	b := newMemoryDisk()
 	s := openMemory(t, b, true)
-	if err := s.StoreLogs(entries(1, 100, 1)); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.DeleteRange(1, 50); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs(entries(1, 100, 1)))
+	must(t, s.DeleteRange(1, 50))
 	var l raft.Log
 	if err := s.GetLog(50, &l); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("entry 50 after its removal: %v", err)
@@ -164,9 +146,7 @@ func TestLog_queueBound(t *testing.T) {
 		data := make([]byte, groupBytes)
 		start := time.Now()
 		for i := uint64(1); i <= 3*queueBytes/groupBytes; i++ {
-			if err := s.StoreLog(&raft.Log{Index: i, Data: data}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.StoreLog(&raft.Log{Index: i, Data: data}))
 			s.mu.RLock()
 			queued := s.queued
 			s.mu.RUnlock()
@@ -187,16 +167,12 @@ func TestLog_closeWrites(t *testing.T) {
 		s := openMemory(t, b, true)
 		b.hooks(slowly, nil)
 		for i := uint64(1); i <= 5; i++ {
-			if err := s.StoreLogs(entries(i, i, 1)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait() // the first is being written
 		}
 		late := make(chan error, 1)
 		go func() { late <- s.AwaitDurable(6, nil) }()
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Close())
 		if err := <-late; !errors.Is(err, ErrClosed) {
 			t.Errorf("waiting for what nobody stored: %v", err)
 		}
@@ -229,12 +205,8 @@ func TestLog_stuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
-		if err := s.StoreLogs(entries(1, 3, 1)); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.Flush(nil); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(entries(1, 3, 1)))
+		must(t, s.Flush(nil))
 		b.hooks(func(string) time.Duration { return time.Hour }, nil)
 		for name, hang := range map[string]func(){
 			opStoreLogs:   func() { s.StoreLog(&raft.Log{Index: 4, Type: raft.LogConfiguration}) },
@@ -260,12 +232,8 @@ func TestLog_resetInterrupted(t *testing.T) {
 	for _, op := range []string{opSet, opDeleteRange} {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
-		if err := s.StoreLogs(entries(1, 9, 1)); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.Flush(nil); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(entries(1, 9, 1)))
+		must(t, s.Flush(nil))
 		var next *memoryDisk
 		b.hooks(nil, func(o string) error {
 			if o == op {
@@ -284,9 +252,7 @@ func TestLog_resetInterrupted(t *testing.T) {
 		if op == opDeleteRange && (first != 0 || again.Start() != 5 || again.Durable() != 5) {
 			t.Errorf("crash after the mark: %d to %d, start %d, durable %d", first, last, again.Start(), again.Durable())
 		}
-		if err := again.Reset(5); err != nil {
-			t.Fatal(err)
-		}
+		must(t, again.Reset(5))
 		if err := again.StoreLogs(entries(7, 7, 2)); !errors.Is(err, errGap) {
 			t.Errorf("the log continues with 7 after 5: %v", err)
 		}
@@ -299,9 +265,7 @@ func TestLog_resetInterrupted(t *testing.T) {
 // An entry that is in the log but cannot be read from the disk is fatal.
 func TestLog_unreadableEntry(t *testing.T) {
 	b := newMemoryDisk()
-	if err := b.StoreLogs(entries(1, 3, 1)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, b.StoreLogs(entries(1, 3, 1)))
 	s := openMemory(t, b, true)
 	fatal := 0
 	s.fatal = func(error) { fatal++ }

@@ -12,9 +12,7 @@ func BenchmarkLog_store(b *testing.B) {
 	for _, group := range []int{1, 10, 100} {
 		b.Run(fmt.Sprint(group), func(b *testing.B) {
 			s, err := Open(b.TempDir(), Options{})
-			if err != nil {
-				b.Fatal(err)
-			}
+			must(b, err)
 			defer s.Close()
 			b.ReportAllocs()
 			data, index := make([]byte, 1000), uint64(0)
@@ -24,9 +22,7 @@ func BenchmarkLog_store(b *testing.B) {
 					index++
 					logs[i] = &raft.Log{Index: index, Term: 1, Data: data, Extensions: RecordCommit(index - 1)}
 				}
-				if err := s.StoreLogs(logs); err != nil {
-					b.Fatal(err)
-				}
+				must(b, s.StoreLogs(logs))
 			}
 		})
 	}

@@ -19,24 +19,18 @@ func TestCheck_newSegmentWithoutItsSize(t *testing.T) {
 			t.Fatal(err)
 		}
 		begin(t, s, 4)
-		if err := s.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Close())
 		tail := tailOf(t, dir)
 		if tail.BaseIndex != 4 {
 			t.Fatalf("the last segment begins with %d", tail.BaseIndex)
 		}
-		if err := os.Truncate(filepath.Join(dir, tail.fileName()), size); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Truncate(filepath.Join(dir, tail.fileName()), size))
 		for last := uint64(4); last < 7; last++ {
 			s, err := openSmall(t, dir)
 			if err != nil {
 				t.Fatalf("%d bytes, %d entries: %v", size, last-1, err)
 			}
-			if err := errors.Join(s.StoreLogs(noise(rng, last, last, 100)), s.Close()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, errors.Join(s.StoreLogs(noise(rng, last, last, 100)), s.Close()))
 		}
 	}
 }

@@ -11,17 +11,17 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // If any byte of any file changes, the log either refuses to open or has exactly the entries
 // that were on stable storage. A change of any used byte is noticed.
 func TestCheck_anyByte(t *testing.T) {
+	t.Parallel()
 	s := sampleLog(t, false)
 	rng := rand.New(rand.NewPCG(2, 2))
-	step := 24
-	if testing.Short() {
-		step = 240
-	}
+	step := testkit.Cases(240, 24)
 	for _, file := range s.parts {
 		used := s.used(t, file)
 		tried, refused := 0, 0
@@ -117,14 +117,10 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpenSmall(t, dir)
 	rng := rand.New(rand.NewPCG(5, 5))
-	if err := s.StoreLogs(noise(rng, 1, 2, 1000)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs(noise(rng, 1, 2, 1000)))
 	copied := t.TempDir()
 	copyTree(t, dir, copied)
-	if err := s.StoreLogs(noise(rng, 3, 5, 1000)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs(noise(rng, 3, 5, 1000)))
 	segments, err := filepath.Glob(filepath.Join(copied, "*.wal"))
 	if err != nil || len(segments) != 1 {
 		t.Fatalf("%v: %v", segments, err)
@@ -133,13 +129,9 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(segments[0], sealed, 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	again := mustOpenSmall(t, copied)
-	if err := again.StoreLogs(noise(rng, 6, 7, 1000)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, again.StoreLogs(noise(rng, 6, 7, 1000)))
 	for i := uint64(1); i <= 7; i++ {
 		var l raft.Log
 		if err := again.disk.GetLog(i, &l); err != nil || l.Index != i {
@@ -154,18 +146,12 @@ func TestCheck_oldMeta(t *testing.T) {
 	s := mustOpenSmall(t, dir)
 	begin(t, s, 1)
 	old, err := os.ReadFile(filepath.Join(dir, listName))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	rng := rand.New(rand.NewPCG(6, 6))
 	for i := uint64(1); i < 10; i++ {
-		if err := s.StoreLogs(noise(rng, i, i, 1500)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(noise(rng, i, i, 1500)))
 	}
-	if err := errors.Join(s.Close(), os.WriteFile(filepath.Join(dir, listName), old, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(s.Close(), os.WriteFile(filepath.Join(dir, listName), old, 0o600)))
 	if _, err := openSmall(t, dir); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("got %v", err)
 	}
@@ -175,9 +161,7 @@ func TestCheck_oldMeta(t *testing.T) {
 func TestCheck_oldForm(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{oldListName, "00000000000000000001-0000000000000000.wal"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("something"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte("something"), 0o600))
 	}
 	_, err := Open(dir, Options{})
 	if !errors.Is(err, ErrOldFormat) || !strings.Contains(err.Error(), oldListName) {

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // tornCopy copies a directory as a crash leaves it. Any sectors that were written to its
@@ -15,9 +17,7 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 	dir := t.TempDir()
 	copyTree(t, from, dir)
 	names, err := filepath.Glob(filepath.Join(from, "*.wal"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, name := range names {
 		b, err := os.ReadFile(name)
 		after, missing := os.ReadFile(filepath.Join(later, filepath.Base(name)))
@@ -31,9 +31,7 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 				copy(b[at:end], after[at:end])
 			}
 		}
-		if err := os.WriteFile(filepath.Join(dir, filepath.Base(name)), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, filepath.Base(name)), b, 0o600))
 	}
 	return dir
 }
@@ -43,9 +41,7 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 func both(t *testing.T, s player, want *naiveLog, line string) string {
 	t.Helper()
 	holds, err := play(want, line)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got, err := play(s, line); err != nil || got != holds {
 		t.Fatalf("%s: %v; the log is\n%s, want\n%s", line, err, got, holds)
 	}
@@ -67,9 +63,7 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 			step(name)
 		}
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer s.Close()
 	for range rng.IntN(5) {
 		both(t, s, want, want.line(rng))
@@ -109,10 +103,8 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 // A crash may come at any step of any change, with any part of the last write on the disk. The
 // log then has its state from before or after the change, and can continue.
 func TestLog_crashAnywhere(t *testing.T) {
-	rounds := uint64(10)
-	if testing.Short() {
-		rounds = 2
-	}
+	t.Parallel()
+	rounds := testkit.Cases[uint64](2, 10)
 	for seed := range rounds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))

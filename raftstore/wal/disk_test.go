@@ -206,12 +206,8 @@ func (b *memoryDisk) Get(key []byte) ([]byte, error) {
 // A crash keeps synced writes and loses the others.
 func TestMemoryDisk_forgets(t *testing.T) {
 	b := newMemoryDisk()
-	if err := b.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Set([]byte("k"), []byte("7")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, b.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}))
+	must(t, b.Set([]byte("k"), []byte("7")))
 	for _, kept := range []bool{false, true} {
 		var next *memoryDisk
 		b.hooks(func(string) time.Duration { next = b.crash(kept); return 0 }, nil)

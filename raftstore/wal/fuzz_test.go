@@ -18,15 +18,11 @@ import (
 func closedLog(t testing.TB) string {
 	dir := t.TempDir()
 	s, err := Open(dir, Options{SegmentBytes: sector})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for first := uint64(1); first <= 30; first += 5 {
 		err = errors.Join(err, s.StoreLogs(entries(first, first+4, 1)))
 	}
-	if err := errors.Join(err, s.SetUint64([]byte("CurrentTerm"), 1), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(err, s.SetUint64([]byte("CurrentTerm"), 1), s.Close()))
 	return dir
 }
 
@@ -44,9 +40,7 @@ func FuzzOpen_damagedSegment(tf *testing.F) {
 		path := paths[int(which)%len(paths)]
 		good, err := os.ReadFile(path)
 		data := testfuzz.Edit(good, sector, edits)
-		if err := errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(err, os.WriteFile(path, data, 0o600)))
 		defer func() { _ = os.WriteFile(path, good, 0o600) }()
 		s, err := Open(dir, Options{ReadOnly: true})
 		if err != nil {
@@ -79,9 +73,7 @@ func FuzzReadList(tf *testing.F) {
 			summed = body
 		}
 		raw := append(fmt.Appendf(nil, listHead, crc32.Checksum(summed, castagnoli)), body...)
-		if err := os.WriteFile(filepath.Join(dir, listName), raw, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, listName), raw, 0o600))
 		m, err := readList(dir)
 		switch {
 		case err != nil && (!errors.Is(err, ErrCorrupt) || string(body) == good):

@@ -19,21 +19,15 @@ import (
 // durably copies the files of a directory.
 func durably(t *testing.T, from, to string) {
 	t.Helper()
-	if err := durable.MkdirAll(to, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, durable.MkdirAll(to, 0o700))
 	names, err := os.ReadDir(from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, n := range names {
 		b, err := os.ReadFile(filepath.Join(from, n.Name()))
 		if err == nil {
 			err = durable.WriteFile(filepath.Join(to, n.Name()), b, 0o600)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 }
 
@@ -49,16 +43,12 @@ func TestCheck_killedBeforeSync(t *testing.T) {
 			dir := filepath.Join(disk.Path, name)
 			durably(t, s.dir, dir)
 			file, err := os.OpenFile(filepath.Join(dir, s.file), os.O_RDWR, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			used := len(bytes.TrimRight(s.after, "\x00"))
 			if _, err := file.WriteAt(s.after[s.from:used], int64(s.from)); err != nil {
 				t.Fatal(err)
 			}
-			if err := file.Close(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, file.Close())
 			logs := mustOpenSmall(t, dir)
 			told := logs.Durable()
 			if err := logs.Flush(nil); err != nil || told != 4 {
@@ -79,22 +69,16 @@ func TestCheck_killedBeforeSyncOfSeal(t *testing.T) {
 	live, dir := t.TempDir(), filepath.Join(disk.Path, "wal")
 	rng := rand.New(rand.NewPCG(13, 13))
 	s := mustOpenSmall(t, live)
-	if err := errors.Join(s.StoreLogs(noise(rng, 1, 6, 300)), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(s.StoreLogs(noise(rng, 1, 6, 300)), s.Close()))
 	durably(t, live, dir)
 	tail := tailOf(t, live)
 	name := tail.fileName()
-	if err := mustOpenSmall(t, live).DeleteRange(5, 6); err != nil {
-		t.Fatal(err)
-	}
+	must(t, mustOpenSmall(t, live).DeleteRange(5, 6))
 	sealed, err := os.ReadFile(filepath.Join(live, name))
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, name), sealed, 0)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	mustOpenSmall(t, dir) // seals it in the list of segments, too
 	faultdisktest.LosePower(t, disk)
 	if last, _ := mustOpenSmall(t, dir).LastIndex(); last != 6 {
@@ -108,13 +92,9 @@ func TestLogMeta_killedBeforeSync(t *testing.T) {
 	live, dir := t.TempDir(), filepath.Join(disk.Path, "wal")
 	s := mustOpenSmall(t, live)
 	durably(t, live, dir)
-	if err := s.SetUint64(keyLastVoteTerm, 7); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.SetUint64(keyLastVoteTerm, 7))
 	b, err := os.ReadFile(filepath.Join(live, listName))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	faultdisktest.ReplaceUnsynced(t, filepath.Join(dir, listName), b)
 	if voted, err := mustOpenSmall(t, dir).GetUint64(keyLastVoteTerm); err != nil || voted != 7 {
 		t.Fatalf("voted in %d: %v", voted, err)
@@ -129,17 +109,13 @@ func TestLogMeta_killedBeforeSync(t *testing.T) {
 func TestLog_powerLoss(t *testing.T) {
 	disk := faultdisktest.Forgetful(t, filepath.Join("..", ".."))
 	dir := filepath.Join(disk.Path, "wal")
-	if err := mustOpenSmall(t, dir).StoreLogs(entries(1, 3, 1)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, mustOpenSmall(t, dir).StoreLogs(entries(1, 3, 1)))
 	faultdisktest.LosePower(t, disk)
 	s := mustOpenSmall(t, dir)
 	if last, err := s.LastIndex(); err != nil || last != 3 {
 		t.Errorf("the log ends at %d, want 3: %v", last, err)
 	}
-	if err := s.SetUint64(keyLastVoteTerm, 7); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.SetUint64(keyLastVoteTerm, 7))
 	faultdisktest.LosePower(t, disk)
 	if voted, err := mustOpenSmall(t, dir).GetUint64(keyLastVoteTerm); err != nil || voted != 7 {
 		t.Errorf("voted in term %d, want 7: %v", voted, err)

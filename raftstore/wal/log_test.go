@@ -14,9 +14,7 @@ import (
 func openMemory(t *testing.T, b Disk, async bool) *Log {
 	t.Helper()
 	s, err := New(b, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.async = async
 	t.Cleanup(func() { s.Close() })
 	return s
@@ -38,9 +36,7 @@ func TestLog_failedWriteStays(t *testing.T) {
 	s := openMemory(t, b, false)
 	fatal := 0
 	s.fatal = func(error) { fatal++ }
-	if err := s.StoreLogs(entries(1, 1, 1)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs(entries(1, 1, 1)))
 	b.hooks(nil, func(string) error { return syscall.ENOSPC })
 	err := s.StoreLogs(entries(2, 2, 1))
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "disk is full") {

@@ -214,9 +214,7 @@ func (m *model) step() {
 			m.fuse = 0 // a crash that came already stays
 			m.mu.Unlock()
 			if m.next() == nil {
-				if err := s.Close(); err != nil {
-					m.t.Fatal(err)
-				}
+				must(m.t, s.Close())
 				m.crashed(m.disk.crash(false))
 				if err := m.holds(m.next(), m.end()); err != nil {
 					m.t.Fatalf("after Close: %v", err)

@@ -25,12 +25,8 @@ func TestLog_replacedWhileRead(t *testing.T) {
 	s := openMemory(t, b, true)
 	s.cache.limit = 0 // what is durable is read from the disk
 	s.fatal = func(err error) { t.Errorf("the process is to end: %v", err) }
-	if err := s.StoreLogs(entries(1, 9, 1)); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Flush(nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs(entries(1, 9, 1)))
+	must(t, s.Flush(nil))
 	b.before = func() { // the reader has seen that the log holds the entry
 		b.before = func() {}
 		if err := s.DeleteRange(4, 9); err != nil {

@@ -12,6 +12,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 const smallSegment = 4 << 10
 
 // Two of raft's settings.
@@ -33,9 +40,7 @@ func openSmall(t *testing.T, dir string) (*Log, error) {
 func mustOpenSmall(t *testing.T, dir string) *Log {
 	t.Helper()
 	s, err := openSmall(t, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return s
 }
 
@@ -43,9 +48,7 @@ func mustOpenSmall(t *testing.T, dir string) *Log {
 func tailOf(t *testing.T, dir string) segmentInfo {
 	t.Helper()
 	l, err := readList(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	tail := l.kept.Segments[len(l.kept.Segments)-1]
 	if !tail.SealTime.IsZero() {
 		t.Fatalf("the list ends with %+v", tail)
@@ -97,26 +100,18 @@ func sampleLog(t *testing.T, late bool) *sample {
 	rng := rand.New(rand.NewPCG(1, 1))
 	store := func(logs []*raft.Log) {
 		t.Helper()
-		if err := s.StoreLogs(logs); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(logs))
 	}
-	if err := s.SetUint64(keyCurrentTerm, 3); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.SetUint64(keyCurrentTerm, 3))
 	next := uint64(1)
 	for _, n := range []uint64{1, 3, 2, 4, 1, 3, 2, 3, 4, 2} {
 		store(noise(rng, next, next+n-1, 300))
 		next += n
 	}
-	if err := errors.Join(s.DeleteRange(next-2, next-1), s.DeleteRange(1, 5)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(s.DeleteRange(next-2, next-1), s.DeleteRange(1, 5)))
 	vote := func() {
 		t.Helper()
-		if err := s.Set([]byte("LastVoteCand"), []byte("candidate")); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Set([]byte("LastVoteCand"), []byte("candidate")))
 	}
 	vote()
 	next -= 2
@@ -130,16 +125,12 @@ func sampleLog(t *testing.T, late bool) *sample {
 	sample := &sample{dir: t.TempDir()}
 	for i := uint64(6); i < next; i++ {
 		l := new(raft.Log)
-		if err := s.GetLog(i, l); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.GetLog(i, l))
 		sample.logs = append(sample.logs, l)
 	}
 	copyTree(t, live, sample.dir)
 	names, err := os.ReadDir(live)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, n := range names {
 		sample.parts = append(sample.parts, n.Name())
 	}
@@ -189,9 +180,7 @@ func (s *sample) with(t *testing.T, file string, change func(b []byte) []byte, r
 		s.content = map[string][]byte{}
 		for _, p := range s.parts {
 			b, err := os.ReadFile(filepath.Join(s.dir, p))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			s.content[p] = b
 		}
 	}
@@ -207,9 +196,7 @@ func (s *sample) with(t *testing.T, file string, change func(b []byte) []byte, r
 		if !s.opened && p != file {
 			continue // nothing was changed
 		}
-		if err := os.WriteFile(filepath.Join(s.dir, p), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(s.dir, p), b, 0o600))
 	}
 }
 
@@ -217,9 +204,7 @@ func (s *sample) with(t *testing.T, file string, change func(b []byte) []byte, r
 func (s *sample) used(t *testing.T, file string) int {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(s.dir, file))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return len(bytes.TrimRight(b, "\x00"))
 }
 
@@ -239,9 +224,7 @@ func (s *sample) scan(t *testing.T, batch func(*segmentScan)) {
 	t.Helper()
 	path := filepath.Join(s.dir, s.tailName())
 	f, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer f.Close()
 	var scan *segmentScan
 	end := int64(-1)

@@ -37,9 +37,7 @@ func TestLog_Repair(t *testing.T) {
 				s.cache.limit = 0
 			}
 			for _, l := range want[:26] {
-				if err := s.StoreLog(l); err != nil {
-					t.Fatal(err)
-				}
+				must(t, s.StoreLog(l))
 			}
 			names, _ := filepath.Glob(filepath.Join(dir, "*"))
 			if err := errors.Join(s.SetUint64(keyLastVoteTerm, 3), s.Scrub(unpaced)); err != nil || len(names) != 4 || tailOf(t, dir).BaseIndex != 23 {
@@ -57,14 +55,10 @@ func TestLog_Repair(t *testing.T) {
 				}
 				return
 			}
-			if err := errors.Join(err, s.StoreLog(want[26]), s.Scrub(unpaced)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, errors.Join(err, s.StoreLog(want[26]), s.Scrub(unpaced)))
 			s.disk.(*files).rotation.Wait()
 			killed := t.TempDir()
-			if err := os.RemoveAll(filepath.Join(dir, asideName)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.RemoveAll(filepath.Join(dir, asideName)))
 			copyTree(t, dir, killed)
 			for _, logs := range []*Log{s, mustOpenSmall(t, killed)} {
 				vote, _ := logs.GetUint64(keyLastVoteTerm)
@@ -93,9 +87,7 @@ func TestLog_Scrub_whileChanged(t *testing.T) {
 		}
 		return err
 	}
-	if err := write(14); err != nil {
-		t.Fatal(err)
-	}
+	must(t, write(14))
 	for range 3 {
 		read := 0
 		err := s.Scrub(func(bytes int) error {

@@ -42,14 +42,10 @@ func TestLog_lowSpace(t *testing.T) {
 		check("enough again", false, 1)
 		free--
 		b.hooks(func(string) time.Duration { return time.Minute }, nil)
-		if err := s.StoreLogs(entries(1, 1, 1)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(entries(1, 1, 1)))
 		time.Sleep(2 * lowSpaceEvery)
 		check("the disk hangs", false, 0)
-		if err := s.Flush(nil); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Flush(nil))
 		check("it goes on", true, 1)
 		failed = errors.New("no answer")
 		time.Sleep(lowSpaceEvery)
@@ -60,9 +56,7 @@ func TestLog_lowSpace(t *testing.T) {
 // A log on disk asks the file system for its free space.
 func TestOpen_space(t *testing.T) {
 	s, err := Open(t.TempDir(), Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer s.Close()
 	if free, err := s.space.free(); err != nil || free <= 0 || s.LowSpace() != (free < LowSpaceBytes) {
 		t.Errorf("%d bytes free: %v", free, err)

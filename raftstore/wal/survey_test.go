@@ -36,6 +36,7 @@ func (s *sample) survey(t *testing.T, what string) (v *Survey, lost int) {
 // A flipped bit in a log that was not closed costs at most the rest of one batch, and almost never
 // hides where the log ends.
 func TestExamine_flippedBit(t *testing.T) {
+	t.Parallel()
 	s := sampleLog(t, false)
 	rng := rand.New(rand.NewPCG(7, 7))
 	last := s.lastBatch(t)
@@ -60,9 +61,7 @@ func TestExamine_flippedBit(t *testing.T) {
 // Entries after a zeroed sector are found again. A log that was closed knows its end whatever is damaged.
 func TestExamine_sectorsAndFiles(t *testing.T) {
 	s := sampleLog(t, false)
-	if err := mustOpenSmall(t, s.dir).Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, mustOpenSmall(t, s.dir).Close())
 	for _, file := range s.parts[:len(s.parts)-1] {
 		check := func(what string, most int) func() {
 			return func() {
@@ -87,16 +86,10 @@ func TestExamine_closedOnlyUntilTheNextEntry(t *testing.T) {
 	live, dir := t.TempDir(), t.TempDir()
 	rng := rand.New(rand.NewPCG(1, 2))
 	s := mustOpenSmall(t, live)
-	if err := errors.Join(s.StoreLogs(noise(rng, 1, 2, 100)), s.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if err := mustOpenSmall(t, live).StoreLogs(noise(rng, 3, 3, 100)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(s.StoreLogs(noise(rng, 1, 2, 100)), s.Close()))
+	must(t, mustOpenSmall(t, live).StoreLogs(noise(rng, 3, 3, 100)))
 	copyTree(t, live, dir)
-	if err := os.Remove(filepath.Join(dir, tailOf(t, dir).fileName())); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(filepath.Join(dir, tailOf(t, dir).fileName())))
 	if v, err := Examine(dir); err != nil || v.Complete {
 		t.Fatalf("%+v: %v", v, err)
 	}
@@ -106,17 +99,13 @@ func TestExamine_closedOnlyUntilTheNextEntry(t *testing.T) {
 func TestExamine_dataLikeFrames(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 3))
 	forged, err := (&segment{segmentInfo: segmentInfo{SizeLimit: 1 << 20}, end: 8}).encode(nil, []*raft.Log{{Index: 3, Term: 3, Data: []byte("forged")}}, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for shift := range frameHeaderLen {
 		s := &sample{dir: t.TempDir(), logs: noise(rng, 1, 4, 20)}
 		s.logs[1].Data = append(bytes.Repeat([]byte{1}, sector+shift), forged.bytes...)
 		logs := mustOpenSmall(t, s.dir)
 		for _, l := range s.logs {
-			if err := logs.StoreLog(l); err != nil {
-				t.Fatal(err)
-			}
+			must(t, logs.StoreLog(l))
 		}
 		s.parts = []string{tailOf(t, s.dir).fileName()}
 		s.with(t, s.parts[0], func(b []byte) []byte {
@@ -162,7 +151,5 @@ func flip(t *testing.T, path string, at int) {
 		b[at] ^= 4
 		err = os.WriteFile(path, b, 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 }

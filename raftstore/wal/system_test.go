@@ -11,9 +11,7 @@ import (
 func TestSystemCalls_errorsNameTheFile(t *testing.T) {
 	t.Parallel()
 	reader, pipe, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer reader.Close()
 	defer pipe.Close()
 	for name, err := range map[string]error{"syncData": syncData(pipe), "allocate": allocate(pipe, 1)} {

@@ -12,6 +12,7 @@ import (
 // Clients may store data that looks like frames of the log. A torn write with such data still
 // counts as torn.
 func TestCheck_tornInDataLikeFrames(t *testing.T) {
+	t.Parallel()
 	later := appendEntry(nil, &raft.Log{Index: 1 << 50, Term: 1, Data: []byte("x")}, 1<<50-1)
 	frame := binary.LittleEndian.AppendUint32([]byte{1, 0, 0, 0}, uint32(len(later)))
 	frame = append(frame, later...)

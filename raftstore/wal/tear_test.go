@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // tornSample is a log whose last batch may be on the disk with any combination of its sectors.
@@ -27,14 +29,10 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 	live := t.TempDir()
 	s := mustOpenSmall(t, live)
 	for _, logs := range before {
-		if err := s.StoreLogs(logs); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.StoreLogs(logs))
 	}
 	if last, _ := s.LastIndex(); last >= batch[0].Index {
-		if err := s.DeleteRange(batch[0].Index, last); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.DeleteRange(batch[0].Index, last))
 	}
 	begin(t, s, batch[0].Index)
 	sample := &tornSample{dir: t.TempDir(), last: batch[0].Index - 1, end: batch[len(batch)-1].Index}
@@ -43,15 +41,11 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 	sample.file = tail.fileName()
 	read := func() []byte {
 		b, err := os.ReadFile(filepath.Join(live, sample.file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return b
 	}
 	sample.before = read()
-	if err := s.StoreLogs(batch); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.StoreLogs(batch))
 	sample.after = read()
 	for sample.from = 0; sample.from < len(sample.before) && sample.before[sample.from] == sample.after[sample.from]; {
 		sample.from++
@@ -63,11 +57,9 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 // After a crash any combination of the sectors of the last batch may be on the disk. The log
 // opens with the earlier entries, accepts others, and opens again with those.
 func TestCheck_tornWrite(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 3))
-	most := 64 // combinations of each
-	if testing.Short() {
-		most = 6
-	}
+	most := testkit.Cases(6, 64) // combinations of each
 	zeros := noise(rng, 4, 6, 500)
 	clear(zeros[1].Data)
 	for name, c := range map[string]struct{ before, batch []*raft.Log }{
@@ -112,9 +104,7 @@ func (s *tornSample) check(t *testing.T, torn []byte, what string) {
 	t.Helper()
 	dir := t.TempDir()
 	copyTree(t, s.dir, dir)
-	if err := os.WriteFile(filepath.Join(dir, s.file), torn, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(dir, s.file), torn, 0o600))
 	want := s.last
 	if bytes.Equal(torn, s.after) {
 		want = s.end
@@ -136,9 +126,7 @@ func (s *tornSample) check(t *testing.T, torn []byte, what string) {
 		if err := logs.disk.GetLog(want, &got); err != nil || !sameEntry(&got, other) {
 			t.Fatalf("%s: entry %d is %v: %v", what, want, got, err)
 		}
-		if err := logs.Close(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, logs.Close())
 	}
 }
 
@@ -153,22 +141,16 @@ func TestCheck_leftovers(t *testing.T) {
 	torn := bytes.Clone(s.after)
 	clear(torn[s.from : s.from+sector-s.from%sector])
 	clear(torn[len(bytes.TrimRight(torn, "\x00"))-9:]) // the commit frame
-	if err := os.WriteFile(filepath.Join(s.dir, s.file), torn, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(s.dir, s.file), torn, 0o600))
 	logs, err := openSmall(t, s.dir)
 	if errors.Is(err, ErrCorrupt) {
 		return // taken for what it looks like, and not believed
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, last, _ := logs.Span(); last != 2 {
 		t.Fatalf("the log ends at %d", last)
 	}
-	if err := errors.Join(logs.StoreLogs(noise(rng, 3, 3, 40)), logs.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(logs.StoreLogs(noise(rng, 3, 3, 40)), logs.Close()))
 	if _, last, _ := mustOpenSmall(t, s.dir).Span(); last != 3 {
 		t.Fatalf("the log ends at %d", last)
 	}
@@ -176,6 +158,7 @@ func TestCheck_leftovers(t *testing.T) {
 
 // A flipped bit in the last batch is not taken for a torn write, even if the batch has sectors of zeros.
 func TestCheck_lastBatchWithZeros(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(8, 8))
 	batch := noise(rng, 4, 6, 300)
 	batch[1].Data = make([]byte, 2000)
@@ -190,9 +173,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 	refused := func(change func(b []byte)) bool {
 		b := bytes.Clone(s.after)
 		change(b)
-		if err := os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600))
 		err := examine(s.dir)
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Fatal(err)
@@ -223,9 +204,7 @@ func TestCheck_lastTwoBatches(t *testing.T) {
 	b := bytes.Clone(s.after)
 	b[s.from-1000]++
 	b[s.from+60]++
-	if err := os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600))
 	if err := examine(s.dir); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("got %v", err)
 	}
@@ -233,6 +212,7 @@ func TestCheck_lastTwoBatches(t *testing.T) {
 
 // A wrong length is noticed, even if a sector ends right after the header that has it.
 func TestCheck_lengthAtSectorEnd(t *testing.T) {
+	t.Parallel()
 	for size := 200; size < 200+sector; size += frameHeaderLen {
 		rng := rand.New(rand.NewPCG(10, 10))
 		batch := noise(rng, 4, 5, size)
@@ -243,9 +223,7 @@ func TestCheck_lengthAtSectorEnd(t *testing.T) {
 		}
 		b := bytes.Clone(s.after)
 		b[second+6]++ // 64 KiB more
-		if err := os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600))
 		if err := examine(s.dir); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("got %v", err)
 		}

@@ -16,7 +16,10 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
+
+func TestMain(m *testing.M) { testkit.RunParallel(m, 8) }
 
 const sharedName = "conclave.example.com"
 
@@ -68,6 +71,7 @@ func sourceOf(list List, hosts bootstrap.HostLookup, local ...string) *Source {
 func noHosts(context.Context, string) ([]netip.Addr, error) { return nil, errors.New("no such host") }
 
 func TestDNS_conformance(t *testing.T) {
+	t.Parallel()
 	bootstraptest.RunAddresses(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
 		_, hosts := serve(t, world)
 		return sourceOf(DNS(hosts, sharedName), hosts)
@@ -75,6 +79,7 @@ func TestDNS_conformance(t *testing.T) {
 }
 
 func TestDNS_forming(t *testing.T) {
+	t.Parallel()
 	bootstraptest.RunFormingAddresses(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
 		server, hosts := serve(t, world)
 		publish := func(records []dnssrv.Record) {
@@ -121,6 +126,7 @@ func printing(t *testing.T, world bootstraptest.World) bootstrap.Source {
 func TestCommand_conformance(t *testing.T) { bootstraptest.Run(t, printing) }
 
 func TestCommand_forming(t *testing.T) {
+	t.Parallel()
 	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
 		source := printing(t, world)
 		return bootstraptest.Place{Source: func(*testing.T) bootstrap.Source { return source }}
@@ -130,6 +136,7 @@ func TestCommand_forming(t *testing.T) {
 func TestCommand_ownHost(t *testing.T) { bootstraptest.RunOwnHost(t, printing) }
 
 func TestDNS_ownHost(t *testing.T) {
+	t.Parallel()
 	bootstraptest.RunOwnHost(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
 		_, hosts := serve(t, world)
 		source := sourceOf(DNS(hosts, sharedName), hosts)

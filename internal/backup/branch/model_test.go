@@ -10,10 +10,11 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
-	sequences = flag.Int("sequences", 300, "number of sequences of TestModel")
+	sequences = flag.Int("sequences", testkit.Cases(100, 300), "number of sequences of TestModel")
 	firstSeed = flag.Uint64("first", 1, "seed of the first sequence")
 )
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -137,7 +138,9 @@ func TestBuild_copyUnavailable(t *testing.T) {
 	plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key})
 	must(t, err)
 	plan.From.Store = withoutComplete{plan.From.Store}
-	if _, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db")); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) { // Build pauses between its attempts
+		if _, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db")); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

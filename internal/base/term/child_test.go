@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // childShell starts a shell script as a child whose output may be read line by line.
@@ -50,10 +52,11 @@ func TestChild_signals(t *testing.T) {
 // A command that does not listen to SIGTERM, and what it has started, are gone
 // when wait returns: the pipe they write to has no writer left.
 func TestChild_lost(t *testing.T) {
-	for _, script := range []string{
+	scripts := []string{
 		`sleep 1000 & echo ready; wait`,
-		`trap "" TERM; (while :; do sleep 0.05; done) & echo ready; wait`,
-	} {
+		`trap "" TERM; (while :; do sleep 0.05; done) & echo ready; wait`, // takes killGrace
+	}
+	for _, script := range testkit.Cases(scripts[:1], scripts) {
 		ch, out := childShell(t, script)
 		if _, err := io.ReadFull(out, make([]byte, len("ready\n"))); err != nil {
 			t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var extraEvents = flag.Int("extra-events", 0, "raise the bound of TestModel by this number of events")
@@ -40,9 +42,7 @@ func TestModel(t *testing.T) {
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			if s.events += *extraEvents; testing.Short() {
-				s.events--
-			}
+			s.events += *extraEvents - testkit.Cases(1, 0)
 			x := explore(s)
 			t.Logf("%d states within %d events; remedies followed in %d; exempt: %d founded and %d joined without any evidence, %d out of sight",
 				len(x.origins), s.events, len(x.outcomes), x.exempt[noEvidence], x.exempt[joinedBlindly], x.exempt[outOfSight])

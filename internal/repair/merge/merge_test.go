@@ -18,10 +18,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
-var seeds = flag.Int("seeds", 12, "number of seeds for each arrangement of members")
+var seeds = flag.Int("seeds", testkit.Cases(4, 12), "number of seeds for each arrangement of members")
 
 // injure applies a random fault to a file.
 func injure(r *rand.Rand, data []byte) []byte {

@@ -24,6 +24,7 @@ import (
 
 // Messages of all sizes go both ways, below and above each window and each frame.
 func TestCall_sizes(t *testing.T) {
+	t.Parallel()
 	for _, short := range []bool{false, true} {
 		f := start(t, &service{call: echo, talk: echoes}, func(o *Options) {
 			if short {

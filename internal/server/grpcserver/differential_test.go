@@ -18,10 +18,12 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
-	sequences = flag.Uint64("sequences", 400, "how many sequences of frames TestDifferential runs")
+	sequences = flag.Uint64("sequences", testkit.Cases[uint64](100, 400), "how many sequences of frames TestDifferential runs")
 	firstSeed = flag.Uint64("first-seed", 0, "the seed of its first sequence")
 )
 
@@ -29,6 +31,7 @@ var (
 // have seen the same headers, messages, statuses, resets and acknowledgements, the same handlers must have
 // run, and both connections or none must be open. The sequences leave out what TestDifferential_permitted lists.
 func TestDifferential(t *testing.T) {
+	t.Parallel()
 	failures := 0
 	for seed := *firstSeed; seed < *firstSeed+*sequences && failures < 5; seed++ {
 		var difference string

@@ -89,6 +89,7 @@ func errTimeout(err error) error {
 
 // Frames that ask for no work end a connection, whatever they are.
 func TestFlood_endsConnection(t *testing.T) {
+	t.Parallel()
 	for name, send := range map[string]func(w *wire, n uint32) error{
 		"rapid reset": func(w *wire, n uint32) error { // CVE-2023-44487
 			return errors.Join(w.begin(2*n+3, talkMethod), w.WriteRSTStream(2*n+3, http2.ErrCodeCancel))

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
@@ -85,10 +86,8 @@ func FuzzConn(tf *testing.F) {
 // The same without a search, so that each run of the tests tries other bytes: frames are left out,
 // repeated, exchanged and changed.
 func TestConn_anyFrames(t *testing.T) {
-	tries := 1000
-	if testing.Short() {
-		tries = 200
-	}
+	t.Parallel()
+	tries := testkit.Cases(200, 1000)
 	server, all, seed := startFuzzed(t), talks(t), rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	for n := 0; n < tries && !t.Failed(); n++ {
