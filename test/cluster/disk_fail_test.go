@@ -12,7 +12,7 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 	t.Parallel()
 	random := seeds(t)
 	g := startDisks(t, conclave, "-forget")
-	l := g.StartLoad(briskLoad)
+	l := g.StartLoad(lightLoad) // each error strikes a write in flight
 	for _, c := range []struct {
 		name, kind, below string
 		leader            bool

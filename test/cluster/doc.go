@@ -41,7 +41,7 @@
 //
 // The harness files have the shared helpers. Tests without a build tag run members in the test
 // process, with internal/testkit/testcluster, and need only Go. Tests with the tag interop run processes
-// of conclave and of other projects; `make interop` runs them. A test that is written for a
+// of conclave and of other projects, with test/testproc; `make interop` runs them. A test written for a
 // `system` runs on either, and on etcd, which shows that it expects the right behavior.
 //
 // Without the tag, data directories are in /dev/shm if it has room and TMPDIR is not set.

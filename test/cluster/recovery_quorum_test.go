@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -21,82 +20,10 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var recoveries = flag.Int("recoveries", 2, "rounds of the test that destroys two disks of three")
-
-// acked is a write that was acknowledged.
-type acked struct {
-	key      string
-	revision int64
-	at       time.Time
-}
-
-// putters put new keys through all members until they are stopped.
-type putters struct {
-	mu      sync.Mutex
-	written []acked
-	more    chan struct{} // holds one: something was written
-	cancel  context.CancelFunc
-	work    sync.WaitGroup
-}
-
-func newPutters(t *testing.T, c *testcluster.Cluster) *putters {
-	ctx, cancel := context.WithCancel(context.Background())
-	l := &putters{more: make(chan struct{}, 1), cancel: cancel}
-	for i, cl := range perMember(t, c) {
-		l.work.Go(func() {
-			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("%d-%d", i, n)
-				short, done := context.WithTimeout(ctx, time.Second)
-				r, err := cl.Put(short, key, key)
-				done()
-				if err == nil {
-					l.add(acked{key, r.Header.Revision, time.Now()})
-				}
-			}
-		})
-	}
-	return l
-}
-
-func (l *putters) add(w acked) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.written = append(l.written, w)
-	select {
-	case l.more <- struct{}{}:
-	default:
-	}
-}
-
-// await returns when so many more writes were acknowledged.
-func (l *putters) await(t *testing.T, more int) {
-	t.Helper()
-	tooLate := time.After(time.Minute)
-	for want := -1; ; {
-		l.mu.Lock()
-		if want < 0 {
-			want = len(l.written) + more
-		}
-		enough := len(l.written) >= want
-		l.mu.Unlock()
-		if enough {
-			return
-		}
-		select {
-		case <-l.more:
-		case <-tooLate:
-			t.Fatal("writes do not go on")
-		}
-	}
-}
-
-func (l *putters) stop() []acked {
-	l.cancel()
-	l.work.Wait()
-	return l.written
-}
 
 func destroy(t *testing.T, m *testcluster.Member) {
 	t.Helper()
@@ -125,12 +52,17 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 			t.Parallel()
 			rng := rand.New(rand.NewPCG(uint64(seed), 16))
 			c := testcluster.Start(t, 3, testcluster.Options{})
-			load := newPutters(t, c)
-			load.await(t, 1+rng.IntN(500))
+			var writers []testproc.Writer
+			for _, cl := range perMember(t, c) {
+				writers = append(writers, testproc.Put(cl, time.Second))
+			}
+			load := testproc.StartLoad(0, writers...)
+			defer load.Stop()
+			load.AwaitWrites(t, time.Minute, 1+rng.IntN(500))
 			survivor := rng.IntN(3)
 			if seed%2 == 0 {
 				c.Isolate(survivor)
-				load.await(t, rng.IntN(500))
+				load.AwaitWrites(t, time.Minute, 1+rng.IntN(500))
 			}
 			for i, m := range c.Members {
 				if i != survivor {
@@ -138,14 +70,14 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 				}
 			}
 			c.Members[survivor].Stop()
-			written := load.stop()
+			load.Stop()
 			c.Heal()
-			checkRecovered(t, c.Members[survivor], written)
+			checkRecovered(t, c.Members[survivor], load.Acknowledged())
 		})
 	}
 }
 
-func checkRecovered(t *testing.T, m *testcluster.Member, written []acked) {
+func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes) {
 	r := recovered(t, m, daemon.RecoverOptions{})
 	launchAll(m)
 	cl := client(t, m.ClientURL)
@@ -163,18 +95,18 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written []acked) {
 	}
 	missing := 0
 	for _, w := range written {
-		if w.revision >= put.Header.Revision {
-			t.Errorf("revision %d was seen, and the new cluster is at %d", w.revision, put.Header.Revision)
+		if w.Revision >= put.Header.Revision {
+			t.Errorf("revision %d was seen, and the new cluster is at %d", w.Revision, put.Header.Revision)
 		}
-		if there[w.key] {
+		if there[w.Key] {
 			continue
 		}
 		missing++
-		if w.revision <= r.Agreed {
-			t.Errorf("%s of revision %d is missing, and nothing up to %d should be", w.key, w.revision, r.Agreed)
+		if w.Revision <= r.Agreed {
+			t.Errorf("%s of revision %d is missing, and nothing up to %d should be", w.Key, w.Revision, r.Agreed)
 		}
-		if r.AgreedAt.IsZero() || w.at.Before(r.AgreedAt) {
-			t.Errorf("%s was acknowledged at %v and is missing; only writes from %v on may be", w.key, w.at, r.AgreedAt)
+		if r.AgreedAt.IsZero() || w.Ended.Before(r.AgreedAt) {
+			t.Errorf("%s was acknowledged at %v and is missing; only writes from %v on may be", w.Key, w.Ended, r.AgreedAt)
 		}
 	}
 	t.Logf("%d writes, %d missing; complete to %d, kept to %d", len(written), missing, r.Agreed, r.Last)

@@ -5,6 +5,7 @@ package cluster_test
 import (
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -34,7 +35,10 @@ func awaitCertificates(g *group) {
 	for _, m := range g.Members {
 		for _, name := range []string{"peer.pem", "server.pem"} {
 			testkit.UntilNoError(g.T, serveTimeout, m.Name+"'s "+name, func() error {
-				_, err := output(m.Home, "", conclave, "cert", "show", pkiFile(m, name))
+				_, err := os.Stat(pkiFile(m, name))
+				if err == nil {
+					_, err = output(m.Home, "", conclave, "cert", "show", pkiFile(m, name))
+				}
 				return err
 			})
 		}

@@ -212,9 +212,11 @@ func (c *Cluster) Certificate() string {
 	}
 	dir := filepath.Join(c.Dir, "admin")
 	testkit.UntilNoError(c.T, ReadyTimeout, "a client certificate", func() error {
-		err := errors.New("no member was started")
+		err := errors.New("no member has the CAs")
 		for _, m := range c.Members {
-			if m.Proc != nil && err != nil {
+			// Until the member has written this file, starting the command would only waste time.
+			_, absent := os.Stat(filepath.Join(m.DataDir, "pki", "client-ca.pem"))
+			if m.Proc != nil && absent == nil && err != nil {
 				_, err = Try(c.Dir, "", Binary(c.T), "cert", "issue", "--profile", "client", "--cn", "admin",
 					"--cluster-secret-file", c.Secret, "--data-dir", m.DataDir, "--out", dir)
 			}

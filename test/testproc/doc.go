@@ -24,8 +24,8 @@
 //	Process     a running program, which can be killed, stopped and paused
 //	Load        writers that record which writes were acknowledged
 //
-// The package must know conclave only by its command line and its client port, so it can run etcd and
-// released versions too. For members in the test's own process, see internal/testkit/testcluster.
+// The package must know conclave only as an operator does, so it can run etcd and released versions
+// too. For members in the test's own process, see internal/testkit/testcluster.
 // Only on Linux can a process be paused, and does it die with its parent.
 //
 // A Process owns one goroutine, which waits for its exit. A Load owns one for each writer.
