@@ -99,6 +99,9 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 		"member m2: --max-txn-ops 0": last(func(m *daemon.Config) { m.MaxTxnOps = 0 }),
 		"already in use":             last(func(m *daemon.Config) { m.ListenClientURLs = daemon.MustParseURLs("http://" + taken.Addr().String()) }),
 	} {
+		if want == "already in use" && !testkit.Long() {
+			continue // the members first wait two seconds for each other
+		}
 		if _, err := embed.Start(bounded(t), cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
