@@ -21,9 +21,7 @@ func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 	g := start(t, 1, true)
 	m := g.Members[0]
 	admin := g.Certificate()
-	if out, err := m.Ctl(conclave, "cert", "issue", "--profile", "client", "--cn", "app", "--lifetime", "9s", "--out", "app"); err != nil {
-		t.Fatal(err, out)
-	}
+	m.Run(conclave, "cert", "issue", "--profile", "client", "--cn", "app", "--lifetime", "9s", "--out", "app")
 	ca := filepath.Join(admin, "ca.pem")
 	renewal := launch(t, "renewal", g.Dir, conclave, "--endpoints", m.ClientURL(), "cert", "renew", "app/app.pem", "--daemon")
 	mirror := launch(t, "mirror", g.Dir, realTool(t, "etcdctl"), "--endpoints", m.ClientURL(),

@@ -27,9 +27,7 @@ type patroniBed struct {
 
 func (b *patroniBed) admin(line ...string) {
 	b.group.T.Helper()
-	if out, err := b.Members[0].Ctl(conclave, line...); err != nil {
-		b.group.T.Fatal(err, out)
-	}
+	b.Members[0].Run(conclave, line...)
 }
 
 func newPatroniBed(t *testing.T, enabled bool) *patroniBed {

@@ -43,19 +43,17 @@ func TestKill_leaderAgainAndAgainThenAll(t *testing.T) {
 			}
 		}
 	}
-	var clients []*clientv3.Client
 	for _, m := range g.Members {
-		clients = append(clients, m.Client())
 		watchRevision(t, m)
 	}
-	killLeaders(t, g, g.StartLoad(briskLoad), clients)
+	killLeaders(t, g, g.StartLoad(briskLoad))
 	for range *blackouts {
-		killAll(t, g, g.StartLoad(briskLoad), clients)
+		killAll(t, g, g.StartLoad(briskLoad))
 	}
 	sameOnDisk(t, g)
 }
 
-func killLeaders(t *testing.T, g *group, l *testproc.Load, clients []*clientv3.Client) {
+func killLeaders(t *testing.T, g *group, l *testproc.Load) {
 	defer l.Stop()
 	var outages []time.Duration
 	for range *kills {
@@ -67,7 +65,7 @@ func killLeaders(t *testing.T, g *group, l *testproc.Load, clients []*clientv3.C
 		leader.Launch()
 		leader.AwaitReady()
 		// A linearizable read on it has succeeded, so its own state has all.
-		acked.Verify(t, leader.Name+" after its return", clients[slices.Index(g.Members, leader)], clientv3.WithSerializable())
+		acked.Verify(t, leader.Name+" after its return", leader.Client(), clientv3.WithSerializable())
 		if t.Failed() {
 			t.FailNow()
 		}
@@ -81,7 +79,7 @@ func killLeaders(t *testing.T, g *group, l *testproc.Load, clients []*clientv3.C
 		len(outages), len(acked), outages[len(outages)/2].Round(time.Millisecond), outages[len(outages)-1].Round(time.Millisecond))
 }
 
-func killAll(t *testing.T, g *group, l *testproc.Load, clients []*clientv3.Client) {
+func killAll(t *testing.T, g *group, l *testproc.Load) {
 	l.AwaitWrite(t, outageLimit)
 	g.Kill()
 	l.Stop()
@@ -89,16 +87,16 @@ func killAll(t *testing.T, g *group, l *testproc.Load, clients []*clientv3.Clien
 	highest := acked.Revision()
 	g.Launch()
 	g.AwaitReady()
-	for i, m := range g.Members {
-		own := acked.Verify(t, m.Name+" by itself", clients[i], clientv3.WithSerializable())
-		agreed := acked.Verify(t, m.Name+" after the restart", clients[i])
+	for _, m := range g.Members {
+		own := acked.Verify(t, m.Name+" by itself", m.Client(), clientv3.WithSerializable())
+		agreed := acked.Verify(t, m.Name+" after the restart", m.Client())
 		if own < highest || agreed < highest {
 			t.Errorf("%s answers at revisions %d and %d, and %d was acknowledged", m.Name, own, agreed, highest)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	resp, err := clients[0].Put(ctx, "last", "")
+	resp, err := g.Members[0].Client().Put(ctx, "last", "")
 	if err != nil || resp.Header.Revision <= highest {
 		t.Errorf("put after the restart: %v, %v; revisions up to %d were acknowledged", resp, err, highest)
 	}

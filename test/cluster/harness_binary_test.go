@@ -37,19 +37,6 @@ func runWithBinary(m *testing.M) int {
 	return m.Run()
 }
 
-// realTool is a program of etcd's, built by test/interop/build.sh.
-func realTool(t testing.TB, name string) string {
-	t.Helper()
-	path, err := filepath.Abs(filepath.Join("..", "..", "bin", "interop", name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("%v; build it with: make interop-programs", err)
-	}
-	return path
-}
-
 var trialsOfEtcd = flag.Bool("etcd", false, "tries faults of disks and what Kubernetes relies on with etcd too: what fails for both is the trial's fault")
 
 // ofEtcd skips a trial of conclave that is made with etcd for the trial's own sake.

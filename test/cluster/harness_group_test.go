@@ -20,10 +20,11 @@ type (
 )
 
 var (
-	launch = testproc.Launch
-	output = testproc.Try
-	must   = testproc.Run
-	tail   = testproc.Tail
+	launch   = testproc.Launch
+	output   = testproc.Try
+	must     = testproc.Run
+	tail     = testproc.Tail
+	realTool = testproc.Tool
 )
 
 const serveTimeout = testproc.ReadyTimeout

@@ -29,14 +29,11 @@ func startProcesses(t *testing.T, program string) *processes {
 }
 
 func (s *processes) config(members ...int) clientv3.Config {
-	if len(members) == 0 {
-		members = []int{0, 1, 2}
-	}
-	var cfg clientv3.Config
+	var chosen []*member
 	for _, i := range members {
-		cfg.Endpoints = append(cfg.Endpoints, s.Members[i].ClientURL())
+		chosen = append(chosen, s.Members[i])
 	}
-	return cfg
+	return clientv3.Config{Endpoints: s.ClientConfig(chosen...).Endpoints}
 }
 
 func (s *processes) leader() int      { return slices.Index(s.Members, s.Leader()) }

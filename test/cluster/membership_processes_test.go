@@ -100,10 +100,7 @@ var idPattern = regexp.MustCompile(`(?m)^([0-9a-f]+), `)
 // hexID is the member's id as etcdctl prints it.
 func hexID(m *member, through *member) string {
 	m.Cluster.T.Helper()
-	out, err := through.Ctl(realTool(m.Cluster.T, "etcdctl"), "member", "list")
-	if err != nil {
-		m.Cluster.T.Fatal(err)
-	}
+	out := through.Run(realTool(m.Cluster.T, "etcdctl"), "member", "list")
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, m.PeerURL()) {
 			return idPattern.FindStringSubmatch(line)[1]

@@ -24,9 +24,7 @@ func TestFollow_restoredEtcd(t *testing.T) {
 	etcd, snapshot := source.Members[0], filepath.Join(source.Dir, "old.db")
 	run := func(argv ...string) {
 		t.Helper()
-		if out, err := output(source.Dir, "", argv...); err != nil {
-			t.Fatalf("%v: %v\n%s", argv, err, out)
-		}
+		must(t, source.Dir, argv...)
 	}
 	run(conclave, "--endpoints", etcd.ClientURL(), "put", "p", "old")
 	run(conclave, "--endpoints", etcd.ClientURL(), "snapshot", "save", snapshot)
@@ -73,9 +71,7 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	asRoot := []string{conclave, "--endpoints", etcd.ClientURL(), "--user", "root:right"}
 	run := func(argv ...string) {
 		t.Helper()
-		if out, err := output(source.Dir, "", argv...); err != nil {
-			t.Fatalf("%v: %v\n%s", argv, err, out)
-		}
+		must(t, source.Dir, argv...)
 	}
 	run(append(asRoot, "user", "add", "root:right")...)
 	run(append(asRoot, "auth", "enable")...)

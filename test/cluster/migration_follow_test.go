@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 var (
@@ -334,11 +335,7 @@ func TestFollow_livingEtcd(t *testing.T) {
 	broken := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
 	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the switch
 	broken.Kill()
-	var out string
-	testkit.UntilNoError(t, time.Minute, "the cut-over", func() (err error) { // a gap may have to be closed first
-		out, err = output(m.new.Dir, "", m.argv("--cut-over", "--force")...)
-		return err
-	})
+	out := testproc.Retry(t, m.new.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
 	contains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
 	if code := m.process.AwaitExit(10 * time.Second); code != 0 {
 		t.Errorf("the process that follows ended with %d", code)

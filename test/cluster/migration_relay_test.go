@@ -295,10 +295,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 
 	w = r.write()
 	w.AwaitWrites(t, time.Minute, 100)
-	out, err := output(r.here.Dir, "", append(r.follows, "--cut-over")...)
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	must(t, r.here.Dir, append(r.follows, "--cut-over")...)
 	w.AwaitWrites(t, time.Minute, 500)
 	w.Stop()
 	w.Acknowledged().Verify(t, "switched", client)

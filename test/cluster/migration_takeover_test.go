@@ -23,21 +23,13 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		if user == "reader" {
 			argv = append(argv, "--no-password")
 		}
-		if _, err := g.Members[0].Ctl(realTool(t, "etcdctl"), argv...); err != nil {
-			t.Fatal(err)
-		}
+		g.Members[0].Run(realTool(t, "etcdctl"), argv...)
 	}
 	facts := func() string {
 		t.Helper()
 		g.AwaitReady()
-		users, err := g.Members[1].Ctl(realTool(t, "etcdctl"), "user", "list")
-		if err != nil {
-			t.Fatal(err)
-		}
-		members, err := g.Members[1].Ctl(realTool(t, "etcdctl"), "member", "list")
-		if err != nil {
-			t.Fatal(err)
-		}
+		users := g.Members[1].Run(realTool(t, "etcdctl"), "user", "list")
+		members := g.Members[1].Run(realTool(t, "etcdctl"), "member", "list")
 		return strings.Join([]string{hashAt(g, 0), listLeases(g), users, members}, "\n")
 	}
 	before := facts()

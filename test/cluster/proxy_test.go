@@ -171,9 +171,7 @@ func TestProxy_grpc(t *testing.T) {
 		t.Errorf("health: %v, %v", resp, err)
 	}
 	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"auth", "enable"}} {
-		if out, err := g.Members[0].Ctl(conclave, args...); err != nil {
-			t.Fatal(out, err)
-		}
+		g.Members[0].Run(conclave, args...)
 	}
 	if _, err := part.Put(t.Context(), "k", "2"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 		t.Errorf("nobody writes: %v", err)
@@ -190,16 +188,12 @@ func TestProxy_certificate(t *testing.T) {
 	g := start(t, 1, true)
 	client := dialAt(t, clientv3.Config{}, startProxy(g, "grpc-proxy", g.ClientFlags()...))
 	for _, args := range [][]string{{"user", "add", "admin", "--no-password"}, {"user", "grant-role", "admin", "root"}, {"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}} {
-		if out, err := g.Members[0].Ctl(conclave, args...); err != nil {
-			t.Fatal(out, err)
-		}
+		g.Members[0].Run(conclave, args...)
 	}
 	if _, err := client.Put(t.Context(), "k", "1"); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := g.Members[0].Ctl(conclave, "auth", "enable"); err != nil {
-		t.Fatal(out, err)
-	}
+	g.Members[0].Run(conclave, "auth", "enable")
 	if out, err := g.Members[0].Ctl(conclave, "put", "k", "2"); err != nil {
 		t.Fatalf("the certificate is root's: %s", out)
 	}

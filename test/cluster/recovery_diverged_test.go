@@ -29,14 +29,7 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
 	keeper, behind, rolledBack := g.Members[0], g.Members[1], g.Members[2]
-	run := func(m *member, args ...string) (out string) {
-		t.Helper()
-		testkit.UntilNoError(t, serveTimeout, strings.Join(args, " "), func() (err error) {
-			out, err = m.Ctl(conclave, args...)
-			return err
-		})
-		return out
-	}
+	run := func(m *member, args ...string) string { return m.Retry("", conclave, args...) }
 	rolledBack.Proc.Stop()
 	old := copyMember(rolledBack).DataDir
 	rolledBack.Launch()

@@ -89,10 +89,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			g.Members[0].Launch()
 			g.Members[1].Launch()
 			g.Members[1].AwaitReady()
-			testkit.UntilNoError(t, time.Minute, "accept-copy", func() error {
-				_, err := g.Members[0].Ctl(conclave, "member", "accept-copy", original.Name)
-				return err
-			})
+			g.Members[0].Retry("", conclave, "member", "accept-copy", original.Name)
 			twin.Launch()
 			began := time.Now()
 			twin.AwaitReady()

@@ -3,14 +3,12 @@
 package cluster_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -25,13 +23,7 @@ func TestSnapshot_compressedValues(t *testing.T) {
 	from.Members[2].Launch()
 	from.AwaitReady()
 	packs := from.Members[0]
-	testkit.UntilNoError(t, serveTimeout, "the feature level for compressed values", func() error {
-		out, err := packs.Ctl(conclave, "upgrade", "status")
-		if err == nil && !strings.Contains(out, fmt.Sprint("Feature level ", fsm.NewestLevel)) {
-			err = errors.New(out)
-		}
-		return err
-	})
+	packs.Retry(fmt.Sprint("Feature level ", fsm.NewestLevel), conclave, "upgrade", "status")
 	client := from.Members[1].Client()
 	for i := range 600 {
 		value := strings.Repeat(fmt.Sprintf(`{"containerPort":%d,"protocol":"TCP","name":"port-%x"}`, i, i*7919), 5+i%60)

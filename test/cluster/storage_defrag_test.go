@@ -62,10 +62,7 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	quiet := latencies(t, g, func() { time.Sleep(3 * time.Second) })
 	busy := latencies(t, g, func() {
 		m := g.Members[0]
-		theirs, err := m.Ctl(realTool(t, "etcdctl"), "--command-timeout", "30s", "defrag", "--cluster")
-		if err != nil {
-			t.Fatal(err)
-		}
+		theirs := m.Run(realTool(t, "etcdctl"), "--command-timeout", "30s", "defrag", "--cluster")
 		ours, err := m.Ctl(conclave, "--command-timeout", "30s", "defrag", "--cluster")
 		if err != nil || took.ReplaceAllString(ours, "took") != took.ReplaceAllString(theirs, "took") || strings.Count(ours, "Finished") != 3 {
 			t.Errorf("conclave says %q, etcdctl %q, %v", ours, theirs, err)

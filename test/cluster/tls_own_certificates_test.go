@@ -57,9 +57,7 @@ func TestOwnCertificates_join(t *testing.T) {
 	g.Members = append(g.Members, second)
 	launchOwn(second, conclave, "--initial-cluster-state", "existing")
 	refusal(t, second.Proc, "run \"conclave member add m2 --peer-urls="+second.PeerURL())
-	if out, err := first.Ctl(realTool(t, "etcdctl"), "member", "add", second.Name, "--peer-urls", second.PeerURL()); err != nil {
-		t.Fatal(out, err)
-	}
+	first.Run(realTool(t, "etcdctl"), "member", "add", second.Name, "--peer-urls", second.PeerURL())
 	launchOwn(second, conclave, "--initial-cluster-state", "existing")
 	second.AwaitReady()
 	awaitVoters(t, g)

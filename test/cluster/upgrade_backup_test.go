@@ -38,9 +38,7 @@ func TestReleased_continuousBackup(t *testing.T) {
 			t.Fatalf("step %d: keys %q, want %q: %v", i, out, want, err)
 		}
 		key := fmt.Sprint("k", i)
-		if _, err := m.Ctl(conclave, "put", key, "v"); err != nil {
-			t.Fatal(err)
-		}
+		m.Run(conclave, "put", key, "v")
 		want += key
 		testkit.UntilNoError(t, serveTimeout, "the backup of "+key, func() error {
 			dir := filepath.Join(t.TempDir(), "data")

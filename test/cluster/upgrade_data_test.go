@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // A cluster of a release uses everything that feature levels 3 and 4 store. All of it
@@ -103,11 +104,8 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 	for _, m := range c.Members {
 		m.Launch(c.flags(m)...)
 	}
-	testkit.UntilNoError(t, serveTimeout, "a client certificate", func() error {
-		_, err := output(c.Dir, "", old, "cert", "issue", "--profile", "client", "--cn", "admin",
-			"--cluster-secret-file", c.Secret, "--data-dir", c.Members[0].DataDir, "--out", c.Admin)
-		return err
-	})
+	testproc.Retry(t, c.Dir, "", old, "cert", "issue", "--profile", "client", "--cn", "admin",
+		"--cluster-secret-file", c.Secret, "--data-dir", c.Members[0].DataDir, "--out", c.Admin)
 	c.AwaitReady()
 	testkit.UntilNoError(t, serveTimeout, "a key for each host", func() error {
 		out, err := c.Members[0].Ctl(old, "cert", "ca", "status")
@@ -150,11 +148,7 @@ func (c *releasedCluster) restart(program string, members ...*member) {
 // run runs a client command that must succeed.
 func (c *releasedCluster) run(program string, args ...string) string {
 	c.T.Helper()
-	out, err := c.Members[0].Ctl(program, args...)
-	if err != nil {
-		c.T.Fatal(err)
-	}
-	return out
+	return c.Members[0].Run(program, args...)
 }
 
 func (c *releasedCluster) level() (level int) {
@@ -221,10 +215,7 @@ func (c *releasedCluster) takeBackup() string {
 	m.Proc.Stop()
 	m.Launch(append(c.flags(m), "--backup-to", dir, "--backup-encrypt-to", recipient)...)
 	m.AwaitReady()
-	testkit.UntilNoError(c.T, 2*serveTimeout, "a backup", func() error {
-		_, err := output(c.Dir, "", c.old, "snapshot", "status", dir, "--decrypt-key-file", "backup.key")
-		return err
-	})
+	testproc.Retry(c.T, c.Dir, "", c.old, "snapshot", "status", dir, "--decrypt-key-file", "backup.key")
 	return dir
 }
 

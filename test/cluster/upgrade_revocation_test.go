@@ -3,13 +3,12 @@
 package cluster_test
 
 import (
-	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // Certificates of a released version stay valid through an upgrade and the revocation of another
@@ -26,10 +25,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		first, last := g.Members[0], g.Members[2]
 		issue := func(program, user, dir string) {
 			t.Helper()
-			testkit.UntilNoError(t, serveTimeout, "a certificate of "+user, func() error {
-				_, err := output(g.Dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir, "--out", dir)
-				return err
-			})
+			testproc.Retry(t, g.Dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir, "--out", dir)
 		}
 		put := func(user, dir string) error {
 			_, err := output(g.Dir, "", conclave, "--endpoints", first.ClientURL(), "--cacert", filepath.Join(dir, "ca.pem"),
@@ -40,16 +36,6 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 			t.Helper()
 			testkit.UntilNoError(t, serveTimeout, "a write with "+dir, func() error { return put(user, dir) })
 		}
-		says := func(want string, args ...string) {
-			t.Helper()
-			testkit.UntilNoError(t, serveTimeout, want, func() error {
-				out, err := first.Ctl(conclave, args...)
-				if err == nil && !strings.Contains(out, want) {
-					err = fmt.Errorf("%s", out)
-				}
-				return err
-			})
-		}
 		lateReport := func(user string) {
 			t.Helper()
 			last.Proc.Stop()
@@ -59,10 +45,10 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 				issue(conclave, user, user+"-before")
 			}
 			works(user, user+"-before")
-			says("so far are revoked", "cert", "revoke", "--user", user)
+			first.Retry("so far are revoked", conclave, "cert", "revoke", "--user", user)
 			last.Launch()
 			last.AwaitReady()
-			says("client, "+user+",", "cert", "list")
+			first.Retry("client, "+user+",", conclave, "cert", "list")
 			if err := put(user, user+"-before"); err == nil {
 				t.Errorf("the certificate of %s is valid again", user)
 			}
@@ -84,8 +70,8 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 			m.AwaitReady()
 		}
 		works("alice", "alice")
-		says("all members support", "upgrade", "status")
-		says("level", "upgrade", "finish")
+		first.Retry("all members support", conclave, "upgrade", "status")
+		first.Retry("level", conclave, "upgrade", "finish")
 		lateReport("trudy")
 		works("alice", "alice")
 	})

@@ -39,28 +39,13 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		if out, err := g.Members[0].Ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
 			t.Errorf("round %d: %v %s", round, err, out)
 		}
-		testkit.UntilNoError(t, serveTimeout, "a healthy status", func() error {
-			if out, err := g.Members[0].Ctl(conclave, "status"); err != nil || !strings.Contains(out, "Healthy: 3 of 3 members") {
-				return fmt.Errorf("round %d: %s", round, out)
-			}
-			return nil
-		})
+		g.Members[0].Retry("Healthy: 3 of 3 members", conclave, "status")
 	}
-	status := func(want string) {
-		t.Helper()
-		testkit.UntilNoError(t, serveTimeout, want, func() error {
-			out, err := g.Members[1].Ctl(conclave, "upgrade", "status")
-			if err == nil && !strings.Contains(out, want) {
-				err = fmt.Errorf("%s", out)
-			}
-			return err
-		})
-	}
-	status(fmt.Sprintf("all members support level %d", fsm.NewestLevel))
+	g.Members[1].Retry(fmt.Sprintf("all members support level %d", fsm.NewestLevel), conclave, "upgrade", "status")
 	if out, err := g.Members[2].Ctl(conclave, "upgrade", "finish"); err != nil || !strings.Contains(out, fmt.Sprintf("level %d is active", fsm.NewestLevel)) {
 		t.Errorf("upgrade finish: %v %s", err, out)
 	}
-	status("nothing to finish")
+	g.Members[1].Retry("nothing to finish", conclave, "upgrade", "status")
 	if r.Level < fsm.ChecksumLevel {
 		converts(g.Members...) // under load
 	}

@@ -44,6 +44,20 @@ var FindBinary = sync.OnceValues(func() (string, error) {
 	return Build("cmd/conclave", nil)
 })
 
+// Tool returns the absolute path of a program of another project, such as etcd or etcdctl.
+func Tool(t testing.TB, name string) string {
+	t.Helper()
+	top, err := Repository()
+	path := filepath.Join(top, "bin", "interop", name)
+	if err == nil {
+		_, err = os.Stat(path)
+	}
+	if err != nil {
+		t.Fatalf("%v; build it with: make interop-programs", err)
+	}
+	return path
+}
+
 // Build builds the program in a directory of the repository, with GOFLAGS, further variables and further
 // flags. It returns the path of the binary, which is alone in a directory below bin/test that all users
 // may read. The same arguments give the same path, so go build links only if the source has changed.

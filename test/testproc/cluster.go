@@ -248,11 +248,25 @@ func (c *Cluster) ClientFlags() []string {
 	return nil
 }
 
-// Ctl runs a command of etcdctl or conclave against the member.
+func (m *Member) command(program string, args []string) []string {
+	return slices.Concat([]string{program, "--endpoints", m.ClientURL()}, m.Cluster.ClientFlags(), args)
+}
+
+// Ctl runs a command of etcdctl or conclave against the member, like Try.
 func (m *Member) Ctl(program string, args ...string) (string, error) {
-	c := m.Cluster
-	c.T.Helper()
-	return Try(c.Dir, "", slices.Concat([]string{program, "--endpoints", m.ClientURL()}, c.ClientFlags(), args)...)
+	return Try(m.Cluster.Dir, "", m.command(program, args)...)
+}
+
+// Run is Ctl for a command that must succeed.
+func (m *Member) Run(program string, args ...string) string {
+	m.Cluster.T.Helper()
+	return Run(m.Cluster.T, m.Cluster.Dir, m.command(program, args)...)
+}
+
+// Retry repeats Ctl until it succeeds and prints a text, which may be empty.
+func (m *Member) Retry(want, program string, args ...string) string {
+	m.Cluster.T.Helper()
+	return Retry(m.Cluster.T, m.Cluster.Dir, want, m.command(program, args)...)
 }
 
 // ClientConfig returns the settings of a client of the given members, or of all members if none is given.

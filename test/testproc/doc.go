@@ -14,7 +14,7 @@
 //	leader.AwaitReady()
 //	load.Acknowledged().Verify(t, "after the restart", leader.Client())
 //
-// Launch and Run start any other program for a test.
+// Launch, Run and Retry start any other program for a test.
 //
 // Some suites cannot end a test when something fails, because they inject faults from other goroutines,
 // or shrink a failed sequence. They use the parts of a Cluster, which return errors:

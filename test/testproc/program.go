@@ -111,3 +111,15 @@ func Run(t testing.TB, dir string, argv ...string) string {
 	}
 	return out
 }
+
+// Retry runs a program until it succeeds and prints a text, which may be empty. It returns that output.
+func Retry(t testing.TB, dir, want string, argv ...string) (out string) {
+	t.Helper()
+	testkit.UntilNoError(t, time.Minute, strings.Join(argv, " "), func() (err error) {
+		if out, err = Try(dir, "", argv...); err == nil && !strings.Contains(out, want) {
+			err = fmt.Errorf("no %q in\n%s", want, out)
+		}
+		return err
+	})
+	return out
+}

@@ -3,21 +3,15 @@
 package dev
 
 import (
-	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // The lines dev prints are pasted with the real etcdctl in the path.
 func TestDev_realEtcdctl(t *testing.T) {
-	etcdctl, err := filepath.Abs("../../../bin/interop/etcdctl")
-	if err == nil {
-		_, err = os.Stat(etcdctl)
-	}
-	if err != nil {
-		t.Fatalf("%v; build it with: make interop-programs", err)
-	}
+	etcdctl := testproc.Tool(t, "etcdctl")
 	r := startDev(t, "--dir", string(newDevDir(t)))
 	members := r.ready()
 	checkLines(t, etcdctl, r.pasted())

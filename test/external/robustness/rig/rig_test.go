@@ -8,8 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -55,15 +53,7 @@ func TestInject_etcd(t *testing.T) {
 	if !*control {
 		t.Skip("the control runs only with -etcd")
 	}
-	top, err := testproc.Repository()
-	if err != nil {
-		t.Fatal(err)
-	}
-	etcd := filepath.Join(top, "bin", "interop", "etcd")
-	if _, err := os.Stat(etcd); err != nil {
-		t.Fatalf("%v; build it with: make interop-programs", err)
-	}
-	injectEach(t, etcd)
+	injectEach(t, testproc.Tool(t, "etcd"))
 }
 
 func injectEach(t *testing.T, etcd string) {
