@@ -161,7 +161,7 @@ func TestRebuild_withoutASource(t *testing.T) {
 	cli := client(t, m.ClientURL)
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
 	m.Stop()
-	// Only the meta pages stay. One more page can hold a complete earlier state, which would be salvaged.
+	// Only the meta pages stay. One more page can hold a complete earlier state, which a merge would find.
 	if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
 		t.Fatal(err)
 	}

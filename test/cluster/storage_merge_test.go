@@ -14,7 +14,7 @@ import (
 )
 
 // All members have lost different records, and no log has them any more.
-func TestSalvage_allMembersDamaged(t *testing.T) {
+func TestMerge_allMembersDamaged(t *testing.T) {
 	t.Parallel()
 	log := newLog(t)
 	c := testcluster.Start(t, 3, testcluster.Options{Configure: shortLog, Log: log})
@@ -24,7 +24,7 @@ func TestSalvage_allMembersDamaged(t *testing.T) {
 	value := func(i int) string { return strings.Repeat(fmt.Sprintf("%02d", i), 100) }
 	for i := range keys {
 		for range 4 {
-			putThrough(t, cli, fmt.Sprintf("salvage/%02d", i), value(i))
+			putThrough(t, cli, fmt.Sprintf("merge/%02d", i), value(i))
 		}
 	}
 	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
@@ -34,7 +34,7 @@ func TestSalvage_allMembersDamaged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for key, size := fmt.Appendf(nil, "salvage/%02d", 10*i+2), os.Getpagesize(); bytes.Contains(data, key); {
+		for key, size := fmt.Appendf(nil, "merge/%02d", 10*i+2), os.Getpagesize(); bytes.Contains(data, key); {
 			clear(data[bytes.Index(data, key)/size*size:][:size])
 		}
 		if err := os.WriteFile(databaseOf(m), data, 0o600); err != nil {
@@ -46,7 +46,7 @@ func TestSalvage_allMembersDamaged(t *testing.T) {
 	}
 	for _, m := range c.Members {
 		m.AwaitReady()
-		got, err := client(t, m.ClientURL).Get(within(t), "salvage/", clientv3.WithPrefix())
+		got, err := client(t, m.ClientURL).Get(within(t), "merge/", clientv3.WithPrefix())
 		if err != nil || len(got.Kvs) != keys {
 			t.Fatalf("%s: %v, %v", m.Name, got, err)
 		}
@@ -58,6 +58,6 @@ func TestSalvage_allMembersDamaged(t *testing.T) {
 	}
 	awaitEqualHistory(t, c)
 	if log.count("repaired damaged data") != 3 || log.count("repaired damaged data", "intact parts") == 0 {
-		t.Error("expected three repairs, and a salvage among them")
+		t.Error("expected three repairs, and a merge among them")
 	}
 }
