@@ -12,9 +12,9 @@ GOLANGCI_LINT      := 2.12.2
 # The slowest packages start first, so that none of them runs alone at the end.
 LONGEST := ./test/trust ./test/lifecycle ./test/cluster ./raftstore ./cmd/conclave
 
-# Cluster tests mostly wait: it takes three packages, or six interop tests, to keep two CPUs busy.
+# Cluster tests mostly wait: it takes three packages, or eight interop tests, to keep two CPUs busy.
 PACKAGES_AT_ONCE ?= 3
-INTEROP_PARALLEL ?= 6
+INTEROP_PARALLEL ?= 8
 
 # Nested modules hold the dependencies that conclave must not have.
 nested_modules = $(patsubst %/go.mod,./%,$(shell git ls-files '*/go.mod'))
@@ -50,7 +50,7 @@ export RACE_FLAGS := -race -gcflags=golang.org/x/crypto/blowfish=-race=false
 # (replication.go:660). The reader uses only the ID, so the race is harmless. It cannot be avoided,
 # because released members read peer URLs from that address. The tests run in make test.
 RACE_SKIP := ^(TestPeers_fromHTTPToHTTPS(|Together|AsWithEtcd)|TestMembership_moved)$$
-# This long test does not run in parallel with others, so it is skipped as well.
+# This test makes thousands of writes in a row, so it is skipped as well.
 RACE_SKIP := $(RACE_SKIP)|^TestKube_contract$$
 
 # The interop tests of follow, make-mirror, gateway and grpc-proxy, which are long-running commands.
@@ -116,7 +116,7 @@ build: ## Build bin/conclave
 check: ## Check a change before you submit it (under three minutes)
 	.ci/check
 
-test: ## Run all tests that need only Go
+test: ## Run the tests that need only Go; TEST_LONG=1 adds the slow cases
 	$(GO) test -p $(PACKAGES_AT_ONCE) $(TEST_FLAGS) $(LONGEST) ./...
 
 # TestGoAway and the gateway's tests take most of the time.
@@ -207,7 +207,7 @@ recording: ### docs/dev.svg, the terminal session in the README
 	$(GO) test ./test/readme -count=1 -run '^TestRecording$$' -recording $(CURDIR)/docs/dev.svg
 
 HISTORY ?= 15m
-screenshots: build ### The screenshots of the console in docs/, after HISTORY of load for the charts
+screenshots: ### The screenshots of the console in docs/, after HISTORY of load for the charts
 	cd test/external/console && $(GO) test -count=1 -timeout 30m . -run '^TestPictures$$' -pictures $(CURDIR)/docs -history $(HISTORY)
 
 apiserver-requests: $(TOOLS)/kubernetes/bin/kube-apiserver ### The requests of kube-apiserver that bench replays
@@ -353,7 +353,7 @@ certlint: ### Certificates pass zlint's RFC checks
 # On a busy machine, use fewer keys or a higher latency limit.
 CONSOLE_KEYS ?= 1000000
 CONSOLE_WITHIN ?= 200ms
-console: build ### The console in Chromium (installs chromium and libnss3-tools if missing)
+console: ### The console in Chromium (installs chromium and libnss3-tools if missing)
 	{ command -v chromium && command -v certutil; } >/dev/null || apt-get install -qq --no-install-recommends chromium libnss3-tools
 	cd test/external/console && $(GO) test -count=1 -timeout 15m . -keys $(CONSOLE_KEYS) -within $(CONSOLE_WITHIN)
 
@@ -411,6 +411,7 @@ interop-build: ## Compile the tests of interop into the build cache
 	$(GO) list -C test/external -deps -test -export ./kvdiff ./faultfs ./robustness/... >/dev/null
 	$(GO) list -C test/external $(RACE_FLAGS) -deps -test -export ./h2spec ./faultfs >/dev/null
 
+full: export TEST_LONG=1
 full: ## Run .ci/run, then every test in its long form (hours)
 	bash .ci/run
 	$(MAKE) lint interop T='$(interop)'
