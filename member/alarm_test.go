@@ -11,6 +11,7 @@ import (
 // An alarm that is raised or cleared through one member takes effect for the next write through
 // any other member.
 func TestAlarm_knownEverywhere(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
 	one := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 123, Alarm: pb.AlarmType_NOSPACE}

@@ -13,6 +13,7 @@ import (
 
 // Every member knows an anchor, also after a restart.
 func TestMember_anchorsAudit(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	for _, f := range all {
 		testkit.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindAuditAnchor) })

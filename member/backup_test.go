@@ -14,6 +14,7 @@ import (
 
 // A saved snapshot can be restored, and has the keys of the members.
 func TestSaveSnapshot_restored(t *testing.T) {
+	parallelUnlessShort(t)
 	m := startCluster(t, 3)[1]
 	ctx := limited(t)
 	for _, k := range []string{"a", "b", "a"} {

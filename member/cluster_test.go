@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -22,7 +23,18 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-func TestMain(m *testing.M) { testkit.RunParallel(m, 4) }
+func TestMain(m *testing.M) {
+	override.LogSegmentBytes = 4 << 20
+	testkit.RunParallel(m, 3)
+}
+
+// parallelUnlessShort is for tests that keep members busy. Several of them under the race detector
+// would delay heartbeats enough to cause elections.
+func parallelUnlessShort(t *testing.T) {
+	if !testing.Short() {
+		t.Parallel()
+	}
+}
 
 const (
 	testElection = 200 * time.Millisecond

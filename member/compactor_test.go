@@ -97,6 +97,7 @@ func TestCompactor_off(t *testing.T) {
 
 // The leader compacts without a request, and so does the next leader.
 func TestMember_compactsByItself(t *testing.T) {
+	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
 	for _, f := range all {
 		f.cfg.Compaction = Compaction{Period: 300 * time.Millisecond}

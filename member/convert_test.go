@@ -29,6 +29,7 @@ func anyChecksummed(all []*fixture) bool {
 
 // A member without room waits and says why. The others convert, and so does a learner that is added later.
 func TestConvert_waitsForDiskSpace(t *testing.T) {
+	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
 	var free atomic.Int64
 	var log lines
@@ -48,6 +49,7 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 
 // No member converts while a voter differs. They do once it is removed.
 func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
+	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.Level = fsm.ChecksumLevel })
 	onlyAlarm(t, all, bad)
 	if anyChecksummed(all) {
@@ -99,6 +101,7 @@ func editFile(t *testing.T, f *fixture, edit func(*bbolt.Tx) error) {
 
 // Two members without checksums that share the same damage do not condemn the one whose checksums verify.
 func TestCorruption_evidenceBeatsMajority(t *testing.T) {
+	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
 	good := all[0]
 	for _, f := range all {

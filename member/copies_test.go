@@ -50,6 +50,7 @@ func TestCopy_rejectedAndAccepted(t *testing.T) {
 }
 
 func TestCopy_undecidedIsAConflict(t *testing.T) {
+	parallelUnlessShort(t)
 	for name, c := range map[string]struct {
 		level  uint32
 		starts string

@@ -137,6 +137,7 @@ func onlyAlarm(t *testing.T, all []*fixture, bad *fixture) {
 // Members find a wrong byte in a value after the next compaction. The damaged member stops
 // answering and does not lead. The others go on. The alarm ends when the member is removed.
 func TestCorruption_foundAfterCompaction(t *testing.T) {
+	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) {
 		f.cfg.CompactHashCheck, f.cfg.CompactHashCheckTime = true, 50*time.Millisecond
 	})
@@ -164,6 +165,7 @@ func TestCorruption_foundAfterCompaction(t *testing.T) {
 
 // The same with --corrupt-check-time, which needs no compaction.
 func TestCorruption_foundPeriodically(t *testing.T) {
+	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.CorruptCheckTime = 100 * time.Millisecond })
 	onlyAlarm(t, all, bad)
 	for _, source := range all[1:] { // only the intact one gives its state to a member that needs a repair
@@ -186,6 +188,7 @@ func TestCorruption_foundPeriodically(t *testing.T) {
 
 // A damaged member ends before it serves requests. The others serve.
 func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
+	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.InitialCorruptCheck = true })
 	if _, err := all[0].Put(limited(t), &pb.PutRequest{Key: []byte("started")}); err != nil {
 		t.Fatal(err)
@@ -228,7 +231,7 @@ func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 
 // Members with equal data raise no alarm, in whatever way they compact and write.
 func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
-	t.Parallel()
+	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
 	for _, f := range all {
 		f.cfg.CompactHashCheck, f.cfg.CompactHashCheckTime = true, 10*time.Millisecond

@@ -59,6 +59,7 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 // The next defragmentation need not wait for a snapshot that is still being read, and the
 // snapshot is complete. Such a snapshot does not delay the stop of the member either.
 func TestDefragment_againBesideAReader(t *testing.T) {
+	parallelUnlessShort(t)
 	f := startCluster(t, 1)[0]
 	waste(t, []*fixture{f})
 	var readers []Snapshot

@@ -8,6 +8,7 @@ import (
 )
 
 func TestDowngrade_asEtcdAnswers(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
 	for all[0].View().ClusterVersion == "" {

@@ -65,6 +65,7 @@ func leasedRecord(t *testing.T, main, lease int64) *conclavepb.FollowRecord {
 
 // An incomplete copy is neither read nor compared. Both work again when the copy is complete.
 func TestFollow_halfACopyIsNotShown(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startEmpty(t)
 	followSteps(t, all, &conclavepb.FollowBegin{Name: "old:2379"}, &conclavepb.FollowCopy{Number: 1},
 		&conclavepb.FollowFeed{Copy: 1, Records: []*conclavepb.FollowRecord{leasedRecord(t, 5, 0)}})

@@ -94,6 +94,7 @@ func TestInstall_wakes(t *testing.T) {
 
 // Reads continue while the file of their view is closed.
 func TestInstall_readsGoOn(t *testing.T) {
+	parallelUnlessShort(t)
 	f := newFixtures(t, 1)[0]
 	large := make([]byte, 8<<10) // is read from the file
 	value, err := fsm.AppendRequest(fsm.AppendHeader(nil, 5, 1), fsm.KindPut, fsm.Origin{}, &pb.PutRequest{Key: []byte("k"), Value: large})

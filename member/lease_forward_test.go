@@ -51,6 +51,7 @@ func TestRenewals_boundedQueue(t *testing.T) {
 // A begun renewal is answered even if its call fails, because the called member does not lead or
 // the connection breaks.
 func TestRenewals_begunGoOn(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
 	const n, rounds = 100, 6

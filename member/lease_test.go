@@ -175,6 +175,7 @@ func TestLease_corruptAlarm(t *testing.T) {
 // Without any lease the leader's clock stands still. A renewal then still learns at once that
 // its lease does not exist.
 func TestLease_renewalWithoutAny(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	for i, f := range all {
 		if resp, err := f.LeaseRenew(limited(t), 77); err != nil || resp.TTL != 0 {

@@ -5,10 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -38,6 +37,7 @@ func newerFixtures(t *testing.T, n int) []*fixture {
 // A new cluster of two versions begins at the level of the older one, and stays there
 // until an operator finishes the upgrade.
 func TestMember_levelOfTheOldest(t *testing.T) {
+	parallelUnlessShort(t)
 	all := newerFixtures(t, 3)
 	for _, f := range all {
 		f.begin(t)

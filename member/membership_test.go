@@ -92,6 +92,7 @@ func grow(t testing.TB, f *fixture, learner bool) *fixture {
 // A cluster grows from one member to three, one of them first a learner. After the leader is
 // removed, the remaining members have all data.
 func TestMembership_growAndShrink(t *testing.T) {
+	parallelUnlessShort(t)
 	one := startCluster(t, 1)[0]
 	two := grow(t, one, false)
 	three := grow(t, two, true) // added through any member
@@ -172,6 +173,7 @@ func awaitVotes(t testing.TB, f *fixture, want int) {
 // A leader that is asked to remove itself hands leadership over, answers, and learns that it was
 // removed.
 func TestMembership_leaderRemovesItself(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	leader, other := leaderAndOther(t, all)
 	resp, err := leader.MemberRemove(limited(t), &pb.MemberRemoveRequest{ID: leader.ID()})
@@ -271,6 +273,7 @@ func TestMembership_tableTellsTheOutcome(t *testing.T) {
 }
 
 func TestMembership_refusals(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	f := all[0]
 	add := func(url string, learner bool) (*pb.MemberAddResponse, error) {

@@ -14,6 +14,7 @@ import (
 // A read of the newest state never gets ErrCompacted, even if compactions happen between taking
 // the view and reading the file.
 func TestRead_newestWhileCompacted(t *testing.T) {
+	parallelUnlessShort(t)
 	f := startCluster(t, 1)[0]
 	key, value := []byte("k"), bytes.Repeat([]byte("v"), 64<<10) // not kept in memory
 	put := func() {

@@ -102,6 +102,7 @@ func (f *fixture) die(t *testing.T, seenBy ...*fixture) {
 // A learner replaces a voter that has been dead for long enough, but only if no other member is
 // connected to it.
 func TestReplaceDead_byLearner(t *testing.T) {
+	parallelUnlessShort(t)
 	leader, other, dead, standby := withStandby(t)
 	r := newReplacing(t, leader, other)
 	r.stays(dead.ID(), "while it lives")
@@ -123,6 +124,7 @@ func TestReplaceDead_byLearner(t *testing.T) {
 // If a leader is lost between the two changes, one place stays empty, and the next leader fills
 // it. Without a learner that is up to date nobody is removed.
 func TestReplaceDead_goesOn(t *testing.T) {
+	parallelUnlessShort(t)
 	leader, other, dead, standby := withStandby(t)
 	dead.die(t, leader, other)
 	for done := false; !done; {

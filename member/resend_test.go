@@ -43,6 +43,7 @@ func TestMember_forwardBeforeStart(t *testing.T) {
 
 // If the same forward is sent again and again, as after lost connections, it is applied once.
 func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
+	parallelUnlessShort(t)
 	leader, other := leaderAndOther(t, startSteadyCluster(t, 3))
 	term := leader.node.Term()
 	const batches = 20
@@ -88,7 +89,6 @@ func timesWritten(t *testing.T, f *fixture, key string) int64 {
 // Connections break again and again while clients write through all members, and leaders change.
 // All acknowledged writes are there, and each only once.
 func TestMember_writesOnceUnderConnectionLoss(t *testing.T) {
-	t.Parallel()
 	all := startCluster(t, 3)
 	const seed = 1
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -94,6 +94,7 @@ func TestAnswers_shortOneCostsNothing(t *testing.T) {
 // Clients that read a lot at the same time, also in transactions and as old values, get complete
 // answers. Answers that do not fit into memory together are built one after the other.
 func TestAnswers_manyLongOnes(t *testing.T) {
+	parallelUnlessShort(t)
 	m := startCluster(t, 1)[0]
 	const limit, size, keys = 16 << 20, 100 << 10, 50 // 10 MiB an answer while it is built
 	m.responses.limit = limit

@@ -19,6 +19,7 @@ import (
 // A snapshot of any member has every write that any member acknowledged before the snapshot was
 // requested.
 func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
 	for i := range 20 {
@@ -83,6 +84,7 @@ func TestSnapshot_bounded(t *testing.T) {
 
 // Members with the same history have the same hashes.
 func TestHash_equalOnAllMembers(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
 	var last int64

@@ -93,6 +93,7 @@ func compactAll(t *testing.T, f *fixture) {
 // A full member raises the alarm before it refuses a write. Then all members refuse writes, but
 // accept requests that free space. After that they accept writes again by themselves.
 func TestSpace_fullAndBack(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startSmall(t, 3, 256<<10)
 	for round := range 3 {
 		f := all[round]
@@ -191,6 +192,7 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 
 // The leader clears the alarms of members that cannot clear them. It does not clear a user's alarm.
 func TestSpace_alarmsOfOthers(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startSmall(t, 3, -1)
 	lead, other := leaderAndOther(t, all)
 	ctx := limited(t)
@@ -218,6 +220,7 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 // If many leases are granted quickly, grants end at the quota. The granted leases can then be
 // revoked.
 func TestSpace_stormOfGrants(t *testing.T) {
+	parallelUnlessShort(t)
 	f := startSmall(t, 1, 256<<10)[0]
 	ctx := limited(t)
 	var granted atomic.Int64

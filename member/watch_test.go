@@ -51,6 +51,7 @@ func TestMember_awaitsCommits(t *testing.T) {
 
 // Watches on all members see each write once and in order, no matter which member accepted it.
 func TestWatch_everyMember(t *testing.T) {
+	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := limited(t)
 	streams := make([]*kv.Stream, len(all))

@@ -32,6 +32,7 @@ func many(t testing.TB, m *Member, n int, value []byte) {
 // Long parts of a response are read after the transaction was applied, and the response is still
 // complete.
 func TestTxn_longAnswers(t *testing.T) {
+	parallelUnlessShort(t)
 	members := startCluster(t, 3)
 	_, m := leaderAndOther(t, members)
 	const keys = 6000 // more than are read at once
@@ -54,6 +55,7 @@ func TestTxn_longAnswers(t *testing.T) {
 // The size of old values that a request writes again is limited, because the request itself is
 // short.
 func TestTxn_keptValues(t *testing.T) {
+	parallelUnlessShort(t)
 	m := startCluster(t, 1)[0]
 	const size = 1 << 20 * 3 / 4
 	r := &pb.TxnRequest{}
