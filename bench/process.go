@@ -55,7 +55,7 @@ func (p *process) kill() {
 func (p *process) stop() {
 	p.expected.Store(true)
 	_ = p.Signal(syscall.SIGCONT) // the process may be paused; an error means that it has exited
-	_ = p.Terminate(stopGrace)    // it is gone in any case
+	_ = p.Stop(stopGrace)         // it is gone in any case
 	<-p.ended
 }
 

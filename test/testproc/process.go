@@ -2,6 +2,7 @@ package testproc
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -108,8 +109,8 @@ func (p *Process) ExitsWithin(timeout time.Duration) bool {
 	return !p.Running()
 }
 
-// Terminate sends SIGTERM and waits. After the grace period it kills the process, and returns an error.
-func (p *Process) Terminate(grace time.Duration) error {
+// Stop sends SIGTERM and waits. After the grace period it kills the process, and returns an error.
+func (p *Process) Stop(grace time.Duration) error {
 	defer p.Kill()
 	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return err
@@ -124,14 +125,22 @@ func (p *Process) Terminate(grace time.Duration) error {
 func (p *Process) Pause() error {
 	_ = p.Signal(syscall.SIGSTOP) // fails only if it has exited, and then no thread runs
 	return Poll(time.Minute, func() error {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Pid())) // the pattern is valid
-		for _, thread := range threads {
-			if stat, err := os.ReadFile(thread); err == nil && !bytes.Contains(stat, []byte(") T ")) && p.Running() {
-				return fmt.Errorf("a thread still runs after SIGSTOP: %s", stat)
-			}
+		if p.Running() && !p.Paused() {
+			return errors.New("a thread still runs after SIGSTOP")
 		}
 		return nil
 	})
+}
+
+// Paused reports whether the process exists and a signal has stopped all of its threads.
+func (p *Process) Paused() bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Pid())) // the pattern is valid
+	for _, thread := range threads {
+		if stat, err := os.ReadFile(thread); err == nil && !bytes.Contains(stat, []byte(") T ")) {
+			return false
+		}
+	}
+	return len(threads) > 0
 }
 
 // Poll calls try until it succeeds. After the timeout, it returns the last error.

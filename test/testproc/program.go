@@ -44,7 +44,7 @@ func (p *Program) Stop() {
 	p.t.Helper()
 	if !p.Running() {
 		p.t.Errorf("%s has already exited: %s", p.Name, p.Cmd.ProcessState)
-	} else if err := p.Terminate(15 * time.Second); err != nil {
+	} else if err := p.Process.Stop(15 * time.Second); err != nil {
 		p.t.Errorf("%s: %v", p.Name, err)
 	}
 }

@@ -129,7 +129,7 @@ func (m *member) stop() error {
 		return err
 	}
 	m.down = true
-	if err := m.process.Terminate(awaitTimeout); err != nil {
+	if err := m.process.Stop(awaitTimeout); err != nil {
 		return fmt.Errorf("stop %s: %w", m.name, err)
 	}
 	return nil
