@@ -235,6 +235,8 @@ FUZZ_DIRS        ?= .
 ROUNDS           ?= 300
 CONTROL_ROUNDS   ?= 6
 
+$(soak) $(interop): export TEST_LONG=1
+
 soak: $(call members,soak,$(soak)) ## Run the long forms of tests; without T, all of them (hours)
 
 simulation: ### Formation and autopilot, then consensus, under fault schedules in fake time (1,200 a minute on two cores)

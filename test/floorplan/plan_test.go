@@ -107,13 +107,13 @@ const (
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
 	"api":           6600,
-	"bench":         9300,
-	"daemon":        5600,
+	"bench":         9200,
+	"daemon":        5500,
 	"kv":            9300,
 	"member":        6000,
 	"pki":           5600,
 	"raftstore":     9600,
-	"raftstore/fsm": 9300,
+	"raftstore/fsm": 7700,
 }
 
 // pins are versions that must not move by themselves, with the reason.
