@@ -116,10 +116,14 @@ func (f *stateFile) scrubMeta() error {
 func (f *stateFile) scrubPages(from *[]byte) (read int, more bool, err error) {
 	err = f.view(func(tx *bbolt.Tx) error {
 		c, err := boltfile.NewChecker(tx)
-		if err == nil {
-			*from, read, err = c.Scan(kv.BucketKey, *from, scrubStep)
+		if err != nil {
+			return err
+		}
+		var next []byte
+		if next, read, err = c.Scan(kv.BucketKey, *from, scrubStep); next != nil {
+			*from, more = next, true
 		}
 		return err
 	})
-	return read, *from != nil, err
+	return read, more, err
 }
