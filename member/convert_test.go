@@ -50,7 +50,8 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 // No member converts while a voter differs. They do once it is removed.
 func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
 	parallelUnlessShort(t)
-	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.Level = fsm.ChecksumLevel })
+	// An attempt that began before the removal waits for the removed member until the request timeout.
+	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.Level, f.cfg.RequestTimeout = fsm.ChecksumLevel, 7*time.Second })
 	onlyAlarm(t, all, bad)
 	if anyChecksummed(all) {
 		t.Fatal("a member converted")
