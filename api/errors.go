@@ -141,7 +141,7 @@ var errorTable = []struct {
 	// These two travel as text in a response of the stream.
 	{kv.ErrDuplicateWatch, status.Error(codes.Unknown, "mvcc: "+kv.ErrDuplicateWatch.Error())},
 	{kv.ErrEmptyRange, status.Error(codes.Unknown, "mvcc: "+kv.ErrEmptyRange.Error())},
-	{kv.ErrClosed, rpctypes.ErrGRPCStopped}, // only when the process ends: see member.Range
+	{kv.ErrClosed, rpctypes.ErrGRPCStopped}, // only when the process ends: see read in member/read.go
 }
 
 // toGRPC translates an error of the Backend. It returns a gRPC status unchanged. A context

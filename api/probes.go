@@ -11,17 +11,17 @@ import (
 	"github.com/conclave-kv/conclave/doctor"
 )
 
-// serveLivez reports whether a restart would help this member.
+// serveLivez serves the liveness probe, which fails only if a restart would help this member.
 func (h *handlers) serveLivez(w http.ResponseWriter, r *http.Request) {
 	h.probe(w, r, "livez", doctor.Serving(doctor.Live))
 }
 
-// serveReadyz reports whether this member should get clients.
+// serveReadyz serves the readiness probe: whether this member should receive client traffic.
 func (h *handlers) serveReadyz(w http.ResponseWriter, r *http.Request) {
 	h.probe(w, r, "readyz", doctor.Serving(doctor.Ready))
 }
 
-// service gives the checks access to this member's service to clients.
+// service gives the checks access to the client API of this member.
 type service struct{ h *handlers }
 
 func (s service) Read(ctx context.Context, serializable bool) error {

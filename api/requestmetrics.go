@@ -117,8 +117,8 @@ func (w *watchTimes) sent(events int, took time.Duration) {
 	w.perEvent.Observe(took.Seconds() / float64(max(events, 1)))
 }
 
-// outcomeUnknown reports whether a code leaves open if the request was applied, or says that
-// something kept it from being applied.
+// outcomeUnknown reports whether a code means that the request may not have been applied because of
+// a timeout, a cancellation, an outage or an exhausted resource.
 func outcomeUnknown(c codes.Code) bool {
 	return c == codes.Unavailable || c == codes.DeadlineExceeded || c == codes.Canceled || c == codes.ResourceExhausted
 }

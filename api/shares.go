@@ -18,7 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
-// meter counts who uses this member, and enforces the cluster's limits.
+// meter counts requests by caller, and enforces the cluster's limits.
 type meter struct {
 	authn   authenticator
 	usage   shares.Usage
@@ -128,7 +128,7 @@ func (s *sharesService) ListLimits(ctx context.Context, r *conclavepb.ListLimits
 	return &conclavepb.ListLimitsResponse{Limits: s.meter.limiter.States()}, nil
 }
 
-// Usage returns who uses this member.
+// Usage returns this member's request counters by caller and prefix.
 func (s *sharesService) Usage(context.Context, *conclavepb.UsageRequest) (*conclavepb.UsageResponse, error) {
 	callers, prefixes := s.meter.usage.Top()
 	resp := &conclavepb.UsageResponse{MemberId: s.header(0).GetMemberId()}

@@ -28,8 +28,8 @@ type usageMetrics struct {
 	meter *meter
 
 	mu     sync.Mutex
-	all    shares.Counts                   // at the last collection, as of all callers
-	seen   map[shares.Caller]shares.Counts // and of each
+	all    shares.Counts                   // total of all callers at the last collection
+	seen   map[shares.Caller]shares.Counts // the same for each caller
 	others shares.Counts                   // of callers while they had no series; never decreases
 }
 

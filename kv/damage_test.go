@@ -119,7 +119,7 @@ func valueIs(key, end, value string) *pb.TxnRequest {
 	}}}
 }
 
-// readPaths are the ways to read the history that fillForDamage writes.
+// readPaths are the ways to read the history that newDamageCampaign writes.
 func readPaths() map[string]func(*Store) (string, error) {
 	ranged := func(r *pb.RangeRequest) func(*Store) (string, error) {
 		return func(s *Store) (string, error) {

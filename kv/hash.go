@@ -30,7 +30,7 @@ func (v *View) Small() bool { return v.small() }
 
 func (s *state) small() bool { return s.root.live <= s.st.opts.fewKeys && s.st.size.Load() <= fewBytes }
 
-// SetSize tells the store about how many bytes its records have in their plain form.
+// SetSize sets the approximate size of the store's records in their plain form, in bytes.
 func (s *Store) SetSize(bytes int64) { s.size.Store(bytes) }
 
 // hashRetries bounds how often HashKV starts again because a compaction removed records while

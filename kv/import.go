@@ -110,7 +110,7 @@ func (b *Batch) ImportLease(id, ttl int64) {
 		}
 		b.ForgetLease(id)
 	}
-	_ = b.Grant(id, ttl) // it is not there
+	_ = b.Grant(id, ttl) // cannot fail: the lease does not exist
 }
 
 // ForgetLease removes a lease that has expired in another store. It removes no keys: records of

@@ -336,8 +336,8 @@ func (f *savedFields) entry() *entry {
 }
 
 // merge puts the entries of newer records into the index. The last revision of the index is among
-// those again, because an import may have ended in the middle of it. Together with the newer
-// revisions, more of the older ones are some that the compaction at finished removed.
+// those again, because an import may have ended in the middle of it. The newer revisions may
+// show that the compaction at finished has removed further old ones.
 func (l *loader) merge(newer *node, finished int64) {
 	newer.ascend(nil, nil, func(e *entry) bool {
 		l.tree.upsert(e.key(), func(was *entry) *entry {

@@ -42,8 +42,8 @@ func (l Lease) encode() []byte {
 	return protowire.AppendVarint(b, uint64(l.Deadline))
 }
 
-// decodeLease reads a record by conclave or etcd. A lease by etcd gets its remaining TTL from
-// clock on, or its whole TTL if the rest is unknown.
+// decodeLease reads a record that conclave or etcd wrote. A lease from etcd expires after its
+// remaining TTL, counted from clock, or after its full TTL if the remainder is unknown.
 func decodeLease(b []byte, clock int64) (l Lease, err error) {
 	var remaining int64
 	dated := false

@@ -11,7 +11,7 @@ import (
 // A chunk takes 28 MiB.
 const sortChunk = 512 << 10
 
-// sortBytes bounds their size. They are read again after sorting, so the kernel must still have them.
+// sortBytes bounds a chunk's records in bytes. They are read again after sorting, so they must stay cached.
 const sortBytes = 256 << 20
 
 // minRecord is less than the size of any record in the file, in bytes.

@@ -32,7 +32,7 @@ func (s *staleKeys) postponeFirst(next revision) {
 	heap.Fix(s, 0)
 }
 
-// The rest is for package heap.
+// The remaining methods implement heap.Interface.
 
 func (s *staleKeys) Len() int      { return s.n }
 func (s *staleKeys) Swap(i, j int) { *s.at(i), *s.at(j) = *s.at(j), *s.at(i) }

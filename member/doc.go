@@ -6,7 +6,7 @@
 //
 // A write goes through write.go to package proposal, which returns its outcome. A read goes through read.go.
 // The larger parts are subpackages. None of them knows the Member: each declares what it needs in an
-// interface called Host, which a file named after it implements here (lease_host.go, membership.go, ...).
+// interface called Host, and a file of this package implements it (lease_host.go, membership.go, ...).
 //
 // # The cost of a request
 //

@@ -8,9 +8,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// write runs a client's write request. All of them pass through here: first this member's
-// checks, then proposal.Proposer.Replicate, which returns when this member has applied the
-// request.
+// write runs a client's write to keys or leases: first this member's checks, then
+// proposal.Proposer.Replicate, which returns when this member has applied the request.
+// Changes to users and roles use changeAuth instead.
 func write[T any](ctx context.Context, m *Member, kind fsm.Kind, msg proto.Message) (T, error) {
 	var none T
 	if m.cfg.MaxRequestBytes > 0 && proto.Size(msg) > m.cfg.MaxRequestBytes {

@@ -68,7 +68,7 @@ type roots struct {
 	generation                uint64
 	trustDomain               string
 	peer, peerCross, clientCA *x509.Certificate
-	issuers                   []*x509.Certificate // of clientCA, the root last; none where that is its own
+	issuers                   []*x509.Certificate // of clientCA, the root last; empty if clientCA is a root
 	successor                 *x509.Certificate   // peer, signed by the peer CA before it; nil for the first
 	retired, distrusted       bool
 }

@@ -20,7 +20,7 @@ func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error
 	}
 	now := i.r.o.Now()
 	list := slices.DeleteFunc(records((*box).Ledger()), func(c *pb.CertificateRecord) bool { return longExpired(c.GetNotAfter(), now) })
-	for _, c := range list { // the ledger knows the hour
+	for _, c := range list { // the ledger has the last use only to the hour
 		if serial, ok := new(big.Int).SetString(c.GetSerial(), 16); ok {
 			c.Seen = max(c.Seen, i.r.seen.at(serial.Bytes()))
 		}

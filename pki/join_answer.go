@@ -61,8 +61,8 @@ func (r *Renewer) Joins(o JoinsOptions) *Joins {
 	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins)}
 }
 
-// TLS returns the settings of a connection for JoinProtocol. The member shows its server certificate
-// with the CA, and demands no certificate.
+// TLS returns the settings of a connection for JoinProtocol. The member presents its server certificate
+// with the CA, and requests no client certificate.
 func (j *Joins) TLS() (*tls.Config, error) {
 	ring := j.r.current()
 	if ring.roots == nil || ring.server == nil {
@@ -103,7 +103,7 @@ func (j *Joins) newest(ring *keyring) (*credential, error) {
 // Serve answers the one request on a connection after its handshake, and closes the connection.
 // members is true on the peer port, and false on the client port.
 func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
-	defer conn.Close() //nolint:errcheck // all is said
+	defer conn.Close() //nolint:errcheck // the exchange is over
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()

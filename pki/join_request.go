@@ -102,7 +102,7 @@ func (a JoinRequest) requestFrom(ctx context.Context, to string, req *pb.JoinReq
 	if err != nil {
 		return nil, err
 	}
-	defer raw.Close() //nolint:errcheck // all is said
+	defer raw.Close() //nolint:errcheck // the exchange is over
 	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })()
 	conn := tls.Client(raw, &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{JoinProtocol}, ServerName: u.Hostname(), Time: a.Now,

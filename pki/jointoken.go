@@ -50,8 +50,8 @@ type JoinToken struct {
 	key         ed25519.PrivateKey
 	trustDomain string
 	caKeys      []string // hashes, see caKeyOf
-	urls        []string // where it is good: peer URLs for a member's, else client URLs
-	user        string   // for whom: a user, or else a member
+	urls        []string // where it can be used: peer URLs for a member's token, otherwise client URLs
+	user        string   // the holder: a user, or else a member
 	member      string
 }
 

@@ -136,7 +136,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 func (r *Renewer) readNotes(paths []string, host *pb.Host) (list []*pb.Issued, err error) {
 	for _, path := range paths {
 		b, err := durable.ReadChecked(path)
-		if errors.Is(err, fs.ErrNotExist) { // two may do this at once
+		if errors.Is(err, fs.ErrNotExist) { // a concurrent call has removed it
 			continue
 		}
 		if err != nil && !errors.Is(err, durable.ErrDamaged) {

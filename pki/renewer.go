@@ -70,7 +70,7 @@ type Renewer struct {
 	trustDomain string
 	notePoll    time.Duration // how often Run looks for files from offline commands
 
-	mu      sync.Mutex // one writer of ring
+	mu      sync.Mutex // serializes the writers of ring
 	ring    atomic.Pointer[keyring]
 	pending atomic.Pointer[pendingRing] // caches the result of current
 	cluster atomic.Pointer[TrustCluster]
@@ -82,7 +82,7 @@ type Renewer struct {
 
 	certified chan struct{} // closed by Run: see Certified
 
-	// Of Run's goroutine.
+	// Only Run's goroutine uses these.
 	hostKeyFailed bool      // already logged
 	unsealed      time.Time // since when the vault lacks an opener; zero: it does not
 }
@@ -93,7 +93,7 @@ type keyring struct {
 	known     []*roots      // what trust has, by number
 	roots     *roots        // the newest of them, nil: none
 	keys      *pb.VaultKeys // nil: cannot issue
-	cas       *authorities  // the same
+	cas       *authorities  // nil if keys is nil
 	peer      *credential
 	admission bool        // peer is an admission certificate
 	server    *credential // nil: the client port has no certificate yet
@@ -135,7 +135,7 @@ func NewRenewer(o RenewerOptions) (*Renewer, error) {
 // localHosts are in the certificate of every client port.
 var localHosts = []string{"localhost", "127.0.0.1", "::1"}
 
-// complete fills in defaults and checks.
+// complete fills in the defaults, and validates the options.
 func (o *RenewerOptions) complete() error {
 	if o.Now == nil {
 		o.Now = time.Now

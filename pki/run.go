@@ -104,7 +104,7 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 	if err := r.adopt(trust); err != nil {
 		return 0, err
 	}
-	// The ledger gets the present certificates even if they cannot be renewed now.
+	// The ledger gets the current certificates even if they cannot be renewed now.
 	renewErr := r.renew()
 	if err := r.certify(ctx, c, view); err != nil {
 		return 0, errors.Join(renewErr, err)
@@ -216,7 +216,7 @@ func (c *credential) signedBy(ca *x509.Certificate) bool {
 	return c != nil && c.leaf().CheckSignatureFrom(ca) == nil
 }
 
-// certify adds this member's present certificates to the ledger. From then on every member
+// certify adds this member's current certificates to the ledger. From then on every member
 // refuses its admission certificates.
 func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View) error {
 	ring := r.ring.Load()

@@ -44,7 +44,7 @@ func (r *Renewer) PeerClient(id uint64) *tls.Config {
 	}
 }
 
-// ClientServer implements Settings. Clients must show a user's certificate of the client CA. The
+// ClientServer implements Settings. Clients must present a user's certificate of the client CA. The
 // verified chain is in the connection's state.
 func (r *Renewer) ClientServer() *tls.Config {
 	return &tls.Config{

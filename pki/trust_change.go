@@ -90,7 +90,7 @@ func hasRecipient(openers []*pb.Opener, recipient string) bool {
 
 // trustDraft is a change of trust before it is proposed.
 type trustDraft struct {
-	trust   *pb.Trust     // as it is
+	trust   *pb.Trust     // the current state
 	keys    *pb.VaultKeys // to be changed freely
 	change  *pb.ChangeTrust
 	openers []*pb.Opener

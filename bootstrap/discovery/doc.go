@@ -3,7 +3,7 @@
 //
 //   - [URL] is the bootstrap.Source behind --discovery. It speaks etcd's v2 protocol over HTTP,
 //     as discovery.etcd.io and etcd up to 3.6 do.
-//   - [Registry] is the bootstrap.Source behind --discovery-token. It speaks etcd's v3 protocol;
+//   - [Cluster] is the bootstrap.Source behind --discovery-token. It speaks etcd's v3 protocol;
 //     any etcd or conclave cluster can be the registry.
 //   - [Service] serves the v2 protocol. Its data is in a [Keeper]: a [File], or the log of a
 //     cluster.

@@ -15,6 +15,6 @@
 //   - dev runs the processes of a local cluster;
 //   - exit, typed and globals are shared by all of them.
 //
-// The package must not know about consensus, certificates or storage. The server owns two
-// goroutines: one waits for signals, and one paces the garbage collector (serve.go).
+// The package must not know about consensus, certificates or storage. The server's goroutines wait for
+// signals, pace the garbage collector, notify systemd's watchdog and print the final error (serve.go).
 package main

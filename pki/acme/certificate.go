@@ -88,7 +88,7 @@ func New(o Options) (*Certificate, error) {
 	return c, nil
 }
 
-// Certificate implements pki.Source: it returns the current certificate.
+// Certificate implements filetls.Source: it returns the current certificate.
 func (c *Certificate) Certificate() (*tls.Certificate, error) {
 	if cert := c.current.Load(); cert != nil {
 		return cert, nil

@@ -44,7 +44,7 @@ func (m *Mesh) acceptLoop(ln net.Listener) {
 func (m *Mesh) serveAccepted(raw net.Conn, place *list.Element) {
 	s, err := m.acceptSession(raw)
 	if !m.halfOpen.remove(place) && err != nil {
-		err = errNotOurs // closed to make room, which was said then
+		err = errNotOurs // evicted by a newer connection, which was already logged
 	}
 	if errors.Is(err, errHandedOver) {
 		return

@@ -15,7 +15,7 @@ const (
 	longestCall = 30 * time.Second
 )
 
-// Call asks a peer and returns its answer. ErrUnreachable, ErrBusy and
+// Call sends a request and returns the response. ErrUnreachable, ErrBusy and
 // ErrTooLarge are definite: nothing was sent. A *CallError is the error that the
 // peer's handler returned. After ErrConnectionLost, ErrClosed or the end of ctx the
 // outcome is unknown. Without a deadline in ctx it waits 30 seconds.
@@ -89,7 +89,7 @@ func (p *Peer) newCall(kind Kind, payload []byte, limit time.Duration, answers c
 	return id, f, nil
 }
 
-// unsentError says that nothing was sent when the wait for room in a queue ended.
+// unsentError returns the error for a request that was never queued, and so was not sent.
 func unsentError(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return fmt.Errorf("%w: its connection is not accepting data: %w", ErrUnreachable, err)

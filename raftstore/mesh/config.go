@@ -88,7 +88,7 @@ type Config struct {
 	// ElectionTimeout is how long a member may be silent before the others act. A process has half of it to
 	// respond when another one claims its ID. It also extends the default of Times.Silence.
 	ElectionTimeout time.Duration
-	// Times are other intervals and limits than the defaults.
+	// Times overrides the default intervals and limits.
 	Times Times
 	// Intercept sees every frame before it is queued. Tests lose, delay and repeat
 	// frames with it. May be nil.

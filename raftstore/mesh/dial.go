@@ -44,7 +44,7 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 			return
 		}
 		pause := retry.Next()
-		if err != nil { // a session that ended has noted why already
+		if err != nil { // a closed session has already recorded its cause
 			p.noteFailure(err)
 			if errors.Is(err, ErrRemoved) {
 				pause = p.mesh.times.Removed

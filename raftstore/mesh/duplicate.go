@@ -49,6 +49,6 @@ func (m *Mesh) checkDuplicate(err error) {
 	}
 	select {
 	case m.duplicate <- err:
-	default: // said already
+	default: // already reported
 	}
 }

@@ -93,7 +93,7 @@ func refuse(code conclavepb.PeerRefusal_Code, format string, args ...any) *Refus
 	return &RefusedError{Text: fmt.Sprintf(format, args...), code: code}
 }
 
-// Codes of a CallError that the mesh itself gives. A handler may use any
+// Codes of a CallError that the mesh itself returns. A handler may use any
 // other.
 const (
 	// CodeFailed: the handler returned an error without a code.
@@ -115,7 +115,7 @@ type CallError struct {
 
 func (e *CallError) Error() string { return e.Text }
 
-// asCallError makes err what the other side gets.
+// asCallError converts err to the error that the caller receives.
 func asCallError(err error) *CallError {
 	if call, ok := errors.AsType[*CallError](err); ok {
 		return call

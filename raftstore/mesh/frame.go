@@ -17,8 +17,8 @@ import (
 //	length   uint32  of everything after this field
 //	type     uint8
 //	id       uint64  joins a response to its request
-//	kind     uint32  what is asked; in a failure the error code
-//	wait     uint32  milliseconds the asker waits, 0 for not said
+//	kind     uint32  the kind of request; in a failure, the error code
+//	wait     uint32  the caller's timeout in milliseconds, 0 if unspecified
 //	payload
 //	checksum uint32  CRC-32C of everything before it
 const (
@@ -103,7 +103,7 @@ func newOutFrame(typ frameType, id uint64, kind Kind, wait time.Duration, size i
 	return f
 }
 
-// waitMillis rounds up, so that a short wait does not become "not said".
+// waitMillis rounds up, so that a short wait does not become 0, which means unspecified.
 func waitMillis(wait time.Duration) uint32 {
 	ms := (wait + time.Millisecond - 1) / time.Millisecond
 	return uint32(min(max(ms, 0), 1<<31))
@@ -120,7 +120,7 @@ func (f *outFrame) seal() error {
 	return nil
 }
 
-// release gives the buffer back; the frame must not be used afterwards.
+// release returns the buffer to its pool; the frame must not be used afterwards.
 func (f *outFrame) release() {
 	switch n := cap(f.b); {
 	case n <= smallFrame:
@@ -166,7 +166,7 @@ func readFrame(r *bufio.Reader) (Frame, error) {
 	if err != nil {
 		return Frame{}, err
 	}
-	f.Payload = bytes.Clone(f.Payload) // the rest of the buffer is the next frames'
+	f.Payload = bytes.Clone(f.Payload) // the buffer is reused for the next frames
 	_, err = r.Discard(size)
 	return f, err
 }
@@ -215,7 +215,7 @@ func readGrowing(r io.Reader, size int) ([]byte, error) {
 	}
 }
 
-// noEOF: the end of the stream inside a frame is not an orderly end.
+// noEOF converts io.EOF, because the end of the stream inside a frame is unexpected.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

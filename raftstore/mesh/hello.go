@@ -24,7 +24,7 @@ const (
 	peerMagic = "\x00cncl-1\n"
 	// maxHello bounds a hello and its answer, in bytes.
 	maxHello = 4 << 10
-	// maxPlan bounds the texts for people inside one, in bytes.
+	// maxPlan bounds the human-readable texts in a hello, in bytes.
 	maxPlan = 1 << 10
 )
 
@@ -35,9 +35,9 @@ type handshake struct {
 	nonce    uint64 // of the other side's process
 	renews   bool   // the connection replaces one that is still open
 	skew     time.Duration
-	expires  time.Time           // end of the other side's certificate; zero for none
+	expires  time.Time           // expiry of the other side's certificate; zero for none
 	shown    []*x509.Certificate // by the other side
-	ends     time.Time           // end of this side's, as the other side sees it; zero for none
+	ends     time.Time           // expiry of this side's certificate, as the other side sees it; zero for none
 
 	incarnation string // of the other side; empty if it knew none
 	starts      string // of the other side
@@ -75,7 +75,7 @@ func readHello(r *bufio.Reader, msg proto.Message) error {
 	return proto.Unmarshal(body, msg)
 }
 
-// sendHello says hello on a connection dialled to peer, and checks the answer.
+// sendHello sends the hello on a connection dialed to peer, and checks the response.
 func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionState, peer uint64, renews bool) (handshake, error) {
 	if state != nil {
 		if err := m.verifyCertificate(*state, peer); err != nil {
@@ -281,7 +281,7 @@ func expiry(state *tls.ConnectionState) time.Time {
 	return state.PeerCertificates[0].NotAfter
 }
 
-// peerCertificates are the certificates that the other side showed.
+// peerCertificates are the certificates that the other side presented.
 func peerCertificates(state *tls.ConnectionState) []*x509.Certificate {
 	if state == nil {
 		return nil

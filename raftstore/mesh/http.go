@@ -115,7 +115,7 @@ func (w *httpServer) close() {
 	w.open.Wait()
 }
 
-// errorLog logs what net/http complains about.
+// errorLog logs the errors of net/http.
 type errorLog struct{ log zerolog.Logger }
 
 func (w errorLog) Write(p []byte) (int, error) {
@@ -146,7 +146,7 @@ func (l *httpListener) Close() error {
 
 func (l *httpListener) Addr() net.Addr { return &net.TCPAddr{} }
 
-// httpConn reads on from r, which has looked at the first byte.
+// httpConn reads from r, which has already buffered the first byte.
 type httpConn struct {
 	net.Conn
 	r     *bufio.Reader

@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// ALPN is the protocol of sessions between members, in TLS's negotiation.
+// ALPN is the TLS application protocol of sessions between members.
 const ALPN = "conclave-peer/1"
 
 const (
@@ -136,7 +136,7 @@ func (m *Mesh) setPeersLocked(peers map[uint64][]string) {
 	}
 }
 
-// Peer returns a member that SetPeers named or that called, else nil.
+// Peer returns a member that SetPeers named or that has connected, otherwise nil.
 func (m *Mesh) Peer(id uint64) *Peer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -158,7 +158,7 @@ func (m *Mesh) peerOrNew(id uint64) (*Peer, error) {
 	return m.peerLocked(id), nil
 }
 
-// dropStrangersLocked forgets members that called once, are not connected, and were
+// dropStrangersLocked forgets members that connected earlier, are not connected, and were
 // never named by SetPeers.
 func (m *Mesh) dropStrangersLocked() {
 	for id, p := range m.peers {
@@ -179,7 +179,7 @@ func (m *Mesh) peerLocked(id uint64) *Peer {
 }
 
 // Close ends all listeners, connections, handlers and goroutines, and returns
-// when they have ended. Frames already queued get 200 ms to leave.
+// when they have ended. It waits up to 200 ms for queued frames to be sent.
 func (m *Mesh) Close() {
 	m.mu.Lock()
 	m.closed = true

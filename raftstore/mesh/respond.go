@@ -75,7 +75,7 @@ func (p *Peer) Refuse(f Frame, code uint32, text string) {
 }
 
 // Respond answers a request with a payload or an error, waiting for room as long as one
-// write may take. An answer that cannot be sent is dropped: the asker learns of the lost
+// write may take. An answer that cannot be sent is dropped: the caller learns of the lost
 // connection, or its deadline passes.
 func (p *Peer) Respond(id uint64, payload []byte, err error) {
 	if err == nil && len(payload) > MaxPayload {
@@ -125,7 +125,7 @@ func newResponse(id uint64, payload []byte) *outFrame {
 	return f
 }
 
-// failureText bounds the text of an error that travels, in bytes.
+// failureText bounds the text of an error that is sent to a peer, in bytes.
 const failureText = 4 << 10
 
 func newFailure(id uint64, e *CallError) *outFrame {

@@ -37,11 +37,11 @@ type session struct {
 	instance string
 	nonce    uint64   // of the peer's process
 	target   string   // URL that was dialled
-	raw      net.Conn // closed directly: TLS's own farewell could block
+	raw      net.Conn // closed directly: TLS's close_notify could block
 	conn     *timedConn
 	br       *bufio.Reader
 	renews   bool                // it takes the place of one that is still open
-	expires  time.Time           // end of the peer's certificate; zero for none
+	expires  time.Time           // expiry of the peer's certificate; zero for none
 	shown    []*x509.Certificate // by the peer
 	renewAt  time.Time           // when we dial the next one; zero for not at all
 	skew     time.Duration
@@ -111,7 +111,7 @@ func (s *session) endCause() error {
 // run serves an attached session until it ends.
 func (s *session) run() {
 	s.conn.count(s.peer)
-	s.conn.deadline = time.Time{} // that of the handshake was taken back
+	s.conn.deadline = time.Time{} // the handshake's deadline was cleared
 	s.writing.Unlock()
 	stop := context.AfterFunc(s.mesh.ctx, func() { s.raw.SetWriteDeadline(time.Now().Add(farewell)) })
 	defer stop()
@@ -191,7 +191,7 @@ func (s *session) send(ctx context.Context, l Lane, f *outFrame) error {
 	}
 }
 
-// enqueue queues f if there is room; room is closed when there is again.
+// enqueue queues f unless its lane is full. Otherwise room is closed when the lane may have space again.
 func (s *session) enqueue(l Lane, f *outFrame) (queued bool, room <-chan struct{}) {
 	if hook := s.mesh.cfg.Intercept; hook != nil && !hook(s.peer.id, f.b, s.inject) {
 		f.release()

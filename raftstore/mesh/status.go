@@ -41,7 +41,7 @@ func (p PeerStatus) WhyMissing() string {
 	return strings.Join(p.URLs, ",") + " (" + stableText(p.LastError) + ")"
 }
 
-// Peers lists the peers, those of SetPeers and those who called, by id.
+// Peers lists the members that SetPeers named or that have connected, sorted by ID.
 func (m *Mesh) Peers() []PeerStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -53,8 +53,8 @@ func (m *Mesh) Peers() []PeerStatus {
 	return out
 }
 
-// Changed is closed at the next change of what Peers says about connections
-// and errors. Ask for it before Peers.
+// Changed returns a channel that is closed when the connections or errors in Peers
+// next change. Call it before Peers, so as not to miss a change.
 func (m *Mesh) Changed() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()

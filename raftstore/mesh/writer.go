@@ -17,7 +17,7 @@ func (s *session) writeLoop() {
 		case <-s.done:
 			return
 		case <-s.mesh.ctx.Done():
-			_ = s.flush() // as far as it goes
+			_ = s.flush() // best effort
 			s.close(ErrClosed)
 			return
 		}
@@ -84,7 +84,7 @@ func (s *session) writeNow() bool {
 // notes when something was last heard.
 type timedConn struct {
 	net.Conn
-	direct   *directConn // below Conn; nil where it is no TCP connection
+	direct   *directConn // below Conn; nil unless it is a TCP connection
 	limit    time.Duration
 	start    time.Time
 	heard    atomic.Int64 // nanoseconds since start
@@ -92,7 +92,7 @@ type timedConn struct {
 	deadline time.Time // of writes; zero for none; session.writing is held
 }
 
-// writePiece is how much has to leave within Times.Write, in bytes.
+// writePiece is how many bytes must be written within Times.Write.
 const writePiece = 256 << 10
 
 func (c *timedConn) count(p *Peer) { c.peer.Store(p) }
@@ -148,7 +148,7 @@ func (c *timedConn) closing() bool {
 // writeNow writes without blocking; left says that finish has to write a rest.
 func (c *timedConn) writeNow(p []byte, now time.Time) (left bool, err error) {
 	if !c.deadline.IsZero() && !now.Before(c.deadline.Add(-time.Second)) {
-		c.deadline = time.Time{} // one that has passed would end the connection
+		c.deadline = time.Time{} // an expired deadline would fail the write
 		if err := c.SetWriteDeadline(time.Time{}); err != nil {
 			return false, err
 		}

@@ -18,7 +18,7 @@ const (
 	// groupBytes bounds one group, unless a single entry is larger. Encoding a group copies it in memory, and
 	// the bound lets the first entries of a long queue become durable before the rest.
 	groupBytes = 8 << 20
-	// spareWaits is how many durableWaits are kept for reuse.
+	// spareWaits is how many durableWait values are kept for reuse.
 	spareWaits = 16
 )
 

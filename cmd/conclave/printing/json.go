@@ -11,7 +11,7 @@ import (
 
 // jsonPrinter writes the responses as encoding/json sees their Go types: ids
 // are numbers, bytes base64. With --hex the ids in answers about members are
-// hexadecimal text (printer_json_members.go); etcdctl leaves the others alone,
+// hexadecimal text (json_members.go); etcdctl leaves the others alone,
 // and so does this.
 type jsonPrinter struct {
 	out io.Writer

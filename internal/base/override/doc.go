@@ -1,5 +1,5 @@
-// Package override lets tests replace constants that no setting reaches, before they start members in
-// their own process. Zero means the usual value. The package owns no goroutine.
+// Package override lets tests replace constants that have no flag, before they start members in
+// their own process. Zero means the default. The package owns no goroutine.
 package override
 
 import "time"

@@ -307,7 +307,7 @@ const defaultSnapshotCount = 10000
 // DefaultDiscoveryTimeout is the default of Config.DiscoveryTimeout.
 const DefaultDiscoveryTimeout = 5 * time.Minute
 
-// NewConfig returns the defaults. They are etcd's, except DiscoveryTimeout, which etcd lacks.
+// NewConfig returns the defaults. Most are etcd's; auto compaction and the corruption checks are on here.
 func NewConfig() Config {
 	return Config{
 		InitialClusterState:     ClusterStateNew,

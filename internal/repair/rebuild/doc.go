@@ -9,8 +9,8 @@
 //
 // If no member has the value that entry N needs, no later entry can declare it lost, because no member gets
 // past N. The value counts as lost from N on only if every member has durably given it up, none has a complete
-// log, and none has ever applied N. A member knows the last only if N was not in its log when its process
-// started. Otherwise a client may have seen a result, so the members wait for an operator.
+// log, and none has ever applied N. A member can be sure of that only if N was not in its log when its
+// process started. Otherwise a client may have seen a result, so the members wait for an operator.
 //
 // decide is a pure function from observations to the next action, and Stage.Run is the loop around it.
 //

@@ -1,4 +1,4 @@
-// Package diagnosis has the commands that look for faults: check, debug, doctor and audit.
+// Package diagnosis has the commands that look for faults: status, check, debug, doctor and audit.
 //
 // It must not define health checks: it collects the input of package doctor, and prints the results.
 //
