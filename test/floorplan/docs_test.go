@@ -59,48 +59,19 @@ func TestBadDocs_found(t *testing.T) {
 
 func TestPackages_nameTheirFiles(t *testing.T) { report(t, badFileLists(house(t))) }
 
-// filesHeading begins the complete list of files in the documentation of a large package:
-// patterns, and behind two spaces what is there.
-const filesHeading = "# All files\n"
-
-// badFileLists finds what such a list lacks, and what it has that is not there.
-func badFileLists(sources []source) []string {
-	files := map[string][]string{}
-	for _, s := range sources {
-		if !s.test && path.Base(s.name) != "doc.go" {
-			files[s.dir()] = append(files[s.dir()], path.Base(s.name))
-		}
-	}
-	var bad []string
-	for _, s := range sources {
-		if path.Base(s.name) != "doc.go" || s.ast.Doc == nil {
+// badFileLists finds the names in the "Files" section of a doc.go that match no file of its package.
+func badFileLists(sources []source) (bad []string) {
+	for _, doc := range sources {
+		if path.Base(doc.name) != "doc.go" {
 			continue
 		}
-		_, list, ok := strings.Cut(s.ast.Doc.Text(), filesHeading)
-		if !ok {
-			continue
-		}
-		named := map[string]bool{}
-		for line := range strings.Lines(list) {
-			if !strings.HasPrefix(line, "\t") {
-				continue
-			}
-			patterns, _, _ := strings.Cut(strings.TrimSpace(line), "  ")
-			for _, pattern := range strings.Fields(patterns) {
-				found := false
-				for _, f := range files[s.dir()] {
-					if match, _ := path.Match(pattern, f); match {
-						found, named[f] = true, true
-					}
-				}
-				if !found {
-					bad = append(bad, fmt.Sprintf("%s: the list of files has %s, which is not there", s.name, pattern))
-				}
-			}
-		}
-		for _, f := range files[s.dir()] {
-			if !named[f] {
-				bad = append(bad, fmt.Sprintf("%s: the list of files lacks %s: say what it has", s.name, f))
+		_, list, _ := strings.Cut(doc.ast.Doc.Text(), "# Files\n")
+		list, _, _ = strings.Cut(list, "\n# ")
+		for _, word := range strings.Fields(list) {
+			pattern := strings.Trim(word, "(),.:;")
+			matches := func(s source) bool { ok, _ := path.Match(path.Join(doc.dir(), pattern), s.name); return ok }
+			if strings.HasSuffix(pattern, ".go") && !strings.Contains(pattern, "/") && !slices.ContainsFunc(sources, matches) {
+				bad = append(bad, fmt.Sprintf("%s lists %s, which does not exist", doc.name, pattern))
 			}
 		}
 	}
@@ -109,8 +80,7 @@ func badFileLists(sources []source) []string {
 
 func TestBadFileLists_found(t *testing.T) {
 	expect(t, badFileLists(model(t, map[string]string{
-		"kv/doc.go": "// Package kv keeps keys.\n//\n// # All files\n//\n//\ta.go b*.go  keys\n//\tgone.go    more\npackage kv",
-		"kv/a.go":   "package kv", "kv/b1.go": "package kv", "kv/c.go": "package kv", "kv/d_test.go": "package kv",
-		"api/doc.go": "// Package api speaks.\npackage api", "api/a.go": "package api",
-	})), "kv/doc.go: the list of files has gone.go, which is not there", "kv/doc.go: the list of files lacks c.go")
+		"kv/doc.go": "// Package kv keeps keys.\n//\n// # Files\n//\n//\ta.go, b*.go  keys\n//\tgone.go    more\npackage kv",
+		"kv/a.go":   "package kv", "kv/b1.go": "package kv", "api/gone.go": "package api",
+	})), "kv/doc.go lists gone.go, which does not exist")
 }

@@ -39,23 +39,23 @@ const anyone = "*"
 // doors lists every third-party library the module imports directly. The
 // longest matching library decides.
 var doors = []door{
-	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal", "bench/stages"}, "consensus has one keeper; its log speaks of its entries"},
+	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal", "bench/stages"}, "raftstore wraps the library, and wal stores its entries"},
 	{"github.com/hashicorp/go-hclog", []string{"raftstore"}, "raft's logger is bridged to zerolog in one place"},
 	{"github.com/hashicorp/go-metrics", []string{"raftstore"}, "raft's metrics are bridged to Prometheus in one place"},
 	{"go.etcd.io/bbolt", []string{"raftstore/fsm", "internal/storage/boltfile", "internal/storage/bolttx", "internal/storage/digest", "internal/repair/merge", "kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery", "bootstrap/discovery/registry"},
 		"fsm owns the state file, the others their buckets in its transactions"},
 	{"github.com/klauspost/compress", []string{"kv/compressed", "internal/backup/segment"}, "values are compressed in one place, the log entries of backups in another"},
 	{"github.com/miekg/dns", []string{"bootstrap/dnssrv"}, "DNS is spoken in one place"},
-	{"github.com/cloudflare/cfssl", []string{"pki/certificate"}, "certificates are made in one place, where the names are decided"},
-	{"github.com/youmark/pkcs8", []string{"pki/certificate"}, "locked keys are opened where keys are read"},
-	{"github.com/urfave/cli/v2", []string{"cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/globals", "cmd/conclave/internal/..."}, "the command line ends in cmd"},
+	{"github.com/cloudflare/cfssl", []string{"pki/certificate"}, "certificates are signed in one place, where the names are decided"},
+	{"github.com/youmark/pkcs8", []string{"pki/certificate"}, "encrypted keys are decrypted where keys are read"},
+	{"github.com/urfave/cli/v2", []string{"cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/globals", "cmd/conclave/internal/..."}, "only cmd parses the command line"},
 	{"google.golang.org/grpc", []string{"api", "internal/server/jsongateway", "internal/server/listener", "internal/server/locks", "internal/server/relay", "embed", "internal/server/grpcserver", "cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "internal/pb/conclavepb", "internal/pb/lockpb", "bootstrap/discovery", "bench/...", "internal/client", "cmd/conclave/internal/...", "internal/client/follow", "internal/client/proxy", "internal/client/source", "internal/client/revert", "test/testproc"},
 		"clients come in through api; members call each other over raftstore's sessions only; discovery asks a registry through etcd's client"},
 	{"google.golang.org/genproto", []string{"internal/pb/conclavepb", "internal/pb/lockpb"}, "messages that generated code imports"},
 	{"github.com/grpc-ecosystem/grpc-gateway", []string{"internal/server/jsongateway", "internal/pb/conclavepb", "internal/pb/lockpb"}, "the JSON gateway carries the verified identity, so it lives beside it"},
 	{"github.com/coreos/go-systemd/v22", []string{"cmd/conclave", "cmd/conclave/commands"}, "only the command line talks to the service manager"},
 	{"github.com/dustin/go-humanize", []string{anyone}, "sizes are formatted one way"},
-	{"github.com/coder/websocket", []string{"internal/server/jsongateway"}, "pages speak to the JSON gateway by it"},
+	{"github.com/coder/websocket", []string{"internal/server/jsongateway"}, "only the JSON gateway serves WebSockets"},
 	{"github.com/rs/zerolog", []string{anyone}, "the logger is passed in"},
 	{"github.com/rs/zerolog/log", nil, "a global logger has no owner; take a zerolog.Logger as an argument"},
 	{"go.etcd.io/etcd/api/v3", []string{anyone}, "etcd's messages are the shared vocabulary"},
@@ -65,14 +65,14 @@ var doors = []door{
 		"the server never calls itself through a client"},
 	{"google.golang.org/protobuf", []string{anyone}, "messages are protobuf"},
 	{"github.com/prometheus/client_golang", []string{"api", "internal/server/listener", "daemon", "member", "raftstore", "raftstore/mesh", "raftstore/wal", "pki", "internal/base/prom", "internal/client/proxy", "internal/storage/repairlog"},
-		"what is agreed on has no metrics of its own; its keepers count"},
+		"deterministic packages have no metrics; their callers count"},
 	{"github.com/prometheus/client_model", []string{"api", "raftstore"}, "reports read what a histogram has counted"},
 	{"go.yaml.in/yaml/v3", []string{"cmd/conclave/settings", "auth/wanted"},
-		"configuration files end in cmd; the file of wanted users is read by members too, with the lines of its faults"},
+		"cmd parses the configuration file, and members parse the users file"},
 	{"golang.org/x/sys", []string{"internal/base/durable", "raftstore", "internal/storage/boltfile", "raftstore/wal", "internal/host/config", "internal/host/probe", "bench/...", "internal/base/term"},
 		"system calls stay where files, sockets and processes are"},
 	{"github.com/golang-jwt/jwt/v5", []string{"auth/token"}, "signed tokens are proofs of identity"},
-	{"golang.org/x/crypto", []string{"auth/token", "pki"}, "passwords and seals happen before the log"},
+	{"golang.org/x/crypto", []string{"auth/token", "pki"}, "hashing passwords and encrypting keys happen before the log"},
 	{"golang.org/x/crypto/acme", []string{"pki/acme"}, "ACME is spoken in one place"},
 	{"filippo.io/age", []string{"backup", "pki/vault"}, "backups are encrypted and opened in one place, the keys of the CAs in another"},
 	{"github.com/minio/minio-go/v7", []string{"backup"}, "S3 is spoken in one place"},
@@ -83,9 +83,8 @@ var doors = []door{
 	{"go.uber.org/zap", []string{"embed", "cmd/conclave/dev", "bootstrap/discovery", "bench/...", "internal/client", "test/testproc"}, "only etcd's client wants zap"},
 }
 
-// fenced packages decide what agreed commands mean. Every member must come to
-// the same result, so they see no clock, no chance and no network, and start
-// no goroutine.
+// fenced packages apply committed entries. Every member must get the same result, so they use no
+// clock, randomness, network or goroutine.
 var fenced = []string{"kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery/registry", "raftstore/fsm"}
 
 // outside lists what the fence keeps out: the path and everything below it,
