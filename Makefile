@@ -38,7 +38,7 @@ slow_under_race := UnreadLeaves_ Open_damage CompressValues_ Pages_read MakePlai
 	Trust_replacedUnderLoad Auth_ Audit_ Secure_ Streams_ Install_continues Cluster_answers \
 	BadInput_commands SavedFiles SnapshotStatus_ Store_everyFlippedBit Convert_random Examine_flipped Examine_sectors \
 	Copies_ofAChecksummedFile Copies_damageDoesNotLeave Merge_seededFaults Keeper_otherHistory Providers_store JWT_knownIsBounded \
-	Plan_week Duplicates_ Decide_simulation Lookup_clock Revert_resumes RestoreFrom_discovery Hub_random TreeWriter_
+	Plan_week Duplicates_ Decide_simulation Lookup_clock Revert_resumes RestoreFrom_discovery Hub_random Writer_sizes
 space := $(subst ,, )
 RACE_SLOW ?= |^Test($(subst $(space),|,$(strip $(slow_under_race))))
 

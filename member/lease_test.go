@@ -15,7 +15,6 @@ import (
 // Any member accepts any request about leases. The keys are deleted when the lease ends, and not
 // before.
 func TestLease_throughEveryMember(t *testing.T) {
-	t.Parallel()
 	members := startCluster(t, 3)
 	before, _ := members[0].node.Leadership()
 	ctx := t.Context()
@@ -81,7 +80,6 @@ func TestLease_throughEveryMember(t *testing.T) {
 
 // A new leader keeps the promises of the old one.
 func TestLease_leaderChange(t *testing.T) {
-	t.Parallel()
 	members := startCluster(t, 3)
 	ctx := t.Context()
 	granted, err := members[0].LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 3})

@@ -19,6 +19,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
@@ -26,7 +27,11 @@ import (
 // TestMain makes this test binary answer to the names of the program too, in
 // scripts and for os/exec.
 func TestMain(m *testing.M) {
-	testscript.Main(unset{m}, map[string]func(){"conclave": main, "etcd": main, "etcdctl": main, "etcdutl": main})
+	run := func() {
+		override.HealthInterval = 0 // testcluster shortens it, but scripts must meet the real one
+		main()
+	}
+	testscript.Main(unset{m}, map[string]func(){"conclave": run, "etcd": run, "etcdctl": run, "etcdutl": run})
 }
 
 // unset runs the tests without the settings of the shell that started them, as the env file of

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -147,8 +147,7 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 func TestStreams_floods(t *testing.T) {
 	c, cl, before := quiet(t)
 	start := heapInUse()
-	var floods sync.WaitGroup
-	for _, x := range []struct {
+	for i, x := range []struct {
 		what, method string
 		msg          proto.Message
 	}{
@@ -157,30 +156,30 @@ func TestStreams_floods(t *testing.T) {
 		{"progress requests", watchMethod, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}},
 		{"renewals", keepAliveMethod, &pb.LeaseKeepAliveRequest{ID: 77}},
 	} {
-		floods.Go(func() { // at once, because each waits until the server has stopped reading
-			t.Run(x.what, func(t *testing.T) {
-				const n = 100_000
-				raw := dialRaw(t, c.Endpoints()[0])
-				id := raw.open(x.method)
-				if x.method == watchMethod { // without one, progress requests have no answer
-					raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
-				}
-				taken := raw.flood(id, x.msg, n)
-				t.Logf("%d were taken", taken)
-				if taken == n {
-					t.Errorf("all %d were taken", n)
-				}
-				if _, err := cl.Put(within(t), "k", x.what); err != nil {
-					t.Fatalf("meanwhile: %v", err)
-				}
-				if grown := heapInUse() - start; grown > 16<<20 {
-					t.Errorf("%d KiB more of heap", grown>>10)
-				}
-				raw.reset()
-			})
+		t.Run(x.what, func(t *testing.T) {
+			if i > 0 {
+				testkit.SkipUnlessLong(t) // each waits until the server has stopped reading
+			}
+			const n = 100_000
+			raw := dialRaw(t, c.Endpoints()[0])
+			id := raw.open(x.method)
+			if x.method == watchMethod { // without one, progress requests have no answer
+				raw.send(id, createWatch(&pb.WatchCreateRequest{Key: []byte("k")}))
+			}
+			taken := raw.flood(id, x.msg, n)
+			t.Logf("%d were taken", taken)
+			if taken == n {
+				t.Errorf("all %d were taken", n)
+			}
+			if _, err := cl.Put(within(t), "k", x.what); err != nil {
+				t.Fatalf("meanwhile: %v", err)
+			}
+			if grown := heapInUse() - start; grown > 16<<20 {
+				t.Errorf("%d KiB more of heap", grown>>10)
+			}
+			raw.reset()
 		})
 	}
-	floods.Wait()
 	goroutinesBack(t, before)
 }
 

@@ -262,6 +262,12 @@ func (r *relayed) write() *testproc.Load {
 	return l
 }
 
+// finish stops a load after its writes in flight have ended, so that one without a response counts as failed.
+func finish(l *testproc.Load) {
+	l.Between(func() {})
+	l.Stop()
+}
+
 // Amid writes the process that brings them to the source is killed, and the new cluster
 // takes the source's place: no write is lost or done twice, and nobody sees the switch.
 func TestRelay_killedAndSwitched(t *testing.T) {
@@ -274,7 +280,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	r.process.Kill()
 	r.follow()
 	w.AwaitWrites(t, time.Minute, 100)
-	w.Stop()
+	finish(w)
 	w.Acknowledged().Verify(t, "killed", client)
 	for _, err := range w.Failures() {
 		if !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
@@ -287,7 +293,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	r.process.Stop()
 	r.follow()
 	w.AwaitWrites(t, time.Minute, 100)
-	w.Stop()
+	finish(w)
 	w.Acknowledged().Verify(t, "stopped", client)
 	if failed := w.Failures(); len(failed) > 0 {
 		t.Errorf("%d writes have failed because the process was started anew: %v", len(failed), failed[0])
@@ -297,7 +303,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	w.AwaitWrites(t, time.Minute, 100)
 	must(t, r.here.Dir, append(r.follows, "--cut-over")...)
 	w.AwaitWrites(t, time.Minute, 500)
-	w.Stop()
+	finish(w)
 	w.Acknowledged().Verify(t, "switched", client)
 	if failed := w.Failures(); len(failed) > 0 {
 		t.Errorf("%d clients have seen the switch: %v", len(failed), failed[0])

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"strings"
-
-	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // revert makes a mistake under a prefix of its own, and undoes it, while the writers continue.
@@ -35,7 +33,8 @@ func (w *world) valuesOf(prefix string) (values map[string]string, revision int6
 		Header struct{ Revision int64 }
 		Kvs    []struct{ Key, Value []byte }
 	}
-	must(json.Unmarshal([]byte(testproc.Tail(w.ctl("", "get", "--prefix", prefix, "-w", "json"), 1)), &response))
+	out := strings.TrimSpace(w.ctl("", "get", "--prefix", prefix, "-w", "json"))
+	must(json.Unmarshal([]byte(out[strings.LastIndex(out, "\n")+1:]), &response)) // warnings may precede it
 	values = map[string]string{}
 	for _, kv := range response.Kvs {
 		values[string(kv.Key)] = string(kv.Value)

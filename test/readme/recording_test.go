@@ -38,7 +38,8 @@ func TestRecording(t *testing.T) {
 	if *recordTo == "" {
 		t.Skip("it is made by hand: make record T=recording")
 	}
-	dir := t.TempDir()
+	dir, binary := t.TempDir(), testproc.Binary(t)
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // dev saves a context
 	began := time.Now()
 	show := func(w *terminal, text string) {
 		w.lines = append(w.lines, said{time.Since(began), strings.ReplaceAll(text, dir, home)})
@@ -46,7 +47,7 @@ func TestRecording(t *testing.T) {
 	server, client := &terminal{title: "first terminal"}, &terminal{title: "second terminal"}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	dev := exec.CommandContext(ctx, testproc.Binary(t), "dev")
+	dev := exec.CommandContext(ctx, binary, "dev")
 	dev.Dir = dir
 	dev.Cancel = func() error { return dev.Process.Signal(os.Interrupt) }
 	dev.WaitDelay = 20 * time.Second

@@ -83,7 +83,7 @@ func (e *engine) create(service string) container {
 	c := container{k: e.kubelet, space: e.net.hub, root: filepath.Join(e.dir, fmt.Sprint(service, e.volumes)), service: e.project.Services[service]}
 	e.check(os.MkdirAll(filepath.Join(c.root, "usr/bin"), 0o755))
 	e.check(os.MkdirAll(filepath.Join(c.root, "etc"), 0o755))
-	e.check(os.Link(e.binary, filepath.Join(c.root, "usr/bin/conclave")))
+	e.check(linkOrCopy(e.binary, filepath.Join(c.root, "usr/bin/conclave")))
 	e.check(os.WriteFile(filepath.Join(c.root, "etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644))
 	e.check(os.WriteFile(filepath.Join(c.root, "etc/resolv.conf"), []byte("nameserver "+hubAddr+"\noptions ndots:0\n"), 0o644))
 	return c

@@ -84,7 +84,7 @@ func TestComposeRoot_forms(t *testing.T) {
 	for _, c := range all {
 		k.check(os.MkdirAll(filepath.Join(c.root, "usr/bin"), 0o755))
 		k.check(os.MkdirAll(filepath.Join(c.root, "etc"), 0o755))
-		k.check(os.Link(k.binary, filepath.Join(c.root, "usr/bin/conclave")))
+		k.check(linkOrCopy(k.binary, filepath.Join(c.root, "usr/bin/conclave")))
 		k.check(os.WriteFile(filepath.Join(c.root, "etc/hosts"), []byte(hosts), 0o644))
 	}
 	for range 2 { // once for each `docker compose up`

@@ -79,7 +79,7 @@ func (k *kubelet) lay(name string, spec podSpec) (root string) {
 	search := fmt.Sprintf("default.svc.%s svc.%[1]s %[1]s", k.dns.zone())
 	k.check(os.WriteFile(filepath.Join(root, "etc/resolv.conf"), []byte("nameserver "+hubAddr+"\nsearch "+search+"\noptions ndots:5\n"), 0o644))
 	k.check(os.WriteFile(filepath.Join(root, "etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644))
-	if err := os.Link(k.binary, filepath.Join(root, "usr/bin/conclave")); !errors.Is(err, os.ErrExist) {
+	if err := linkOrCopy(k.binary, filepath.Join(root, "usr/bin/conclave")); !errors.Is(err, os.ErrExist) {
 		k.check(err)
 	}
 	for _, mount := range spec.Containers[0].VolumeMounts {
