@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ import (
 func TestMain(m *testing.M) {
 	run := func() {
 		override.HealthInterval = 0 // testcluster shortens it, but scripts must meet the real one
+		syscall.Umask(0o022)        // a command that ran in the test's process may have changed it
 		main()
 	}
 	testscript.Main(unset{m}, map[string]func(){"conclave": run, "etcd": run, "etcdctl": run, "etcdutl": run})
