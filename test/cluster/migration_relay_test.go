@@ -262,8 +262,8 @@ func (r *relayed) write() *testproc.Load {
 	return l
 }
 
-// finish stops a load after its writes in flight have ended, so that one without a response counts as failed.
-func finish(l *testproc.Load) {
+// drain stops a load after its writes in flight have ended, so that one without a response counts as failed.
+func drain(l *testproc.Load) {
 	l.Between(func() {})
 	l.Stop()
 }
@@ -280,7 +280,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	r.process.Kill()
 	r.follow()
 	w.AwaitWrites(t, time.Minute, 100)
-	finish(w)
+	drain(w)
 	w.Acknowledged().Verify(t, "killed", client)
 	for _, err := range w.Failures() {
 		if !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
@@ -293,7 +293,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	r.process.Stop()
 	r.follow()
 	w.AwaitWrites(t, time.Minute, 100)
-	finish(w)
+	drain(w)
 	w.Acknowledged().Verify(t, "stopped", client)
 	if failed := w.Failures(); len(failed) > 0 {
 		t.Errorf("%d writes have failed because the process was started anew: %v", len(failed), failed[0])
@@ -303,7 +303,7 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 	w.AwaitWrites(t, time.Minute, 100)
 	must(t, r.here.Dir, append(r.follows, "--cut-over")...)
 	w.AwaitWrites(t, time.Minute, 500)
-	finish(w)
+	drain(w)
 	w.Acknowledged().Verify(t, "switched", client)
 	if failed := w.Failures(); len(failed) > 0 {
 		t.Errorf("%d clients have seen the switch: %v", len(failed), failed[0])
