@@ -63,7 +63,7 @@ type Imported struct {
 	Origin string
 	// Predecessor is the incarnation ID of the snapshot's cluster, or empty if it had none.
 	Predecessor string
-	// With a Predecessor, Branch and Index are its branch of backups and its last log entry.
+	// With a Predecessor, Branch and Index are its branch of backups and its last log entry, or 0 if that is unknown.
 	Branch Branch
 	Index  uint64
 	// Warning names the keys whose values are not in the state, and says what to do. It is empty if
@@ -92,10 +92,7 @@ var imported = []string{"key", "meta"}
 func Import(path string, o ImportOptions) (found Imported, err error) {
 	err = editSnapshot(path, func(tx *bbolt.Tx) error {
 		if found.Predecessor = loadIncarnation(tx); found.Predecessor != "" {
-			at, err := loadPosition(tx)
-			if err != nil {
-				return err
-			}
+			at, _ := loadPosition(tx) // fails if etcd has used the file since; rewrite replaces the position
 			found.Branch, found.Index = loadBranch(tx), at.index
 		}
 		err := o.rewrite(tx)

@@ -205,6 +205,33 @@ func TestImport_ofConclave(t *testing.T) {
 	}
 }
 
+// A snapshot of conclave that etcd has restored and written to can be imported again. etcd keeps
+// conclave's bucket, but replaces the position in the log.
+func TestImport_afterEtcd(t *testing.T) {
+	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
+	feed(t, m, "a", 1, 30)
+	commit(t, m)
+	path := filepath.Join(t.TempDir(), "copy")
+	send(t, m, path)
+	closeMachine(t, m)
+	put := func(bucket, key, value []byte) {
+		t.Helper()
+		if err := editSnapshot(path, func(tx *bbolt.Tx) error { return tx.Bucket(bucket).Put(key, value) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put(bucketOwn, keyIncarnation, []byte("old"))
+	direct, err := Import(copyOf(t, path), ImportOptions{Members: members(7)})
+	if err != nil || direct.Index == 0 {
+		t.Fatalf("without etcd: %+v, %v", direct, err)
+	}
+	put(bucketMeta, keyConsistentIndex, binary.BigEndian.AppendUint64(nil, 1000))
+	found, err := Import(path, ImportOptions{Members: members(7)})
+	if err != nil || found.Keys != direct.Keys || found.Predecessor != "old" || found.Index != 0 {
+		t.Errorf("got %+v, %v; want all keys, the predecessor and no index", found, err)
+	}
+}
+
 func get1(t *testing.T, path string) SnapshotStatus {
 	t.Helper()
 	s, err := InspectSnapshot(path)
