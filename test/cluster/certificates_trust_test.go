@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -83,7 +86,9 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 	if !serves(remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !serves(remaining[0].PeerURL, stolen["its own certificate"]) {
 		t.Fatal("what was stolen opens no port before the eviction either")
 	}
-	if _, err := ca.Evict(within(t), &conclavepb.EvictRequest{Member: ids[gone.Index], Confirmed: true, RevokeOwn: true}); err != nil {
+	// The eviction revokes the caller's certificate too, so its connection may close before the response.
+	_, err = ca.Evict(within(t), &conclavepb.EvictRequest{Member: ids[gone.Index], Confirmed: true, RevokeOwn: true})
+	if err != nil && status.Code(err) != codes.Unavailable {
 		t.Fatal(err)
 	}
 	for _, m := range remaining {
