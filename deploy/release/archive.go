@@ -11,14 +11,15 @@ import (
 	"time"
 )
 
-// entry is a file, a directory or, with link, a symbolic link of an archive.
+// entry is a file, a directory or, with link, a link of an archive.
 type entry struct {
 	name string
 	mode int64
 	from string // file with the content
 	text []byte // the content, without from
 	link string
-	uid  int // owner and group
+	hard bool // the link is not symbolic
+	uid  int  // owner and group
 }
 
 // writeTar writes entries in their order. Nothing but their content, and at, counts.
@@ -34,6 +35,8 @@ func writeTar(w io.Writer, at time.Time, entries []entry) error {
 		}
 		h := &tar.Header{Typeflag: tar.TypeReg, Name: e.name, Mode: e.mode, Size: int64(len(text)), ModTime: at, Uid: e.uid, Gid: e.uid, Format: tar.FormatPAX}
 		switch {
+		case e.hard:
+			h.Typeflag, h.Linkname = tar.TypeLink, e.link
 		case e.link != "":
 			h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
 		case e.name[len(e.name)-1] == '/':
@@ -73,13 +76,32 @@ func writeArchive(src source, b binary, out string) error {
 			entries = append(entries, entry{name: path.Join(name, "systemd", filepath.Base(f)), mode: mode, from: f})
 		}
 	}
-	f, err := os.Create(filepath.Join(out, name+".tar.gz"))
+	return writeCompressed(filepath.Join(out, name+".tar.gz"), gzip.BestCompression, src.time, entries)
+}
+
+// writeEtcdArchive writes an archive with the directory and the programs of etcd's. They are copies,
+// not links, because installers extract or move single files.
+func writeEtcdArchive(src source, b binary, out string) error {
+	name := "etcd-v" + src.etcd + "-" + b.os + "-" + b.arch
+	entries := []entry{
+		{name: name + "/", mode: 0o755},
+		{name: name + "/LICENSE", mode: 0o644, from: filepath.Join(src.root, "LICENSE")},
+		{name: name + "/" + noticesName, mode: 0o644, from: b.notices},
+	}
+	for _, program := range etcdNames {
+		entries = append(entries, entry{name: name + "/" + program, mode: 0o755, from: b.path})
+	}
+	return writeCompressed(filepath.Join(out, src.name(name+".tar.gz")), gzip.BestSpeed, src.time, entries)
+}
+
+func writeCompressed(path string, level int, at time.Time, entries []entry) error {
+	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
-	z, err := gzip.NewWriterLevel(f, gzip.BestCompression)
+	z, err := gzip.NewWriterLevel(f, level)
 	if err == nil {
-		err = errors.Join(writeTar(z, src.time, entries), z.Close())
+		err = errors.Join(writeTar(z, at, entries), z.Close())
 	}
 	return errors.Join(err, f.Close())
 }

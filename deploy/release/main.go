@@ -50,7 +50,7 @@ func release(root, out string, targets []string, key string) error {
 		steps := []func(source, binary, string) error{writeArchive, writeSBOM}
 		if b.os == "linux" {
 			linux = append(linux, b)
-			steps = append(steps, writePackages)
+			steps = append(steps, writePackages, writeEtcdArchive)
 		}
 		for _, step := range steps {
 			if err := step(src, b, out); err != nil {
@@ -62,8 +62,10 @@ func release(root, out string, targets []string, key string) error {
 		if err := writeLinks(src, work, out); err != nil {
 			return err
 		}
-		if err := writeImage(src, linux, work, out); err != nil {
-			return err
+		for _, v := range []variant{ownImage(src), etcdImage(src)} {
+			if err := writeImage(src, v, linux, work, out); err != nil {
+				return err
+			}
 		}
 	}
 	return writeSums(out, signer)

@@ -34,6 +34,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	want := []string{
 		"SHA256SUMS", "SHA256SUMS.sig", "conclave-etcd-compat_1.2.3_all.deb", "conclave-etcd-compat_1.2.3_all.rpm",
 		"conclave_1.2.3_amd64.deb", "conclave_1.2.3_amd64.rpm", "conclave_1.2.3_arm64.deb", "conclave_1.2.3_arm64.rpm",
+		"conclave_1.2.3_etcd-image.tar", "conclave_1.2.3_etcd-v3.8.9-linux-amd64.tar.gz", "conclave_1.2.3_etcd-v3.8.9-linux-arm64.tar.gz",
 		"conclave_1.2.3_image.tar", "conclave_1.2.3_linux_amd64.cdx.json", "conclave_1.2.3_linux_amd64.tar.gz",
 		"conclave_1.2.3_linux_arm64.cdx.json", "conclave_1.2.3_linux_arm64.tar.gz",
 	}
@@ -43,6 +44,9 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 	for _, name := range files {
 		if read(t, filepath.Join(outs[0], name)) != read(t, filepath.Join(outs[1], name)) {
 			t.Errorf("%s differs", name)
+		}
+		if !strings.HasPrefix(name, sumsName) && !strings.Contains(read(t, filepath.Join(outs[0], sumsName)), "  "+name+"\n") {
+			t.Errorf("%s has no checksum", name)
 		}
 	}
 	run(t, outs[0], "openssl", "dgst", "-sha256", "-verify", public, "-signature", "SHA256SUMS.sig", "SHA256SUMS")
@@ -104,7 +108,7 @@ func smallTree(t *testing.T) string {
 	for name, text := range map[string]string{
 		"go.mod":                       "module github.com/conclave-kv/conclave\n\ngo 1.26\n",
 		"cmd/conclave/main.go":         "package main\n\nfunc main() {}\n",
-		"internal/base/version/doc.go": "package version\n\nconst Conclave = \"1.2.3\"\n",
+		"internal/base/version/doc.go": "package version\n\nconst Conclave = \"1.2.3\"\n\nconst (\n\tEtcdServer = \"3.8.9\"\n)\n",
 		"LICENSE":                      "as you like\n",
 		"docs/reference/conclave.1":    ".TH CONCLAVE 1\n",
 	} {

@@ -18,10 +18,9 @@ import (
 type source struct {
 	root    string
 	version string    // without v
+	etcd    string    // the version of etcd that the program reports
 	time    time.Time // of the commit: of all files in all archives
 }
-
-var versionPattern = regexp.MustCompile(`(?m)^const Conclave = "(\d+\.\d+\.\d+)"$`)
 
 func readSource(root string) (source, error) {
 	s := source{root: root}
@@ -30,11 +29,13 @@ func readSource(root string) (source, error) {
 	if err != nil {
 		return s, err
 	}
-	found := versionPattern.FindSubmatch(text)
-	if found == nil {
-		return s, fmt.Errorf("%s has no constant Conclave with a version like 1.2.3", file)
+	for name, version := range map[string]*string{"Conclave": &s.version, "EtcdServer": &s.etcd} {
+		found := regexp.MustCompile(`(?m)^(?:const |\t)` + name + ` += "(\d+\.\d+\.\d+)"$`).FindSubmatch(text)
+		if found == nil {
+			return s, fmt.Errorf("%s has no constant %s with a version like 1.2.3", file, name)
+		}
+		*version = string(found[1])
 	}
-	s.version = string(found[1])
 	epoch := os.Getenv("SOURCE_DATE_EPOCH")
 	if epoch == "" {
 		out, err := exec.Command("git", "-C", root, "log", "-1", "--format=%ct").Output()
