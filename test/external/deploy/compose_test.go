@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -30,34 +29,40 @@ type container struct {
 
 // mounted mounts directories before it runs a command, each given as mode, source and target. The
 // command has its own mount namespace.
-const mounted = `while [ "$1" != -- ]; do mount --bind -o "$1" "$2" "$3" || exit; shift 3; done; shift; exec "$@"`
+const mounted = `while [ "$1" != -- ]; do /bin/mount --bind -o "$1" "$2" "$3" || exit; shift 3; done; shift; exec "$@"`
 
+// command returns the container's process, from the release's image.
 func (c container) command(ctx context.Context, args ...string) *exec.Cmd {
-	argv := []string{"netns", "exec", c.space, "sh", "-c", mounted, "sh"}
+	return c.commandIn(ctx, "", args)
+}
+
+func (c container) commandIn(ctx context.Context, dir string, args []string) *exec.Cmd {
+	i, err := ownImage()
+	c.k.check(err)
+	c.k.check(i.lay(c.root, c.service.ReadOnly))
+	enter := []string{"ip", "netns", "exec", c.space, "/bin/sh", "-c", mounted, "sh"}
 	for _, v := range c.service.Volumes {
 		name := cmp.Or(v.Source, filepath.Base(c.root)) // an anonymous volume belongs to its container
 		volume, at := filepath.Join(c.k.dir, "volume-"+name), filepath.Join(c.root, v.Target)
 		c.k.check(os.MkdirAll(at, 0o755))
-		if err := os.Mkdir(volume, 0o700); err == nil && v.Target == "/var/lib/conclave" {
-			c.k.check(os.Chown(volume, 65532, 65532)) // as that directory of the image
+		if err := os.Mkdir(volume, 0o700); err == nil { // a new volume gets its owner from the image
+			must(c.k.t, "chown", "--reference="+at, volume)
 		}
-		argv = append(argv, map[bool]string{false: "rw", true: "ro"}[v.ReadOnly], volume, at)
+		enter = append(enter, map[bool]string{false: "rw", true: "ro"}[v.ReadOnly], volume, at)
 	}
-	argv = append(argv, "--", "chroot", "--userspec=65532:65532", c.root, "/usr/bin/conclave")
-	cmd := exec.CommandContext(ctx, "ip", append(argv, args...)...)
-	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:/bin:/sbin"}
+	i.Config.WorkingDir = cmp.Or(dir, i.Config.WorkingDir)
+	cmd := i.chrooted(ctx, append(enter, "--"), c.root, i.user(), i.argv(c.service.Entrypoint, args))
 	for name, value := range c.service.Environment {
 		cmd.Env = append(cmd.Env, name+"="+*value)
 	}
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = time.Minute
 	return cmd
 }
 
+// run runs a command that exits. It does so in the root directory, where tests put the user's files.
 func (c container) run(t *testing.T, args ...string) string {
 	t.Helper()
 	var problems bytes.Buffer
-	cmd := c.command(t.Context(), args...)
+	cmd := c.commandIn(t.Context(), "/", args)
 	cmd.Stderr = &problems
 	out, err := cmd.Output()
 	if err != nil {
@@ -82,9 +87,7 @@ func TestComposeRoot_forms(t *testing.T) {
 		all[name] = c
 	}
 	for _, c := range all {
-		k.check(os.MkdirAll(filepath.Join(c.root, "usr/bin"), 0o755))
-		k.check(os.MkdirAll(filepath.Join(c.root, "etc"), 0o755))
-		k.check(linkOrCopy(k.binary, filepath.Join(c.root, "usr/bin/conclave")))
+		k.check(k.image.lay(c.root, false))
 		k.check(os.WriteFile(filepath.Join(c.root, "etc/hosts"), []byte(hosts), 0o644))
 	}
 	for range 2 { // once for each `docker compose up`

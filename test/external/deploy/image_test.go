@@ -1,113 +1,131 @@
 package deploy
 
 import (
-	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// The image of a release runs under an OCI runtime as it is, and answers to etcd's names.
+// The images of a release load under their names, run under an OCI runtime as they are, and answer to
+// etcd's names.
 func TestImageRoot(t *testing.T) {
-	needRoot(t)
-	n := newNetwork(t)
-	space, _ := n.join(t, "image")
-	dir, id := t.TempDir(), n.prefix+"image"
-	build := exec.Command("go", "run", ".", "-targets=linux/"+runtime.GOARCH, "-out="+dir)
-	build.Dir = filepath.Join("..", "..", "..", "deploy", "release")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("release: %v\n%s", err, out)
-	}
-	found, err := filepath.Glob(filepath.Join(dir, "conclave_*_image.tar"))
-	if err != nil || len(found) != 1 {
-		t.Fatalf("images: %v, %v", found, err)
-	}
-	version := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(found[0]), "conclave_"), "_image.tar")
-	// docs/install.md, with a directory in the place of a Docker engine.
-	must(t, "skopeo", "copy", "oci-archive:"+found[0], "dir:"+filepath.Join(dir, "copied"))
-	must(t, "podman", "--root="+filepath.Join(dir, "podman"), "--runroot="+filepath.Join(dir, "run"), "--storage-driver=vfs", "load", "-i", found[0])
-	layout, bundle := filepath.Join(dir, "layout"), filepath.Join(dir, "bundle")
-	if err := os.Mkdir(layout, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	must(t, "tar", "-C", layout, "-xf", found[0])
-	must(t, "umoci", "unpack", "--image", layout+":"+version, bundle)
-	joinSpace(t, filepath.Join(bundle, "config.json"), space)
-	if err := os.WriteFile(filepath.Join(bundle, "rootfs/etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644); err != nil { // as engines do
-		t.Fatal(err)
-	}
-
-	var log bytes.Buffer
-	run := exec.Command("runc", "run", "--bundle", bundle, id)
-	run.Stdout, run.Stderr = &log, &log
-	if err := run.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- run.Wait() }()
-	t.Cleanup(func() {
-		_ = exec.Command("runc", "delete", "--force", id).Run() // it is gone, unless the test failed
-		if t.Failed() {
-			t.Logf("%s", &log)
+	k := newKubelet(t)
+	for n, i := range []image{k.image, k.etcdImage()} {
+		dir := t.TempDir()
+		// docs/install.md, with a directory in the place of a Docker engine.
+		must(t, "skopeo", "copy", "oci-archive:"+i.file, "dir:"+filepath.Join(dir, "copied"))
+		out := must(t, "podman", "--root="+filepath.Join(dir, "podman"), "--runroot="+filepath.Join(dir, "run"), "--storage-driver=vfs", "load", "-i", i.file)
+		if !strings.Contains(out, ": "+i.name+"\n") {
+			t.Errorf("podman has not loaded %s:\n%s", i.name, out)
 		}
-	})
-	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
-		out, err := exec.Command("runc", "exec", id, "etcdctl", "put", "k", "v").CombinedOutput()
-		if err == nil && string(out) == "OK\n" {
-			break
-		}
-		if len(ended) > 0 || time.Now().After(deadline) {
-			t.Fatalf("etcdctl in the container: %v\n%s", err, out)
-		}
-	}
-	must(t, "runc", "kill", id, "TERM")
-	select {
-	case err := <-ended:
-		if err != nil {
-			t.Errorf("the container ended with %v", err)
-		}
-	case <-time.After(patience):
-		t.Error("the container does not end")
+		space, _ := k.net.join(t, fmt.Sprint("image", n))
+		c := k.runc(i, settings{space: space})
+		c.await("etcdctl", "put", "k", "v")
+		c.await("etcdutl", "version")
+		c.await("conclave", "version")
+		c.stop()
 	}
 }
 
-// joinSpace has a container use a network namespace that is there, and no terminal.
-func joinSpace(t *testing.T, file, space string) {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+// etcdImage returns the release's image with etcd's layout.
+func (k *kubelet) etcdImage() image {
+	k.t.Helper()
+	i, err := etcdImage()
+	k.check(err)
+	return i
+}
+
+// realEtcd returns an image of the same layout with etcd's own programs, and the libraries that they need.
+func (k *kubelet) realEtcd() image {
+	k.t.Helper()
+	i, root := k.etcdImage(), filepath.Join(k.t.TempDir(), "rootfs")
+	k.check(i.lay(root, false))
+	i.name, i.root = "", root
+	k.check(os.Remove(filepath.Join(root, "usr/local/bin/conclave")))
+	for _, name := range []string{"etcd", "etcdctl", "etcdutl"} {
+		from, to := testproc.Tool(k.t, name), filepath.Join(root, "usr/local/bin", name)
+		k.check(os.Remove(to))
+		k.check(linkOrCopy(from, to))
+		must(k.t, "sh", "-c", `ldd "$0" | grep -o '/[^ ]*' | xargs -r cp --parents -t "$1"`, from, root)
 	}
+	return i
+}
+
+// settings are what a pod or a service sets. The image provides the rest.
+type settings struct {
+	space                 string
+	entrypoint, args, env []string
+	user                  *identity
+	mounts                map[string]string // the host's directories, by their paths in the container
+}
+
+// running is a container under runc.
+type running struct {
+	*testproc.Program
+	k  *kubelet
+	id string
+}
+
+// runc starts a container.
+func (k *kubelet) runc(i image, s settings) *running {
+	k.t.Helper()
+	bundle, err := os.MkdirTemp(k.dir, "container")
+	k.check(err)
+	k.check(i.lay(filepath.Join(bundle, "rootfs"), false))
+	k.check(os.WriteFile(filepath.Join(bundle, "rootfs/etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644)) // as engines do
+	text, err := os.ReadFile(i.spec)
+	k.check(err)
 	var config map[string]any
-	if err := json.Unmarshal(text, &config); err != nil {
-		t.Fatal(err)
+	k.check(json.Unmarshal(text, &config))
+	process := config["process"].(map[string]any)
+	process["terminal"], process["args"] = false, i.argv(s.entrypoint, s.args)
+	process["env"] = slices.Concat(i.Config.Env, s.env)
+	if s.user != nil {
+		process["user"], process["capabilities"] = values{"uid": s.user.user, "gid": s.user.group}, values{}
 	}
-	config["process"].(map[string]any)["terminal"] = false
 	// A volume that an engine makes has the image's directory in it, with its owner. umoci
 	// would mount an empty one of root's.
-	config["mounts"] = slices.DeleteFunc(config["mounts"].([]any), func(each any) bool {
+	mounts := slices.DeleteFunc(config["mounts"].([]any), func(each any) bool {
 		return each.(map[string]any)["destination"] == "/var/lib/conclave"
 	})
-	joined := 0
-	for _, each := range config["linux"].(map[string]any)["namespaces"].([]any) {
-		if ns := each.(map[string]any); ns["type"] == "network" {
-			ns["path"] = filepath.Join("/run/netns", space)
-			joined++
-		}
+	for at, from := range s.mounts {
+		mounts = append(mounts, values{"type": "bind", "source": from, "destination": at, "options": []string{"rbind"}})
 	}
-	if joined != 1 {
-		t.Fatalf("%s has %d network namespaces", file, joined)
-	}
-	if text, err = json.Marshal(config); err == nil {
-		err = os.WriteFile(file, text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
+	config["mounts"] = mounts
+	namespaces := config["linux"].(map[string]any)["namespaces"].([]any)
+	network := slices.IndexFunc(namespaces, func(each any) bool { return each.(map[string]any)["type"] == "network" })
+	namespaces[network] = values{"type": "network", "path": filepath.Join("/run/netns", s.space)}
+	text, err = json.Marshal(config)
+	k.check(err)
+	k.check(os.WriteFile(filepath.Join(bundle, "config.json"), text, 0o600))
+
+	c := &running{k: k, id: k.net.prefix + filepath.Base(bundle)}
+	c.Program = testproc.Launch(k.t, strings.TrimPrefix(s.space, k.net.prefix), bundle, "runc", "run", c.id)
+	k.t.Cleanup(func() { must(k.t, "runc", "delete", "--force", c.id) })
+	return c
+}
+
+// await runs a command in the container until it succeeds, and returns its output.
+func (c *running) await(argv ...string) (out string) {
+	c.k.t.Helper()
+	c.Await(patience, fmt.Sprint("to run ", argv), func() (err error) {
+		out, err = testproc.Try("", "", append([]string{"runc", "exec", c.id}, argv...)...)
+		return err
+	})
+	return out
+}
+
+// stop stops the container as an engine does.
+func (c *running) stop() {
+	c.k.t.Helper()
+	must(c.k.t, "runc", "kill", c.id, "TERM")
+	if code := c.AwaitExit(patience); code != 0 {
+		c.k.t.Errorf("%s has exited with %d", c.Name, code)
 	}
 }

@@ -2,15 +2,34 @@ package deploy
 
 import (
 	"errors"
+	"fmt"
 	"os"
-	"sync"
+	"path/filepath"
 	"syscall"
-
-	"github.com/conclave-kv/conclave/test/testproc"
+	"testing"
 )
 
-// buildBinary returns the path of a static conclave binary, which runs in an empty root directory.
-var buildBinary = sync.OnceValues(func() (string, error) { return testproc.Build("cmd/conclave", []string{"CGO_ENABLED=0"}) })
+// scratch is a directory that all tests share, and that all users may read.
+var scratch string
+
+func TestMain(m *testing.M) {
+	var err error
+	if scratch, err = os.MkdirTemp("", "conclave-deploy-"); err == nil {
+		defer os.RemoveAll(scratch)
+		err = os.Chmod(scratch, 0o755)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	m.Run()
+}
+
+// buildBinary returns the path of the binary in the release's image.
+func buildBinary() (string, error) {
+	i, err := ownImage()
+	return filepath.Join(i.root, "usr/bin/conclave"), err
+}
 
 // linkOrCopy is os.Link for a program, and copies it if the paths are on different file systems.
 func linkOrCopy(from, to string) error {

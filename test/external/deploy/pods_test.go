@@ -13,7 +13,6 @@ import (
 	"regexp"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -21,12 +20,13 @@ import (
 // patience is long, because the machine may be busy.
 const patience = 3 * time.Minute
 
-// kubelet runs containers: what the chart gives, on hosts of this test.
+// kubelet runs the chart's containers from the release's image, on hosts of this test.
 type kubelet struct {
 	t       *testing.T
 	net     *network
 	dir     string
 	binary  string
+	image   image
 	dns     *clusterDNS
 	secrets map[string]map[string][]byte
 	http    *http.Client
@@ -54,6 +54,8 @@ func newKubelet(t *testing.T) *kubelet {
 	var err error
 	k.binary, err = buildBinary()
 	k.check(err)
+	k.image, err = ownImage()
+	k.check(err)
 	k.http = &http.Client{Transport: &http.Transport{DialContext: k.net.dial, DisableKeepAlives: true}, Timeout: time.Second}
 	serveDNS(t, k.net, k.dns)
 	return k
@@ -69,19 +71,15 @@ func (p *pod) selected(s *object) bool {
 	return s.Spec.PublishNotReadyAddresses || p.ready.Load()
 }
 
-// lay makes the root directory of a pod: the program, its volumes, and nothing else.
+// lay makes the root directory of a pod: the image, its volumes, and nothing else.
 func (k *kubelet) lay(name string, spec podSpec) (root string) {
 	k.t.Helper()
 	root = filepath.Join(k.dir, name)
 	group := spec.identity().fsGroup
-	k.check(os.MkdirAll(filepath.Join(root, "usr/bin"), 0o755))
-	k.check(os.MkdirAll(filepath.Join(root, "etc"), 0o755))
+	k.check(k.image.lay(root, spec.Containers[0].SecurityContext["readOnlyRootFilesystem"] == true))
 	search := fmt.Sprintf("default.svc.%s svc.%[1]s %[1]s", k.dns.zone())
 	k.check(os.WriteFile(filepath.Join(root, "etc/resolv.conf"), []byte("nameserver "+hubAddr+"\nsearch "+search+"\noptions ndots:5\n"), 0o644))
 	k.check(os.WriteFile(filepath.Join(root, "etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644))
-	if err := linkOrCopy(k.binary, filepath.Join(root, "usr/bin/conclave")); !errors.Is(err, os.ErrExist) {
-		k.check(err)
-	}
 	for _, mount := range spec.Containers[0].VolumeMounts {
 		at := filepath.Join(root, mount.MountPath)
 		k.check(os.MkdirAll(at, 0o755))
@@ -149,21 +147,16 @@ func (k *kubelet) command(ctx context.Context, space, root, name string, spec po
 	for _, a := range c.Args {
 		args = append(args, reference.ReplaceAllStringFunc(a, func(r string) string { return env[r[2:len(r)-1]] }))
 	}
-	cmd := k.exec(ctx, space, root, spec.identity(), args...)
+	cmd := k.image.chrooted(ctx, []string{"ip", "netns", "exec", space}, root, spec.identity(), k.image.argv(nil, args))
 	for key, value := range env {
 		cmd.Env = append(cmd.Env, key+"="+value)
 	}
 	return cmd
 }
 
+// exec returns the command of `kubectl exec POD -- conclave ARGS`.
 func (k *kubelet) exec(ctx context.Context, space, root string, as identity, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "ip", append([]string{
-		"netns", "exec", space, "chroot", fmt.Sprintf("--userspec=%d:%d", as.user, as.group), fmt.Sprint("--groups=", as.fsGroup), root, "/usr/bin/conclave",
-	}, args...)...)
-	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:/bin:/sbin"}
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = time.Minute
-	return cmd
+	return k.image.chrooted(ctx, []string{"ip", "netns", "exec", space}, root, as, append([]string{"conclave"}, args...))
 }
 
 // start runs a pod of the StatefulSet until it is stopped.
@@ -281,7 +274,7 @@ func (k *kubelet) run(r *release, name string, spec podSpec) string {
 func (k *kubelet) inside(p *pod, line string) []byte {
 	k.t.Helper()
 	var problems bytes.Buffer
-	cmd := k.exec(k.t.Context(), p.space, p.root, cmp.Or(p.as, identity{65532, 65532, 65532}), strings.Fields(line)...)
+	cmd := k.exec(k.t.Context(), p.space, p.root, cmp.Or(p.as, k.image.user()), strings.Fields(line)...)
 	cmd.Stderr = &problems
 	out, err := cmd.Output()
 	if err != nil {
