@@ -22,7 +22,7 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 		return err
 	}
 	if start.Local(h.Evidence()).Action == start.TakeOver {
-		if err := h.Dir.TakeOver(h.Config.InitialClusterToken, a.log); err != nil {
+		if err := h.TakeOver(ctx); err != nil {
 			return err
 		}
 	}

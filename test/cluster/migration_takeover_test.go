@@ -39,6 +39,17 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	second := launch(t, "second", m.Home, append([]string{conclave}, m.Flags()...)...)
 	second.AwaitExit(serveTimeout)
 	contains(t, "beside a running etcd", tail(second.Output(), 1), "--data-dir", "etcd is running on this directory")
+
+	// One member cannot switch while the others run etcd.
+	m.Proc.Stop()
+	unchanged(t, m.DataDir, func() {
+		m.Launch("--heartbeat-interval", "10", "--election-timeout", "100").AwaitExit(serveTimeout)
+	})
+	contains(t, "beside other members of etcd", tail(m.Proc.Output(), 1), "runs etcd", "The directory is unchanged")
+	g.Program = theirs.server
+	m.Launch()
+	g.AwaitReady()
+	g.Program = ours.server
 	stopAll(g)
 
 	g.Launch()

@@ -31,7 +31,9 @@ func (d *Dir) NeedsTakeOver() bool {
 // TakeOver converts the directory of a stopped etcd, or one that `etcdutl snapshot restore` has
 // created, and keeps etcd's files. It does nothing to other directories. After a crash, the next
 // call starts over or finishes the swap.
-func (d *Dir) TakeOver(token string, log zerolog.Logger) error {
+//
+// Before it converts anything, it passes etcd's other members to allow, and returns its error.
+func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []bootstrap.Member) error) error {
 	if !d.NeedsTakeOver() {
 		return nil
 	}
@@ -48,7 +50,14 @@ func (d *Dir) TakeOver(token string, log zerolog.Logger) error {
 	}
 	defer etcd.Close() //nolint:errcheck // it was only read
 	d.step("opened")
-	found, err := stageEtcd(s, etcd, token, log)
+	id := identityOfEtcd(etcd, token)
+	if err := allow(slices.DeleteFunc(slices.Clone(id.Members), func(m bootstrap.Member) bool { return m.ID == etcd.ID })); err != nil {
+		return err
+	}
+	o := offline.RestoreOptions{Snapshot: d.StatePath(), SkipHash: true, Salted: true, Members: etcd.Configuration(), Logger: log}
+	found, err := stageSnapshot(s, id, o, func(found offline.Restored, _ *Identity) string {
+		return fmt.Sprintf("%s%d.%d", etcdMark, found.Revision, etcd.Index())
+	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("--data-dir %q contains an etcd member that could not be taken over: %w", d.Path, err), s.abort())
 	}
@@ -68,8 +77,7 @@ func (d *Dir) TakeOver(token string, log zerolog.Logger) error {
 	return nil
 }
 
-// stageEtcd creates the member's files from etcd's.
-func stageEtcd(s swap, etcd *offline.Etcd, token string, log zerolog.Logger) (offline.Restored, error) {
+func identityOfEtcd(etcd *offline.Etcd, token string) Identity {
 	id := Identity{Format: Format, MemberID: etcd.ID, ClusterID: etcd.Cluster, Token: token}
 	for _, m := range etcd.Members {
 		id.Members = append(id.Members, bootstrap.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs})
@@ -80,10 +88,7 @@ func stageEtcd(s swap, etcd *offline.Etcd, token string, log zerolog.Logger) (of
 			id.Name, id.PeerURLs, id.ClientURLs = m.Name, slices.Sorted(slices.Values(m.PeerURLs)), m.ClientURLs
 		}
 	}
-	o := offline.RestoreOptions{Snapshot: s.dir.StatePath(), SkipHash: true, Salted: true, Members: etcd.Configuration(), Logger: log}
-	return stageSnapshot(s, id, o, func(found offline.Restored, _ *Identity) string {
-		return fmt.Sprintf("%s%d.%d", etcdMark, found.Revision, etcd.Index())
-	})
+	return id
 }
 
 // undoTakeOver reverts a takeover that was interrupted before its commit.
