@@ -49,6 +49,14 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 	if s.authn.certificateUser == nil && want.NeedsCertificates() {
 		return nil, wanted.ErrRootCertificate
 	}
+	for i, u := range want.Users {
+		if u.PasswordFile == "" {
+			continue
+		}
+		if want.Users[i].Password = r.GetPasswords()[u.Name]; want.Users[i].Password == "" {
+			return nil, status.Errorf(codes.InvalidArgument, "the request has no password for user %q, who has a password-file", u.Name)
+		}
+	}
 	steps, err := s.backend.Apply(ctx, want, r.GetPrune(), r.GetDryRun())
 	if err != nil && len(steps) > 0 {
 		st := status.Convert(toGRPC(err))

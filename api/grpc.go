@@ -58,7 +58,7 @@ func (s registrars) RegisterService(d *grpc.ServiceDesc, service any) {
 func (s *Server) newGRPC() {
 	o := s.opts
 	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
-	s.authn = authenticator{backend: o.Backend, certificateUser: o.CertificateUser, unknownUsers: unknown}
+	s.authn = authenticator{backend: o.Backend, certificateUser: o.CertificateUser, certificateOptional: o.CertificateOptional, unknownUsers: unknown}
 	s.audit = newAuditor(o, s.authn)
 	i := &interceptor{
 		authn:   s.authn,

@@ -17,9 +17,10 @@ import (
 // authenticator authenticates the caller of a call: by its token, or else by the certificate of
 // its connection.
 type authenticator struct {
-	backend         Authorizer
-	certificateUser func(*x509.Certificate) string // see Options.CertificateUser
-	unknownUsers    *unknownUsers
+	backend             Authorizer
+	certificateUser     func(*x509.Certificate) string // see Options.CertificateUser
+	certificateOptional bool                           // see Options.CertificateOptional
+	unknownUsers        *unknownUsers
 }
 
 // unknownUsers limits the warnings of logDenial: one per name in ten minutes, and a bounded rate.
@@ -43,13 +44,13 @@ func (i authenticator) logDenial(id *auth.Identity) {
 
 // authorizeUnary authenticates the caller of a unary call, and authorizes the request. Some requests are
 // authorized later, on the state that serves them (auth.OnState). While authentication is disabled, every
-// call is allowed, except on a console port (requireUser).
+// call is allowed that requireUser allows.
 func (i authenticator) authorizeUnary(ctx context.Context, method string, req any) (context.Context, error) {
 	if !i.backend.AuthView().Enabled() {
 		if mayBlock(method) {
 			return i.authenticateCall(ctx, method)
 		}
-		return ctx, requireUser(ctx, method)
+		return ctx, i.requireUser(ctx, method)
 	}
 	ctx, err := i.authenticateCall(ctx, method)
 	if err != nil || auth.OnState(method) {
@@ -66,26 +67,31 @@ func (i authenticator) authenticateCall(ctx context.Context, method string) (con
 		return ctx, nil
 	}
 	if err == nil {
-		err = requireUser(known, method)
+		err = i.requireUser(known, method)
 	}
 	return known, err
 }
 
-// requireUser refuses a call without a user on a console port, whether authentication is on or off:
-// that port has no other access control. handlers.console refuses everything while
-// authentication is off, but that may change just after it has checked.
-func requireUser(ctx context.Context, method string) error {
-	c := jsongateway.CallerOf(ctx)
-	required := c != nil && c.UserRequired && !auth.OpenToAll(method)
-	if !required || auth.FromContext(ctx) != nil {
-		return nil
+// requireUser guards the ports that admit clients without a certificate, since they have no other access
+// control. With an optional certificate, it refuses such clients while authentication is off. On a console
+// port, it refuses every call without a user: handlers.console refuses everything while authentication is
+// off, but that may change just after it has checked.
+func (i authenticator) requireUser(ctx context.Context, method string) error {
+	refused := false
+	if c := jsongateway.CallerOf(ctx); c != nil && c.UserRequired {
+		refused = auth.FromContext(ctx) == nil
+	} else if i.certificateOptional && len(callerChain(ctx)) == 0 {
+		refused = auth.FromContext(ctx) == nil || !i.backend.AuthView().Enabled()
 	}
-	return auth.ErrUserEmpty
+	if refused && !auth.OpenToAll(method) {
+		return auth.ErrUserEmpty
+	}
+	return nil
 }
 
 // authorize checks that the user in ctx may make a request, or send a message of a stream.
 func (i authenticator) authorize(ctx context.Context, method string, req any) error {
-	if err := requireUser(ctx, method); err != nil {
+	if err := i.requireUser(ctx, method); err != nil {
 		return err
 	}
 	if !i.backend.AuthView().Enabled() {

@@ -68,7 +68,7 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 		record.coveredByStream(covered)
 		r := newRenewal()
 		neverBlocks := covered && !k.authn.backend.AuthView().Enabled() && !k.relay.Active()
-		if neverBlocks && requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName) == nil {
+		if neverBlocks && k.authn.requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName) == nil {
 			r.wait, r.record = k.backend.BeginLeaseRenew(ctx, req.GetID()), record
 		} else { // authentication, the audit log and the relay may block
 			r.wait = k.renewAsync(ctx, req.GetID(), record)
@@ -104,7 +104,7 @@ func (k *keepAlive) renew(ctx context.Context, id int64, record *pendingRecord) 
 	if ctx, err = k.authn.authenticate(ctx); err != nil {
 		return nil, err
 	}
-	if err := requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName); err != nil {
+	if err := k.authn.requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName); err != nil {
 		return nil, err
 	}
 	if err := record.ensureRecordable(ctx); err != nil {

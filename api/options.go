@@ -52,6 +52,9 @@ type Options struct {
 	// CertificateUser returns the user that a verified client certificate names
 	// (--client-cert-auth). It applies to calls without a token. nil: certificates identify no user.
 	CertificateUser func(*x509.Certificate) string
+	// CertificateOptional admits clients without a certificate on every URL, but only while authentication
+	// is enabled.
+	CertificateOptional bool
 	// Revoked returns why an accepted connection must be closed: one of its client's
 	// certificates was revoked since. The Server calls it once a second for each connection. nil:
 	// certificates are never revoked.

@@ -65,7 +65,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{opts: o, closed: make(chan struct{}), streams: newStreams(o.Backend.Leader, o.ElectionTimeout)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if s.mux, err = listener.New(listener.Options{
-		Listeners: o.Listeners, TLS: o.TLS, Registry: o.Registry, Log: o.Log,
+		Listeners: o.Listeners, TLS: o.TLS, CertificateOptional: o.CertificateOptional, Registry: o.Registry, Log: o.Log,
 		Ready: o.Ready, Revoked: o.Revoked, Extra: o.Guests, InferCloseReasons: o.GRPCServer,
 		HandshakeTimeout: o.HandshakeTimeout, MaxHandshakes: o.MaxHandshakes, MaxStreams: o.MaxStreams,
 	}); err != nil {

@@ -1,11 +1,15 @@
 package daemon
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 
 	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
@@ -15,15 +19,38 @@ type firstState struct {
 	digest string
 }
 
-// readFirstState reads and checks the file of --first-state, before anything is written.
-func (a *attempt) readFirstState() (firstState, error) {
-	text, err := readAtMost(a.host.Config.FirstState, wanted.MaxFile+1)
-	if err != nil {
-		return firstState{}, fmt.Errorf("--first-state: %w; pass the same file to all initial members", err)
+// rootOnly is the first state that Config.RootPassword stands for.
+const rootOnly = "{version: 1, authentication: on, users: [{name: root, password-file: ETCD_ROOT_PASSWORD, roles: [root]}]}"
+
+func (a *attempt) hasFirstState() bool {
+	return a.host.Config.FirstState != "" || a.host.Config.RootPassword != ""
+}
+
+// readFirstState reads and checks the file of --first-state and its passwords, before anything is written. The
+// digest does not cover the passwords, because peers and logs show it.
+func (a *attempt) readFirstState() (_ firstState, err error) {
+	c, text := &a.host.Config, []byte(rootOnly)
+	if c.RootPassword == "" {
+		if text, err = readAtMost(c.FirstState, wanted.MaxFile+1); err != nil {
+			return firstState{}, fmt.Errorf("--first-state: %w; pass the same file to all initial members", err)
+		}
 	}
 	want, err := wanted.Parse(text)
 	if err != nil {
-		return firstState{}, fmt.Errorf("--first-state %q: %w", a.host.Config.FirstState, err)
+		return firstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
+	}
+	for i, u := range want.Users {
+		if u.PasswordFile == "" {
+			continue
+		}
+		password := c.RootPassword
+		if password == "" {
+			password, err = textfile.ReadPassword(u.PasswordFile)
+		}
+		if err := cmp.Or(err, config.CheckPassword(*c, password)); err != nil {
+			return firstState{}, fmt.Errorf("the password of user %q in %s: %w", u.Name, cmp.Or(c.FirstState, u.PasswordFile), err)
+		}
+		want.Users[i].Password = password
 	}
 	return firstState{want, wanted.Digest(text)}, nil
 }
@@ -39,7 +66,7 @@ func readAtMost(path string, most int64) ([]byte, error) {
 
 // prepareFirstState reads the file if this is the first start of a new cluster.
 func (a *attempt) prepareFirstState() (err error) {
-	if a.host.Config.FirstState == "" || !a.host.Fresh || a.host.Config.InitialClusterState == ClusterStateExisting {
+	if !a.hasFirstState() || !a.host.Fresh || a.host.Config.InitialClusterState == ClusterStateExisting {
 		return nil
 	}
 	a.first, err = a.readFirstState()
@@ -70,8 +97,8 @@ func (a *attempt) resolveFirstState(formed bool) (err error) {
 		return nil
 	}
 	// The process stopped between its first start and the start of the cluster.
-	if a.host.Config.FirstState == "" {
-		return fmt.Errorf("--data-dir %q was initialized with --first-state, and its cluster has not formed yet: pass the same file again", a.host.Dir.Path)
+	if !a.hasFirstState() {
+		return fmt.Errorf("--data-dir %q was initialized with --first-state or ETCD_ROOT_PASSWORD, and its cluster has not formed yet: pass the same file again, or set the variable", a.host.Dir.Path)
 	}
 	if a.first, err = a.readFirstState(); err != nil {
 		return err
@@ -81,4 +108,15 @@ func (a *attempt) resolveFirstState(formed bool) (err error) {
 			a.host.Config.FirstState, a.host.Dir.Path, a.first.digest, digest)
 	}
 	return nil
+}
+
+// checkRootPassword keeps a member from serving everybody although the operator has set a root password. Only
+// a new cluster gets its users from that setting. The member must have caught up.
+func (a *attempt) checkRootPassword() error {
+	if a.host.Config.RootPassword == "" || a.member.View().Auth.Enabled() {
+		return nil
+	}
+	return errors.New("ETCD_ROOT_PASSWORD is set, but this cluster already exists and has authentication disabled: " +
+		`start the members without the variable, where only you can reach them, and run "conclave user add root", ` +
+		`"conclave user grant-role root root" and "conclave auth enable"`)
 }

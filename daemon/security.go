@@ -23,6 +23,7 @@ import (
 type security struct {
 	*attempt
 	settings pki.Settings // nil: plaintext
+	sni      *tls.Config  // has the certificate of --sni-cert-file; nil: there is none
 	renewer  *pki.Renewer // nil without the built-in CA
 	renewing bool         // the renewer is running
 	joins    *pki.Joins   // nil without the built-in CA
@@ -34,6 +35,9 @@ type security struct {
 func (sec *security) loadCertificates(context.Context) error {
 	own, err := sec.host.UsesBuiltInCA()
 	if err != nil {
+		return err
+	}
+	if sec.sni, err = sec.host.SNITLS(); err != nil {
 		return err
 	}
 	if own {
@@ -51,6 +55,27 @@ func (sec *security) loadCertificates(context.Context) error {
 		sec.settings = files
 	}
 	return err
+}
+
+// withSNI returns the settings of the client port. A client that requests a host name of sni's certificate
+// gets that one. Other clients, such as the commands on a member's host, get the port's own.
+func withSNI(port, sni *tls.Config) *tls.Config {
+	if port == nil || sni == nil {
+		return port
+	}
+	both := port.Clone()
+	both.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c, err := port.GetConfigForClient(hello)
+		if err != nil || hello.ServerName == "" {
+			return c, err
+		}
+		if other, err := sni.GetConfigForClient(hello); err == nil && other.Certificates[0].Leaf.VerifyHostname(hello.ServerName) == nil {
+			c = c.Clone()
+			c.Certificates, c.CipherSuites = other.Certificates, other.CipherSuites // the suites depend on the type of key
+		}
+		return c, nil
+	}
+	return both
 }
 
 func (sec *security) useBuiltInCA() error {

@@ -20,39 +20,40 @@ import (
 func (a *attempt) serve(context.Context) error {
 	c := &a.host.Config
 	o := api.Options{
-		Backend:           a.member,
-		Listeners:         a.clients,
-		Registry:          a.registry,
-		Log:               a.log,
-		Ready:             a.ready,
-		Audit:             a.audit,
-		Discovery:         a.discovery(),
-		SignedTokens:      a.signedTokens(),
-		Certificates:      a.security.certificates(),
-		Guests:            a.security.clientGuests(),
-		CertificateUser:   a.security.certificateUser(),
-		Profiling:         c.EnablePprof || c.LogLevel == "debug",
-		NoGateway:         !c.EnableGRPCGateway,
-		Console:           a.console(),
-		Overview:          reuse(a.reporter.overview),
-		History:           reuse(a.reporter.clusterHistory),
-		TakeBackup:        a.backups.takeBackup,
-		Resize:            a.member.Resize,
-		AcceptCopy:        a.member.AcceptCopy,
-		LearnersServe:     c.Autopilot, // discovery leads clients to standbys too
-		ReadReplica:       c.ServeAsLearner,
-		Origins:           c.CORS,
-		Hosts:             c.HostWhitelist,
-		Names:             hostNames(slices.Concat(c.AdvertiseClientURLs, c.ListenClientURLs, c.ListenClientHTTPURLs)),
-		MaxRequestBytes:   int(c.MaxRequestBytes),
-		BackendChecksSize: true,
-		MaxTxnOps:         int(c.MaxTxnOps),
-		MaxStreams:        c.MaxConcurrentStreams,
-		KeepaliveMinTime:  cmp.Or(c.KeepAliveMinTime, -1),
-		KeepaliveInterval: cmp.Or(c.KeepAliveInterval, -1),
-		KeepaliveTimeout:  cmp.Or(c.KeepAliveTimeout, -1),
-		ElectionTimeout:   c.ElectionTimeout,
-		RequestTimeout:    c.RequestTimeout(),
+		Backend:             a.member,
+		Listeners:           a.clients,
+		Registry:            a.registry,
+		Log:                 a.log,
+		Ready:               a.ready,
+		Audit:               a.audit,
+		Discovery:           a.discovery(),
+		SignedTokens:        a.signedTokens(),
+		Certificates:        a.security.certificates(),
+		Guests:              a.security.clientGuests(),
+		CertificateUser:     a.security.certificateUser(),
+		CertificateOptional: c.ClientCertOptional,
+		Profiling:           c.EnablePprof || c.LogLevel == "debug",
+		NoGateway:           !c.EnableGRPCGateway,
+		Console:             a.console(),
+		Overview:            reuse(a.reporter.overview),
+		History:             reuse(a.reporter.clusterHistory),
+		TakeBackup:          a.backups.takeBackup,
+		Resize:              a.member.Resize,
+		AcceptCopy:          a.member.AcceptCopy,
+		LearnersServe:       c.Autopilot, // discovery leads clients to standbys too
+		ReadReplica:         c.ServeAsLearner,
+		Origins:             c.CORS,
+		Hosts:               c.HostWhitelist,
+		Names:               hostNames(slices.Concat(c.AdvertiseClientURLs, c.ListenClientURLs, c.ListenClientHTTPURLs)),
+		MaxRequestBytes:     int(c.MaxRequestBytes),
+		BackendChecksSize:   true,
+		MaxTxnOps:           int(c.MaxTxnOps),
+		MaxStreams:          c.MaxConcurrentStreams,
+		KeepaliveMinTime:    cmp.Or(c.KeepAliveMinTime, -1),
+		KeepaliveInterval:   cmp.Or(c.KeepAliveInterval, -1),
+		KeepaliveTimeout:    cmp.Or(c.KeepAliveTimeout, -1),
+		ElectionTimeout:     c.ElectionTimeout,
+		RequestTimeout:      c.RequestTimeout(),
 
 		WatchProgressInterval: c.WatchProgressInterval,
 		SlowRequest:           cmp.Or(c.WarnRequest, -1),
@@ -60,7 +61,7 @@ func (a *attempt) serve(context.Context) error {
 		HandlingSeconds:       c.Metrics == MetricsExtensive,
 	}
 	if s := a.security.settings; s != nil {
-		o.TLS, o.Revoked = s.ClientServer(), s.ClientRevoked
+		o.TLS, o.Revoked = withSNI(s.ClientServer(), a.security.sni), s.ClientRevoked
 	}
 	server, err := api.New(o)
 	if err != nil {
@@ -121,6 +122,9 @@ func (a *attempt) awaitReady(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+	if err := a.checkRootPassword(); err != nil {
+		return err
 	}
 	a.status.setWaiting("the initial corruption check")
 	if err := a.member.CheckAtStart(ctx); err != nil {

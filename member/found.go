@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -49,7 +48,7 @@ func (m *Member) foundCluster() {
 
 // proposeFirstState proposes that entry for a term in which this member leads.
 func (m *Member) proposeFirstState(term uint64) error {
-	steps, err := wanted.Plan(m.View().Auth, m.cfg.First, false)
+	steps, err := m.plan(m.ctx, m.cfg.First, false)
 	if err != nil {
 		return err
 	}

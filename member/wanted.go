@@ -3,7 +3,9 @@ package member
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"fmt"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -51,6 +53,37 @@ func kindOf(request proto.Message) fsm.Kind {
 	panic(fmt.Sprintf("member: unexpected step type %T", request))
 }
 
+// plan hashes the passwords of a spec, and returns its steps. An unchanged password keeps its hash, so that
+// the user's tokens stay valid.
+func (m *Member) plan(ctx context.Context, want *wanted.State, prune bool) ([]wanted.Step, error) {
+	now, hashed := m.View().Auth, *want
+	hashed.Users = slices.Clone(want.Users)
+	for i, u := range want.Users {
+		if u.Password == "" {
+			continue
+		}
+		hash, err := m.hashUnlessSame(ctx, now.User(u.Name), u.Password)
+		if err != nil {
+			return nil, fmt.Errorf("user %q: %w", u.Name, err)
+		}
+		hashed.Users[i].Hash = string(hash)
+	}
+	return wanted.Plan(now, &hashed, prune)
+}
+
+func (m *Member) hashUnlessSame(ctx context.Context, u *auth.User, password string) ([]byte, error) {
+	if u != nil && u.HasPassword() {
+		if same, err := m.passwords.Check(ctx, u.PasswordHash(), password); same || err != nil {
+			return u.PasswordHash(), err
+		}
+	}
+	encoded, err := m.hashPassword(ctx, password)
+	if err != nil {
+		return nil, err
+	}
+	return base64.StdEncoding.DecodeString(encoded)
+}
+
 // Apply changes the users and roles to match a spec, and returns the steps that this took. With dryRun it
 // only returns the steps. The caller is authorized once, at the beginning, so a step may revoke its
 // permissions without stopping the rest. Errors: those of wanted.Plan, of auth.Authorize and of a proposal.
@@ -59,7 +92,7 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 	if err := m.Confirm(ctx, conclavepb.Access_Apply_FullMethodName, nil); err != nil {
 		return nil, err
 	}
-	steps, err := wanted.Plan(m.View().Auth, want, prune)
+	steps, err := m.plan(ctx, want, prune)
 	if err != nil {
 		return nil, err
 	}

@@ -169,6 +169,7 @@ func (p *parser) user(n *yaml.Node) error {
 			}
 			return nil
 		}},
+		field{"password-file", text(&u.PasswordFile, "password-file")},
 		field{"certificate", choice(&certificate, "certificate", []string{"true", "false"}, switches)},
 		field{"roles", func(n *yaml.Node) error {
 			return list(n, "the roles of a user", func(n *yaml.Node) error {
@@ -190,8 +191,10 @@ func (p *parser) user(n *yaml.Node) error {
 		return err
 	case u.Name == "":
 		return fault(n, "a user has no name")
-	case certificate == (u.Hash != ""):
-		return fault(n, "user %q requires either a password-hash, or certificate: true to authenticate only with a certificate of that name", u.Name)
+	case u.Hash != "" && u.PasswordFile != "":
+		return fault(n, "user %q has both a password-hash and a password-file; remove one", u.Name)
+	case certificate == (u.Hash+u.PasswordFile != ""):
+		return fault(n, "user %q requires either a password-hash or password-file, or certificate: true to authenticate only with a certificate of that name", u.Name)
 	}
 	slices.Sort(u.Roles)
 	p.state.Users = append(p.state.Users, u)

@@ -33,7 +33,7 @@ func TestParse_refuses(t *testing.T) {
 		{"no name", head + "users:\n- {certificate: true}\n", "line 4: a user has no name"},
 		{"empty name", head + "roles:\n- name: ''\n", "line 4: the name of a role must be 1 to 32768 bytes long, not 0"},
 		{"null name", head + "roles:\n- name:\n", "line 4: the name of a role must be a string"},
-		{"no login", head + "users:\n- name: a\n", `line 4: user "a" requires either a password-hash, or certificate: true`},
+		{"no login", head + "users:\n- name: a\n", `line 4: user "a" requires either a password-hash or password-file, or certificate: true`},
 		{"two logins", head + "users:\n- {name: a, certificate: true, password-hash: " + hash + "}\n", "requires either"},
 		{"plain password", head + "users:\n- name: a\n  password: hunter2\n", "line 5: plaintext passwords are not accepted"},
 		{"plain password without a space", head + "users:\n- {name: a, password:hunter2}\n", "line 4: plaintext passwords are not accepted"},

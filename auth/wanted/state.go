@@ -28,8 +28,11 @@ type User struct {
 	Name string
 	// Hash is the bcrypt hash of the password. It is empty for a user who logs in with a
 	// certificate.
-	Hash  string
-	Roles []string
+	Hash string
+	// PasswordFile is a file on the host that has read the spec. That host sets Password to its content,
+	// and the member derives Hash from it before Plan.
+	PasswordFile, Password string
+	Roles                  []string
 }
 
 // Role is one role that should exist.
@@ -45,7 +48,7 @@ var ErrRootCertificate = errors.New("the user root has no password-hash, and cli
 // NeedsCertificates reports whether authentication would be on, and root could log in only with a
 // certificate.
 func (s *State) NeedsCertificates() bool {
-	return s.Authentication && slices.ContainsFunc(s.Users, func(u User) bool { return u.Name == root && u.Hash == "" })
+	return s.Authentication && slices.ContainsFunc(s.Users, func(u User) bool { return u.Name == root && u.Hash+u.PasswordFile == "" })
 }
 
 // Digest identifies the content of a file, byte for byte. It is the first 16 digits that sha256sum

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -108,6 +109,23 @@ func (h *Host) FileTLS() (*filetls.TLS, error) {
 		options.PeerServerName = config.SharedDomain(h.Config)
 	}
 	return filetls.New(options)
+}
+
+// SNITLS returns settings with the certificate of --sni-cert-file, or nil if there is none.
+func (h *Host) SNITLS() (*tls.Config, error) {
+	if h.Config.SNICertFile == "" {
+		return nil, nil
+	}
+	suites, _ := h.Config.CipherSuiteIDs() // Validate has checked them
+	files, err := filetls.New(filetls.Options{
+		CipherSuites: suites,
+		Client:       filetls.Port{CertFile: h.Config.SNICertFile, KeyFile: h.Config.SNIKeyFile},
+		Passphrases:  certificate.Passphrases(h.Config.KeyPassphraseFile), Now: h.Now, Log: h.Log,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("--sni-cert-file and --sni-key-file: %w", err)
+	}
+	return files.ClientServer(), nil
 }
 
 func filePort(t config.TLSFiles) filetls.Port {

@@ -85,9 +85,8 @@ func TestAutoTLS_clientCertificates(t *testing.T) {
 		tls  daemon.TLSFiles
 		open bool
 	}{
-		"trusted-ca-file":  {daemon.TLSFiles{AutoTLS: true, TrustedCAFile: files("ca.pem")}, true},
-		"client-cert-auth": {daemon.TLSFiles{AutoTLS: true, ClientCertAuth: true}, true},
-		"both":             {daemon.TLSFiles{AutoTLS: true, ClientCertAuth: true, TrustedCAFile: files("ca.pem")}, false},
+		"trusted-ca-file": {daemon.TLSFiles{AutoTLS: true, TrustedCAFile: files("ca.pem")}, true},
+		"both":            {daemon.TLSFiles{AutoTLS: true, ClientCertAuth: true, TrustedCAFile: files("ca.pem")}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -63,12 +64,21 @@ func SetVariables(environ []string, flag string) (out []string) {
 	return out
 }
 
-// reportShadowed reports the flags and variables that the configuration file makes ineffective.
-func (s *Settings) reportShadowed(file string, flags []Given, environ []string) {
+// restrictions are the flags that limit who may connect.
+var restrictions = []string{
+	"client-cert-auth", "client-cert-optional", "client-cert-allowed-hostname", "client-crl-file", "first-state",
+	"peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-crl-file",
+}
+
+// reportShadowed reports the flags and variables that the configuration file makes ineffective. It returns an
+// error if one of them is among the restrictions.
+func (s *Settings) reportShadowed(file string, flags []Given, environ []string) (err error) {
 	var lost, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
 		switch {
 		case sameEffect(name, value, s.Config):
+		case slices.Contains(restrictions, name) && !sameEffect(name, value, daemon.NewConfig()):
+			err = fmt.Errorf("%s restricts access, but with --config-file the server reads no other flags or variables: move the setting into %s", spelled, file)
 		case isClientFlag(name) && strings.HasPrefix(spelled, "CONCLAVE_"):
 			shared = append(shared, spelled)
 		case !slices.Contains(lost, spelled):
@@ -91,6 +101,7 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 		s.ignore(Ignoring(shared, "with --config-file, these variables only apply to client commands"), false)
 	}
 	s.warnUnknown(environ)
+	return err
 }
 
 func isClientFlag(name string) bool {
@@ -135,14 +146,9 @@ var dependents = []struct {
 	{[]string{"self-signed-cert-validity"}, daemon.Config.SelfSigned, "neither --auto-tls nor --peer-auto-tls is in use"},
 	{[]string{"host-key-file", "recovery-key-file", "server-cert-hosts"}, daemon.Config.BuiltInCA, "this member does not use the built-in CA (--cluster-secret-file)"},
 	{
-		[]string{"client-cert-auth", "trusted-ca-file", "client-crl-file", "client-cert-allowed-hostname"},
+		[]string{"trusted-ca-file", "client-crl-file"},
 		func(c daemon.Config) bool { return c.BuiltInCA() || hasCertificate(c.ClientTLS) },
 		"the client port has no certificate (--cert-file), so clients are not verified",
-	},
-	{
-		[]string{"peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"},
-		func(c daemon.Config) bool { return c.BuiltInCA() || hasCertificate(c.PeerTLS) },
-		"the peer port has no certificate (--peer-cert-file), so members are not verified",
 	},
 	{[]string{"client-cert-user"}, func(c daemon.Config) bool { return c.BuiltInCA() || c.ClientTLS.ClientCertAuth }, "--client-cert-auth is not set"},
 	{[]string{"auth-token-ttl"}, func(c daemon.Config) bool { return !strings.HasPrefix(c.AuthToken, "jwt") }, "signed tokens take their lifetime from ttl= in --auth-token"},

@@ -14,7 +14,7 @@ func TestSettings_report(t *testing.T) {
 		{flags: "audit-level=all", mistake: "ignoring --audit-level: --audit-log is not set"},
 		{flags: "audit-level=all audit-log=-"},
 		{flags: "audit-level=writes client-cert-auth=false"}, // defaults
-		{flags: "client-cert-auth=true trusted-ca-file=ca.pem", mistake: "ignoring --client-cert-auth, --trusted-ca-file:"},
+		{flags: "trusted-ca-file=ca.pem", mistake: "ignoring --trusted-ca-file:"},
 		{flags: "client-cert-auth=true server-cert-hosts=lb cluster-secret-file=s"},
 		{flags: "discovery-password=secret", mistake: "ignoring --discovery-password:"},
 		{flags: "backup-to=/b backup-proxy=environment", mistake: "ignoring --backup-proxy:"},

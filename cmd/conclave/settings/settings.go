@@ -21,8 +21,8 @@ import (
 var serverPrefixes = []string{"CONCLAVE_", "ETCD_"}
 
 // serverExempt are variables with such a prefix that no flag belongs to:
-// switches etcd reads elsewhere.
-var serverExempt = []string{"ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY"}
+// switches etcd reads elsewhere, and those of readBitnami.
+var serverExempt = []string{"ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", rootPassword, rootPassword + "_FILE"}
 
 // Settings is a Config while flags, variables and file are read into it, with the messages
 // about them that are logged once there is a logger.
@@ -42,6 +42,9 @@ func New(flags []Given, environ []string) (*Settings, error) {
 	s := &Settings{Config: daemon.NewConfig(), given: map[string]string{}}
 	environ = slices.DeleteFunc(slices.Clone(environ), globals.ServiceVariable.MatchString)
 	if err := s.read(flags, environ); err != nil {
+		return nil, err
+	}
+	if err := s.readBitnami(environ); err != nil {
 		return nil, err
 	}
 	s.useEtcds()
@@ -80,8 +83,7 @@ func (s *Settings) read(flags []Given, environ []string) error {
 		if err := s.readFile(file); err != nil {
 			return err
 		}
-		s.reportShadowed(file, flags, environ)
-		return nil
+		return s.reportShadowed(file, flags, environ)
 	}
 	for _, f := range flags {
 		flag, _ := Named(f.Name)

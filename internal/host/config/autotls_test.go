@@ -16,8 +16,8 @@ func TestConfig_autoTLS(t *testing.T) {
 			"--auto-tls: the certificate is self-signed", "--peer-auto-tls: the certificates are self-signed"}},
 		"beside certificates": {https, TLSFiles{AutoTLS: true, CertFile: "config_test.go", KeyFile: "config_test.go"}, TLSFiles{}, []string{
 			"--auto-tls is ignored because --cert-file is set"}},
-		"beside rules": {https, TLSFiles{AutoTLS: true, CRLFile: "none"}, TLSFiles{AutoTLS: true, ClientCertAuth: true, TrustedCAFile: "none"}, []string{
-			"--auto-tls", "--peer-auto-tls", "--client-crl-file: ignored with", "--peer-client-cert-auth, --peer-trusted-ca-file: ignored with"}},
+		"beside rules": {https, TLSFiles{AutoTLS: true, CRLFile: "none"}, TLSFiles{AutoTLS: true, TrustedCAFile: "none"}, []string{
+			"--auto-tls", "--peer-auto-tls", "--client-crl-file: ignored with", "--peer-trusted-ca-file: ignored with"}},
 		"with client certificates": {https, TLSFiles{AutoTLS: true, ClientCertAuth: true, TrustedCAFile: "config_test.go"}, TLSFiles{}, []string{"--auto-tls"}},
 		"beside http": {http, TLSFiles{AutoTLS: true}, TLSFiles{AutoTLS: true}, []string{
 			"--listen-peer-urls http://127.0.0.1:2 is plaintext", "--listen-client-urls http://127.0.0.1:1 is plaintext"}},

@@ -205,6 +205,15 @@ type Config struct {
 	// FirstState is a file with the users and roles of a new cluster. It must be the same for
 	// all initial members. Empty: none. An existing cluster ignores it.
 	FirstState string
+	// RootPassword replaces FirstState for a new cluster that has authentication enabled, and only the user
+	// root. A member of an existing cluster does not start with it while authentication is disabled.
+	RootPassword string
+
+	// ClientCertOptional admits clients without a certificate, while authentication is enabled.
+	ClientCertOptional bool
+	// SNICertFile and SNIKeyFile are a second certificate for the client port, for clients that request one
+	// of its host names.
+	SNICertFile, SNIKeyFile string
 
 	// KeepAliveMinTime is the minimum time between a client's pings; 0 means no limit. The server
 	// pings an idle connection after KeepAliveInterval, and closes it after KeepAliveTimeout

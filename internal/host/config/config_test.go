@@ -280,7 +280,8 @@ func TestConfig_ownCertificates(t *testing.T) {
 	if filled.ListenClientURLs.String() != "https://localhost:2379" || filled.ListenPeerURLs.String() != "http://localhost:2380" {
 		t.Errorf("got %s for clients and %s for peers", filled.ListenClientURLs, filled.ListenPeerURLs)
 	}
-	// Certificates beside a plain URL are allowed, with a warning.
+	// Certificates beside a plain URL are allowed, with a warning, unless clients must have one.
+	cfg.ClientTLS.ClientCertAuth = false
 	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:2379")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 	if err := cfg.Validate(); err != nil {

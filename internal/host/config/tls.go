@@ -138,6 +138,47 @@ func (c Config) validateTLSVersions() error {
 	return nil
 }
 
+func (c Config) validateSNI() error {
+	switch {
+	case (c.SNICertFile == "") != (c.SNIKeyFile == ""):
+		return errors.New("--sni-cert-file and --sni-key-file require each other")
+	case c.SNICertFile != "" && !HasCertificate(c.ClientTLS, c.builtInCAFile()):
+		return errors.New("--sni-cert-file adds a second certificate, but the client port has no first one: use --cert-file instead")
+	}
+	return nil
+}
+
+// validateVerification refuses a flag that restricts who may connect, if its port would admit everybody.
+// etcd only logs a warning.
+func (c Config) validateVerification() error {
+	for _, p := range []struct {
+		prefix, port string
+		files        TLSFiles
+		verified     TLSFiles
+		urls         URLs
+	}{
+		{"", "client", c.ClientTLS, c.ClientTLS.effective(), slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs)},
+		{"peer-", "peer", c.PeerTLS, c.PeerTLS.effectiveForPeers(), c.ListenPeerURLs},
+	} {
+		restrictions := TLSFiles{ClientCertAuth: p.files.ClientCertAuth, AllowedCNs: p.files.AllowedCNs, AllowedHostnames: p.files.AllowedHostnames}
+		flags, why := restrictions.verificationFlags(p.prefix), ""
+		switch {
+		case len(flags) == 0:
+			continue
+		case !HasCertificate(p.files, c.builtInCAFile()):
+			why = "has no certificate: set --" + p.prefix + "cert-file"
+		case p.verified.AutoTLS && !p.verified.ClientCertAuth:
+			why = "has a self-signed certificate: set --" + p.prefix + "cert-file and --" + p.prefix + "trusted-ca-file"
+		case len(p.urls) > 0 && p.urls.allPlain():
+			why = "has only http URLs: use https"
+		default:
+			continue
+		}
+		return fmt.Errorf("%s cannot be enforced, because the %s port %s, or remove %[1]s to admit everybody", flags[0], p.port, why)
+	}
+	return nil
+}
+
 // BuiltInCA reports whether the member gets its certificates from the built-in CA.
 func (c Config) BuiltInCA() bool { return c.builtInCAFile() != "" }
 

@@ -168,7 +168,8 @@ func (c Config) validateTLS() error {
 	if c.ClientCertUser != "" && token.CertificateUser(c.ClientCertUser) == nil {
 		return fmt.Errorf("--client-cert-user %q: use cn, uri or dns", c.ClientCertUser)
 	}
-	return cmp.Or(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateChallengePort(), c.validateCertificates(), c.validateTLSVersions(), c.validateSchemes())
+	return cmp.Or(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateChallengePort(), c.validateCertificates(), c.validateTLSVersions(),
+		c.validateSchemes(), c.validateSNI(), c.validateVerification())
 }
 
 // validateCertificates checks the operator's certificate files, or that there are none beside a cluster secret.

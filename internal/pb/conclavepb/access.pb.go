@@ -510,7 +510,9 @@ type AccessApplyRequest struct {
 	// Removes what the file does not name.
 	Prune bool `protobuf:"varint,2,opt,name=prune,proto3" json:"prune,omitempty"`
 	// Changes nothing, and answers with what would be done.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// The content of each password-file, by user name. A member never reads a file that a request names.
+	Passwords     map[string]string `protobuf:"bytes,4,rep,name=passwords,proto3" json:"passwords,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -564,6 +566,13 @@ func (x *AccessApplyRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *AccessApplyRequest) GetPasswords() map[string]string {
+	if x != nil {
+		return x.Passwords
+	}
+	return nil
 }
 
 type AccessApplyResponse struct {
@@ -866,11 +875,15 @@ const file_access_proto_rawDesc = "" +
 	"\x14AccessWatchesRequest\"M\n" +
 	"\x15AccessWatchesResponse\x12\x1c\n" +
 	"\tanonymous\x18\x01 \x01(\x03R\tanonymous\x12\x16\n" +
-	"\x06denied\x18\x02 \x01(\x03R\x06denied\"W\n" +
+	"\x06denied\x18\x02 \x01(\x03R\x06denied\"\xea\x01\n" +
 	"\x12AccessApplyRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"+\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12S\n" +
+	"\tpasswords\x18\x04 \x03(\v25.conclave.access.v1.AccessApplyRequest.PasswordsEntryR\tpasswords\x1a<\n" +
+	"\x0ePasswordsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
 	"\x13AccessApplyResponse\x12\x14\n" +
 	"\x05steps\x18\x01 \x03(\tR\x05steps\"=\n" +
 	"\x11GrantRightRequest\x12\x12\n" +
@@ -905,7 +918,7 @@ func file_access_proto_rawDescGZIP() []byte {
 	return file_access_proto_rawDescData
 }
 
-var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_access_proto_goTypes = []any{
 	(*AccessCheckRequest)(nil),    // 0: conclave.access.v1.AccessCheckRequest
 	(*AccessCheckResponse)(nil),   // 1: conclave.access.v1.AccessCheckResponse
@@ -923,28 +936,30 @@ var file_access_proto_goTypes = []any{
 	(*RevokeRightRequest)(nil),    // 13: conclave.access.v1.RevokeRightRequest
 	(*RevokeRightResponse)(nil),   // 14: conclave.access.v1.RevokeRightResponse
 	(*RoleRights)(nil),            // 15: conclave.access.v1.RoleRights
+	nil,                           // 16: conclave.access.v1.AccessApplyRequest.PasswordsEntry
 }
 var file_access_proto_depIdxs = []int32{
 	4,  // 0: conclave.access.v1.AccessListResponse.users:type_name -> conclave.access.v1.AccessUser
 	5,  // 1: conclave.access.v1.AccessListResponse.roles:type_name -> conclave.access.v1.AccessRole
 	6,  // 2: conclave.access.v1.AccessRole.permissions:type_name -> conclave.access.v1.AccessPermission
-	0,  // 3: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
-	2,  // 4: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
-	7,  // 5: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
-	9,  // 6: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
-	11, // 7: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
-	13, // 8: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
-	1,  // 9: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
-	3,  // 10: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
-	8,  // 11: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
-	10, // 12: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
-	12, // 13: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
-	14, // 14: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
-	9,  // [9:15] is the sub-list for method output_type
-	3,  // [3:9] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	16, // 3: conclave.access.v1.AccessApplyRequest.passwords:type_name -> conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	0,  // 4: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
+	2,  // 5: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
+	7,  // 6: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
+	9,  // 7: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
+	11, // 8: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
+	13, // 9: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
+	1,  // 10: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
+	3,  // 11: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
+	8,  // 12: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
+	10, // 13: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
+	12, // 14: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
+	14, // 15: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
+	10, // [10:16] is the sub-list for method output_type
+	4,  // [4:10] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_access_proto_init() }
@@ -958,7 +973,7 @@ func file_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_access_proto_rawDesc), len(file_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,8 @@ type Options struct {
 	Registry  prometheus.Registerer
 	Log       zerolog.Logger
 
+	// CertificateOptional makes the client sockets accept connections without a certificate.
+	CertificateOptional bool
 	// Ready is closed when clients are accepted; nil: immediately. Until then only the metrics
 	// sockets and debug connections are served.
 	Ready <-chan struct{}

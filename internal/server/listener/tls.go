@@ -33,7 +33,8 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 			c.NextProtos = []string{debugProtocol, protoH2}
 		case RoleDiscovery:
 			c.ClientAuth, c.ClientCAs, c.VerifyConnection, c.VerifyPeerCertificate = tls.NoClientCert, nil, nil, nil
-		case RoleConsole:
+		}
+		if a.socket.role == RoleConsole || a.mux.opts.CertificateOptional && a.socket.role != RoleMetrics {
 			makeClientCertOptional(c)
 		}
 		return c

@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -49,10 +50,19 @@ func runApply(c *cli.Context) error {
 	if err != nil {
 		return exit.Failf(exit.InvalidInput, "-f %s: %w", name, err)
 	}
+	passwords := map[string]string{}
+	for _, u := range state.Users {
+		if u.PasswordFile == "" {
+			continue
+		}
+		if passwords[u.Name], err = textfile.ReadPassword(u.PasswordFile); err != nil {
+			return exit.Failf(exit.InvalidInput, "-f %s: the password-file of user %q: %w", name, u.Name, err)
+		}
+	}
 	warnWildcards(c, state)
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(ctx, &conclavepb.AccessApplyRequest{
-			File: text, Prune: c.Bool("prune"), DryRun: c.Bool("dry-run"),
+			File: text, Passwords: passwords, Prune: c.Bool("prune"), DryRun: c.Bool("dry-run"),
 		}, client.WaitForReady)
 		if status.Code(err) == codes.Unimplemented {
 			return errors.New("this member does not support apply: upgrade it, or select a newer one with --endpoints")

@@ -1,0 +1,69 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/conclave-kv/conclave/internal/base/textfile"
+)
+
+// The scripts of Bitnami's etcd image read variables that etcd does not. Ignoring one could leave a member
+// open to everybody, or start it without its data, so each of those is honored or refused.
+
+const (
+	rootPassword = "ETCD_ROOT_PASSWORD"
+	allowNone    = "ALLOW_NONE_AUTHENTICATION"
+)
+
+// bitnamiVolume is where users of that image mount their volume.
+var bitnamiVolume = "/bitnami"
+
+// indirect are the variables about security whose value the image also takes from the file in NAME_FILE.
+var indirect = []string{
+	allowNone, "ETCD_AUTO_TLS", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH",
+	"ETCD_PEER_AUTO_TLS", "ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS",
+}
+
+func (s *Settings) readBitnami(environ []string) (err error) {
+	for _, kv := range environ {
+		if key, value, _ := strings.Cut(kv, "="); value != "" && bitnamiRemedy(key, value) != "" {
+			return fmt.Errorf("%s is a variable of Bitnami's etcd image that conclave does not support: %s", key, bitnamiRemedy(key, value))
+		}
+	}
+	s.Config.RootPassword, _ = getenv(environ, rootPassword)
+	if path, _ := getenv(environ, rootPassword+"_FILE"); path != "" {
+		if s.Config.RootPassword, err = textfile.ReadPassword(path); err != nil {
+			return fmt.Errorf("%s_FILE: %w", rootPassword, err)
+		}
+	}
+	none, _ := getenv(environ, allowNone)
+	if none != "" && !isYes(none) && s.Config.RootPassword == "" {
+		return fmt.Errorf("%s=%s requires authentication, but %s is empty: set the password, or unset %[1]s", allowNone, none, rootPassword)
+	}
+	_, err = os.Stat(bitnamiVolume)
+	if usesBitnami := none+s.Config.RootPassword != ""; usesBitnami && err == nil && s.Config.DataDir == "" {
+		return errors.New("the data directory would be outside the volume of Bitnami's etcd image: set ETCD_DATA_DIR=/bitnami/etcd/data")
+	}
+	return nil
+}
+
+// bitnamiRemedy returns what to do about a variable that is refused, and "" for any other.
+func bitnamiRemedy(key, value string) string {
+	if name, ok := strings.CutPrefix(key, "ETCD_CFG_"); ok {
+		return "rename it to ETCD_" + name + "; see docs/reference/flags.md"
+	}
+	if name, ok := strings.CutSuffix(key, "_FILE"); ok && slices.Contains(indirect, name) {
+		return "set " + name + " to the content of that file instead"
+	}
+	if (key == "ETCD_START_FROM_SNAPSHOT" || key == "ETCD_DISASTER_RECOVERY") && isYes(value) {
+		return "restore with conclave snapshot restore or --restore-from if the data directory is empty, and unset the variable"
+	}
+	return ""
+}
+
+func isYes(value string) bool {
+	return slices.Contains([]string{"yes", "true", "1"}, strings.ToLower(value))
+}

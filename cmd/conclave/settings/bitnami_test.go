@@ -1,0 +1,51 @@
+package settings
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The test is not parallel, because it sets bitnamiVolume.
+func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"password": "from a file \r\n", "empty": "\n", "c.yaml": "name: a"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	defer func(was string) { bitnamiVolume = was }(bitnamiVolume)
+	for _, c := range []struct {
+		env, password, refusal string
+		mounted                bool
+	}{
+		{env: "ETCD_ROOT_PASSWORD=secret ALLOW_NONE_AUTHENTICATION=no", password: "secret"},
+		{env: "ETCD_ROOT_PASSWORD=secret ALLOW_NONE_AUTHENTICATION=yes", password: "secret"},
+		{env: "ETCD_ROOT_PASSWORD=secret ETCD_CONFIG_FILE=DIR/c.yaml", password: "secret"},
+		{env: "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=DIR/password", password: "from a file "},
+		{env: "ETCD_ROOT_PASSWORD_FILE=DIR/empty", refusal: "must contain a password"},
+		{env: "ETCD_ROOT_PASSWORD_FILE=DIR/missing", refusal: "no such file"},
+		{env: "ETCD_ROOT_PASSWORD= ALLOW_NONE_AUTHENTICATION=no", refusal: "requires authentication"},
+		{env: "ALLOW_NONE_AUTHENTICATION=YES ETCD_START_FROM_SNAPSHOT=no ETCD_CFG_NAME="},
+		{env: "ETCD_START_FROM_SNAPSHOT=yes", refusal: "snapshot restore"},
+		{env: "ETCD_CFG_CLIENT_CERT_AUTH=true", refusal: "rename it to ETCD_CLIENT_CERT_AUTH"},
+		{env: "ETCD_CLIENT_CERT_AUTH_FILE=/run/secrets/a", refusal: "set ETCD_CLIENT_CERT_AUTH to"},
+		{env: "ALLOW_NONE_AUTHENTICATION=yes", mounted: true, refusal: "set ETCD_DATA_DIR"},
+		{env: "ALLOW_NONE_AUTHENTICATION=yes ETCD_DATA_DIR=/d", mounted: true},
+		{mounted: true},
+		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_CLIENT_CERT_AUTH=true", refusal: "ETCD_CLIENT_CERT_AUTH restricts access"},
+		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_CLIENT_CERT_AUTH=false"},
+	} {
+		bitnamiVolume = map[bool]string{true: dir}[c.mounted]
+		s, err := New(nil, strings.Fields(strings.ReplaceAll(c.env, "DIR/", dir+"/")))
+		switch {
+		case err != nil && (c.refusal == "" || !strings.Contains(err.Error(), c.refusal)), err == nil && c.refusal != "":
+			t.Errorf("%s: got error %v, want %q", c.env, err, c.refusal)
+		case err == nil && s.Config.RootPassword != c.password:
+			t.Errorf("%s: got password %q", c.env, s.Config.RootPassword)
+		case err == nil && strings.Contains(s.Config.Public(), "secret"):
+			t.Errorf("%s: the password is in %s", c.env, s.Config.Public())
+		}
+	}
+}
