@@ -1,10 +1,17 @@
-# Alerts for a conclave cluster whose members Prometheus scrapes as the job "conclave";
-# docs/monitoring.md has the scrape configuration.
+# Alerts for a conclave cluster whose members Prometheus scrapes as the job "conclave", or as a job
+# with "etcd" in its name; docs/monitoring.md has the scrape configuration.
 groups:
   - name: conclave
     rules:
+      # The members' targets. A job named for etcd may be a real etcd, so it counts only if it has
+      # served a metric of conclave within a day.
+      - record: conclave:up
+        expr: |
+          up{job="conclave"}
+          or (up{job=~".*etcd.*"} and on (job) last_over_time(conclave_answers_bytes[1d]))
+
       - alert: ConclaveMemberDown
-        expr: up{job="conclave"} == 0
+        expr: conclave:up == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -13,8 +20,8 @@ groups:
 
       - alert: ConclaveQuorumAtRisk
         expr: |
-          sum by (job) (up{job="conclave"}) < count by (job) (up{job="conclave"})
-          and sum by (job) (up{job="conclave"}) <= floor(count by (job) (up{job="conclave"}) / 2) + 1
+          sum by (job) (conclave:up) < count by (job) (conclave:up)
+          and sum by (job) (conclave:up) <= floor(count by (job) (conclave:up) / 2) + 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -132,7 +139,8 @@ groups:
 
       - alert: ConclaveNoBackup
         expr: >
-          sum by (job) (increase(grpc_server_handled_total{job="conclave", grpc_method="Snapshot", grpc_code="OK"}[15m])) == 0
+          sum by (job) (increase(grpc_server_handled_total{grpc_method="Snapshot", grpc_code="OK"}[15m])) == 0
+          and on (job) conclave:up
           unless on (job) conclave_backup_interval_seconds
         for: 26h
         labels: {severity: warning}

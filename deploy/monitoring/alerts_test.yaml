@@ -124,3 +124,30 @@ tests:
             exp_annotations:
               summary: m5 is not responding
               description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving.
+
+  - name: a job named for etcd has alerts only if it is conclave
+    interval: 5m
+    input_series:
+      - {series: 'up{job="conclave-etcd", instance="m1"}', values: 1x12}
+      - {series: 'up{job="conclave-etcd", instance="m2"}', values: 0x12}
+      - {series: 'conclave_answers_bytes{job="conclave-etcd", instance="m1"}', values: 0x12}
+      - {series: 'grpc_server_handled_total{job="conclave-etcd", instance="m1", grpc_method="Snapshot", grpc_code="OK"}', values: 0x12}
+      # All members of this cluster have stopped.
+      - {series: 'up{job="etcd", instance="m1"}', values: 1x2 0x10}
+      - {series: 'conclave_answers_bytes{job="etcd", instance="m1"}', values: 0x2}
+      # A real etcd.
+      - {series: 'up{job="kube-etcd", instance="m1"}', values: 1x12}
+      - {series: 'up{job="kube-etcd", instance="m2"}', values: 0x12}
+      - {series: 'grpc_server_handled_total{job="kube-etcd", instance="m1", grpc_method="Snapshot", grpc_code="OK"}', values: 0x12}
+      # A job that scrapes other programs too.
+      - {series: 'up{job="pods", instance="other"}', values: 0x12}
+      - {series: 'conclave_answers_bytes{job="pods", instance="m1"}', values: 0x12}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS)
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="ConclaveMemberDown", job="conclave-etcd"}', value: 1}
+          - {labels: '{alertname="ConclaveQuorumAtRisk", job="conclave-etcd"}', value: 1}
+          - {labels: '{alertname="ConclaveNoBackup", job="conclave-etcd"}', value: 1}
+          - {labels: '{alertname="ConclaveMemberDown", job="etcd"}', value: 1}
+          - {labels: '{alertname="ConclaveQuorumAtRisk", job="etcd"}', value: 1}

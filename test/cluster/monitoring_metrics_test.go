@@ -43,6 +43,7 @@ var etcdsNames = strings.Fields(`
 	etcd_mvcc_put_total etcd_mvcc_delete_total etcd_mvcc_range_total etcd_mvcc_txn_total
 	etcd_mvcc_hash_duration_seconds etcd_mvcc_hash_rev_duration_seconds etcd_mvcc_db_open_read_transactions
 	grpc_server_started_total grpc_server_handled_total grpc_server_msg_received_total grpc_server_msg_sent_total
+	grpc_server_handling_seconds
 	promhttp_metric_handler_requests_total promhttp_metric_handler_requests_in_flight
 	etcd_server_request_duration_seconds etcd_server_apply_duration_seconds etcd_server_range_duration_seconds etcd_server_feature_enabled
 	etcd_disk_wal_write_duration_seconds etcd_disk_backend_snapshot_duration_seconds etcd_snap_db_save_total_duration_seconds
@@ -64,7 +65,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 	for _, program := range []string{conclave, realTool(t, "etcd")} {
 		g := newGroup(t, 3, false)
 		for _, m := range g.Members {
-			m.Proc = launch(t, m.Name, m.Home, append([]string{program, "--snapshot-count=10"}, m.Flags()...)...)
+			m.Proc = launch(t, m.Name, m.Home, append([]string{program, "--snapshot-count=10", "--metrics=extensive"}, m.Flags()...)...)
 		}
 		g.AwaitReady()
 		scraped[program] = usedSeries(t, g)
@@ -106,6 +107,18 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 			t.Errorf("%s after the same work: %v, etcd's %v", name, got, want)
 		}
 	}
+	if got, want := failedCalls(ours), failedCalls(theirs); len(want) == 0 || !maps.Equal(got, want) {
+		t.Errorf("failed calls after the same work: %v, etcd's %v", got, want)
+	}
+}
+
+// failedCalls returns the counts of failed unary calls by method and code, on which etcd's alerts depend.
+// It leaves out the methods that the test repeats until the cluster is ready.
+func failedCalls(all map[string]series) map[string]string {
+	counts := maps.Clone(all["grpc_server_handled_total"].counts)
+	ignored := regexp.MustCompile(`"(OK|Range|Status|\w+_stream)"`)
+	maps.DeleteFunc(counts, func(labels, count string) bool { return count == "0" || ignored.MatchString(labels) })
+	return counts
 }
 
 // sameCounts are metrics whose numbers the work of used makes the same in both.

@@ -5,6 +5,7 @@ package cluster_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -27,15 +28,16 @@ func TestMonitoring_alerts(t *testing.T) {
 }
 
 // Every query of the dashboard finds data on a Prometheus that scrapes a cluster as the
-// sample configuration says.
+// sample configuration says, under a job name for etcd. The alerts and etcd's mixin work there too.
 func TestMonitoring_dashboard(t *testing.T) {
 	t.Parallel()
-	g, dir := newGroup(t, 3, true), t.TempDir()
+	g, dir, mixin := newGroup(t, 3, true), t.TempDir(), readMixin(t)
 	for _, m := range g.Members {
-		m.Launch("--backup-to", filepath.Join(dir, m.Name), "--backup-continuous")
+		m.Launch("--backup-to", filepath.Join(dir, m.Name), "--backup-continuous", "--metrics=extensive")
 	}
 	g.AwaitReady()
 	config := readFile(t, filepath.Join(monitoring, "prometheus.yaml"))
+	config = strings.Replace(config, "job_name: conclave\n", "job_name: "+etcdJob+"\n", 1)
 	for name, put := range map[string]string{
 		"ca.pem": "ca.pem", "prometheus.pem": "admin.pem", "prometheus-key.pem": "admin-key.pem",
 	} {
@@ -44,7 +46,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	for i, m := range g.Members {
 		config = strings.Replace(config, fmt.Sprintf("m%d.example.com:2379", i+1), strings.TrimPrefix(m.ClientURL(), "https://"), 1)
 	}
-	writeFile(t, filepath.Join(dir, "prometheus.yaml"), "global: {scrape_interval: 1s}\n"+config)
+	writeFile(t, filepath.Join(dir, "prometheus.yaml"), "global: {scrape_interval: 1s, evaluation_interval: 2s}\n"+config)
 	writeFile(t, filepath.Join(dir, "alerts.yaml"), readFile(t, filepath.Join(monitoring, "alerts.yaml")))
 	address := "127.0.0.1:" + testcluster.FreePorts(t, 1)[0]
 	launch(t, "prometheus", dir, installed(t, "prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=data", "--web.listen-address="+address)
@@ -64,7 +66,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
 			queries++
-			query := strings.NewReplacer("$job", "conclave", "$__rate_interval", "10s").Replace(target.Expr)
+			query := strings.NewReplacer("$job", etcdJob, "$__rate_interval", "10s").Replace(target.Expr)
 			testkit.UntilNoError(t, time.Minute, panel.Title+": "+query, func() error {
 				if _, err := client.Put(ctx, "k", "v"); err != nil {
 					return err
@@ -76,20 +78,30 @@ func TestMonitoring_dashboard(t *testing.T) {
 	if queries < 20 {
 		t.Errorf("the dashboard has %d queries", queries)
 	}
-	if err := hasData(ctx, address, `ALERTS{alertstate="firing"}`); err == nil {
-		t.Error("a healthy cluster has an alert")
-	}
+	mixin.checkHealthy(t, g, address)
+	awaitResults(t, address, 0, `ALERTS{alertstate="firing"}`)
+	mixin.checkOutage(t, g, address)
+	awaitResults(t, address, 3, `ALERTS{alertname=~"ConclaveMemberDown|ConclaveQuorumAtRisk"}`)
 }
 
 // hasData asks Prometheus, and fails where the answer is empty or no number.
 func hasData(ctx context.Context, address, query string) error {
+	values, err := queryNumbers(ctx, address, query)
+	if err == nil && len(values) == 0 {
+		err = errors.New("no data")
+	}
+	return err
+}
+
+// queryNumbers returns the values of a query's result, without NaN.
+func queryNumbers(ctx context.Context, address, query string) (values []any, _ error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/api/v1/query?query="+url.QueryEscape(query), nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
 	var answer struct {
@@ -99,14 +111,17 @@ func hasData(ctx context.Context, address, query string) error {
 		}
 	}
 	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
-		return err
+		return nil, err
+	}
+	if answer.Error != "" {
+		return nil, errors.New(answer.Error)
 	}
 	for _, r := range answer.Data.Result {
 		if r.Value[1] != "NaN" {
-			return nil
+			values = append(values, r.Value[1])
 		}
 	}
-	return fmt.Errorf("no data in %v %s", answer.Data.Result, answer.Error)
+	return values, nil
 }
 
 func readFile(t *testing.T, path string) string {
