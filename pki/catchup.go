@@ -76,7 +76,7 @@ func MemberRuns(dataDir string) bool {
 	if err != nil {
 		return false
 	}
-	defer dir.Close() //nolint:errcheck // only opened for the lock
+	defer durable.CloseLocked(dir) //nolint:errcheck // only opened for the lock
 	return errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
@@ -107,7 +107,7 @@ func (l *mirrorLock) hold(dataDir string) {
 
 func (l *mirrorLock) release() {
 	if l.dir != nil {
-		_ = l.dir.Close()
+		_ = durable.CloseLocked(l.dir)
 		l.dir = nil
 	}
 }

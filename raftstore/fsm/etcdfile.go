@@ -11,7 +11,7 @@ import (
 
 // An EtcdFile is the state file of a stopped etcd. While it is open, etcd cannot start with it.
 type EtcdFile struct {
-	db *bbolt.DB
+	db *boltfile.ReadOnly
 	// Index is the index of the last entry of etcd's log that the file surely contains.
 	Index uint64
 	// Members are the members of the cluster by id. Files of older etcds lack some of them.

@@ -18,7 +18,7 @@ import (
 // returns the records in the form in which this cluster's log takes them. One goroutine at a time
 // may use it.
 type Source struct {
-	db *bbolt.DB
+	db *boltfile.ReadOnly
 	tx *bbolt.Tx
 
 	values kv.Decompressor
@@ -33,7 +33,7 @@ func OpenSource(path string) (s *Source, err error) {
 	if s.db, err = openSnapshot(path, s.measure); err != nil {
 		return nil, err
 	}
-	if s.tx, err = boltfile.Begin(s.db, false); err != nil {
+	if s.tx, err = boltfile.Begin(s.db.DB, false); err != nil {
 		return nil, notSnapshot(path, errors.Join(err, s.db.Close()))
 	}
 	return s, nil

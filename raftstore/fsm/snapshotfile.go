@@ -131,7 +131,7 @@ func eraseFreePages(tx *bbolt.Tx) error {
 
 // openSnapshot checks the pages of a snapshot, opens it for reading, and calls load. Errors: ErrNotSnapshot,
 // ErrInUse, fs.ErrNotExist.
-func openSnapshot(path string, load func(*bbolt.Tx) error) (*bbolt.DB, error) {
+func openSnapshot(path string, load func(*bbolt.Tx) error) (*boltfile.ReadOnly, error) {
 	if err := checkSnapshot(path, false); err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func viewSnapshot(path string, read func(*bbolt.Tx) error) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(boltfile.View(db, read), db.Close())
+	return errors.Join(boltfile.View(db.DB, read), db.Close())
 }
 
 // checkSnapshot refuses a file that would crash bbolt. write is boltfile.CheckOptions.Write.

@@ -14,7 +14,7 @@ import (
 // it.
 type Snapshot struct {
 	path        string
-	db          *bbolt.DB
+	db          *boltfile.ReadOnly
 	sampleEvery int // see SnapshotScan
 }
 
@@ -49,7 +49,7 @@ func (s *Snapshot) Range(r *pb.RangeRequest) (resp *pb.RangeResponse, err error)
 // keys loads the keys in the range of a request, or all keys if within is nil.
 func (s *Snapshot) keys(within *pb.RangeRequest) (keys *kv.Store, err error) {
 	err = s.view(func(tx *bbolt.Tx) (err error) {
-		keys, err = kv.Open(s.db, tx, kv.Options{Within: within})
+		keys, err = kv.Open(s.db.DB, tx, kv.Options{Within: within})
 		_ = boltfile.Unmap(tx) // a failure only costs memory
 		return err
 	})

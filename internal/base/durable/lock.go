@@ -71,6 +71,13 @@ func (l *DirLock) Unlock() error {
 	return err
 }
 
+// CloseLocked releases the flock of a file, and closes it. Closing alone is not enough: a child process that
+// another goroutine is starting shares all open files, and their locks, until it executes its program.
+func CloseLocked(f *os.File) error {
+	_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
+	return f.Close()
+}
+
 // named reports whether path still names the open file.
 func named(f *os.File, path string) bool {
 	open, err := f.Stat()
@@ -111,7 +118,7 @@ func LockNote(dir string) []byte {
 	if err != nil {
 		return nil
 	}
-	defer f.Close()
+	defer CloseLocked(f) //nolint:errcheck // it was only read
 	text, err := io.ReadAll(io.LimitReader(f, 64<<10))
 	if err != nil || len(text) <= pidWidth || !errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		return nil

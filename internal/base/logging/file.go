@@ -103,6 +103,7 @@ func (f *File) Close() error {
 	f.mu.Lock()
 	old := f.old
 	f.old = nil
+	_ = syscall.Flock(int(f.now.Fd()), syscall.LOCK_UN) // see durable.CloseLocked
 	f.mu.Unlock()
 	var errs []error
 	for _, file := range old {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
 // CheckOptions configure Check.
@@ -34,8 +36,8 @@ func Check(path string, o CheckOptions) (listed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("open state file: %w", err)
 	}
-	defer f.Close()
-	// bbolt locks a file that it has open. Closing f releases this lock.
+	defer durable.CloseLocked(f) //nolint:errcheck // the free list is only a cache
+	// bbolt locks a file that it has open.
 	if err := syscall.Flock(int(f.Fd()), lock|syscall.LOCK_NB); err != nil {
 		return false, fmt.Errorf("%w: %s: %w", ErrInUse, path, err)
 	}

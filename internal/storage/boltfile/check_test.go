@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -209,6 +212,44 @@ func TestPlaceFreelist_rows(t *testing.T) {
 		count := uint64(page.Count())
 		if m.Freelist != c.at || m.Pages != c.pages || m.Txn != 7+ListStep || count != c.left {
 			t.Errorf("%s: the list of %d lies at %d of %d pages", name, count, m.Freelist, m.Pages)
+		}
+	}
+}
+
+// A child process that is being started has a copy of every file descriptor. It must not keep a lock.
+func TestLock_releasedWhileProcessesStart(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "db")
+	reopen := func() error {
+		db, err := Open(path, bbolt.Options{NoSync: true})
+		if err != nil {
+			return err
+		}
+		return db.Close()
+	}
+	var children sync.WaitGroup
+	defer children.Wait()
+	var started atomic.Int32
+	children.Go(func() {
+		for ; started.Load() < 100; started.Add(1) {
+			if err := exec.Command("true").Run(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for started.Load() < 100 {
+		if err := reopen(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Check(path, CheckOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		db, err := OpenReadOnly(path, func(*bbolt.Tx) error { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := db.Close(); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

@@ -3,7 +3,9 @@ package boltfile
 import (
 	"errors"
 	"fmt"
+	"os"
 	"runtime/debug"
+	"syscall"
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -96,14 +98,30 @@ func Open(path string, o bbolt.Options) (db *bbolt.DB, err error) {
 	return db, err
 }
 
+// ReadOnly is a file that is open for reading.
+type ReadOnly struct {
+	*bbolt.DB
+	file *os.File
+}
+
 // OpenReadOnly opens a file as Open does, and calls load in a View. If load fails, it closes the file.
-func OpenReadOnly(path string, load func(*bbolt.Tx) error) (*bbolt.DB, error) {
-	db, err := Open(path, bbolt.Options{ReadOnly: true})
+func OpenReadOnly(path string, load func(*bbolt.Tx) error) (_ *ReadOnly, err error) {
+	r := &ReadOnly{}
+	r.DB, err = Open(path, bbolt.Options{ReadOnly: true, OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		r.file, err = os.OpenFile(name, flag, mode)
+		return r.file, err
+	}})
 	if err != nil {
 		return nil, err
 	}
-	if err := View(db, load); err != nil {
-		return nil, errors.Join(err, db.Close())
+	if err := View(r.DB, load); err != nil {
+		return nil, errors.Join(err, r.Close())
 	}
-	return db, nil
+	return r, nil
+}
+
+// Close releases the lock, which bbolt does only for writers, and closes the file. See durable.CloseLocked.
+func (r *ReadOnly) Close() error {
+	_ = syscall.Flock(int(r.file.Fd()), syscall.LOCK_UN)
+	return r.DB.Close()
 }
