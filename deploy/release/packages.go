@@ -99,6 +99,9 @@ func writeLinks(src source, work, out string) error {
 		info.Description = "conclave under the names etcd, etcdctl and etcdutl"
 		info.Depends = []string{"conclave"}
 		info.Conflicts = []string{"etcd", "etcd-server", "etcd-client"}
+		if format == "deb" {
+			replaceService(info, src)
+		}
 		for _, name := range etcdNames {
 			info.Contents = append(info.Contents, &files.Content{Source: "conclave", Destination: "/usr/bin/" + name, Type: files.TypeSymlink})
 			if name == "etcd" { // the server has no commands
@@ -115,6 +118,19 @@ func writeLinks(src source, work, out string) error {
 		}
 	}
 	return nil
+}
+
+// replaceService adds the unit and the scripts that take over the service of Debian's etcd-server. The rpm
+// has neither: its distributions keep etcd's settings and data elsewhere, so this unit would start empty.
+func replaceService(info *nfpm.Info, src source) {
+	dir := filepath.Join(src.root, "deploy", "release", "scripts", "etcd-compat")
+	// An older binary converts the data directory even while its peers run etcd.
+	info.Depends = []string{"conclave (>= " + src.version + ")", "passwd", "init-system-helpers"}
+	info.Contents = append(info.Contents, file(filepath.Join(dir, "etcd.service"), "/usr/lib/systemd/system/etcd.service", 0o644))
+	info.Scripts = nfpm.Scripts{
+		PreInstall: filepath.Join(dir, "preinst.sh"), PostInstall: filepath.Join(dir, "postinst.sh"),
+		PreRemove: filepath.Join(dir, "prerm.sh"), PostRemove: filepath.Join(dir, "postrm.sh"),
+	}
 }
 
 // etcdNames are the names of etcd's programs, which the program answers to.

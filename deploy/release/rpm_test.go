@@ -29,6 +29,8 @@ echo '# mine' >>root/etc/conclave/conclave.yaml
 manage --upgrade --nodeps "$2"/conclave_*.rpm "$2"/conclave-etcd-compat_*.rpm
 [ "$(manage --query conclave)" = conclave-1.2.4-1.$(uname -m) ]
 chroot root etcdctl
+# Debian's unit would ignore /etc/etcd/etcd.conf, and start an empty member.
+[ -z "$(manage --query --scripts conclave-etcd-compat; manage --query --list conclave-etcd-compat | grep systemd)" ]
 grep '# mine' root/etc/conclave/conclave.yaml
 
 manage --erase conclave-etcd-compat conclave

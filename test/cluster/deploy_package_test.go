@@ -6,6 +6,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -46,6 +47,7 @@ func TestPackageRoot(t *testing.T) {
 			"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
 			"unshare", "--mount", "--pid", "--fork", "--kill-child", "bash", "-c", "cd "+scripts(t)+" && . ./package.sh"))
 	})
+	t.Run("replacesEtcd", func(t *testing.T) { replacesEtcd(t, root, dist) })
 	t.Run("systemd", func(t *testing.T) {
 		if runtime.GOARCH != "amd64" {
 			t.Skip("the virtual machine is one of amd64")
@@ -56,6 +58,26 @@ func TestPackageRoot(t *testing.T) {
 			t.Error("the guest did not come to its end")
 		}
 	})
+}
+
+// replacesEtcd installs conclave-etcd-compat over Debian's etcd-server, with apt and systemd. Each function
+// case_NAME of etcd.sh is a subtest, with a container of its own.
+func replacesEtcd(t *testing.T, root, dist string) {
+	debs := t.TempDir()
+	finish(t, launch(t, "download", debs, "env", "--chdir", debs, "apt-get", "download", "etcd-server", "etcd-client", "adduser"))
+	dir := filepath.Join(scripts(t), "..", "container")
+	text, err := os.ReadFile(filepath.Join(dir, "etcd.sh"))
+	cases := regexp.MustCompile(`(?m)^case_(\w+)\(`).FindAllStringSubmatch(string(text), -1)
+	if len(cases) == 0 {
+		t.Fatalf("etcd.sh has no cases: %v", err)
+	}
+	for _, c := range cases {
+		t.Run(c[1], func(t *testing.T) {
+			work := t.TempDir()
+			finish(t, launch(t, c[1], work, "env", "--chdir", dir, "ROOT="+root, "PACKAGES="+dist, "DEBS="+debs, "WORK="+work,
+				"unshare", "--mount", "--net", "--pid", "--mount-proc", "--fork", "--kill-child", "bash", "etcd.sh", c[1]))
+		})
+	}
 }
 
 // finish waits for a program that may take minutes, and must succeed.
