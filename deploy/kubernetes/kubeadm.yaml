@@ -1,4 +1,5 @@
 # kubeadm's external etcd, on three hosts that run conclave with a cluster secret.
+# To replace the etcd that kubeadm runs in static pods, see docs/replace-etcd.md.
 #
 # On one of them, issue the API server's certificate:
 #   conclave cert issue --profile client --cn root --lifetime 8760h --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave --out apiserver

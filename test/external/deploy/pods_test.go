@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -47,6 +48,10 @@ type pod struct {
 func newKubelet(t *testing.T) *kubelet {
 	t.Helper()
 	needRoot(t)
+	// The kernel kills a program of testproc when the thread that started it exits. within ends
+	// threads, so it must not get this one.
+	runtime.LockOSThread()
+	t.Cleanup(runtime.UnlockOSThread)
 	k := &kubelet{t: t, net: newNetwork(t), dir: t.TempDir(), dns: &clusterDNS{pods: map[string]*pod{}}, secrets: map[string]map[string][]byte{}}
 	if err := os.Chmod(filepath.Dir(k.dir), 0o755); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,392 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+// kubeadm creates a cluster from the image, and joins a second node. A snapshot then leads to etcd.
+func TestKubeadmRoot_new(t *testing.T) {
+	k := newKubelet(t)
+	repository, tag, _ := strings.Cut(k.etcdImage().name, "/etcd:")
+	first := k.initNode(fmt.Sprintf("etcd: {local: {imageRepository: %s, imageTag: %s}}", repository, tag))
+	if command := first.manifest("etcd").Containers[0].Command; !slices.Contains(command, "--feature-gates=InitialCorruptCheck=true") {
+		t.Errorf("kubeadm takes the tag %s for an old etcd: %q", tag, command)
+	}
+	first.create("one")
+	second := first.join()
+	for _, n := range []*node{first, second} {
+		n.expectConclave(true)
+	}
+	if list := second.etcdctl("member", "list"); strings.Count(list, ", false\n") != 2 {
+		t.Errorf("want two voters:\n%s", list)
+	}
+
+	before := first.objects()
+	first.api.Kill()
+	first.etcdctl("snapshot", "save", "/var/lib/etcd/snapshot.db")
+	first.etcd.stop()
+	second.etcd.stop()
+	data, peer := filepath.Join(first.root, "var/lib/etcd"), "https://"+first.addr+":2380"
+	k.check(os.Rename(data, data+".old"))
+	must(t, testproc.Tool(t, "etcdutl"), "snapshot", "restore", data+".old/snapshot.db", "--data-dir="+data,
+		"--name="+first.name, "--initial-cluster="+first.name+"="+peer, "--initial-advertise-peer-urls="+peer)
+	first.setImage(upstream)
+	first.startEtcd()
+	first.expectConclave(false)
+	first.startAPIServer()
+	first.expectObjects(before)
+}
+
+// One line of the manifest replaces a single etcd under a running API server. The way back is in docs/etcd.md.
+func TestKubeadmRoot_swap(t *testing.T) {
+	k := newKubelet(t)
+	n := k.initNode("")
+	n.expectConclave(false)
+	n.create("one")
+	before := n.objects()
+
+	n.etcd.stop()
+	n.setImage(k.etcdImage().name)
+	n.startEtcd()
+	n.expectConclave(true)
+	n.expectObjects(before)
+	n.create("two")
+	after := n.objects()
+
+	// This is what kubeadm upgrade does if its configuration does not name the image.
+	n.api.Kill()
+	n.etcd.stop()
+	n.setImage(upstream)
+	if n.startEtcd(); n.etcd.AwaitExit(patience) == 0 {
+		t.Error("etcd has accepted conclave's directory")
+	}
+	n.setImage(k.etcdImage().name)
+	n.startEtcd()
+	n.expectConclave(true)
+	n.startAPIServer() // without a cache
+	n.expectObjects(after)
+
+	n.api.Kill()
+	n.etcd.stop()
+	data := filepath.Join(n.root, "var/lib/etcd")
+	k.check(os.Rename(filepath.Join(data, "member"), filepath.Join(data, "member.conclave")))
+	k.check(os.Rename(filepath.Join(data, "member.etcd"), filepath.Join(data, "member")))
+	n.setImage(upstream)
+	n.startEtcd()
+	n.expectConclave(false)
+	n.startAPIServer()
+	n.expectObjects(before)
+}
+
+// Three members switch together. kubeadm gives each another --initial-cluster: the first knows only itself.
+func TestKubeadmRoot_three(t *testing.T) {
+	k := newKubelet(t)
+	first := k.initNode("")
+	nodes := []*node{first, first.join(), first.join()}
+	first.create("one")
+	before, members := first.objects(), first.etcdctl("member", "list")
+
+	// One member alone is refused, and continues with etcd.
+	first.etcd.stop()
+	first.setImage(k.etcdImage().name)
+	first.startEtcd()
+	if code := first.etcd.AwaitExit(patience); code == 0 || !strings.Contains(first.etcd.Output(), "The directory is unchanged") {
+		t.Fatalf("beside two members of etcd, conclave has exited with %d", code)
+	}
+	first.setImage(upstream)
+	first.startEtcd()
+	first.expectConclave(false)
+
+	first.api.Kill()
+	for _, n := range nodes {
+		n.etcd.stop()
+	}
+	for _, n := range nodes {
+		n.setImage(k.etcdImage().name)
+		n.startEtcd()
+	}
+	for _, n := range nodes {
+		n.expectConclave(true)
+		if list := n.etcdctl("member", "list"); list != members {
+			t.Errorf("%s has the members\n%swant\n%s", n.name, list, members)
+		}
+	}
+	first.startAPIServer()
+	first.expectObjects(before)
+	first.create("two")
+}
+
+// upstream is an image of etcd itself.
+const upstream = "registry.k8s.io/etcd:3.6.5-0"
+
+// node is a control plane host: a network namespace, and a root directory in which kubeadm works.
+type node struct {
+	*kubelet
+	name, space, addr, root string
+	etcd                    *running
+	api                     *testproc.Program
+}
+
+// staticPod has the fields that a kubelet needs from kubeadm's manifests.
+type staticPod struct {
+	Containers [1]struct {
+		Image         string
+		Command, Args []string
+		Ports         []struct {
+			Name string
+			Port int `yaml:"containerPort"`
+		}
+		Mounts []struct {
+			Name string
+			Path string `yaml:"mountPath"`
+		} `yaml:"volumeMounts"`
+		Startup   staticProbe `yaml:"startupProbe"`
+		Liveness  staticProbe `yaml:"livenessProbe"`
+		Readiness staticProbe `yaml:"readinessProbe"`
+	}
+	Volumes []struct {
+		Name string
+		Host struct{ Path string } `yaml:"hostPath"`
+	}
+}
+
+type staticProbe struct {
+	Get struct{ Scheme, Host, Port, Path string } `yaml:"httpGet"`
+}
+
+// newNode writes kubeadm's configuration, in which NAME and ADDRESS stand for those of the node.
+func (k *kubelet) newNode(config string) *node {
+	k.t.Helper()
+	if os.Getenv("KUBERNETES") == "" {
+		k.t.Skip("KUBERNETES names no directory with kubeadm and kube-apiserver: make interop T=deploy-test installs them")
+	}
+	n := &node{kubelet: k, name: fmt.Sprint("node", k.net.pods)}
+	n.space, n.addr = k.net.join(k.t, n.name)
+	n.root = filepath.Join(k.dir, n.name)
+	k.check(os.MkdirAll(filepath.Join(n.root, "etc/kubernetes/pki/etcd"), 0o755))
+	k.check(os.WriteFile(filepath.Join(n.root, "kubeadm.yaml"), []byte(strings.NewReplacer("NAME", n.name, "ADDRESS", n.addr).Replace(config)), 0o600))
+	return n
+}
+
+// initNode runs the phases of kubeadm init for etcd and the API server, with a line of ClusterConfiguration.
+func (k *kubelet) initNode(line string) *node {
+	k.t.Helper()
+	n := k.newNode(`apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+localAPIEndpoint: {advertiseAddress: ADDRESS}
+nodeRegistration: {name: NAME}
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+kubernetesVersion: v1.34.3
+controlPlaneEndpoint: ADDRESS:6443
+encryptionAlgorithm: ECDSA-P256
+` + line)
+	for _, phase := range []string{"certs all", "kubeconfig admin", "kubeconfig super-admin", "etcd local", "control-plane apiserver"} {
+		testproc.Run(k.t, n.root, n.kubeadm("init phase "+phase)...)
+	}
+	n.startEtcd()
+	n.awaitProbes()
+	n.startAPIServer()
+	for _, phase := range []string{"upload-config kubeadm", "bootstrap-token --skip-token-print"} {
+		testproc.Run(k.t, n.root, n.kubeadm("init phase "+phase)...)
+	}
+	n.kubectl("--namespace=kube-system", "create", "configmap", "kubelet-config",
+		"--from-literal=kubelet=apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration")
+	n.kubectl("--namespace=kube-system", "create", "serviceaccount", "default")
+	n.kubectl("create", "--filename="+n.manifestFile("etcd")) // the mirror pod, by which kubeadm join finds the member
+	return n
+}
+
+// join adds a node with kubeadm join, which adds a learner, writes the manifest, and promotes the learner.
+func (n *node) join() *node {
+	n.t.Helper()
+	next := n.newNode(`apiVersion: kubeadm.k8s.io/v1beta4
+kind: JoinConfiguration
+controlPlane: {localAPIEndpoint: {advertiseAddress: ADDRESS}}
+nodeRegistration: {name: NAME}
+discovery: {file: {kubeConfigPath: /etc/kubernetes/admin.conf}}
+`)
+	must(n.t, "sh", "-c", `cd "$0/etc/kubernetes" && cp --parents admin.conf pki/ca.* pki/sa.* pki/front-proxy-ca.* pki/etcd/ca.* "$1/etc/kubernetes"`, n.root, next.root)
+	testproc.Run(n.t, next.root, next.kubeadm("join phase control-plane-prepare certs")...)
+	join := testproc.Launch(n.t, "join", next.root, next.kubeadm("join phase etcd-join")...)
+	join.Await(patience, "to write the manifest", func() error {
+		if text, _ := os.ReadFile(next.manifestFile("etcd")); !bytes.HasSuffix(text, []byte("status: {}\n")) {
+			return errors.New("it is not complete")
+		}
+		return nil
+	})
+	next.startEtcd()
+	if join.AwaitExit(patience) != 0 {
+		n.t.Fatal("kubeadm join has failed")
+	}
+	next.awaitProbes()
+	return next
+}
+
+func (n *node) program(name string, args ...string) []string {
+	return append([]string{"ip", "netns", "exec", n.space, filepath.Join(os.Getenv("KUBERNETES"), name)}, args...)
+}
+
+func (n *node) kubeadm(line string) []string {
+	return n.program("kubeadm", append(strings.Fields(line), "--rootfs="+n.root, "--config=/kubeadm.yaml")...)
+}
+
+// kubectl runs a command until it succeeds.
+func (n *node) kubectl(args ...string) (out string) {
+	n.t.Helper()
+	n.api.Await(patience, fmt.Sprint("to serve ", args), func() (err error) {
+		out, err = testproc.Try(n.root, "", n.program("kubectl", append(args, "--kubeconfig=etc/kubernetes/super-admin.conf", "--cache-dir=cache")...)...)
+		return err
+	})
+	return out
+}
+
+func (n *node) etcdctl(args ...string) string {
+	n.t.Helper()
+	const pki = "/etc/kubernetes/pki/etcd/"
+	return n.etcd.await(append([]string{
+		"etcdctl", "--endpoints=https://127.0.0.1:2379", "--cacert=" + pki + "ca.crt", "--cert=" + pki + "server.crt", "--key=" + pki + "server.key",
+	}, args...)...)
+}
+
+func (n *node) manifestFile(name string) string {
+	return filepath.Join(n.root, "etc/kubernetes/manifests", name+".yaml")
+}
+
+func (n *node) manifest(name string) staticPod {
+	n.t.Helper()
+	text, err := os.ReadFile(n.manifestFile(name))
+	n.check(err)
+	var pod struct{ Spec staticPod }
+	n.check(yaml.Unmarshal(text, &pod))
+	return pod.Spec
+}
+
+// setImage changes one line of etcd's manifest.
+func (n *node) setImage(name string) {
+	n.t.Helper()
+	text, err := os.ReadFile(n.manifestFile("etcd"))
+	n.check(err)
+	n.check(os.WriteFile(n.manifestFile("etcd"), regexp.MustCompile(`image: .*`).ReplaceAll(text, []byte("image: "+name)), 0o600))
+}
+
+// startEtcd runs the static pod. The manifest sets no user, so the image's must be able to read kubeadm's keys.
+func (n *node) startEtcd() {
+	n.t.Helper()
+	pod := n.manifest("etcd")
+	c, i := pod.Containers[0], n.etcdImage()
+	if strings.HasPrefix(c.Image, "registry.k8s.io/etcd:") {
+		i = n.realEtcd()
+	} else if c.Image != i.name {
+		n.t.Fatalf("the manifest has the image %s, and the release has %s", c.Image, i.name)
+	}
+	mounts := map[string]string{}
+	for _, m := range c.Mounts {
+		for _, v := range pod.Volumes {
+			if v.Name == m.Name {
+				mounts[m.Path] = filepath.Join(n.root, v.Host.Path)
+				n.check(os.MkdirAll(mounts[m.Path], 0o755))
+			}
+		}
+	}
+	n.etcd = n.runc(i, settings{space: n.space, entrypoint: c.Command, args: c.Args, mounts: mounts})
+}
+
+// get requests a URL from the node itself.
+func (n *node) get(url string) (string, error) {
+	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, kind, addr string) (net.Conn, error) {
+		return (&network{hub: n.space}).dial(ctx, kind, addr)
+	}}}
+	resp, err := client.Get(url)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	var body bytes.Buffer
+	if _, err = body.ReadFrom(resp.Body); err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s: %s", url, resp.Status, &body)
+	}
+	return body.String(), err
+}
+
+func (n *node) awaitProbes() {
+	n.t.Helper()
+	c := n.manifest("etcd").Containers[0]
+	for _, probe := range []staticProbe{c.Startup, c.Liveness, c.Readiness} {
+		get := probe.Get
+		for _, port := range c.Ports {
+			if port.Name == get.Port {
+				get.Port = fmt.Sprint(port.Port)
+			}
+		}
+		n.etcd.Await(patience, "to pass its probes", func() error {
+			_, err := n.get(strings.ToLower(get.Scheme) + "://" + net.JoinHostPort(get.Host, get.Port) + get.Path)
+			return err
+		})
+	}
+}
+
+// expectConclave waits for the probes, and checks which program has passed them.
+func (n *node) expectConclave(want bool) {
+	n.t.Helper()
+	n.awaitProbes()
+	metrics, err := n.get("http://127.0.0.1:2381/metrics")
+	n.check(err)
+	if is := strings.Contains(metrics, "\nconclave_"); is != want {
+		n.t.Fatalf("%s runs conclave: %t, want %t", n.name, is, want)
+	}
+}
+
+// startAPIServer runs the command of kubeadm's manifest, with the node's files.
+func (n *node) startAPIServer() {
+	n.t.Helper()
+	line := strings.ReplaceAll(strings.Join(n.manifest("kube-apiserver").Containers[0].Command, "\n"), "=/etc/", "=etc/")
+	argv := strings.Split(line, "\n")
+	n.api = testproc.Launch(n.t, "kube-apiserver", n.root, n.program(argv[0], argv[1:]...)...)
+	n.api.Await(patience, "to listen", func() error {
+		conn, err := n.net.dial(n.t.Context(), "tcp", n.addr+":6443")
+		if err == nil {
+			conn.Close()
+		}
+		return err
+	})
+	n.kubectl("get", "--raw=/readyz")
+}
+
+// create creates a Secret. The API server may have stored it although it reported an error.
+func (n *node) create(name string) {
+	n.t.Helper()
+	n.check(os.WriteFile(filepath.Join(n.root, "secret.yaml"), fmt.Appendf(nil,
+		"apiVersion: v1\nkind: Secret\nmetadata: {name: %s}\nstringData: {key: %[1]s}\n", name), 0o600))
+	n.kubectl("apply", "--server-side", "--filename=secret.yaml")
+}
+
+// objects lists objects of the test and of Kubernetes, with their identities, versions and data.
+func (n *node) objects() string {
+	n.t.Helper()
+	return n.kubectl("get", "secrets,namespaces,clusterroles,pods", "--all-namespaces",
+		"--output=custom-columns=NAME:.metadata.name,UID:.metadata.uid,VERSION:.metadata.resourceVersion,DATA:.data")
+}
+
+func (n *node) expectObjects(want string) {
+	n.t.Helper()
+	if got := n.objects(); got != want || !strings.Contains(got, "map[key:") {
+		n.t.Fatalf("the API server has\n%s\nwant\n%s", got, want)
+	}
+}
