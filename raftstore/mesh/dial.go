@@ -145,7 +145,7 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 		}
 		now := secured.ConnectionState()
 		if now.NegotiatedProtocol != ALPN {
-			return nil, handshake{}, errors.New("the other side does not speak " + ALPN)
+			return nil, handshake{}, errProtocol
 		}
 		conn, state = secured, &now
 	}

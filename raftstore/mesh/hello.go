@@ -18,6 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
+var errProtocol = errors.New("the other side does not speak " + ALPN + "; if it is etcd, see docs/replace-etcd.md")
+
 const (
 	peerProtocol = 1
 	// peerMagic opens both directions. No text protocol begins with a zero.
@@ -62,7 +64,7 @@ func readHello(r *bufio.Reader, msg proto.Message) error {
 		return err
 	}
 	if string(head[:len(peerMagic)]) != peerMagic {
-		return errors.New("the other side does not speak " + ALPN)
+		return errProtocol
 	}
 	size := int(binary.BigEndian.Uint16(head[len(peerMagic):]))
 	if size > maxHello {
