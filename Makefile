@@ -374,7 +374,7 @@ deploy-test: $(TOOLS)/kubernetes/bin/kube-apiserver ### The Kubernetes, containe
 	cd test/external/deploy && KUBERNETES=$(abspath $(<D)) $(GO) test -count=1 -timeout 30m ./...
 
 packages: ### The packages on clean hosts, and their units under systemd (Debian 12)
-	.ci/install debootstrap qemu-system-x86 cpio
+	.ci/install debootstrap qemu-system-x86 cpio systemd-container
 	$(GO) test -tags interop ./test/cluster -count=1 -timeout 0 -v -run '^TestPackageRoot$$' -packages
 
 ##@ Benchmarks
@@ -422,5 +422,5 @@ full: ## Run .ci/run, then every test in its long form (hours)
 	$(MAKE) bench release T=bench-test
 	$(MAKE) grpc-go race GRPC_GO_SKIP= RACE_SLOW=
 
-release: ## Build archives, packages, an image and checksums in dist; RELEASE_KEY=FILE signs them
+release: ## Build archives, packages, images and checksums in dist; RELEASE_KEY=FILE signs them
 	cd deploy/release && $(GO) run . $(if $(RELEASE_KEY),-key $(abspath $(RELEASE_KEY)))

@@ -24,6 +24,7 @@ func TestSettings_report(t *testing.T) {
 		{flags: "force=true", note: "have no effect in conclave: --force"},
 		{flags: "cors=*", note: "--cors *"},
 		{env: "ETCD_BACKUP_T0=/b", mistake: "did you mean ETCD_BACKUP_TO?"},
+		{env: "ETCD_ENABLE_V2=true", note: "ignoring ETCD_ENABLE_V2: the v2 API is not available"},
 		{env: "ETCD_DOWNLOAD_URL=x", note: "unrecognized environment variable ETCD_DOWNLOAD_URL"},
 		{file: "backup_to: /b", mistake: "ignoring unknown key backup_to"},
 		{file: "proxy: 'off'", note: "ignoring unknown key proxy"},

@@ -182,6 +182,10 @@ func (s *Settings) readEnv(environ []string) error {
 			}
 			return fmt.Errorf("conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag)): %s and --%s", key, name)
 		}
+		if key == "ETCD_ENABLE_V2" { // kubespray always sets it, and etcd 3.6 only warns about it
+			s.ignore(Ignoring([]string{key}, "the v2 API is not available, as in etcd 3.6"), false)
+			continue
+		}
 		flag, _ := Named(name)
 		if err := s.set(flag, value); err != nil {
 			if ns, ok := errors.AsType[*notSupported](err); ok {

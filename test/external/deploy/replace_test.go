@@ -97,7 +97,6 @@ func TestImageRoot_talosCommand(t *testing.T) {
 }
 
 // kubesprayEnv has the variables of kubespray's roles/etcd/templates/etcd.env.j2, for a host that has data.
-// The last is from etcd_extra_vars, and overrides the template's.
 const kubesprayEnv = `ETCD_NAME=etcd1 ETCD_DATA_DIR=data ETCD_PROXY=off ETCD_METRICS=basic ETCD_ENABLE_V2=true
 	ETCD_ADVERTISE_CLIENT_URLS=https://127.0.0.1:2379 ETCD_LISTEN_CLIENT_URLS=https://127.0.0.1:2379
 	ETCD_INITIAL_ADVERTISE_PEER_URLS=https://127.0.0.1:2380 ETCD_LISTEN_PEER_URLS=https://127.0.0.1:2380
@@ -107,8 +106,7 @@ const kubesprayEnv = `ETCD_NAME=etcd1 ETCD_DATA_DIR=data ETCD_PROXY=off ETCD_MET
 	ETCD_TRUSTED_CA_FILE=crt ETCD_CERT_FILE=crt ETCD_KEY_FILE=key ETCD_CLIENT_CERT_AUTH=true
 	ETCD_PEER_TRUSTED_CA_FILE=crt ETCD_PEER_CERT_FILE=crt ETCD_PEER_KEY_FILE=key ETCD_PEER_CLIENT_CERT_AUTH=True
 	ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=True
-	ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=crt ETCDCTL_CERT=crt ETCDCTL_KEY=key
-	ETCD_ENABLE_V2=false`
+	ETCDCTL_API=3 ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=crt ETCDCTL_CERT=crt ETCDCTL_KEY=key`
 
 // The archive passes the steps of kubespray's roles download, etcd and etcdctl_etcdutl, on a host with etcd's data.
 func TestArchiveRoot_kubespray(t *testing.T) {
