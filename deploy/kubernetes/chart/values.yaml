@@ -1,4 +1,12 @@
-# Number of members. Changing it adds or removes members, which requires clientSecret.
+# The name of the StatefulSet and the client Service, and the prefix of all other names, is the
+# release's name. With nameOverride it is RELEASE-NAMEOVERRIDE, unless the release's name contains
+# nameOverride. fullnameOverride replaces it entirely. The name cannot change after the installation.
+nameOverride: ""
+fullnameOverride: ""
+
+# A parent chart can set "enabled" as the condition of its dependency.
+
+# Number of members. Changing it adds or removes members, which requires clientSecret or auth.enabled.
 replicas: 3
 
 # With autopilot, a member that has lost its volume rejoins automatically. true, false or auto.
@@ -16,14 +24,37 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# A Secret with the key cluster.secret. Create it before you install the chart:
+# Your own Secret with the key cluster.secret. If this is empty, the chart uses the Secret with the
+# StatefulSet's name, and "helm install" generates it if it does not exist. With "helm template"
+# and Argo CD, create it yourself:
 #   conclave cluster-secret new --out cluster.secret
 #   kubectl create secret generic conclave --from-file=cluster.secret
-clusterSecret: "" # the release's name
+clusterSecret: ""
 
 # A Secret with the key client.pem, an administrator's certificate, for backups and
-# scaling. The installation notes explain how to create it.
+# scaling. The installation notes explain how to create it. Not used with auth.enabled.
 clientSecret: ""
+
+# Password mode, for applications that have only a URL, a user and a password: see docs/kubernetes.md.
+auth:
+  # Starts a new cluster with authentication enabled, and admits clients without a certificate.
+  enabled: false
+  # The application's user, which can read and write the keys with this prefix (empty: all keys).
+  # The user root can do everything, and logs in with root-password.
+  user: app
+  prefix: ""
+  # Required to change user or prefix later. true deletes all users, roles, permissions and limits
+  # that the chart did not create, at every upgrade. false keeps them, including the previous ones.
+  # prune: false
+  # Your own Secret with the keys password and root-password, without line endings. If this is
+  # empty, "helm install" generates NAME-passwords.
+  passwordSecret: ""
+  # Your own Secret with the keys tls.crt, tls.key and ca.crt, as cert-manager writes it. The
+  # certificate must be valid for NAME.NAMESPACE.svc.CLUSTERDOMAIN, and for the name that the
+  # application uses. If this is empty, "helm install" generates NAME-server-cert.
+  tlsSecret: ""
+  # Serves clients over HTTP: passwords and data cross the network unencrypted. Peers keep mutual TLS.
+  plaintext: false
 
 # The domain of the Kubernetes cluster.
 clusterDomain: cluster.local
@@ -74,7 +105,7 @@ platformAssignsUser: false
 serviceAccount:
   # Creates an account for the members. The Jobs then use the namespace's default account.
   create: false
-  # The name of the new account (default: the release's name). Without create, an existing
+  # The name of the new account (default: the StatefulSet's name). Without create, an existing
   # account for all pods.
   name: ""
   # For the new account, such as eks.amazonaws.com/role-arn.
@@ -106,7 +137,7 @@ backup:
   #   weekly: "25 3 * * 0"
   schedules: {}
   # A Secret with the client.pem of a user who can only save snapshots: see
-  # docs/kubernetes.md. Defaults to the clientSecret above.
+  # docs/kubernetes.md. Defaults to the clientSecret above, or with auth.enabled to root's password.
   clientSecret: ""
   # An existing PersistentVolumeClaim. If empty, the chart creates one, and keeps it when
   # it is uninstalled.

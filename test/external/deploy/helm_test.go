@@ -46,10 +46,12 @@ func TestKubernetesRoot_helm(t *testing.T) {
 // the absolute path of this repository's chart.
 func (c *control) install(from string, args ...string) string {
 	c.t.Helper()
+	if from != chartDir { // charts up to 0.3.0 do not generate it
+		must(c.t, c.binary, "cluster-secret", "new", "--out", filepath.Join(c.home, "cluster.secret"))
+		c.use("kubectl", "create", "secret", "generic", "conclave", "--from-file=cluster.secret")
+	}
 	from, err := filepath.Abs(from)
 	c.check(err)
-	must(c.t, c.binary, "cluster-secret", "new", "--out", filepath.Join(c.home, "cluster.secret"))
-	c.use("kubectl", "create", "secret", "generic", "conclave", "--from-file=cluster.secret")
 	c.use("helm", append([]string{"install", "conclave", from, "--wait", "--timeout=3m"}, args...)...)
 	c.write("client.pem", string(c.inside(c.dns.pods["conclave-0"], issuance(c.t))))
 	c.use("kubectl", "create", "secret", "generic", "conclave-client", "--from-file=client.pem")

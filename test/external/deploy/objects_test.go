@@ -61,6 +61,7 @@ type podContainer struct {
 		ValueFrom   *struct {
 			FieldRef        struct{ FieldPath string }
 			ConfigMapKeyRef struct{ Name, Key string }
+			SecretKeyRef    struct{ Name, Key string }
 		}
 	}
 	Ports []struct {

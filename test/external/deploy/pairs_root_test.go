@@ -38,15 +38,18 @@ func runCombination(t *testing.T, c combination) {
 	must(t, k.binary, "cluster-secret", "new", "--out", secret)
 	text, err := os.ReadFile(secret)
 	k.check(err)
-	k.secrets[cmp.Or(c.text("clusterSecret"), c.name)] = map[string][]byte{"cluster.secret": text}
+	k.secrets[cmp.Or(c.text("clusterSecret"), c.fullname())] = map[string][]byte{"cluster.secret": text}
 	k.secrets[c.text("backup.credentialsSecret")] = map[string][]byte{"credentials": []byte("[default]\naws_access_key_id = static\naws_secret_access_key = secret\n")}
+	if c.get("auth.enabled") == true {
+		k.providePasswordMode(c, r)
+	}
 	k.dns.services, k.dns.domain = r.services, c.text("clusterDomain")
 
 	var signed atomic.Bool
 	key := "Credential=" + cmp.Or(c.text("backup.credentialsSource"), "static") + "/"
 	var pods []*pod
 	for i := range r.set.Spec.Replicas {
-		p := &pod{name: fmt.Sprint(c.name, "-", i)}
+		p := &pod{name: fmt.Sprint(c.fullname(), "-", i)}
 		p.space, p.addr = k.net.join(t, p.name)
 		k.dns.mu.Lock()
 		k.dns.pods[p.name] = p // start reuses its namespace
@@ -66,7 +69,11 @@ func runCombination(t *testing.T, c combination) {
 	}
 	k.await(r, pods...)
 
-	client := map[string][]byte{"client.pem": k.inside(pods[0], issuance(t))}
+	client, issue := map[string][]byte{}, strings.Fields(issuance(t))
+	k.eventually("a certificate", func() (err error) { // a new member is ready shortly before it has the CAs
+		client["client.pem"], err = k.exec(t.Context(), pods[0].space, pods[0].root, pods[0].as, issue...).Output()
+		return err
+	})
 	k.secrets[c.text("clientSecret")], k.secrets[c.text("backup.clientSecret")] = client, client
 	for i, job := range slices.Concat(r.jobs, r.rollback, r.crons) {
 		k.run(r, fmt.Sprint(i, "-", job.Metadata.Name), job.pod())
@@ -81,6 +88,25 @@ func runCombination(t *testing.T, c combination) {
 	} else if signed.Load() {
 		t.Error("a member trusts the object store without its CA")
 	}
+}
+
+// providePasswordMode provides the Secrets that helm template refers to in password mode.
+func (k *kubelet) providePasswordMode(c combination, r *release) {
+	k.t.Helper()
+	k.secrets[c.passwordSecret()] = map[string][]byte{"password": []byte("app's"), "root-password": []byte("root's")}
+	for name, files := range secretsOf(k.t, r.all) {
+		k.secrets[name] = files
+	}
+	key, cert := filepath.Join(k.dir, "key"), filepath.Join(k.dir, "cert")
+	must(k.t, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=server", "-keyout", key, "-out", cert,
+		"-addext", "subjectAltName=DNS:"+c.fullname()+".default.svc."+cmp.Or(c.text("clusterDomain"), "cluster.local"))
+	files := map[string][]byte{}
+	for name, file := range map[string]string{"tls.key": key, "tls.crt": cert, "ca.crt": cert} {
+		text, err := os.ReadFile(file)
+		k.check(err)
+		files[name] = text
+	}
+	k.secrets[c.text("auth.tlsSecret")] = files
 }
 
 // mock returns an unstarted server that listens in a namespace.

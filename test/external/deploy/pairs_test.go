@@ -47,6 +47,12 @@ var factors = [][]values{
 	}},
 	{nil, {"restore": values{"from": "/var/lib/conclave/backups", "to": "10:42", "incarnation": strings.Repeat("1", 32), "cas": "keep", "copy": true, "keySecret": "109"}}},
 	{nil, {releaseName: strings.Repeat("long", 13)}},
+	{nil, {"enabled": true, "nameOverride": "long"}, {"fullnameOverride": "on"}},
+	{
+		nil,
+		{"auth": values{"enabled": true, "user": "110", "prefix": "/a: b", "prune": true, "tlsSecret": "111"}},
+		{"auth": values{"enabled": true, "user": "root", "passwordSecret": "112", "plaintext": true}, "backup": values{"clientSecret": ""}},
+	},
 	{nil, {"replicas": 1}},
 	{nil, {"autopilot": true}},
 	{nil, {"updateStrategy": "OnDelete"}},
@@ -150,6 +156,18 @@ func (c combination) text(path string) string {
 	return s
 }
 
+// fullname returns the name of the StatefulSet.
+func (c combination) fullname() string {
+	if name := c.text("nameOverride"); !strings.Contains(c.name, name) {
+		return c.name + "-" + name
+	}
+	return cmp.Or(c.text("fullnameOverride"), c.name)
+}
+
+func (c combination) passwordSecret() string {
+	return cmp.Or(c.text("auth.passwordSecret"), c.fullname()+"-passwords")
+}
+
 func (c combination) render(t *testing.T) *release {
 	t.Helper()
 	t.Logf("release %s with %s", c.name, encode(t, c.values))
@@ -157,7 +175,7 @@ func (c combination) render(t *testing.T) *release {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return decode(t, c.name, text)
+	return decode(t, c.fullname(), text)
 }
 
 func encode(t *testing.T, v any) string {
@@ -267,10 +285,10 @@ func checkReferences(t *testing.T, c combination, o *object, created map[string]
 			t.Errorf("unknown claim %s", claim.ClaimName)
 		}
 		want := map[string]string{
-			"secret": cmp.Or(c.text("clusterSecret"), c.name), "backup": c.text("backup.credentialsSecret"), "client": c.text("clientSecret"), "store": "store-ca",
-			"restore-key": c.text("restore.keySecret"),
+			"secret": cmp.Or(c.text("clusterSecret"), c.fullname()), "backup": c.text("backup.credentialsSecret"), "client": c.text("clientSecret"), "store": "store-ca",
+			"restore-key": c.text("restore.keySecret"), "users": c.fullname() + "-users", "passwords": c.passwordSecret(), "server-cert": c.text("auth.tlsSecret"),
 		}[v.Name]
-		if o.Kind == "CronJob" {
+		if o.Kind == "CronJob" && v.Name == "client" {
 			want = cmp.Or(c.text("backup.clientSecret"), want)
 		}
 		if v.Secret != nil && v.Secret.SecretName != want {
@@ -279,7 +297,7 @@ func checkReferences(t *testing.T, c combination, o *object, created map[string]
 	}
 	want := c.text("serviceAccount.name")
 	if c.get("serviceAccount.create") == true && o.Kind == "StatefulSet" { // a hook would run before the account exists
-		if want = c.name; !created["ServiceAccount/"+want] {
+		if want = c.fullname(); !created["ServiceAccount/"+want] {
 			t.Errorf("no service account %s", want)
 		}
 	}

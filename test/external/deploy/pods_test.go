@@ -85,6 +85,11 @@ func (k *kubelet) lay(name string, spec podSpec) (root string) {
 	search := fmt.Sprintf("default.svc.%s svc.%[1]s %[1]s", k.dns.zone())
 	k.check(os.WriteFile(filepath.Join(root, "etc/resolv.conf"), []byte("nameserver "+hubAddr+"\nsearch "+search+"\noptions ndots:5\n"), 0o644))
 	k.check(os.WriteFile(filepath.Join(root, "etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644))
+	for i, e := range spec.Containers[0].Env { // here, because command runs in the pod's goroutine
+		if from := e.ValueFrom; from != nil && from.SecretKeyRef.Name != "" {
+			spec.Containers[0].Env[i].Value = string(k.secrets[from.SecretKeyRef.Name][from.SecretKeyRef.Key])
+		}
+	}
 	for _, mount := range spec.Containers[0].VolumeMounts {
 		at := filepath.Join(root, mount.MountPath)
 		k.check(os.MkdirAll(at, 0o755))
@@ -138,7 +143,7 @@ func (k *kubelet) command(ctx context.Context, space, root, name string, spec po
 	c, env := spec.Containers[0], map[string]string{}
 	for _, e := range c.Env {
 		switch from := e.ValueFrom; {
-		case from == nil:
+		case from == nil || from.SecretKeyRef.Name != "":
 			env[e.Name] = e.Value
 		case from.FieldRef.FieldPath == "metadata.name":
 			env[e.Name] = name

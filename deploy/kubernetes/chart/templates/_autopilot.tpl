@@ -9,7 +9,7 @@ tell the two apart, because every lookup is empty, so it leaves autopilot off.
 {{- $fits := le (int .Values.replicas) 9 -}}
 {{- $on := .Values.autopilot -}}
 {{- if not (kindIs "bool" $on) -}}
-  {{- with lookup "v1" "ConfigMap" .Release.Namespace .Release.Name -}}
+  {{- with lookup "v1" "ConfigMap" .Release.Namespace (include "conclave.fullname" .) -}}
     {{- $on = and (not $old) (dig "metadata" "annotations" "conclave/autopilot" "" .) -}}
   {{- else -}}
     {{- $on = and .Release.IsInstall $fits (not $old) (regexMatch `^v?\d+\.\d+` $tag) (lookup "apps/v1" "StatefulSet" .Release.Namespace "") -}}

@@ -1,6 +1,6 @@
-{{/* The Service for clients has the release's name, and this headless Service gives each member a DNS name: */}}
+{{/* The Service for clients has the full name, and this headless Service gives each member a DNS name: */}}
 {{- define "conclave.peers" -}}
-{{ .Release.Name }}-peers
+{{ include "conclave.fullname" . }}-peers
 {{- end }}
 
 {{- define "conclave.domain" -}}
@@ -11,15 +11,16 @@
 {{- define "conclave.members" -}}
 {{- $domain := printf "%s.%s" (include "conclave.peers" .) (include "conclave.domain" .) -}}
 {{- range $i := until (int .Values.replicas) -}}
-{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}=https://{{ $.Release.Name }}-{{ $i }}.{{ $domain }}:2380
+{{ if $i }},{{ end }}{{ include "conclave.fullname" $ }}-{{ $i }}=https://{{ include "conclave.fullname" $ }}-{{ $i }}.{{ $domain }}:2380
 {{- end }}
 {{- end }}
 
 {{/* Names in the members' server certificates, in addition to each member's own. */}}
 {{- define "conclave.certHosts" -}}
-{{- $service := printf "%s.%s" .Release.Name .Release.Namespace -}}
+{{- $name := include "conclave.fullname" . -}}
+{{- $service := printf "%s.%s" $name .Release.Namespace -}}
 {{- $domain := include "conclave.domain" . -}}
-{{- concat (list .Release.Name $service (printf "%s.svc" $service) (printf "%s.%s" .Release.Name $domain) (printf "%s.%s" (include "conclave.peers" .) $domain)) .Values.certHosts | join "," }}
+{{- concat (list $name $service (printf "%s.svc" $service) (printf "%s.%s" $name $domain) (printf "%s.%s" (include "conclave.peers" .) $domain)) .Values.certHosts | join "," }}
 {{- end }}
 
 {{/* With --reuse-values, a release of an older chart has no such value. */}}
@@ -27,9 +28,10 @@
 {{ .Values.updateStrategy | default "RollingUpdate" }}
 {{- end }}
 
+{{/* The instance is the full name, so that no selector matches the pods of a parent chart or of another cluster. */}}
 {{- define "conclave.selector" -}}
 app.kubernetes.io/name: conclave
-app.kubernetes.io/instance: {{ toYaml .Release.Name }}
+app.kubernetes.io/instance: {{ include "conclave.fullname" . | toYaml }}
 {{- end }}
 
 {{- define "conclave.labels" -}}
@@ -38,16 +40,16 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- end }}
 
 {{/*
-The name of a Job or CronJob: the release's name and a suffix, in at most the given length. The
+The name of a Job or CronJob: the full name and a suffix, in at most the given length. The
 arguments are the top context, the suffix and the length.
 */}}
 {{- define "conclave.jobName" -}}
-{{- $release := (index . 0).Release.Name -}}
+{{- $name := include "conclave.fullname" (index . 0) -}}
 {{- $available := sub (index . 2) (len (index . 1)) | int -}}
-{{- if gt (len $release) $available -}}
-{{- $release = printf "%s-%s" (trunc (sub $available 7 | int) $release) (sha256sum $release | trunc 6) -}}
+{{- if gt (len $name) $available -}}
+{{- $name = printf "%s-%s" (trunc (sub $available 7 | int) $name) (sha256sum $name | trunc 6) -}}
 {{- end -}}
-{{ $release }}{{ index . 1 }}
+{{ $name }}{{ index . 1 }}
 {{- end }}
 
 {{/*
@@ -127,7 +129,7 @@ tolerations: {{- include "conclave.yaml" (list . false) | nindent 2 }}
 {{/* The members' service account, or nothing for the namespace's default. */}}
 {{- define "conclave.serviceAccount" -}}
 {{- with .Values.serviceAccount -}}
-{{ .name | default (ternary $.Release.Name "" (not (not .create))) }}
+{{ .name | default (ternary (include "conclave.fullname" $) "" (not (not .create))) }}
 {{- end -}}
 {{- end }}
 
@@ -142,7 +144,7 @@ the name of the application, the name of the container and the restart policy.
 metadata:
   labels:
     app.kubernetes.io/name: {{ index . 1 }}
-    app.kubernetes.io/instance: {{ toYaml $top.Release.Name }}
+    app.kubernetes.io/instance: {{ include "conclave.fullname" $top | toYaml }}
   {{- with $jobs.podAnnotations }}
   annotations: {{- include "conclave.yaml" (list . true) | nindent 4 }}
   {{- end }}
@@ -162,37 +164,75 @@ spec:
       {{- end }}
 {{- end }}
 
-{{/* The environment with which a client command connects to the ready members. */}}
+{{/* Not empty if the chart's Jobs can connect as an administrator. */}}
+{{- define "conclave.hasAdmin" -}}
+{{- if or .Values.clientSecret (include "conclave.auth" .) }}true{{ end -}}
+{{- end }}
+
+{{/*
+The environment and the first mounts of a client command that connects to the ready members. The
+arguments are the top context and the Secret with a client certificate. Without one, it logs in as root.
+*/}}
 {{- define "conclave.client" -}}
+{{- $top := index . 0 -}}
+{{- $certificate := index . 1 -}}
+{{- $ca := eq (include "conclave.auth" $top) "tls" -}}
 env:
   - name: CONCLAVE_ENDPOINTS
-    value: https://{{ .Release.Name }}.{{ include "conclave.domain" . }}:2379
-  {{- range list "CACERT" "CERT" "KEY" }}
+    value: {{ include "conclave.url" $top }}
+  {{- if $ca }}
+  - name: CONCLAVE_CACERT
+    value: /etc/conclave-server/ca.crt
+  {{- end }}
+  {{- if $certificate }}
+  {{- range ternary (list "CERT" "KEY") (list "CACERT" "CERT" "KEY") $ca }}
   - name: CONCLAVE_{{ . }}
     value: /etc/conclave-client/client.pem
   {{- end }}
+  {{- else }}
+  - name: CONCLAVE_USER
+    value: root
+  - name: CONCLAVE_PASSWORD
+    valueFrom: {secretKeyRef: {name: {{ include "conclave.passwordSecret" $top | quote }}, key: root-password}}
+  - name: CONCLAVE_DIAL_TIMEOUT # the login waits for a cluster that is still forming
+    value: 1m
+  {{- end }}
+volumeMounts:
+  {{- if $certificate }}
+  - {name: client, mountPath: /etc/conclave-client, readOnly: true}
+  {{- end }}
+  {{- if $ca }}
+  - {name: server-cert, mountPath: /etc/conclave-server, readOnly: true}
+  {{- end }}
 {{- end }}
 
-{{/* The client certificate of such a command, from the Secret with this name. */}}
-{{- define "conclave.clientVolume" -}}
-- name: client
-  secret:
-    secretName: {{ quote . }}
-    defaultMode: 0440
+{{/* The first volumes of such a command, with the same arguments. */}}
+{{- define "conclave.clientVolumes" -}}
+volumes:
+  {{- with index . 1 }}
+  - name: client
+    secret:
+      secretName: {{ quote . }}
+      defaultMode: 0440
+  {{- end }}
+  {{- if eq (include "conclave.auth" (index . 0)) "tls" }}
+  - name: server-cert
+    secret:
+      secretName: {{ include "conclave.tlsSecret" (index . 0) | quote }}
+      items: [{key: ca.crt, path: ca.crt}]
+  {{- end }}
 {{- end }}
 
 {{/* The spec of a Job that changes the membership. Its arguments are passed to the command. */}}
 {{- define "conclave.membersJob" -}}
 {{- $top := index . 0 -}}
+{{- $client := list $top (and (not (include "conclave.auth" $top)) $top.Values.clientSecret) -}}
 backoffLimit: 10
 template:
   {{- include "conclave.jobPod" (list $top "conclave-members" "members" "OnFailure") | nindent 2 }}
         args: {{ concat (list "member" "apply") (rest .) (list (include "conclave.members" $top)) | toJson }}
-        {{- include "conclave.client" $top | nindent 8 }}
-        volumeMounts:
-          - {name: client, mountPath: /etc/conclave-client, readOnly: true}
-    volumes:
-      {{- include "conclave.clientVolume" $top.Values.clientSecret | nindent 6 }}
+        {{- include "conclave.client" $client | nindent 8 }}
+    {{- include "conclave.clientVolumes" $client | nindent 4 }}
 {{- end }}
 
 {{/*
@@ -202,12 +242,12 @@ earlier one that is down. "conclave check rollout" applies the same rule before 
 */}}
 {{- define "conclave.checkRollout" -}}
 {{- $top := index . 0 -}}
-{{- $runs := lookup "apps/v1" "StatefulSet" $top.Release.Namespace $top.Release.Name -}}
+{{- $runs := lookup "apps/v1" "StatefulSet" $top.Release.Namespace (include "conclave.fullname" $top) -}}
 {{- if and $runs (eq (include "conclave.updateStrategy" $top) "RollingUpdate") (ne (dig "metadata" "annotations" "checksum/pod" "" $runs) (index . 1)) -}}
   {{- $voters := min $top.Values.replicas (dig "spec" "replicas" 0 $runs) | int -}}
   {{- $down := list -}}
   {{- range $i := until $voters -}}
-    {{- $name := printf "%s-%d" $top.Release.Name $i -}}
+    {{- $name := printf "%s-%d" (include "conclave.fullname" $top) $i -}}
     {{- $pod := lookup "v1" "Pod" $top.Release.Namespace $name -}}
     {{- $ready := false -}}
     {{- range dig "status" "conditions" list $pod -}}

@@ -10,6 +10,7 @@
 {{- define "conclave.member" -}}
 {{- $host := printf "$(POD_NAME).%s.%s" (include "conclave.peers" .) (include "conclave.domain" .) -}}
 {{- $autopilot := include "conclave.autopilot" . -}}
+{{- $auth := include "conclave.auth" . -}}
 {{- $s3 := include "conclave.backsUpToS3" . -}}
 {{- $source := .Values.backup.credentialsSource | default "static" -}}
 {{- $keys := and $s3 (eq $source "static") .Values.backup.credentialsSecret -}}
@@ -54,10 +55,18 @@ spec:
         {{- end }}
         - --initial-cluster-state=auto
         - --initial-advertise-peer-urls=https://{{ $host }}:2380
-        - --listen-client-urls=https://0.0.0.0:2379
-        - --advertise-client-urls=https://{{ $host }}:2379
+        - --listen-client-urls={{ include "conclave.scheme" . }}://0.0.0.0:2379
+        - --advertise-client-urls={{ include "conclave.scheme" . }}://{{ $host }}:2379
         - --listen-metrics-urls=http://0.0.0.0:2381
         - {{ printf "--server-cert-hosts=%s" (include "conclave.certHosts" .) | quote }}
+        {{- if $auth }}
+        - --first-state=/etc/conclave-users/users.yaml
+        - --client-cert-optional # admits such clients only while authentication is enabled
+        {{- end }}
+        {{- if eq $auth "tls" }}
+        - --sni-cert-file=/etc/conclave-server/tls.crt
+        - --sni-key-file=/etc/conclave-server/tls.key
+        {{- end }}
         {{- with .Values.backup.to }}
         - {{ printf "--backup-to=%s" . | quote }}
         {{- end }}
@@ -91,7 +100,7 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         {{- $key := ternary "initial-cluster" "cluster-size" (not $autopilot) }}
         - name: {{ upper $key | replace "-" "_" }}
-          valueFrom: {configMapKeyRef: {name: {{ toYaml .Release.Name }}, key: {{ $key }}}}
+          valueFrom: {configMapKeyRef: {name: {{ include "conclave.fullname" . | toYaml }}, key: {{ $key }}}}
         {{- with .Values.extraEnv }}
         {{- include "conclave.yaml" (list . false) | nindent 8 }}
         {{- end }}
@@ -123,6 +132,12 @@ spec:
         {{- with $tmp }}
         - {name: {{ . }}, mountPath: /tmp}
         {{- end }}
+        {{- if $auth }}
+        {{- include "conclave.usersMounts" . | nindent 8 }}
+        {{- end }}
+        {{- if eq $auth "tls" }}
+        - {name: server-cert, mountPath: /etc/conclave-server, readOnly: true}
+        {{- end }}
         {{- if $keys }}
         - {name: backup, mountPath: /etc/conclave-backup, readOnly: true}
         {{- end }}
@@ -148,8 +163,17 @@ spec:
     {{- end }}
     - name: secret
       secret:
-        secretName: {{ .Values.clusterSecret | default .Release.Name | quote }}
+        secretName: {{ .Values.clusterSecret | default (include "conclave.fullname" .) | quote }}
         defaultMode: 0440
+    {{- if $auth }}
+    {{- include "conclave.usersVolumes" . | nindent 4 }}
+    {{- end }}
+    {{- if eq $auth "tls" }}
+    - name: server-cert
+      secret:
+        secretName: {{ include "conclave.tlsSecret" . | quote }}
+        defaultMode: 0440
+    {{- end }}
     {{- with $tmp }}
     - name: {{ . }}
       emptyDir: {} # on the node's disk, so that a dry run of a restore cannot fill the member's volume
@@ -166,9 +190,6 @@ pod and cannot create the next one. The arguments are the top context and the re
 {{- define "conclave.checkMember" -}}
 {{- $top := index . 0 -}}
 {{- $spec := (index . 1 | fromYaml).spec -}}
-{{- if gt (len $top.Release.Name) 52 -}}
-  {{- fail "the release name is longer than 52 characters, the limit for a StatefulSet: use a shorter name" -}}
-{{- end -}}
 {{- $volumes := list "data" -}}
 {{- range $spec.volumes -}}
   {{- if has .name $volumes }}{{ fail (printf "extraVolumes: the name %q is already in use: choose another name" .name) }}{{ end -}}

@@ -1,6 +1,11 @@
 {{- if .Values.backup.schedules }}
-{{- $claim := .Values.backup.claim | default (printf "%s-backup" .Release.Name) }}
-{{- $client := required "clientSecret: backups require a client certificate; see values.yaml" (.Values.backup.clientSecret | default .Values.clientSecret) }}
+{{- $claim := .Values.backup.claim | default (printf "%s-backup" (include "conclave.fullname" .)) }}
+{{- $certificate := .Values.backup.clientSecret }}
+{{- if not (include "conclave.auth" .) }}
+{{- $certificate = required "clientSecret: backups require a client certificate; see values.yaml" ($certificate | default .Values.clientSecret) }}
+{{- else if and $certificate .Values.auth.plaintext }}
+{{- fail "backup.clientSecret: a client certificate requires TLS: remove it or auth.plaintext" }}
+{{- end }}
 {{- if not .Values.backup.claim }}
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -35,12 +40,9 @@ spec:
       template:
         {{- include "conclave.jobPod" (list $ "conclave-backup" "backup" "Never") | nindent 8 }}
               args: [snapshot, save, /backup/{{ $name }}.db]
-              {{- include "conclave.client" $ | nindent 14 }}
-              volumeMounts:
-                - {name: client, mountPath: /etc/conclave-client, readOnly: true}
+              {{- include "conclave.client" (list $ $certificate) | nindent 14 }}
                 - {name: backup, mountPath: /backup}
-          volumes:
-            {{- include "conclave.clientVolume" $client | nindent 12 }}
+          {{- include "conclave.clientVolumes" (list $ $certificate) | nindent 10 }}
             - name: backup
               persistentVolumeClaim:
                 claimName: {{ quote $claim }}

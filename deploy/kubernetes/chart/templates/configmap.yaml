@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ toYaml .Release.Name }}
+  name: {{ include "conclave.fullname" . | toYaml }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
   {{- if include "conclave.autopilot" . }}
   annotations:

@@ -1,7 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ toYaml .Release.Name }}
+  name: {{ include "conclave.fullname" . | toYaml }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1

@@ -1,7 +1,7 @@
-{{- $runs := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $runs := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .) }}
 {{- $shrinks := and $runs (lt (int .Values.replicas) (int (dig "spec" "replicas" 0 $runs))) }}
 {{- $adds := include "conclave.jobName" (list . "-members-" 55) }}
-{{- if .Values.clientSecret }}
+{{- if include "conclave.hasAdmin" . }}
 {{- if $shrinks }}
 {{- range (lookup "batch/v1" "Job" .Release.Namespace "").items }}
 {{- if and (regexMatch (printf "^%s[0-9a-f]{8}$" (regexQuoteMeta $adds)) .metadata.name) (dig "status" "active" 0 .) }}

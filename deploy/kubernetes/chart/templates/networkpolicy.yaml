@@ -2,7 +2,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ toYaml .Release.Name }}
+  name: {{ include "conclave.fullname" . | toYaml }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
 spec:
   podSelector:
@@ -22,7 +22,7 @@ spec:
       from:
         - podSelector:
             matchLabels:
-              app.kubernetes.io/instance: {{ toYaml .Release.Name }}
+              app.kubernetes.io/instance: {{ include "conclave.fullname" . | toYaml }}
             matchExpressions:
               - {key: app.kubernetes.io/name, operator: In, values: [conclave-members, conclave-backup]}
     {{- with .Values.networkPolicy.monitoring }}

@@ -1,5 +1,5 @@
 {{- $restarts := eq (include "conclave.updateStrategy" .) "RollingUpdate" }}
-{{- if or $restarts (not .Values.clientSecret) }}
+{{- if or $restarts (not (include "conclave.hasAdmin" .)) }}
 # Helm renders nothing for a rollback, so this Job checks that a rollback to this revision keeps the
 # quorum. It runs before any member is removed.
 apiVersion: batch/v1
@@ -19,13 +19,13 @@ spec:
           args:
             - check
             - rollout
-            {{- if .Values.clientSecret }}
+            {{- if include "conclave.hasAdmin" . }}
             - --allow-more-members
             {{- end }}
             {{- if not $restarts }}
             - --no-restart
             {{- end }}
             {{- range $i := until (int .Values.replicas) }}
-            - http://{{ $.Release.Name }}-{{ $i }}.{{ include "conclave.peers" $ }}.{{ include "conclave.domain" $ }}:2381
+            - http://{{ include "conclave.fullname" $ }}-{{ $i }}.{{ include "conclave.peers" $ }}.{{ include "conclave.domain" $ }}:2381
             {{- end }}
 {{- end }}

@@ -1,13 +1,14 @@
+{{- $client := ternary "etcd-client" "etcd-client-ssl" (eq (include "conclave.auth" .) "plaintext") -}}
 # For clients: the members that are ready, behind one address.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ toYaml .Release.Name }}
+  name: {{ include "conclave.fullname" . | toYaml }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
 spec:
   selector: {{- include "conclave.selector" . | nindent 4 }}
   ports:
-    - {name: etcd-client-ssl, port: 2379, targetPort: etcd-client-ssl}
+    - {name: {{ $client }}, port: 2379, targetPort: etcd-client-ssl}
 ---
 # Resolves every member, even before it is ready: the cluster forms by these names. The
 # port names create the SRV records that clients query with --discovery-srv.
@@ -22,4 +23,4 @@ spec:
   selector: {{- include "conclave.selector" . | nindent 4 }}
   ports:
     - {name: etcd-server-ssl, port: 2380, targetPort: etcd-server-ssl}
-    - {name: etcd-client-ssl, port: 2379, targetPort: etcd-client-ssl}
+    - {name: {{ $client }}, port: 2379, targetPort: etcd-client-ssl}

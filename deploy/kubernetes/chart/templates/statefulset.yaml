@@ -1,3 +1,4 @@
+{{- include "conclave.checkName" . }}
 {{- $pod := include "conclave.member" . }}
 {{- include "conclave.checkMember" (list . $pod) }}
 {{- $checksum := printf "%s %s" (include "conclave.updateStrategy" .) $pod | sha256sum }}
@@ -5,10 +6,13 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ toYaml .Release.Name }}
+  name: {{ include "conclave.fullname" . | toYaml }}
   labels: {{- include "conclave.labels" . | nindent 4 }}
   annotations:
     checksum/pod: {{ $checksum }} # tells the next upgrade whether it restarts pods
+    {{- with include "conclave.auth" . }}
+    conclave/auth: {{ . }} # and that the cluster has passwords
+    {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "conclave.peers" . }}

@@ -1,0 +1,75 @@
+{{/* The client port in password mode, "tls" or "plaintext". Empty without password mode. */}}
+{{- define "conclave.auth" -}}
+{{- with .Values.auth }}{{ if .enabled }}{{ if .plaintext }}plaintext{{ else }}tls{{ end }}{{ end }}{{ end -}}
+{{- end }}
+
+{{/* The application's user, and the Secret and key of its password. Parent charts use these names. */}}
+{{- define "conclave.user" -}}
+{{ .Values.auth.user | default "app" }}
+{{- end }}
+
+{{- define "conclave.passwordSecret" -}}
+{{ .Values.auth.passwordSecret | default (printf "%s-passwords" (include "conclave.fullname" .)) }}
+{{- end }}
+
+{{- define "conclave.passwordKey" -}}
+{{ ternary "root-password" "password" (eq (include "conclave.user" .) "root") }}
+{{- end }}
+
+{{- define "conclave.tlsSecret" -}}
+{{ .Values.auth.tlsSecret | default (printf "%s-server-cert" (include "conclave.fullname" .)) }}
+{{- end }}
+
+{{/* The file for --first-state and "conclave apply". */}}
+{{- define "conclave.users" -}}
+{{- $user := include "conclave.user" . -}}
+version: 1
+authentication: on
+users:
+  - {name: root, password-file: /etc/conclave-passwords/root-password, roles: [root]}
+{{- if ne $user "root" }}
+  - {name: {{ toJson $user }}, password-file: /etc/conclave-passwords/password, roles: [{{ toJson $user }}]}
+roles:
+  - name: {{ toJson $user }}
+    permissions: [{access: readwrite, prefix: {{ .Values.auth.prefix | default "" | toJson }}}]
+{{- else if .Values.auth.prefix }}
+{{- fail "auth.prefix: the user root can access all keys: set another auth.user, or remove the prefix" }}
+{{- end }}
+{{- end }}
+
+{{- define "conclave.usersMounts" -}}
+- {name: users, mountPath: /etc/conclave-users, readOnly: true}
+- {name: passwords, mountPath: /etc/conclave-passwords, readOnly: true}
+{{- end }}
+
+{{- define "conclave.usersVolumes" -}}
+- name: users
+  secret:
+    secretName: {{ include "conclave.fullname" . }}-users
+    defaultMode: 0440
+- name: passwords
+  secret:
+    secretName: {{ include "conclave.passwordSecret" . | quote }}
+    defaultMode: 0440
+{{- end }}
+
+{{/* Fails if password mode is new to a running cluster, whose members ignore --first-state. */}}
+{{- define "conclave.checkAuth" -}}
+{{- $runs := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .) -}}
+{{- if and $runs (include "conclave.auth" .) (not (dig "metadata" "annotations" "conclave/auth" "" $runs)) -}}
+  {{- fail "auth.enabled: an upgrade cannot turn on password mode, because the cluster already exists: see \"Password mode\" in docs/kubernetes.md" -}}
+{{- end -}}
+{{- end }}
+
+{{/* The spec of a Job that logs in as root. The arguments are the top context, the retries and the command. */}}
+{{- define "conclave.usersJob" -}}
+{{- $top := index . 0 -}}
+backoffLimit: {{ index . 1 }}
+template:
+  {{- include "conclave.jobPod" (list $top "conclave-members" "users" "Never") | nindent 2 }}
+        args: {{ index . 2 | toJson }}
+        {{- include "conclave.client" (list $top "") | nindent 8 }}
+          {{- include "conclave.usersMounts" $top | nindent 10 }}
+    {{- include "conclave.clientVolumes" (list $top "") | nindent 4 }}
+      {{- include "conclave.usersVolumes" $top | nindent 6 }}
+{{- end }}

@@ -1,0 +1,37 @@
+{{/*
+The name of the StatefulSet and the client Service, and the prefix of all other names. It does not depend
+on .Chart.Name: an alias alone must not rename an existing cluster, which would start empty.
+*/}}
+{{- define "conclave.fullname" -}}
+{{- $name := .Values.nameOverride | default "" -}}
+{{- .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name $name) (contains $name .Release.Name)) -}}
+{{- end }}
+
+{{- define "conclave.scheme" -}}
+{{ ternary "http" "https" (eq (include "conclave.auth" .) "plaintext") }}
+{{- end }}
+
+{{/* The URL for clients in Kubernetes. */}}
+{{- define "conclave.url" -}}
+{{ include "conclave.scheme" . }}://{{ include "conclave.fullname" . }}.{{ include "conclave.domain" . }}:2379
+{{- end }}
+
+{{/*
+Fails if the name is too long, or if this upgrade creates the StatefulSet while it deletes one that no
+instance of this chart has claimed: see name/claimed/first/claim.yaml.
+*/}}
+{{- define "conclave.checkName" -}}
+{{- $name := include "conclave.fullname" . -}}
+{{- if gt (len $name) 52 -}}
+  {{- fail (printf "the name %s is longer than 52 characters, the limit for a StatefulSet: use a shorter release name, or set fullnameOverride" $name) -}}
+{{- end -}}
+{{- if and .Release.IsUpgrade (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
+  {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+    {{- $ours := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name -}}
+    {{- $members := eq (dig "spec" "selector" "matchLabels" "app.kubernetes.io/name" "" .) "conclave" -}}
+    {{- if and $ours $members (not (hasKey $.Release (printf "conclave/%s" .metadata.name))) -}}
+      {{- fail (printf "this upgrade renames the StatefulSet %s to %s, which would start empty: set fullnameOverride=%[1]s" .metadata.name $name) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
