@@ -49,7 +49,7 @@ type attempt struct {
 	step      join.Outcome
 	candidate *join.Candidate // nil if the member is resumed
 	ranBefore bool            // an earlier process has run as this member
-	first     firstState
+	first     host.FirstState
 
 	// Opened by the steps of start, in this order.
 	discovered *peerlist.Watcher // nil unless config.UsesConsent

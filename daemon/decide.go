@@ -73,7 +73,7 @@ func (a *attempt) decide(ctx context.Context) error {
 		defer a.serveStandbyProbes(ctx)()
 	}
 	a.candidate = join.New(join.Options{
-		Host: a.host, Refusal: a.from.refusal, RefusedID: a.from.refusedID, Plan: a.from.plan, FirstState: a.first.digest,
+		Host: a.host, Refusal: a.from.refusal, RefusedID: a.from.refusedID, Plan: a.from.plan, FirstState: a.first.Digest,
 		Listen: a.listenForPeers, Missing: a.status.setMissing,
 	})
 	var err error

@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/web"
@@ -61,7 +62,7 @@ func (a *attempt) serve(context.Context) error {
 		HandlingSeconds:       c.Metrics == MetricsExtensive,
 	}
 	if s := a.security.settings; s != nil {
-		o.TLS, o.Revoked = withSNI(s.ClientServer(), a.security.sni), s.ClientRevoked
+		o.TLS, o.Revoked = host.WithSNI(s.ClientServer(), a.security.sni), s.ClientRevoked
 	}
 	server, err := api.New(o)
 	if err != nil {
@@ -156,7 +157,7 @@ func (a *attempt) knownToCluster() bool {
 	if ok && self.Name == a.host.ID.Name && view.ClusterVersion != "" {
 		return true
 	}
-	if a.first.want != nil && view.ClusterVersion == "" {
+	if a.first.Want != nil && view.ClusterVersion == "" {
 		a.status.setWaiting("the cluster to apply --first-state")
 		return false
 	}

@@ -246,7 +246,7 @@ func (a *attempt) memberConfig() member.Config {
 		MinPassword: int(c.AuthMinPasswordLength),
 		Caller:      api.Caller(a.security.certificateUser()),
 
-		First:      a.first.want,
+		First:      a.first.Want,
 		Founding:   !a.ranBefore && !a.host.ID.Joining,
 		FirstBatch: rand.Uint64(), // so that batch IDs do not collide between members, or across a restart
 		Fatal:      a.fail,

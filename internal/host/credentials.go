@@ -128,6 +128,27 @@ func (h *Host) SNITLS() (*tls.Config, error) {
 	return files.ClientServer(), nil
 }
 
+// WithSNI returns the settings of the client port. A client that requests a host name of sni's certificate
+// gets that one. Other clients, such as the commands on a member's host, get the port's own.
+func WithSNI(port, sni *tls.Config) *tls.Config {
+	if port == nil || sni == nil {
+		return port
+	}
+	both := port.Clone()
+	both.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		c, err := port.GetConfigForClient(hello)
+		if err != nil || hello.ServerName == "" {
+			return c, err
+		}
+		if other, err := sni.GetConfigForClient(hello); err == nil && other.Certificates[0].Leaf.VerifyHostname(hello.ServerName) == nil {
+			c = c.Clone()
+			c.Certificates, c.CipherSuites = other.Certificates, other.CipherSuites // the suites depend on the type of key
+		}
+		return c, nil
+	}
+	return both
+}
+
 func filePort(t config.TLSFiles) filetls.Port {
 	return filetls.Port{
 		CertFile: t.CertFile, KeyFile: t.KeyFile,
