@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // healthKey is the key that health checks read. It need not exist.
@@ -82,7 +83,11 @@ func (h *handlers) read(ctx context.Context, serializable bool) error {
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
-	return probeRead(ctx, h.opts.Backend, serializable)
+	err := probeRead(ctx, h.opts.Backend, serializable)
+	if err == nil && !serializable && !wait.Passed(h.opts.Ready) { // such as before it has its certificate
+		return status.Error(codes.Unavailable, "this member does not admit clients yet")
+	}
+	return err
 }
 
 func probeRead(ctx context.Context, from KVBackend, serializable bool) error {

@@ -33,6 +33,9 @@ func TestServer_clientsWaitUntilReady(t *testing.T) {
 	if code, _, _ := get(t, http.MethodGet, f.metrics[0].Host, "/livez"); code != http.StatusOK {
 		t.Errorf("/livez before ready: %d", code)
 	}
+	if code, _, _ := get(t, http.MethodGet, f.metrics[0].Host, "/readyz"); code != http.StatusServiceUnavailable {
+		t.Errorf("/readyz before ready: %d", code)
+	}
 	short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	cc := f.dialPlain(t)

@@ -69,11 +69,7 @@ func runCombination(t *testing.T, c combination) {
 	}
 	k.await(r, pods...)
 
-	client, issue := map[string][]byte{}, strings.Fields(issuance(t))
-	k.eventually("a certificate", func() (err error) { // a new member is ready shortly before it has the CAs
-		client["client.pem"], err = k.exec(t.Context(), pods[0].space, pods[0].root, pods[0].as, issue...).Output()
-		return err
-	})
+	client := map[string][]byte{"client.pem": k.inside(pods[0], issuance(t))}
 	k.secrets[c.text("clientSecret")], k.secrets[c.text("backup.clientSecret")] = client, client
 	for i, job := range slices.Concat(r.jobs, r.rollback, r.crons) {
 		k.run(r, fmt.Sprint(i, "-", job.Metadata.Name), job.pod())
