@@ -158,6 +158,20 @@ func (f *files) tail(index uint64) (*segment, error) {
 	return s, nil
 }
 
+// markDirectory gives a log that has never had a segment an empty one, for the entry next. Without a file
+// named *.wal, etcd would take the directory for a new member's, and apply its log again to our state file.
+func (f *files) markDirectory(next uint64) error {
+	f.changes.Lock()
+	defer f.changes.Unlock()
+	if f.list.next() > 0 || f.opts.ReadOnly {
+		return nil
+	}
+	if err := f.replace(nil, next); err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(filepath.Join(f.dir, f.segments[0].fileName()), nil, 0o600), durable.SyncDir(f.dir))
+}
+
 // createSegment creates a file with its final size, durably. So a full disk causes an error here
 // and not during an append, and appends do not change the file's size. It overwrites a file that
 // an earlier attempt has left.

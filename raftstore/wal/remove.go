@@ -102,7 +102,11 @@ func (s *Log) Reset(after uint64) error {
 	if first > after {
 		return fmt.Errorf("%w: reset after %d, the log begins at %d", errMiddle, after, first)
 	}
-	return s.empty(after)
+	err := s.empty(after)
+	if f, ok := s.disk.(*files); ok && err == nil {
+		err = s.change(func() error { return f.markDirectory(after + 1) })
+	}
+	return err
 }
 
 // empty removes all entries. The log continues after the given index. s.changes is held.
