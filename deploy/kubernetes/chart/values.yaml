@@ -10,7 +10,7 @@ fullnameOverride: ""
 replicas: 3
 
 # With autopilot, a member that has lost its volume rejoins automatically. true, false or auto.
-# auto enables it when "helm install" installs an image whose tag is version 0.3.0 or newer, and
+# auto enables it when Helm creates the cluster with an image whose tag is version 0.3.0 or newer, and
 # keeps the release's setting in an upgrade. With "helm template" and Argo CD, auto means false.
 autopilot: auto
 
@@ -46,8 +46,8 @@ auth:
   # Required to change user or prefix later. true deletes all users, roles, permissions and limits
   # that the chart did not create, at every upgrade. false keeps them, including the previous ones.
   # prune: false
-  # Your own Secret with the keys password and root-password, without line endings. If this is
-  # empty, "helm install" generates NAME-passwords.
+  # Your own Secret with the keys password and root-password, of at most 72 bytes and without line
+  # endings. If this is empty, "helm install" generates NAME-passwords.
   passwordSecret: ""
   # Your own Secret with the keys tls.crt, tls.key and ca.crt, as cert-manager writes it. The
   # certificate must be valid for NAME.NAMESPACE.svc.CLUSTERDOMAIN, and for the name that the

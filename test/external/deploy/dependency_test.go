@@ -152,6 +152,7 @@ func TestChart_generatesSecrets(t *testing.T) {
 func TestGuards_chart(t *testing.T) {
 	t.Parallel()
 	secret, claim := stored("Secret", "shop", nil), stored("PersistentVolumeClaim", "data-shop-4", nil)
+	etcdClaim := stored("PersistentVolumeClaim", "data-shop-0", values{"metadata": values{"labels": values{"app.kubernetes.io/name": "etcd"}}})
 	auth := func(more values) values {
 		v := values{"auth": values{"enabled": true}}
 		merge(v, values{"auth": more})
@@ -188,6 +189,10 @@ func TestGuards_chart(t *testing.T) {
 		"a copy with the same CAs":    {chartDir, restore(values{}, values{"copy": true, "cas": "keep"}), nil, "a restore needs the previous"},
 		"a restore without passwords": {chartDir, restore(auth(nil), nil), []*object{secret}, "brings back the previous passwords"},
 		"password mode, later":        {chartDir, auth(values{"plaintext": true}), []*object{storedSet("shop"), secret}, "cannot turn on password mode"},
+		"password mode, forgotten":    {chartDir, values{}, installed, "cannot turn off password mode"},
+		"etcd's StatefulSet":          {chartDir, auth(nil), []*object{stored("StatefulSet", "shop", values{"apiVersion": "apps/v1"})}, "StatefulSet shop belongs to another"},
+		"etcd's volume":               {chartDir, values{}, []*object{etcdClaim}, "claim data-shop-0 belongs to another"},
+		"a long password":             {chartDir, auth(nil), []*object{stored("Secret", "shop-passwords", values{"data": values{"root-password": strings.Repeat("cHBw", 25)}})}, "at most 72"},
 		"a new prefix":                {chartDir, auth(values{"prefix": "/a/"}), installed, "set auth.prune"},
 		"a new prefix, decided":       {chartDir, auth(values{"prefix": "/a/", "prune": false}), installed, "[]"},
 		"a prefix for root":           {chartDir, auth(values{"user": "root", "prefix": "/a/"}), nil, "root can access all keys"},

@@ -53,11 +53,18 @@ roles:
     defaultMode: 0440
 {{- end }}
 
-{{/* Fails if password mode is new to a running cluster, whose members ignore --first-state. */}}
+{{/*
+Fails if the mode changes for a running cluster. Its members would ignore --first-state, or reject the
+application and the chart's Jobs.
+*/}}
 {{- define "conclave.checkAuth" -}}
-{{- $runs := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .) -}}
-{{- if and $runs (include "conclave.auth" .) (not (dig "metadata" "annotations" "conclave/auth" "" $runs)) -}}
-  {{- fail "auth.enabled: an upgrade cannot turn on password mode, because the cluster already exists: see \"Password mode\" in docs/kubernetes.md" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .) -}}
+  {{- $had := dig "metadata" "annotations" "conclave/auth" "" . -}}
+  {{- if and (include "conclave.auth" $) (not $had) -}}
+    {{- fail "auth.enabled: an upgrade cannot turn on password mode, because the cluster already exists: see \"Password mode\" in docs/kubernetes.md" -}}
+  {{- else if and $had (not (include "conclave.auth" $)) -}}
+    {{- fail "auth.enabled: an upgrade cannot turn off password mode, because clients without a certificate would be rejected: pass --reuse-values, or the release's values" -}}
+  {{- end -}}
 {{- end -}}
 {{- end }}
 

@@ -1,6 +1,6 @@
 {{/*
 Not empty if the members run with --autopilot. With "auto", an existing release keeps what its
-ConfigMap records. A new one gets autopilot if its image is known to support it. helm template cannot
+ConfigMap records. A new cluster gets autopilot if its image is known to support it. helm template cannot
 tell the two apart, because every lookup is empty, so it leaves autopilot off.
 */}}
 {{- define "conclave.autopilot" -}}
@@ -12,7 +12,8 @@ tell the two apart, because every lookup is empty, so it leaves autopilot off.
   {{- with lookup "v1" "ConfigMap" .Release.Namespace (include "conclave.fullname" .) -}}
     {{- $on = and (not $old) (dig "metadata" "annotations" "conclave/autopilot" "" .) -}}
   {{- else -}}
-    {{- $on = and .Release.IsInstall $fits (not $old) (regexMatch `^v?\d+\.\d+` $tag) (lookup "apps/v1" "StatefulSet" .Release.Namespace "") -}}
+    {{- $new := not (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .)) -}}
+    {{- $on = and $new $fits (not $old) (regexMatch `^v?\d+\.\d+` $tag) (lookup "apps/v1" "StatefulSet" .Release.Namespace "") -}}
   {{- end -}}
 {{- end -}}
 {{- if not $on -}}

@@ -35,3 +35,16 @@ instance of this chart has claimed: see name/claimed/first/claim.yaml.
   {{- end -}}
 {{- end -}}
 {{- end }}
+
+{{/* Fails if the StatefulSet or the volume claims of this name are another chart's, such as the etcd that this one replaces. */}}
+{{- define "conclave.checkNameIsFree" -}}
+{{- $name := include "conclave.fullname" . -}}
+{{- $label := "app.kubernetes.io/name" -}}
+{{- $advice := "belongs to another application: give conclave a name of its own with fullnameOverride; see docs/replace-etcd.md" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+  {{- if ne (dig "spec" "selector" "matchLabels" $label "" .) "conclave" }}{{ fail (printf "the StatefulSet %s %s" $name $advice) }}{{ end -}}
+{{- end -}}
+{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) -}}
+  {{- if ne (dig "metadata" "labels" $label "conclave" .) "conclave" }}{{ fail (printf "the volume claim %s %s" .metadata.name $advice) }}{{ end -}}
+{{- end -}}
+{{- end }}

@@ -1,5 +1,7 @@
-{{- if include "conclave.auth" . }}
+{{- /* Helm renders this file first. */}}
+{{- include "conclave.checkNameIsFree" . }}
 {{- include "conclave.checkAuth" . }}
+{{- if include "conclave.auth" . }}
 {{- $name := printf "%s-users" (include "conclave.fullname" .) }}
 {{- $users := include "conclave.users" . }}
 {{- $secret := include "conclave.passwordSecret" . }}
@@ -13,6 +15,8 @@
 {{- range list "root-password" (include "conclave.passwordKey" $) }}
 {{- if not (regexMatch `^[^\r\n]+$` (get $passwords . | b64dec)) }}
 {{- fail (printf "the key %s of the Secret %s is missing, is empty or has a line ending, which clients would send as part of the password" . $secret) }}
+{{- else if gt (get $passwords . | b64dec | len) 72 }}
+{{- fail (printf "the key %s of the Secret %s is too long: a password has at most 72 bytes" . $secret) }}
 {{- end }}
 {{- end }}
 {{- $root = get $passwords "root-password" }}
