@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -159,6 +160,17 @@ func TestHTTP_profilingOnlyWhenAsked(t *testing.T) {
 	}
 	if code, _, _ := get(t, http.MethodGet, f.metrics[0].Host, "/debug/pprof/"); code != http.StatusNotFound {
 		t.Errorf("on the metrics listener: %d", code)
+	}
+}
+
+func TestHTTP_commandLineHasNoSecrets(t *testing.T) {
+	f := start(t, "http", func(o *Options) {
+		o.Profiling, o.HideSecrets = true, func([]byte) []byte { return []byte("***") }
+	})
+	for _, path := range []string{"/debug/vars", "/debug/pprof/cmdline"} {
+		if _, body, _ := get(t, http.MethodGet, f.addr(), path); strings.Contains(body, os.Args[0]) || !strings.Contains(body, "***") {
+			t.Errorf("%s: %.200s", path, body)
+		}
 	}
 }
 

@@ -73,7 +73,7 @@ func (h *handlers) client() http.Handler {
 	mux.Handle("/version", bounded(responseTimeout, http.HandlerFunc(h.version)))
 	mux.Handle("/debug/vars", bounded(responseTimeout, http.HandlerFunc(h.vars)))
 	if h.opts.Profiling {
-		mux.Handle("/debug/pprof/", bounded(profileTimeout, profiling()))
+		mux.Handle("/debug/pprof/", bounded(profileTimeout, h.profiling()))
 	}
 	if h.gateway != nil {
 		mux.Handle("/v3/", h.gateway)

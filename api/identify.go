@@ -72,18 +72,19 @@ func (i authenticator) authenticateCall(ctx context.Context, method string) (con
 	return known, err
 }
 
-// requireUser guards the ports that admit clients without a certificate, since they have no other access
-// control. With an optional certificate, it refuses such clients while authentication is off. On a console
-// port, it refuses every call without a user: handlers.console refuses everything while authentication is
-// off, but that may change just after it has checked.
+// needsLogin reports whether authentication is the only access control for a caller: it has connected to a
+// console port, or without a certificate where that is optional.
+func (i authenticator) needsLogin(ctx context.Context) bool {
+	c := jsongateway.CallerOf(ctx)
+	return c != nil && c.UserRequired || i.certificateOptional && len(callerChain(ctx)) == 0
+}
+
+// requireUser refuses such a caller unless authentication is on and has identified it.
 func (i authenticator) requireUser(ctx context.Context, method string) error {
-	refused := false
-	if c := jsongateway.CallerOf(ctx); c != nil && c.UserRequired {
-		refused = auth.FromContext(ctx) == nil
-	} else if i.certificateOptional && len(callerChain(ctx)) == 0 {
-		refused = auth.FromContext(ctx) == nil || !i.backend.AuthView().Enabled()
+	if !i.needsLogin(ctx) || auth.OpenToAll(method) {
+		return nil
 	}
-	if refused && !auth.OpenToAll(method) {
+	if auth.FromContext(ctx) == nil || !i.backend.AuthView().Enabled() {
 		return auth.ErrUserEmpty
 	}
 	return nil

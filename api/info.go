@@ -3,8 +3,12 @@ package api
 import (
 	"encoding/json"
 	"expvar"
+	"io"
 	"net/http"
 	"net/http/pprof"
+	"os"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/conclave-kv/conclave/internal/base/version"
@@ -45,6 +49,7 @@ func (h *handlers) vars(w http.ResponseWriter, r *http.Request) {
 	}
 	all := make(map[string]json.RawMessage)
 	expvar.Do(func(kv expvar.KeyValue) { all[kv.Key] = json.RawMessage(kv.Value.String()) })
+	all["cmdline"], _ = json.Marshal(h.commandLine())
 	var lim syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim); err == nil {
 		all["file_descriptor_limit"], _ = json.Marshal(lim.Cur)
@@ -52,11 +57,24 @@ func (h *handlers) vars(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, all)
 }
 
+func (h *handlers) commandLine() []string {
+	args := slices.Clone(os.Args)
+	if hide := h.opts.HideSecrets; hide != nil {
+		for i, arg := range args {
+			args[i] = string(hide([]byte(arg)))
+		}
+	}
+	return args
+}
+
 // profiling returns the handlers of net/http/pprof on a separate mux.
-func profiling() http.Handler {
+func (h *handlers) profiling() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("/debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		_, _ = io.WriteString(w, strings.Join(h.commandLine(), "\x00"))
+	})
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)

@@ -87,6 +87,8 @@ type Options struct {
 	HandlingSeconds bool
 	// Profiling serves /debug/pprof/ (--enable-pprof).
 	Profiling bool
+	// HideSecrets is applied to each argument of the command line before it is served; nil: none is secret.
+	HideSecrets func([]byte) []byte
 
 	// NoGateway disables the JSON gateway (--enable-grpc-gateway=false).
 	NoGateway bool

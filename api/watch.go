@@ -60,7 +60,7 @@ type watchStream struct {
 func (s *watchService) Watch(srv pb.Watch_WatchServer) error {
 	w := &watchStream{watchService: s, BidiStreamingServer: srv, updates: s.backend.NewWatchStream(), allReceived: make(chan struct{})}
 	defer w.updates.Close()
-	w.authz = newWatchAuthorizer(s.authn, s.audit, w.updates)
+	w.authz = newWatchAuthorizer(srv.Context(), s.authn, s.audit, w.updates)
 	s.log.observe(srv.Context(), w.updates)
 	defer s.open.add(w)()
 	ctx, cancel := context.WithCancelCause(srv.Context())

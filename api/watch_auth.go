@@ -18,15 +18,17 @@ type watchAuthorizer struct {
 	authn   authenticator
 	audit   *auditor // nil: nothing is recorded
 	updates *kv.Stream
+	// loginOnly: the client is served only while authentication is enabled; see authenticator.needsLogin.
+	loginOnly bool
 
 	mu      sync.Mutex
 	enabled bool   // whether authentication was on at the last check
 	at      uint64 // auth revision at the last check
 }
 
-func newWatchAuthorizer(authn authenticator, audit *auditor, updates *kv.Stream) *watchAuthorizer {
+func newWatchAuthorizer(ctx context.Context, authn authenticator, audit *auditor, updates *kv.Stream) *watchAuthorizer {
 	v := authn.backend.AuthView()
-	return &watchAuthorizer{authn: authn, audit: audit, updates: updates, enabled: v.Enabled(), at: v.Revision()}
+	return &watchAuthorizer{authn: authn, audit: audit, updates: updates, loginOnly: authn.needsLogin(ctx), enabled: v.Enabled(), at: v.Revision()}
 }
 
 // create creates a watch, or returns why it was refused. The client gets a response in both cases.
@@ -47,7 +49,7 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 		return err
 	}
 	created := kv.WatchReport{ID: id, Key: string(spec.Key), End: string(spec.End), Owner: spec.Owner}
-	if err := checkStillAllowed(created, w.authn.backend.AuthView()); err != nil { // permissions have changed since authorize
+	if err := w.checkStillAllowed(created, w.authn.backend.AuthView()); err != nil { // permissions have changed since authorize
 		w.cancelWatch(created, err)
 	}
 	return nil
@@ -80,7 +82,7 @@ func (w *watchAuthorizer) reauthorize() {
 	}
 	w.enabled, w.at = v.Enabled(), v.Revision()
 	for r := range w.updates.Watches() {
-		if err := checkStillAllowed(r, v); err != nil { // create waits for mu, so that no other watch has the id
+		if err := w.checkStillAllowed(r, v); err != nil { // create waits for mu, so that no other watch has the id
 			w.cancelWatch(r, err)
 		}
 	}
@@ -99,7 +101,10 @@ func ownerOf(r kv.WatchReport) *auth.Identity {
 }
 
 // checkStillAllowed returns an error if the permissions of v do not allow a watch.
-func checkStillAllowed(r kv.WatchReport, v *auth.View) error {
+func (w *watchAuthorizer) checkStillAllowed(r kv.WatchReport, v *auth.View) error {
+	if w.loginOnly && !v.Enabled() {
+		return auth.ErrUserEmpty
+	}
 	req := &pb.WatchCreateRequest{Key: []byte(r.Key), RangeEnd: []byte(r.End)}
 	return auth.Reauthorize(v, ownerOf(r), pb.Watch_Watch_FullMethodName, req, nil)
 }
@@ -109,7 +114,7 @@ func checkStillAllowed(r kv.WatchReport, v *auth.View) error {
 func (w *watchAuthorizer) wouldCancel(v *auth.View) (anonymous, denied int64) {
 	for r := range w.updates.Watches() {
 		switch {
-		case checkStillAllowed(r, v) == nil:
+		case w.checkStillAllowed(r, v) == nil:
 		case ownerOf(r) == nil:
 			anonymous++
 		default:

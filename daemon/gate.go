@@ -151,7 +151,7 @@ func (g *gate) firstStateError(h mesh.Hello) error {
 		}
 		return g.memberLabel(id) + " without one"
 	}
-	return fmt.Errorf("initial members were started with different --first-state files: %s, %s; start all of them with the same file, or start a new member with the same setting as the running ones",
+	return fmt.Errorf("initial members were started with different --first-state files: %s, %s; start all of them with the same file (or all with ETCD_ROOT_PASSWORD), or start a new member with the same setting as the running ones",
 		describe(g.host.ID.MemberID, g.host.ID.Instance), describe(h.From, h.Instance))
 }
 

@@ -34,6 +34,7 @@ func (a *attempt) serve(context.Context) error {
 		CertificateUser:     a.security.certificateUser(),
 		CertificateOptional: c.ClientCertOptional,
 		Profiling:           c.EnablePprof || c.LogLevel == "debug",
+		HideSecrets:         func(arg []byte) []byte { return []byte(HideUsers(string(c.WithoutSecrets(arg)))) },
 		NoGateway:           !c.EnableGRPCGateway,
 		Console:             a.console(),
 		Overview:            reuse(a.reporter.overview),

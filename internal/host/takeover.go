@@ -22,7 +22,11 @@ const etcdStopTimeouts = 10
 // TakeOver converts a data directory of etcd. It refuses while another member runs etcd: the two cannot
 // form a cluster, and etcd does not start from a converted directory.
 func (h *Host) TakeOver(ctx context.Context) error {
-	return h.Dir.TakeOver(h.Config.InitialClusterToken, h.Log, func(peers []bootstrap.Member) error {
+	return h.Dir.TakeOver(h.Config.InitialClusterToken, h.Log, func(peers []bootstrap.Member, authentication bool) error {
+		if !authentication && h.requiresAuthentication() {
+			return fmt.Errorf("--first-state and ETCD_ROOT_PASSWORD apply only to a new cluster, and the etcd in --data-dir %q has authentication disabled. "+
+				"The directory is unchanged: enable authentication with etcd first, or remove the setting", h.Dir.Path)
+		}
 		client, err := h.Client(bootstrap.Plan{})
 		if err != nil {
 			return err
@@ -43,6 +47,15 @@ func (h *Host) TakeOver(ctx context.Context) error {
 			wait.For(ctx, h.Config.ElectionTimeout/4)
 		}
 	})
+}
+
+// requiresAuthentication reports whether the settings ask for it, and nothing else keeps anonymous clients out.
+func (h *Host) requiresAuthentication() bool {
+	if !h.HasFirstState() || h.Config.ClientCertOptional {
+		return false
+	}
+	first, err := h.ReadFirstState()
+	return err == nil && first.Want.Authentication
 }
 
 // findEtcds describes the members that run etcd, or that may. It is empty if there are none.

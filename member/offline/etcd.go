@@ -18,9 +18,10 @@ var ErrEtcdBehind = errors.New("etcd's WAL contains writes that are not in its d
 // Etcd is a stopped member of etcd, read from its files. While it is open, etcd cannot start
 // with them.
 type Etcd struct {
-	ID, Cluster uint64
-	Members     []fsm.Member // sorted by id
-	file        *fsm.EtcdFile
+	ID, Cluster    uint64
+	Members        []fsm.Member // sorted by id
+	Authentication bool         // it is enabled
+	file           *fsm.EtcdFile
 }
 
 // OpenEtcd reads the state file and the log of a member of etcd. Errors: ErrEtcdBehind,
@@ -30,7 +31,7 @@ func OpenEtcd(state, log string) (*Etcd, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Etcd{file: file}
+	e := &Etcd{file: file, Authentication: file.Authentication}
 	if err := e.read(log); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
@@ -18,6 +19,8 @@ type EtcdFile struct {
 	Members map[uint64]Member
 	// Removed has the ids of removed members.
 	Removed map[uint64]bool
+	// Authentication reports whether it is enabled.
+	Authentication bool
 }
 
 // OpenEtcdFile opens etcd's state file for reading. Errors: ErrInUse, ErrNotSnapshot.
@@ -42,7 +45,7 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 	if meta == nil {
 		return boltfile.Damagef("it has no bucket %q", bucketMeta)
 	}
-	f.Index = number(meta.Get(keyConsistentIndex))
+	f.Index, f.Authentication = number(meta.Get(keyConsistentIndex)), auth.EnabledIn(tx)
 	if rows := tx.Bucket(bucketMembers); rows != nil {
 		err := rows.ForEach(func(k, v []byte) error {
 			m, err := ParseMember(v)

@@ -3,6 +3,8 @@
 package cluster_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -51,6 +53,13 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	g.AwaitReady()
 	g.Program = ours.server
 	stopAll(g)
+
+	// etcd refuses a converted directory, even before that has a log entry.
+	m.Launch().AwaitOutput(serveTimeout, "took over the data directory")
+	m.Proc.Stop()
+	g.Program = theirs.server
+	m.Launch().AwaitExit(serveTimeout)
+	g.Program = ours.server
 
 	g.Launch()
 	if after := facts(); after != before {
@@ -109,6 +118,12 @@ func TestTakeOver_killedMember(t *testing.T) {
 	put("another")
 	m.Proc.Stop()
 	g.Program = ours.server
+	users := filepath.Join(m.Home, "users.yaml")
+	if err := os.WriteFile(users, []byte("{version: 1, authentication: on, users: [{name: root, certificate: true, roles: [root]}]}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	unchanged(t, m.DataDir, func() { m.Launch("--first-state", users).AwaitExit(serveTimeout) })
+	contains(t, "with --first-state", tail(m.Proc.Output(), 1), "has authentication disabled")
 	m.Launch()
 	m.AwaitReady()
 	got, err := m.Client().Get(t.Context(), "written")

@@ -10,7 +10,10 @@ import (
 // The test is not parallel, because it sets bitnamiVolume.
 func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"password": "from a file \r\n", "empty": "\n", "c.yaml": "name: a"} {
+	for name, text := range map[string]string{
+		"password": "from a file \r\n", "empty": "\n", "c.yaml": "name: a",
+		"typo.yaml": "client_cert_auth: true", "two.yaml": "name: a\n---\nclient-cert-auth: true",
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +38,13 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 		{env: "ALLOW_NONE_AUTHENTICATION=yes ETCD_DATA_DIR=/d", mounted: true},
 		{mounted: true},
 		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_CLIENT_CERT_AUTH=true", refusal: "ETCD_CLIENT_CERT_AUTH restricts access"},
-		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_CLIENT_CERT_AUTH=false"},
+		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_CLIENT_CERT_AUTH=false CONCLAVE_CLUSTER_SECRET_FILE=/etc/conclave/cluster.secret"},
+		{env: "ETCD_CONFIG_FILE=DIR/c.yaml CONCLAVE_CLUSTER_SECRET_FILE=/s", refusal: "restricts access"},
+		{env: "ETCD_CONFIG_FILE=DIR/typo.yaml", refusal: "did you mean client-cert-auth?"},
+		{env: "ETCD_CONFIG_FILE=DIR/two.yaml", refusal: "client-cert-auth follows a ---"},
+		{env: "ETCD_CLIENT_CERT_AUHT=true", refusal: "did you mean ETCD_CLIENT_CERT_AUTH?"},
+		{env: "ETCD_ROOT_PASWORD=secret", refusal: "set the variable ETCD_ROOT_PASSWORD"},
+		{env: "CONCLAVE_ROOT_PASSWORD=secret", refusal: "set the variable ETCD_ROOT_PASSWORD"},
 	} {
 		bitnamiVolume = map[bool]string{true: dir}[c.mounted]
 		s, err := New(nil, strings.Fields(strings.ReplaceAll(c.env, "DIR/", dir+"/")))

@@ -79,6 +79,11 @@ func (s *Settings) readFile(path string) error {
 		if err := outdented(f.text); err != nil {
 			return fmt.Errorf("--config-file %s: %w", path, err)
 		}
+		for key := range more {
+			if strings.HasSuffix(key, "-transport-security") || slices.Contains(restrictions, key) {
+				return fmt.Errorf("--config-file %s: %s follows a --- in the middle of the file, and would be ignored; move it before that line", path, key)
+			}
+		}
 		s.ignore(path+": ignoring the settings after a --- in the middle of the file; move them before it", true)
 	}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
@@ -107,7 +112,7 @@ func (f *settingsFile) setKey(key string, value yaml.Node) error {
 	}
 	flag, ok := Named(key)
 	if !ok || key == "config-file" || key == "version" || slices.Contains(fileIgnores, key) {
-		return f.unknownKey(key, "", append(slices.Collect(maps.Keys(fileSections)), Names()...))
+		return f.unknownKey(key, value, "", append(slices.Collect(maps.Keys(fileSections)), Names()...))
 	}
 	return f.setText(key, flag, value)
 }
@@ -123,7 +128,7 @@ func (f *settingsFile) setSection(name string, section map[string]string, value 
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		flagName, ok := section[key]
 		if !ok {
-			if err := f.unknownKey(key, " in "+name, slices.Collect(maps.Keys(section))); err != nil {
+			if err := f.unknownKey(key, keys[key], " in "+name, slices.Collect(maps.Keys(section))); err != nil {
 				return err
 			}
 			continue
@@ -138,12 +143,16 @@ func (f *settingsFile) setSection(name string, section map[string]string, value 
 
 // unknownKey notes an unknown key. It refuses one that would be known without its pasted
 // characters: otherwise the member would ignore a setting that the file has.
-func (f *settingsFile) unknownKey(key, where string, known []string) error {
+func (f *settingsFile) unknownKey(key string, value yaml.Node, where string, known []string) error {
 	if plain := strings.TrimSpace(textfile.Plain(key)); plain != key && slices.Contains(known, strings.Trim(plain, `"'`)) {
 		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsOdd))
 		return fmt.Errorf("%s%s: %s", place(f.text, 1, odd), strings.TrimFunc(key, textfile.IsOdd), textfile.Advice(odd))
 	}
-	f.to.ignore(fmt.Sprintf("%s: ignoring unknown key %s%s%s", f.path, key, where, typed.DidYouMean(key, "", known)), !slices.Contains(fileIgnores, key))
+	if len(value.Content) > 0 { // a list
+		value = *value.Content[0]
+	}
+	text := fmt.Sprintf("%s: ignoring unknown key %s%s%s", f.path, key, where, typed.DidYouMean(key, "", known))
+	f.to.ignoreUnknown(key, value.Value, text, !slices.Contains(fileIgnores, key))
 	return nil
 }
 

@@ -1,12 +1,14 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/typed"
 	"github.com/conclave-kv/conclave/daemon"
 )
 
@@ -64,21 +66,37 @@ func SetVariables(environ []string, flag string) (out []string) {
 	return out
 }
 
-// restrictions are the flags that limit who may connect.
+// restrictions are the settings that limit who may connect. A member does not start if it would ignore one.
 var restrictions = []string{
-	"client-cert-auth", "client-cert-optional", "client-cert-allowed-hostname", "client-crl-file", "first-state",
-	"peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-crl-file",
+	"client-cert-auth", "client-cert-optional", "client-cert-allowed-hostname", "client-crl-file", "cluster-secret-file", "first-state",
+	"host-whitelist", "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-crl-file",
 }
 
-// reportShadowed reports the flags and variables that the configuration file makes ineffective. It returns an
-// error if one of them is among the restrictions.
-func (s *Settings) reportShadowed(file string, flags []Given, environ []string) (err error) {
+// ignoreUnknown reports an unknown key or variable, whose name is without a prefix. If that resembles a
+// restriction, the user relies on it, and the member must not start.
+func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
+	name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
+	switch {
+	case slices.Contains([]string{"", "false", "null", "~"}, strings.ToLower(value)): // it asks for nothing
+		s.ignore(text, mistake)
+	case typed.Misspells(name, "root-password"), typed.Misspells(name, "root-password-file"):
+		s.refusal = fmt.Errorf("%s: unknown setting; for the password of root, set the variable %s", name, rootPassword)
+	case slices.ContainsFunc(restrictions, func(flag string) bool { return typed.Misspells(name, flag) }):
+		s.refusal = errors.New(strings.Replace(text, "ignoring ", "", 1) + " (it seems to restrict access, so correct or remove it)")
+	default:
+		s.ignore(text, mistake)
+	}
+}
+
+// reportShadowed reports the flags and variables that the configuration file makes ineffective.
+func (s *Settings) reportShadowed(file string, flags []Given, environ []string) {
 	var lost, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
+		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile
 		switch {
 		case sameEffect(name, value, s.Config):
-		case slices.Contains(restrictions, name) && !sameEffect(name, value, daemon.NewConfig()):
-			err = fmt.Errorf("%s restricts access, but with --config-file the server reads no other flags or variables: move the setting into %s", spelled, file)
+		case slices.Contains(restrictions, name) && !isDefault:
+			s.refusal = fmt.Errorf("%s restricts access, but with --config-file the server reads no other flags or variables: move the setting into %s", spelled, file)
 		case isClientFlag(name) && strings.HasPrefix(spelled, "CONCLAVE_"):
 			shared = append(shared, spelled)
 		case !slices.Contains(lost, spelled):
@@ -101,7 +119,6 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 		s.ignore(Ignoring(shared, "with --config-file, these variables only apply to client commands"), false)
 	}
 	s.warnUnknown(environ)
-	return err
 }
 
 func isClientFlag(name string) bool {

@@ -27,6 +27,7 @@ func TestSettings_report(t *testing.T) {
 		{env: "ETCD_ENABLE_V2=true", note: "ignoring ETCD_ENABLE_V2: the v2 API is not available"},
 		{env: "ETCD_DOWNLOAD_URL=x", note: "unrecognized environment variable ETCD_DOWNLOAD_URL"},
 		{file: "backup_to: /b", mistake: "ignoring unknown key backup_to"},
+		{file: "client_cert_auth: false", mistake: "ignoring unknown key client_cert_auth"},
 		{file: "proxy: 'off'", note: "ignoring unknown key proxy"},
 		{file: "audit-level: all", mistake: "ignoring --audit-level:"},
 		{file: "name: a", flags: "name=a backup-to=/b", env: "ETCD_DISCOVERY_PASSWORD=secret", mistake: "ignoring --backup-to, ETCD_DISCOVERY_PASSWORD: with --config-file"},

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -34,6 +35,8 @@ type Settings struct {
 	mistakes []string
 	// meaningless are the flags given that change nothing.
 	meaningless []string
+	// refusal is about input that restricts access, and that would be ignored.
+	refusal error
 }
 
 // New reads flags and environment variables, or the configuration file if one is named. environ
@@ -44,7 +47,7 @@ func New(flags []Given, environ []string) (*Settings, error) {
 	if err := s.read(flags, environ); err != nil {
 		return nil, err
 	}
-	if err := s.readBitnami(environ); err != nil {
+	if err := cmp.Or(s.refusal, s.readBitnami(environ)); err != nil {
 		return nil, err
 	}
 	s.useEtcds()
@@ -83,7 +86,8 @@ func (s *Settings) read(flags []Given, environ []string) error {
 		if err := s.readFile(file); err != nil {
 			return err
 		}
-		return s.reportShadowed(file, flags, environ)
+		s.reportShadowed(file, flags, environ)
+		return nil
 	}
 	for _, f := range flags {
 		flag, _ := Named(f.Name)
@@ -210,12 +214,13 @@ func (s *Settings) warnUnknown(environ []string) {
 		known = append(known, globals.Variable("CONCLAVE_", f.Names()[0]))
 	}
 	for _, kv := range environ {
-		key, _, _ := strings.Cut(kv, "=")
+		key, value, _ := strings.Cut(kv, "=")
 		server := strings.HasPrefix(key, "ETCD_") || strings.HasPrefix(key, "CONCLAVE_")
 		if server && !slices.Contains(known, key) {
 			// Without a similar name it is probably meant for another program.
 			hint := typed.DidYouMean(key, "", known)
-			s.ignore("unrecognized environment variable "+key+hint, hint != "")
+			_, name, _ := strings.Cut(key, "_")
+			s.ignoreUnknown(name, value, "unrecognized environment variable "+key+hint, hint != "")
 		}
 	}
 }

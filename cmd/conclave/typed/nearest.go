@@ -60,6 +60,11 @@ func DidYouMean(word, prefix string, candidates []string) string {
 	return "; did you mean " + prefix + best + "?"
 }
 
+// Misspells reports whether word is name, with at most one typo.
+func Misspells(word, name string) bool {
+	return len(word) <= maxNearWord && editDistance(word, name) <= 1
+}
+
 // editDistance counts the insertions, deletions, replacements and swaps of
 // neighbours that turn a into b (optimal string alignment).
 func editDistance(a, b string) int {

@@ -161,7 +161,8 @@ func (c Config) validateVerification() error {
 		{"peer-", "peer", c.PeerTLS, c.PeerTLS.effectiveForPeers(), c.ListenPeerURLs},
 	} {
 		restrictions := TLSFiles{ClientCertAuth: p.files.ClientCertAuth, AllowedCNs: p.files.AllowedCNs, AllowedHostnames: p.files.AllowedHostnames}
-		flags, why := restrictions.verificationFlags(p.prefix), ""
+		flags := restrictions.verificationFlags(p.prefix)
+		var why string
 		switch {
 		case len(flags) == 0:
 			continue

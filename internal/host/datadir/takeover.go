@@ -32,8 +32,9 @@ func (d *Dir) NeedsTakeOver() bool {
 // created, and keeps etcd's files. It does nothing to other directories. After a crash, the next
 // call starts over or finishes the swap.
 //
-// Before it converts anything, it passes etcd's other members to allow, and returns its error.
-func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []bootstrap.Member) error) error {
+// Before it converts anything, it passes etcd's other members and whether etcd has authentication enabled to
+// allow, and returns its error.
+func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []bootstrap.Member, authentication bool) error) error {
 	if !d.NeedsTakeOver() {
 		return nil
 	}
@@ -51,7 +52,8 @@ func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []boot
 	defer etcd.Close() //nolint:errcheck // it was only read
 	d.step("opened")
 	id := identityOfEtcd(etcd, token)
-	if err := allow(slices.DeleteFunc(slices.Clone(id.Members), func(m bootstrap.Member) bool { return m.ID == etcd.ID })); err != nil {
+	peers := slices.DeleteFunc(slices.Clone(id.Members), func(m bootstrap.Member) bool { return m.ID == etcd.ID })
+	if err := allow(peers, etcd.Authentication); err != nil {
 		return err
 	}
 	o := offline.RestoreOptions{Snapshot: d.StatePath(), SkipHash: true, Salted: true, Members: etcd.Configuration(), Logger: log}
@@ -121,7 +123,8 @@ func (d *Dir) takeoverError(err error) error {
 	case errors.Is(err, fsm.ErrInUse):
 		return fmt.Errorf("--data-dir %q: etcd is running on this directory; stop it first, or use another directory", d.Path)
 	case errors.Is(err, offline.ErrEtcdBehind), errors.Is(err, etcdwal.ErrDamaged):
-		return fmt.Errorf("--data-dir %q: %w; start etcd on it once more, write a key, and stop it with SIGTERM", d.Path, err)
+		return fmt.Errorf("--data-dir %q: %w; start etcd on it once more, write a key, and stop it with SIGTERM. "+
+			"In a cluster, first stop the clients and conclave; wherever member.etcd exists, move member aside and rename member.etcd to member; then do this on all members", d.Path, err)
 	}
 	return fmt.Errorf("--data-dir %q contains an etcd member that cannot be taken over: %w", d.Path, err)
 }

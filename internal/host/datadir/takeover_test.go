@@ -60,7 +60,7 @@ func startOn(t *testing.T, dir, wal string, done func(string)) (Identity, error)
 	}
 	defer d.Close() //nolint:errcheck // of a test
 	d.OnStep = done
-	if err := d.TakeOver("token", zerolog.Nop(), func([]bootstrap.Member) error { return nil }); err != nil {
+	if err := d.TakeOver("token", zerolog.Nop(), func([]bootstrap.Member, bool) error { return nil }); err != nil {
 		return Identity{}, err
 	}
 	id, ok, err := d.Load()
