@@ -12,6 +12,7 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"password": "from a file \r\n", "empty": "\n", "c.yaml": "name: a",
+		"section.yaml": "peer_transport_security: {client-cert-auth: true}", "variable.yaml": "ETCD_ROOT_PASSWORD: secret",
 		"typo.yaml": "client_cert_auth: true", "two.yaml": "name: a\n---\nclient-cert-auth: true",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -41,6 +42,9 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_CLIENT_CERT_AUTH=false CONCLAVE_CLUSTER_SECRET_FILE=/etc/conclave/cluster.secret"},
 		{env: "ETCD_CONFIG_FILE=DIR/c.yaml CONCLAVE_CLUSTER_SECRET_FILE=/s", refusal: "restricts access"},
 		{env: "ETCD_CONFIG_FILE=DIR/typo.yaml", refusal: "did you mean client-cert-auth?"},
+		{env: "ETCD_CONFIG_FILE=DIR/section.yaml", refusal: "did you mean peer-transport-security?"},
+		{env: "ETCD_CONFIG_FILE=DIR/variable.yaml", refusal: "set the variable"},
+		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_HOST_WHITELIST=*"},
 		{env: "ETCD_CONFIG_FILE=DIR/two.yaml", refusal: "client-cert-auth follows a ---"},
 		{env: "ETCD_CLIENT_CERT_AUHT=true", refusal: "did you mean ETCD_CLIENT_CERT_AUTH?"},
 		{env: "ETCD_ROOT_PASWORD=secret", refusal: "set the variable ETCD_ROOT_PASSWORD"},

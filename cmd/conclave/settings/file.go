@@ -80,7 +80,7 @@ func (s *Settings) readFile(path string) error {
 			return fmt.Errorf("--config-file %s: %w", path, err)
 		}
 		for key := range more {
-			if strings.HasSuffix(key, "-transport-security") || slices.Contains(restrictions, key) {
+			if slices.Contains(restrictions, key) {
 				return fmt.Errorf("--config-file %s: %s follows a --- in the middle of the file, and would be ignored; move it before that line", path, key)
 			}
 		}
@@ -148,7 +148,7 @@ func (f *settingsFile) unknownKey(key string, value yaml.Node, where string, kno
 		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsOdd))
 		return fmt.Errorf("%s%s: %s", place(f.text, 1, odd), strings.TrimFunc(key, textfile.IsOdd), textfile.Advice(odd))
 	}
-	if len(value.Content) > 0 { // a list
+	if len(value.Content) > 0 { // a list or a section
 		value = *value.Content[0]
 	}
 	text := fmt.Sprintf("%s: ignoring unknown key %s%s%s", f.path, key, where, typed.DidYouMean(key, "", known))

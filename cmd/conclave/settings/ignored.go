@@ -70,11 +70,15 @@ func SetVariables(environ []string, flag string) (out []string) {
 var restrictions = []string{
 	"client-cert-auth", "client-cert-optional", "client-cert-allowed-hostname", "client-crl-file", "cluster-secret-file", "first-state",
 	"host-whitelist", "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-crl-file",
+	"client-transport-security", "peer-transport-security", // sections of the file
 }
 
-// ignoreUnknown reports an unknown key or variable, whose name is without a prefix. If that resembles a
-// restriction, the user relies on it, and the member must not start.
+// ignoreUnknown reports an unknown key or variable. If it resembles a restriction, the user relies on it, and
+// the member must not start.
 func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
+	for _, prefix := range serverPrefixes {
+		name = strings.TrimPrefix(name, prefix)
+	}
 	name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
 	switch {
 	case slices.Contains([]string{"", "false", "null", "~"}, strings.ToLower(value)): // it asks for nothing
@@ -92,7 +96,7 @@ func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
 func (s *Settings) reportShadowed(file string, flags []Given, environ []string) {
 	var lost, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
-		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile
+		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile || value == "*"
 		switch {
 		case sameEffect(name, value, s.Config):
 		case slices.Contains(restrictions, name) && !isDefault:

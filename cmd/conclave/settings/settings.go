@@ -219,8 +219,7 @@ func (s *Settings) warnUnknown(environ []string) {
 		if server && !slices.Contains(known, key) {
 			// Without a similar name it is probably meant for another program.
 			hint := typed.DidYouMean(key, "", known)
-			_, name, _ := strings.Cut(key, "_")
-			s.ignoreUnknown(name, value, "unrecognized environment variable "+key+hint, hint != "")
+			s.ignoreUnknown(key, value, "unrecognized environment variable "+key+hint, hint != "")
 		}
 	}
 }

@@ -124,7 +124,7 @@ func (d *Dir) takeoverError(err error) error {
 		return fmt.Errorf("--data-dir %q: etcd is running on this directory; stop it first, or use another directory", d.Path)
 	case errors.Is(err, offline.ErrEtcdBehind), errors.Is(err, etcdwal.ErrDamaged):
 		return fmt.Errorf("--data-dir %q: %w; start etcd on it once more, write a key, and stop it with SIGTERM. "+
-			"In a cluster, first stop the clients and conclave; wherever member.etcd exists, move member aside and rename member.etcd to member; then do this on all members", d.Path, err)
+			"In a cluster, first stop the clients and conclave; roll back each directory that contains member.etcd, as docs/etcd.md describes; then do this on all members", d.Path, err)
 	}
 	return fmt.Errorf("--data-dir %q contains an etcd member that cannot be taken over: %w", d.Path, err)
 }

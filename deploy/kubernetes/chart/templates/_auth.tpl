@@ -63,7 +63,7 @@ application and the chart's Jobs.
   {{- if and (include "conclave.auth" $) (not $had) -}}
     {{- fail "auth.enabled: an upgrade cannot turn on password mode, because the cluster already exists: see \"Password mode\" in docs/kubernetes.md" -}}
   {{- else if and $had (not (include "conclave.auth" $)) -}}
-    {{- fail "auth.enabled: an upgrade cannot turn off password mode, because clients without a certificate would be rejected: pass --reuse-values, or the release's values" -}}
+    {{- fail "auth.enabled: an upgrade cannot turn off password mode, because clients without a certificate would be rejected: keep auth.enabled=true and the other values of auth, for example with --reuse-values" -}}
   {{- end -}}
 {{- end -}}
 {{- end }}
