@@ -75,7 +75,7 @@ soak    := simulation fuzz partitions heavy recoveries kills trials starts follo
 	robustness robustness-control rig mutations
 interop := interop-test kvdiff h2spec faultfs release-test acme certlint console patroni chart-test deploy-test packages \
 	robustness-test kubernetes-storage
-bench   := throughput report failover bench-test
+bench   := throughput report whole-api failover bench-test
 
 .DEFAULT_GOAL := build
 .PHONY: help build check test grpc-go race race-interop lint linter vet fmt-check tidy-check apidiff dev-smoke clean \
@@ -394,12 +394,16 @@ throughput: interop-programs build ### Request rates, mutual TLS and a million k
 report: interop-programs ### The main loads in one run, as a table and two charts in bin/report
 	$(GO) run ./bench report -rounds $(BENCH_ROUNDS) -out bin/report
 
+whole-api: interop-programs ### Latency, CPU and disk writes of the whole API, compared with etcd (8 minutes)
+	$(GO) run ./bench api -rounds $(BENCH_ROUNDS)
+
 failover: interop-programs build ### Time without a leader, compared with etcd
 	$(GO) run ./bench failover
 
-bench-test: ### Test the benchmark's Kubernetes load through all of its phases
+bench-test: ### Test the benchmark's Kubernetes load through all of its phases, and every row of the API
 	$(GO) test ./bench -count=1 -run '^TestCluster_smallLoad$$' -everyphase
 	$(GO) run ./bench large -systems conclave -rounds 1 -duration 1s -keys 20000 -versions 2 -pods -compress
+	$(GO) run ./bench api -systems conclave -rounds 1 -duration 1s -deferred 0
 
 ##@ CI and releases
 

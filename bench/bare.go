@@ -15,7 +15,8 @@ import (
 )
 
 // bareSystem shows the physical limit of a replicated put: one append and one acknowledgment per
-// follower, and one sync per member. It has no election, no recovery and no state.
+// follower, and one sync per member. A follower forwards its clients' puts to the leader, and gets one
+// byte in response. The system has no election, no recovery and no state.
 const bareSystem = "bare"
 
 // bareLogSize is the size of a log file. Writes wrap around at its end.
@@ -62,10 +63,10 @@ func (l *bareLog) store(batch []byte) error {
 	return fdatasync(l.file)
 }
 
-// followBare stores each batch from the leader and then acknowledges it with one byte. It
-// returns when the connection closes.
-func followBare(leader net.Conn, store func([]byte) error) error {
-	in := bufio.NewReaderSize(leader, 1<<20)
+// followBare stores each batch from a peer and then acknowledges it with one byte. It returns when
+// the connection closes.
+func followBare(peer net.Conn, store func([]byte) error) error {
+	in := bufio.NewReaderSize(peer, 1<<20)
 	var batch []byte
 	for {
 		header, err := in.Peek(bareHeader)
@@ -80,7 +81,7 @@ func followBare(leader net.Conn, store func([]byte) error) error {
 		if err := store(batch); err != nil {
 			return err
 		}
-		if _, err := leader.Write([]byte{1}); err != nil {
+		if _, err := peer.Write([]byte{1}); err != nil {
 			return err
 		}
 	}
@@ -110,6 +111,20 @@ type bareBatch struct {
 
 func newBareLeader(store func([]byte) error, followers []net.Conn) *bareLeader {
 	return &bareLeader{store: store, followers: followers, acks: make(chan int, len(followers)), committing: make(chan struct{}, 1)}
+}
+
+// newBareForwarder returns what serves a follower's clients. It batches puts as the leader does, but
+// stores nothing, and its only peer is the leader.
+func newBareForwarder(leader net.Conn) *bareLeader {
+	return newBareLeader(func([]byte) error { return nil }, []net.Conn{leader})
+}
+
+// serveForwarder commits the batches of a forwarder until its connection closes.
+func (l *bareLeader) serveForwarder(ctx context.Context, forwarder net.Conn) {
+	_ = followBare(forwarder, func(batch []byte) error {
+		return errorOf(l.Put(ctx, &pb.PutRequest{Value: batch[bareHeader:]}))
+	})
+	forwarder.Close()
 }
 
 // readAcks reads the acknowledgments of one follower until its connection closes or ctx is done.

@@ -40,9 +40,10 @@ func newBareRig(t *testing.T) *bareRig {
 		disk := store(member)
 		r.running.Go(func() { _ = followBare(far, disk) })
 	}
-	r.leader = newBareLeader(store(0), followers)
+	leader := newBareLeader(store(0), followers)
+	r.leader = leader
 	for _, follower := range followers {
-		r.running.Go(func() { r.leader.readAcks(ctx, follower) })
+		r.running.Go(func() { leader.readAcks(ctx, follower) })
 	}
 	t.Cleanup(r.running.Wait)
 	return r
@@ -95,5 +96,20 @@ func TestBare_lateAckDoesNotCommitNextBatch(t *testing.T) {
 		r.sync(t, 2, "a=v;", 0)
 		r.sync(t, 0, "b=v;c=v;", 0)
 		r.sync(t, 2, "b=v;c=v;", 2)
+	})
+}
+
+func TestBare_followerRespondsAfterMajoritySynced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newBareRig(t)
+		near, far := net.Pipe()
+		context.AfterFunc(t.Context(), func() { near.Close() })
+		leader := r.leader
+		r.leader = newBareForwarder(near)
+		r.running.Go(func() { leader.serveForwarder(t.Context(), far) })
+		r.running.Go(func() { r.leader.readAcks(t.Context(), near) })
+		r.put(t, "a")
+		r.sync(t, 1, "a=v;", 0)
+		r.sync(t, 0, "a=v;", 1)
 	})
 }

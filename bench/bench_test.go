@@ -41,16 +41,6 @@ func TestPairedRatio_pairsRounds(t *testing.T) {
 	}
 }
 
-func TestParseStat_oddCommandName(t *testing.T) {
-	got, err := parseStat("42 (a) b (c) S 1 42 42 0 -1 4194560 100 0 0 0 150 25 0 0 20 0 9 0 100 1 2")
-	if err != nil || got != 1.75 {
-		t.Errorf("CPU seconds = %v, %v; want 1.75", got, err)
-	}
-	if _, err := parseStat("42 (x) S 1"); err == nil {
-		t.Error("a cut stat line was accepted")
-	}
-}
-
 func TestGap_longestSilence(t *testing.T) {
 	from := time.Now()
 	at := func(ms int) ack { return ack{ended: from.Add(time.Duration(ms) * time.Millisecond)} }

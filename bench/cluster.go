@@ -72,7 +72,7 @@ func (b *bench) startCluster(ctx context.Context, system string, flags ...string
 			return nil, err
 		}
 	}
-	for _, m := range k.serving() {
+	for _, m := range k.members {
 		if err := k.awaitWrite(ctx, m); err != nil {
 			return nil, err
 		}
@@ -248,17 +248,9 @@ func (m *member) status(ctx context.Context) (*pb.StatusResponse, error) {
 	return pb.NewMaintenanceClient(m.conn).Status(ctx, &pb.StatusRequest{})
 }
 
-// serving returns the members that serve clients.
-func (k *cluster) serving() []*member {
-	if k.system == bareSystem {
-		return k.members[:1]
-	}
-	return k.members
-}
-
 func (k *cluster) endpoints() []string {
 	var all []string
-	for _, m := range k.serving() {
+	for _, m := range k.members {
 		all = append(all, m.client)
 	}
 	return all

@@ -7,23 +7,25 @@
 //
 // Two more systems show the limits of the machine. System empty is a gRPC server that answers Put
 // and Range with empty responses. System bare does the minimum for a replicated put: one append
-// and one acknowledgment per follower, and one sync per member. It serves only puts, only at its
-// leader, and without TLS.
+// and one acknowledgment per follower, and one sync per member. Its followers forward puts to
+// the leader. It serves only puts, and without TLS.
 //
 //	go run ./bench report     the main loads in one run; writes a table and two charts to -out
+//	go run ./bench api        the whole API and idle clusters: latency, CPU, disk writes, and where etcd wins
 //	go run ./bench run        puts and gets: rates, latencies, CPU, ratios
-//	go run ./bench watch      watches and leases: events, delays, memory, renewals
-//	go run ./bench leases     puts beside 100,000 leases that are renewed
+//	go run ./bench watch      many watches: events, delays, memory
 //	go run ./bench failover   kill -9 of the leader: time to the next write
 //	go run ./bench forming    from the last process start to three healthy members
 //	go run ./bench gaps       the leader's death, pause and disk hang: longest time without a write
-//	go run ./bench install    a member joins a cluster with a large state under load
-//	go run ./bench idle       processor time when nobody asks for anything
 //	go run ./bench large      a large state: memory, restart, snapshot, install, compaction
 //	go run ./bench shares     what polite callers lose while another one floods the leader
 //	go run ./bench cluster    a part of the load of 100,000 nodes of Kubernetes, while members fail
 //	go run ./bench distance   writes, reads and failover with network delay between the members
 //	go run ./bench/stages     each serial stage of the write path alone
+//
+// The rows of api are short, so it sends their requests from its own process, and a fixed number of
+// them. A row that writes is also charged with what the members do in the time of -deferred after
+// it, such as database commits.
 //
 // The load of cluster is made of the requests in recording.json. They are those of a real
 // kube-apiserver: `go run ./bench record` starts one with the other programs of a control plane,

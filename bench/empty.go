@@ -13,10 +13,7 @@ import (
 
 // emptyServer answers every request with an empty response. So it shows the cost of gRPC, the
 // client and the machine.
-type emptyServer struct {
-	pb.UnimplementedKVServer
-	pb.UnimplementedLeaseServer
-}
+type emptyServer struct{ pb.UnimplementedKVServer }
 
 func (emptyServer) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error) {
 	return &pb.PutResponse{}, nil
@@ -24,31 +21,6 @@ func (emptyServer) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error)
 
 func (emptyServer) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return &pb.RangeResponse{}, nil
-}
-
-func (emptyServer) Txn(context.Context, *pb.TxnRequest) (*pb.TxnResponse, error) {
-	return &pb.TxnResponse{}, nil
-}
-
-func (emptyServer) LeaseGrant(_ context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
-	return &pb.LeaseGrantResponse{ID: 1, TTL: r.TTL}, nil
-}
-
-func (emptyServer) LeaseRevoke(context.Context, *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	return &pb.LeaseRevokeResponse{}, nil
-}
-
-// LeaseKeepAlive answers with a TTL above zero, which means that the lease exists.
-func (emptyServer) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	for {
-		r, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		if err := stream.Send(&pb.LeaseKeepAliveResponse{ID: r.ID, TTL: leaseTTL}); err != nil {
-			return err
-		}
-	}
 }
 
 // runEmptyServer serves until ctx ends.
@@ -75,7 +47,6 @@ func runEmptyServer(ctx context.Context, args []string) error {
 	}
 	server := grpc.NewServer(options...)
 	pb.RegisterKVServer(server, emptyServer{})
-	pb.RegisterLeaseServer(server, emptyServer{})
 	stop := context.AfterFunc(ctx, server.Stop)
 	defer stop()
 	return server.Serve(listener)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"time"
@@ -30,38 +29,7 @@ type installResult struct {
 	leader, joiner memory
 }
 
-// runInstall adds a member to a cluster with a large state while clients write.
-func runInstall(ctx context.Context, args []string) error {
-	o, err := parseOptions("install", defaults{systems: led, rounds: 1, duration: 10 * time.Second, more: func(set *flag.FlagSet, o *options) {
-		set.IntVar(&o.state, "state", 1024, "MiB of values that the cluster holds")
-		set.IntVar(&o.clients, "clients", 20, "clients that write meanwhile")
-	}}, args)
-	if err != nil {
-		return err
-	}
-	return withBench(ctx, o, func(ctx context.Context, b *bench) error {
-		results := map[string][]installResult{}
-		for round := range b.rounds {
-			for _, system := range b.systems {
-				r, err := b.installOnce(ctx, system)
-				if err != nil {
-					return fmt.Errorf("%s: %w", system, err)
-				}
-				results[system] = append(results[system], r)
-				fmt.Printf("round %2d: %-8s %s\n", round+1, system, r)
-			}
-		}
-		printInstalls(b.systems, results)
-		return nil
-	})
-}
-
-func (r installResult) String() string {
-	return fmt.Sprintf("%.0f writes/s before, %.0f during (ratio %.2f), level after %.1f s, peak memory: leader %s, new member %s",
-		r.before, r.during, r.during/r.before, r.level.Seconds(), r.leader, r.joiner)
-}
-
-// installOnce fills a new cluster and adds a fourth member.
+// installOnce fills a new cluster and adds a fourth member. Without clients, the cluster has one lease.
 func (b *bench) installOnce(ctx context.Context, system string) (r installResult, err error) {
 	k, err := b.startCluster(ctx, system)
 	if err != nil {
@@ -78,6 +46,11 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	leader, err := k.leader(ctx)
 	if err != nil {
 		return r, err
+	}
+	if b.clients == 0 {
+		if _, err := pb.NewLeaseClient(leader.conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: hourTTL}); err != nil {
+			return r, err
+		}
 	}
 	w := newRateWriter(ctx, k.members, b.clients, b.value)
 	defer w.close()
@@ -155,23 +128,4 @@ func (m *member) statusWithin(ctx context.Context, limit time.Duration) (*pb.Sta
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return m.status(ctx)
-}
-
-func printInstalls(systems []string, results map[string][]installResult) {
-	column := func(system string, value func(installResult) float64) float64 {
-		return medianOf(results[system], value)
-	}
-	fmt.Println("\nA member joins under load (medians):")
-	fmt.Println("| system   | writes/s before | during | ratio | level after s | leader: peak RSS (private) MiB | new member: peak RSS (private) MiB |")
-	fmt.Println("|----------|-----------------|--------|-------|---------------|--------------------------------|------------------------------------|")
-	for _, s := range systems {
-		pair := func(of func(installResult) memory) string {
-			return fmt.Sprintf("%.0f (%.0f)", column(s, func(r installResult) float64 { return of(r).peak }),
-				column(s, func(r installResult) float64 { return of(r).private }))
-		}
-		fmt.Printf("| %-8s | %15.0f | %6.0f | %5.2f | %13.1f | %30s | %34s |\n", s,
-			column(s, func(r installResult) float64 { return r.before }), column(s, func(r installResult) float64 { return r.during }),
-			column(s, func(r installResult) float64 { return r.during / r.before }), column(s, func(r installResult) float64 { return r.level.Seconds() }),
-			pair(func(r installResult) memory { return r.leader }), pair(func(r installResult) memory { return r.joiner }))
-	}
 }

@@ -67,21 +67,26 @@ func (b *bench) quietLarge(ctx context.Context, k *cluster) ([]float64, error) {
 // snapshotLarge receives a snapshot in etcd's form, and drops it.
 func (b *bench) snapshotLarge(ctx context.Context, k *cluster) ([]float64, error) {
 	return b.besidePuts(ctx, k, func() error {
-		stream, err := pb.NewMaintenanceClient(k.members[0].conn).Snapshot(ctx, &pb.SnapshotRequest{})
-		size := 0
-		for err == nil {
-			var part *pb.SnapshotResponse
-			part, err = stream.Recv()
-			size += len(part.GetBlob())
-		}
-		if !errors.Is(err, io.EOF) {
-			return err
-		}
-		if size < b.keys*b.value {
-			return fmt.Errorf("the snapshot has %d bytes, which is less than the values", size)
-		}
-		return nil
+		return receiveSnapshot(ctx, pb.NewMaintenanceClient(k.members[0].conn), b.keys*b.value)
 	})
+}
+
+// receiveSnapshot fails if the snapshot is smaller than the bytes of the values.
+func receiveSnapshot(ctx context.Context, from pb.MaintenanceClient, values int) error {
+	stream, err := from.Snapshot(ctx, &pb.SnapshotRequest{})
+	size := 0
+	for err == nil {
+		var part *pb.SnapshotResponse
+		part, err = stream.Recv()
+		size += len(part.GetBlob())
+	}
+	if !errors.Is(err, io.EOF) {
+		return err
+	}
+	if size < values {
+		return fmt.Errorf("the snapshot has %d bytes, which is less than the values", size)
+	}
+	return nil
 }
 
 // installLarge adds a learner, waits until it has caught up, and removes it with its files.

@@ -14,15 +14,12 @@ import (
 // commands are the subcommands by name.
 var commands = map[string]func(context.Context, []string) error{
 	"report":       runReport,
+	"api":          runAPI,
 	"run":          runLoads,
 	"watch":        runWatch,
-	"leases":       runLeases,
-	"auth":         runAuth,
 	"failover":     runFailover,
 	"forming":      runForming,
 	"gaps":         runGaps,
-	"install":      runInstall,
-	"idle":         runIdle,
 	"large":        runLarge,
 	"cluster":      runCluster,
 	"record":       runRecord,
@@ -35,7 +32,7 @@ var commands = map[string]func(context.Context, []string) error{
 }
 
 // usage lists the commands for users. The package comment describes them.
-const usage = "report, run, watch, leases, auth, failover, forming, gaps, install, idle, large, cluster, shares or distance " +
+const usage = "report, api, run, watch, failover, forming, gaps, large, cluster, shares or distance " +
 	"(-h lists the flags); go run ./bench/stages measures each serial stage of the write path alone"
 
 func main() {

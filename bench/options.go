@@ -40,9 +40,9 @@ type options struct {
 
 	ownDisks   bool          // every member has its data on a separate disk, from test/external/faultfs
 	fsyncDelay time.Duration // added to every fsync; positive only with separate disks
-	state      int           // install: MiB that the cluster holds
-	clients    int           // install: number of clients that write meanwhile
-	leases     int           // leases: number of leases
+	state      int           // report: MiB that the cluster holds
+	clients    int           // report: number of clients that write meanwhile
+	deferred   time.Duration // api: how long after a write the members may still work on it
 	members    int           // large: members of each cluster
 	versions   int           // large: how often each key is written to fill a cluster
 	quota      int           // large: GiB; 0: enough for the keys
@@ -68,7 +68,7 @@ type defaults struct {
 
 // parseOptions parses the flags of a command that measures.
 func parseOptions(name string, d defaults, args []string) (options, error) {
-	o := options{state: 1, clients: 1, leases: 1, members: members, versions: 1, nodes: 1, scale: 1, servers: 1}
+	o := options{state: 1, clients: 1, members: members, versions: 1, nodes: 1, scale: 1, servers: 1}
 	var systems string
 	set := flag.NewFlagSet("bench "+name, flag.ContinueOnError)
 	set.StringVar(&systems, "systems", d.systems, "systems to measure, in turn")
@@ -111,7 +111,7 @@ func (o options) validate(known []string) error {
 			return fmt.Errorf("-systems %q: name each of %s at most once", strings.Join(o.systems, ","), strings.Join(known, ", "))
 		}
 	}
-	for name, n := range map[string]int{"rounds": o.rounds, "conns": o.conns, "keys": o.keys, "value": o.value, "state": o.state, "clients": o.clients, "leases": o.leases, "members": o.members, "versions": o.versions, "nodes": o.nodes, "apiservers": o.servers} {
+	for name, n := range map[string]int{"rounds": o.rounds, "conns": o.conns, "keys": o.keys, "value": o.value, "state": o.state, "clients": o.clients, "members": o.members, "versions": o.versions, "nodes": o.nodes, "apiservers": o.servers} {
 		if n < 1 {
 			return fmt.Errorf("-%s %d: use 1 or more", name, n)
 		}

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -59,37 +57,6 @@ func (p *process) stop() {
 	<-p.ended
 }
 
-// ticksPerSecond is USER_HZ, the unit of CPU times in /proc on every Linux platform that Go
-// supports.
-const ticksPerSecond = 100
-
-// cpuSeconds returns the processor time that a process has used, user and system.
-func cpuSeconds(pid int) (float64, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	return parseStat(string(text))
-}
-
-// parseStat returns the sum of utime and stime, fields 14 and 15 of proc(5)'s stat. The command
-// name, field 2, may contain spaces and parentheses.
-func parseStat(stat string) (float64, error) {
-	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("read CPU time: unexpected stat line %q", stat)
-	}
-	var ticks uint64
-	for _, f := range fields[11:13] {
-		n, err := strconv.ParseUint(f, 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("read CPU time: %w", err)
-		}
-		ticks += n
-	}
-	return float64(ticks) / ticksPerSecond, nil
-}
-
 // cpuOfAll returns the processor time of several processes together, in seconds.
 func cpuOfAll(pids []int) (float64, error) {
 	var sum float64
@@ -101,4 +68,22 @@ func cpuOfAll(pids []int) (float64, error) {
 		sum += s
 	}
 	return sum, nil
+}
+
+// usedBy returns the processor time of several processes, and the bytes that they have written to disk.
+func usedBy(pids []int) (used cost, err error) {
+	for _, pid := range pids {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+		if err != nil {
+			return used, err
+		}
+		var written float64
+		if _, err := fmt.Sscan(valueOf(text, "write_bytes"), &written); err != nil {
+			return used, fmt.Errorf("read write_bytes in /proc/%d/io: %w", pid, err)
+		}
+		used.written += written
+	}
+	seconds, err := cpuOfAll(pids)
+	used.cpu = seconds * 1000
+	return used, err
 }

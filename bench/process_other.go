@@ -8,3 +8,5 @@ import (
 )
 
 func uncache(*os.File) error { return errors.New("-cold needs Linux") }
+
+func cpuSeconds(int) (float64, error) { return 0, errors.New("measuring CPU time needs Linux") }

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"runtime"
 	"slices"
 	"strings"
-	"time"
 )
 
 // printMachine prints the facts about the machine on which the results depend.
@@ -32,33 +30,6 @@ func (b *bench) printMachine() error {
 	}
 	fmt.Printf("%d members each, all on this machine, %s, %s, defaults; %d keys, values of %d bytes; %d rounds of %s each\n\n",
 		b.members, disks, transport, b.keys, b.value, b.rounds, b.duration)
-	return nil
-}
-
-// printIdle measures the processor time of each system without requests, for as long as a load
-// takes.
-func (b *bench) printIdle(ctx context.Context) error {
-	before := make([]float64, len(b.clusters))
-	for i, k := range b.clusters {
-		var err error
-		if before[i], err = cpuOfAll(k.pids()); err != nil {
-			return err
-		}
-	}
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(b.duration):
-	}
-	fmt.Print("Idle, all three servers of a system together:")
-	for i, k := range b.clusters {
-		after, err := cpuOfAll(k.pids())
-		if err != nil {
-			return err
-		}
-		fmt.Printf(" %s %.1f %%", k.system, (after-before[i])/b.duration.Seconds()*100)
-	}
-	fmt.Print(" of a CPU\n\n")
 	return nil
 }
 
@@ -120,7 +91,7 @@ func ratioTo(other, system string, rates []float64, results map[string][]loadRes
 	return fmt.Sprintf("%.2f", pairedRatio(rates, column(theirs, rateOf)))
 }
 
-func column(results []loadResult, value func(loadResult) float64) []float64 {
+func column[T any](results []T, value func(T) float64) []float64 {
 	var values []float64
 	for _, r := range results {
 		values = append(values, value(r))

@@ -24,17 +24,11 @@ type shape struct {
 	clients int
 	leader  bool // all clients at the leader; otherwise spread over the members
 	writers int  // further clients, which put meanwhile and are not measured
-	content bool // the content of the answer matters: not for the empty server
 	pace    int  // requests per second of all clients together; 0: no limit
 }
 
 // appliesTo reports whether a system can serve the load.
-func (s shape) appliesTo(system string) bool {
-	if system == bareSystem {
-		return s.op == opPut
-	}
-	return !s.content || system != emptySystem
-}
+func (s shape) appliesTo(system string) bool { return system != bareSystem || s.op == opPut }
 
 // shapes are the loads, in the order they run.
 var shapes = []shape{
@@ -45,10 +39,6 @@ var shapes = []shape{
 	{name: "get-1", op: opGet, clients: 1, leader: true},
 	{name: "get-1000", op: opGet, clients: 1000},
 	{name: "get-100-put-100", op: opGet, clients: 100, writers: 100},
-	{name: "serialget-1000", op: opGetSerial, clients: 1000},
-	{name: "txn-100", op: opTxn, clients: 100, leader: true},
-	{name: "range-1", op: opRange, clients: 1, leader: true, content: true},
-	{name: "stream-1", op: opStream, clients: 1, leader: true, content: true},
 }
 
 // bench is one run: the started systems, and what they share.
@@ -60,7 +50,6 @@ type bench struct {
 	diskProgram string            // program of test/external/faultfs; empty: members use the real disk
 	certs       *certs
 	clusters    []*cluster
-	audited     *cluster                // cluster with an audit log; nil until a load needs it
 	killAtStop  bool                    // see cluster.killAtStop
 	fail        context.CancelCauseFunc // ends the run
 }
@@ -82,12 +71,7 @@ func runLoads(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return withFilled(ctx, o, func(ctx context.Context, b *bench) error {
-		if err := b.printIdle(ctx); err != nil {
-			return err
-		}
-		return b.measure(ctx, chosen)
-	})
+	return withFilled(ctx, o, func(ctx context.Context, b *bench) error { return b.measure(ctx, chosen) })
 }
 
 // choose returns the loads that -loads names, or all loads without a name.

@@ -7,7 +7,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// Processor times come from Linux's /proc, so this test needs Linux.
+// Processor times are read only on Linux.
 func TestRun_emptySystemEndToEnd(t *testing.T) {
 	t.Parallel()
 	for _, mtls := range []string{"-mtls=false", "-mtls=true"} {

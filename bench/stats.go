@@ -43,9 +43,5 @@ func ratiosOf(a, b []float64) []float64 {
 
 // medianOf returns the median of one figure of all results.
 func medianOf[T any](results []T, figure func(T) float64) float64 {
-	figures := make([]float64, 0, len(results))
-	for _, r := range results {
-		figures = append(figures, figure(r))
-	}
-	return median(figures)
+	return median(column(results, figure))
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Processor times come from Linux's /proc, so this test needs Linux.
+// Processor times are read only on Linux.
 func TestReport_bareSystemEndToEnd(t *testing.T) {
 	t.Parallel()
 	dir, out := t.TempDir(), t.TempDir()

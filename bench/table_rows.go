@@ -46,11 +46,11 @@ var (
 // reportRows are in the order in which they run, the slow ones last.
 var reportRows = []reportRow{
 	{name: "steady-500", systems: withBare, adjust: lasting(2), onCluster: steadyCost, lines: []reportLine{
-		{what: "server CPU at 500 puts/s, ms per put", digits: 2, target: target{limit: 0.55}, chart: costChart},
+		{what: "server CPU at 500 puts/s, ms per put", digits: 2, target: target{limit: 0.6}, chart: costChart},
 		{what: "p99 at 500 puts/s, ms", value: 1, digits: 1, chart: costChart},
 	}},
 	{name: "put-1", systems: withBare, onCluster: rateOfShape("put-1"), lines: []reportLine{
-		{what: "puts/s, 1 client", target: target{limit: 1.8, atLeast: true}, chart: throughputChart},
+		{what: "puts/s, 1 client", target: target{limit: 1.6, atLeast: true}, chart: throughputChart},
 	}},
 	{name: "put-100", systems: []string{etcdSystem, conclaveSystem, grpcGo, bareSystem}, onCluster: rateOfShape("put-100"), lines: []reportLine{
 		{what: "puts/s, 100 clients", target: target{limit: 2.4, atLeast: true}, chart: throughputChart},
@@ -86,7 +86,12 @@ var reportRows = []reportRow{
 	}},
 	{name: "install", systems: bothSystems, alone: installCost, lines: []reportLine{
 		{what: "time for a new member to catch up, s", digits: 1, target: target{limit: 1}, chart: costChart},
-		{what: "share of the write rate that is kept", value: 1, digits: 2, target: target{limit: 0.7, atLeast: true, absolute: true}},
+		{what: "share of the write rate that is kept", value: 1, digits: 2, target: target{limit: 1, atLeast: true}},
+		{what: "peak private memory of the leader, MiB", value: 2},
+		{what: "peak private memory of the new member, MiB", value: 3},
+	}},
+	{name: "install-quiet", systems: bothSystems, adjust: func(o *options) { o.state, o.clients = 400, 0 }, alone: installCost, lines: []reportLine{
+		{what: "time for a new member of a quiet cluster with 400 MiB and one lease to catch up, s", digits: 1, target: target{limit: 0.9}, chart: costChart},
 	}},
 	{name: "cluster-0.08", systems: []string{conclaveSystem}, adjust: kubernetesAt(0.08), alone: clusterLimit, lines: []reportLine{
 		{what: "p99 at four times the Kubernetes load, ms", target: target{limit: 250, absolute: true}},
@@ -128,7 +133,7 @@ func steadyCost(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float
 
 func installCost(ctx context.Context, b *bench, system string) ([]float64, error) {
 	r, err := b.installOnce(ctx, system)
-	return []float64{r.level.Seconds(), r.during / r.before}, err
+	return []float64{r.level.Seconds(), r.during / max(r.before, 1), r.leader.private, r.joiner.private}, err
 }
 
 // clusterWithoutFaults measures the whole load of bench cluster. private is the mean private

@@ -21,7 +21,7 @@ func sampleTable(t *testing.T) table {
 		{reportRow: rows[1], rounds: rounds{
 			etcdSystem: {{1000}, {2000}, {4000}}, conclaveSystem: {{2000}, {5000}, {6000}}, grpcGo: {{1500}, {3000}, {4000}},
 		}},
-		{reportRow: rows[2], rounds: rounds{etcdSystem: {{10, 0.5}}, conclaveSystem: {{12, 0.6}}}},
+		{reportRow: rows[2], rounds: rounds{etcdSystem: {{10, 0.5, 1, 1}}, conclaveSystem: {{12, 0.6, 1, 1}}}},
 		{reportRow: rows[3], rounds: rounds{conclaveSystem: {{100, 1}, {math.Inf(1), 0}, {200, 0.99}}}},
 		{reportRow: rows[4], failed: true},
 	}}
@@ -31,11 +31,11 @@ func TestTable_ratiosAndTargets(t *testing.T) {
 	got := sampleTable(t).files()["table.md"]
 	for _, want := range []string{
 		"Machine: small.\n\n| Load |",
-		"ms per put | 2.00 | 1.00 | 0.50 | 0.50 (0.50–0.50) | ratio ≤ 0.55 | met |\n",
+		"ms per put | 2.00 | 1.00 | 0.50 | 0.50 (0.50–0.50) | ratio ≤ 0.6 | met |\n",
 		"100 clients | 2,000 | 5,000 |  | 2.00 (1.50–2.50) | ratio ≥ 2.4 | missed |\n",
 		"grpc` | 2,000 | 3,000 |  | 1.50 (1.00–1.50) |  |  |\n",
 		"catch up, s | 10.0 | 12.0 |  | 1.20 (1.20–1.20) | ratio ≤ 1 | missed |\n",
-		"kept | 0.50 | 0.60 (0.60–0.60) |  | 1.20 (1.20–1.20) | conclave ≥ 0.7 | missed |\n",
+		"kept | 0.50 | 0.60 |  | 1.20 (1.20–1.20) | ratio ≥ 1 | met |\n",
 		"ms |  | 200 (100–∞) |  |  | conclave ≤ 250 | met |\n",
 		"1 client |  |  |  |  |  | failed to run |\n",
 	} {

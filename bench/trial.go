@@ -20,8 +20,6 @@ const (
 // trial is a load with several measures, not only its rate.
 type trial struct {
 	name     string
-	empty    bool   // the empty server can answer the load
-	only     string // the only system for this load; empty: all systems
 	measures []measure
 	once     func(context.Context, *bench, *cluster, uint64) ([]float64, error) // one value for each measure; the seed decides keys
 }
@@ -44,9 +42,6 @@ func (b *bench) runTrial(ctx context.Context, load trial, running []*cluster) er
 	values := map[string][][]float64{} // by system: a list for each measure
 	for round := range b.rounds {
 		for _, k := range running {
-			if k.system == emptySystem && !load.empty || load.only != "" && load.only != k.system {
-				continue
-			}
 			if err := b.rest(ctx); err != nil {
 				return err
 			}

@@ -30,9 +30,6 @@ var watchTrials = []trial{
 		{name: "server CPU/put, idle ÷ none", digits: 2},
 		{name: "server CPU/put, stalled ÷ none", digits: 2},
 	}},
-	{name: "keepalive-1000", once: keepAlive, empty: true, measures: []measure{
-		{name: "renewals/s", bar: bar{atLeast: 1.5}}, {name: "p99 ms", digits: 2}, {name: "server CPU µs/renewal", digits: 1},
-	}},
 	{name: "kubernetes", once: kubernetes, measures: []measure{
 		{name: "writes/s", bar: bar{atLeast: 1.3}}, {name: "progress, p99 ms", digits: 2, bar: bar{atMost: 1}}, {name: "events/s"},
 	}},
@@ -41,9 +38,9 @@ var watchTrials = []trial{
 	}},
 }
 
-// runWatch measures watches and leases, in rounds.
+// runWatch measures watches, in rounds.
 func runWatch(ctx context.Context, args []string) error {
-	o, err := parseOptions("watch", defaults{systems: "etcd,conclave,empty", rounds: 3, duration: 4 * time.Second}, args)
+	o, err := parseOptions("watch", defaults{systems: led, rounds: 3, duration: 4 * time.Second}, args)
 	if err != nil {
 		return err
 	}
@@ -171,14 +168,6 @@ func beside(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, 
 	compared := func(of []float64, i int) float64 { return 2 * of[i] / (of[i-1] + of[i+1]) }
 	without := (rates[0] + rates[2] + rates[4]) / 3
 	return []float64{without, compared(rates, 1), compared(rates, 3), compared(costs, 1), compared(costs, 3)}, nil
-}
-
-// keepAlive measures 1,000 clients that renew one lease each, without pause.
-func keepAlive(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
-	spec := b.spec(k, opKeepAlive, 1000)
-	spec.Endpoints, spec.Seed = k.endpoints(), seed
-	r, err := b.drive(ctx, k, spec)
-	return []float64{r.Rate, r.P99, r.ServerCPU / float64(r.Requests) * 1e6}, err
 }
 
 // kubernetesKeys is so small that every writer has soon seen all its keys.

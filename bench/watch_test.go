@@ -123,27 +123,6 @@ func TestBar_verdict(t *testing.T) {
 	}
 }
 
-func TestWatch_emptySystemEndToEnd(t *testing.T) {
-	if _, err := choose("beside,fanout-7", watchTrials, func(l trial) string { return l.name }); err == nil || !strings.Contains(err.Error(), "fanout-7") {
-		t.Errorf("-loads fanout-7: error %v does not name it", err)
-	}
-	if testing.Short() {
-		t.Skip("under the race detector, which uses -short, a thousand clients do not start within the measured second")
-	}
-	measure := func(duration string) error {
-		return dispatch(t.Context(), []string{
-			"watch", "-systems=empty", "-dir=" + t.TempDir(), "-rounds=1", "-warmup=100ms", "-duration=" + duration, "-loads=keepalive-1000", "-keys=100",
-		})
-	}
-	err := measure("1s")
-	if err != nil && strings.Contains(err.Error(), "use a longer -duration") { // the machine is busy
-		err = measure("20s")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestRawWatches_missingEventFails(t *testing.T) {
 	r := &rawWatches{watchers: &watchers{load: measuringLoad()}, versions: map[uint64]int64{}}
 	encode := func(id int64, versions ...int64) []byte {

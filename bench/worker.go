@@ -42,12 +42,6 @@ func (l *load) worker(number int) *worker {
 // work sends one request after the other until the time is over. It returns the latencies of
 // those that finished within the measured time.
 func (w *worker) work(ctx context.Context) (seen []time.Duration, err error) {
-	if w.op == opKeepAlive {
-		if w.lease, err = grant(ctx, w.client); err != nil {
-			return nil, err
-		}
-		defer w.lease.close()
-	}
 	for turn := 0; ; turn++ {
 		due := w.pace(ctx, turn)
 		number, ok := w.next()
