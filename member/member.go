@@ -230,7 +230,7 @@ func (m *Member) Start(node *raftstore.Node) {
 	m.proposer.Start(node)
 	m.started.Store(true)
 	m.members, m.checker, m.defragmenter = newMembers(m), newChecker(m), newDefragmenter(m)
-	m.mesh.Handle(kindForward, m.proposer.AnswerForward) // needs the node
+	m.mesh.Handle(kindForward, m.answerForward) // needs the node
 	m.mesh.Handle(kindChange, m.handleChange)
 	m.mesh.Handle(kindDefragTurn, m.handleDefragTurn)
 	m.mesh.Handle(kindHashKV, m.handleHash)

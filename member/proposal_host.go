@@ -31,6 +31,19 @@ func (h proposalHost) Forward(ctx context.Context, leader uint64, message []byte
 	return h.m.mesh.Call(ctx, leader, kindForward, message)
 }
 
+// quietForwardLevel is the feature level from which a successful forward gets no response.
+const quietForwardLevel = 7
+
+// answerForward responds to a forwarded batch only if it fails. The follower learns of a success by applying
+// the entry, and ends the call then. A response would only wake both members once more.
+func (m *Member) answerForward(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
+	answer, err := m.proposer.AnswerForward(ctx, from, payload)
+	if err == nil && m.View().Level >= quietForwardLevel {
+		return nil, wait.ErrNoResponse
+	}
+	return answer, err
+}
+
 // CompleteResponse reads the parts that were left out while the request was applied, so that
 // applying does not wait for them.
 func (h proposalHost) CompleteResponse(ctx context.Context, deferred *kv.Deferred) error {

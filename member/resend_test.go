@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member/proposal"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -59,7 +60,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 		}
 		for range 4 {
 			work.Go(func() {
-				if _, err := other.peer.Call(limited(t), leader.ID(), kindForward, payload); err != nil {
+				if _, err := leader.proposer.AnswerForward(limited(t), other.ID(), payload); err != nil {
 					t.Error(err)
 				}
 			})
@@ -69,6 +70,47 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 	for i := range batches {
 		if got := timesWritten(t, other, fmt.Sprintf("b%d", i)); got != 1 {
 			t.Errorf("batch %d was applied %d times", i, got)
+		}
+	}
+}
+
+// The leader responds to a successful forward only while the cluster may have members of earlier versions.
+// It always responds to a refused one.
+func TestMember_forwardResponse(t *testing.T) {
+	parallelUnlessShort(t)
+	for _, level := range []uint32{quietForwardLevel - 1, quietForwardLevel} {
+		all := startAll(t, newFixturesWith(t, 2, steadyElection), func(c *Config) { c.Level = level })
+		leader, other := leaderAndOther(t, all)
+		testkit.Until(t, "the level is raised", func() bool { return leader.View().Level == level })
+		forward := func(term uint64) chan mesh.Answer {
+			entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, term, 1), fsm.KindPut, fsm.Origin{}, &pb.PutRequest{Key: []byte("k")})
+			if err != nil {
+				t.Fatal(err)
+			}
+			payload, err := proto.Marshal(&conclavepb.Forward{Term: term, Batch: 1, Payload: entry})
+			if err != nil {
+				t.Fatal(err)
+			}
+			answers := make(chan mesh.Answer, 1)
+			if _, err := other.peer.StartCall(leader.ID(), kindForward, payload, time.Minute, answers); err != nil {
+				t.Fatal(err)
+			}
+			return answers
+		}
+		accepted := forward(leader.node.Term())
+		testkit.Until(t, "the batch is applied", func() bool { return timesWritten(t, other, "k") == 1 })
+		if a := <-forward(leader.node.Term() + 1); !proposal.NotDelivered(a.Err) {
+			t.Errorf("level %d: a forward for another term: %v", level, a.Err)
+		}
+		if level < quietForwardLevel {
+			testkit.Until(t, "the leader responds", func() bool { return len(accepted) == 1 })
+		}
+		select {
+		case a := <-accepted:
+			if level == quietForwardLevel || a.Err != nil {
+				t.Errorf("level %d: got a response, with error %v", level, a.Err)
+			}
+		default:
 		}
 	}
 }

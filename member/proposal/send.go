@@ -142,7 +142,7 @@ func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leaders
 	answered := make(chan error, 1)
 	if lead.Leader == p.cfg.ID {
 		answered <- p.sendToLeader(ctx, lead, msg) // returns once this member has applied it
-	} else { // this member may apply it before it gets the response
+	} else { // the leader need not respond to a success
 		p.work.Go(func() { answered <- p.sendToLeader(ctx, lead, msg) })
 	}
 	select {

@@ -12,7 +12,8 @@ const FrameKinds Kind = 1 << 24
 
 // Handler answers a call of member from. Handlers run concurrently, each on a
 // goroutine of its own, at most 1,024 for each member; ctx is canceled when the caller
-// stops waiting or the Mesh closes. The handler may retain the payload.
+// stops waiting or the Mesh closes. The handler may retain the payload. No response is sent
+// if it returns wait.ErrNoResponse.
 type Handler func(ctx context.Context, from uint64, payload []byte) ([]byte, error)
 
 // QuickHandler responds to a call at once, or returns false. It must not block, because it runs on the

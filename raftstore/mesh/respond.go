@@ -3,7 +3,10 @@ package mesh
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // receiveRequest gives a request that came on s to the handler of its kind. It does not block.
@@ -30,11 +33,10 @@ func (p *Peer) receiveRequest(s *session, f Frame) {
 	}
 	p.mesh.wg.Go(func() {
 		defer p.handling.Add(-1)
-		wait := cmp.Or(f.wait, longestCall)
-		ctx, cancel := context.WithTimeout(p.mesh.ctx, wait)
+		ctx, cancel := context.WithTimeout(p.mesh.ctx, cmp.Or(f.wait, longestCall))
 		defer cancel()
 		payload, err := h(ctx, p.id, f.Payload)
-		if f.Answered() {
+		if f.Answered() && !errors.Is(err, wait.ErrNoResponse) {
 			p.Respond(f.ID, payload, err)
 		}
 	})
