@@ -38,6 +38,7 @@ func runServer(line cmdline.Line, std cmdline.Streams) error {
 		return err
 	}
 	daemon.KeepFilesPrivate()
+	raiseTimerSlack()
 	if settings.Config.RestoreDryRun {
 		return previewRestore(settings.Config)
 	}
