@@ -48,7 +48,7 @@ type interceptor struct {
 
 func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	start := time.Now()
-	mm := i.metrics.methods[info.FullMethod]
+	mm := i.metrics.methods[info.FullMethod]()
 	mm.started.Inc()
 	mm.msgReceived.Inc()
 
@@ -98,7 +98,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 }
 
 func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	mm := i.metrics.methods[info.FullMethod]
+	mm := i.metrics.methods[info.FullMethod]()
 	start := time.Now()
 	mm.started.Inc()
 	err := errorOf(info.FullMethod, i.runStream(srv, ss, mm, info, handler))

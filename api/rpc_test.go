@@ -249,6 +249,27 @@ func TestMetrics_countCallsAndBytes(t *testing.T) {
 	}
 }
 
+// A method for which etcd has no series adds nothing to a scrape until it is called.
+func TestMetrics_ownMethodsBeginWithFirstCall(t *testing.T) {
+	reg := prometheus.NewRegistry()
+	m, err := newRPCMetrics(reg, false)
+	must(t, err)
+	one := grpc.ServiceInfo{Methods: []grpc.MethodInfo{{Name: "M"}}}
+	m.resolve(map[string]grpc.ServiceInfo{"etcdserverpb.KV": one, "grpc.health.v1.Health": one, "conclave.audit.v1.Audit": one})
+	started := func() int {
+		series := make(chan prometheus.Metric, 3)
+		m.started.Collect(series)
+		return len(series)
+	}
+	if n := started(); n != 2 {
+		t.Errorf("%d methods have series before any call, want 2", n)
+	}
+	m.methods["/conclave.audit.v1.Audit/M"]().done(codes.NotFound, 0)
+	if v := value(t, reg, "grpc_server_handled_total", "conclave.audit.v1.Audit", "NotFound"); v != 1 || started() != 3 {
+		t.Errorf("counted %v calls, and %d methods have series", v, started())
+	}
+}
+
 // With --metrics extensive, the duration of each call is measured, under grpc-prometheus' name.
 func TestMetrics_handlingSeconds(t *testing.T) {
 	for name, extensive := range map[string]bool{"basic": false, "extensive": true} {

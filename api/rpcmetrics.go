@@ -2,6 +2,7 @@ package api
 
 import (
 	"maps"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +20,7 @@ const maxAPIVersions = 64
 const maxAPIVersion = 64
 
 // rpcMetrics counts calls under the names of etcd and of grpc-prometheus. It looks up all
-// series of a method when the method's service is registered. So a call costs one map lookup
+// series of a method once. So a call costs one map lookup
 // and four atomic additions.
 type rpcMetrics struct {
 	started, handled, msgReceived, msgSent *prometheus.CounterVec
@@ -30,7 +31,7 @@ type rpcMetrics struct {
 	canceled                               *prometheus.CounterVec // canceled watches, by cause
 	writes                                 writes
 
-	methods map[string]*methodMetrics // by full method name; does not change once calls are served
+	methods map[string]func() *methodMetrics // by full method name; does not change once calls are served
 
 	mu       sync.Mutex // held to write versions
 	versions atomic.Pointer[map[apiVersion]prometheus.Counter]
@@ -58,7 +59,7 @@ func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error
 		clientRequests: vec("etcd_server_client_requests_total", "The total number of client requests per client version.",
 			"type", "client_api_version"),
 		requests: newRequestVec(), watches: newWatchTimes(), canceled: newCanceledVec(),
-		methods: make(map[string]*methodMetrics),
+		methods: make(map[string]func() *methodMetrics),
 	}
 	m.versions.Store(&map[apiVersion]prometheus.Counter{})
 	if handling {
@@ -82,11 +83,15 @@ func registerAll(reg prometheus.Registerer, cs ...prometheus.Collector) error {
 	return nil
 }
 
-// resolve creates the series of all methods of the server.
+// resolve creates the series that etcd has. Other methods get theirs when first called, to keep scrapes cheap.
 func (m *rpcMetrics) resolve(services map[string]grpc.ServiceInfo) {
 	for service, info := range services {
 		for _, method := range info.Methods {
-			m.methods["/"+service+"/"+method.Name] = m.method(kindOf(method), service, method.Name)
+			series := sync.OnceValue(func() *methodMetrics { return m.method(kindOf(method), service, method.Name) })
+			m.methods["/"+service+"/"+method.Name] = series
+			if strings.HasPrefix(service, "etcdserverpb.") || strings.HasPrefix(service, "grpc.health.") {
+				series()
+			}
 		}
 	}
 }
