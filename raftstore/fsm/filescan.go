@@ -116,8 +116,8 @@ func (s *fileScan) step() (more bool, err error) {
 	if more, err = s.stepIn(name); more || err != nil {
 		return err == nil, err
 	}
-	if s.checksummed && digest.Covers(name) {
-		if want, err := digest.Of(s.tx, name); err != nil || want != s.sum {
+	if s.checksummed && !digest.Owns(name) {
+		if want, err := s.digestOf(name); err != nil || want != s.sum {
 			return false, errors.Join(err, &digest.Error{Bucket: fmt.Sprintf("%.32s", name), What: "its records do not match their digest"})
 		}
 	}
@@ -131,29 +131,29 @@ func (s *fileScan) step() (more bool, err error) {
 // stepIn reads the next records of a bucket. It reports false at the end of the bucket.
 func (s *fileScan) stepIn(name []byte) (more bool, err error) {
 	keys, left, size := bytes.Equal(name, kv.BucketKey), stepRecords, 0
-	visit := func(k, stored []byte) (bool, error) {
+	c := s.tx.Bucket(name).Cursor()
+	for k, stored := seekAfter(c, s.after); k != nil; k, stored = c.Next() {
 		v, err := s.verified(name, keys, k, stored)
 		if err == nil && s.record != nil {
 			err = s.record(name, k, v)
 		}
 		s.after, s.read = append(s.after[:0], k...), s.read+int64(len(k)+len(stored))
 		s.mapped.Read(len(k) + len(stored))
-		left, size = left-1, size+len(k)+len(v)
-		more = left == 0 || size >= stepBytes
-		return !more && err == nil, err
-	}
-	if keys && s.checksummed {
-		left = kv.WalkStep(s.tx, s.after)
-		err = kv.WalkRecords(s.tx, s.after, visit)
-		return more, err
-	}
-	c := s.tx.Bucket(name).Cursor()
-	for k, v := seekAfter(c, s.after); k != nil; k, v = c.Next() {
-		if next, err := visit(k, v); !next {
-			return more, err
+		if left, size = left-1, size+len(k)+len(v); err != nil || left == 0 || size >= stepBytes {
+			return true, err
 		}
 	}
 	return false, nil
+}
+
+// digestOf returns the digest of a bucket. For the key bucket it adds up the rows that kv.RecordDigest names.
+func (s *fileScan) digestOf(name []byte) (digest.Sum, error) {
+	if digest.Covers(name) {
+		return digest.Of(s.tx, name)
+	}
+	all := digest.Empty()
+	err := digest.RowsFrom(s.tx, []byte("k"), []byte("k"), func(_ []byte, row digest.Sum) error { all = all.Plus(row); return nil })
+	return all, err
 }
 
 // verified returns a stored record in the form of the scan.
@@ -169,6 +169,8 @@ func (s *fileScan) verified(bucket []byte, keys bool, k, stored []byte) (v []byt
 		}
 		return stored, nil
 	}
+	_, hash, _ := kv.RecordDigest(k) // s.records reports an invalid ID
+	s.sum.Add(hash)
 	s.ahead.Reach(stored)
 	if s.form == formPlain {
 		v, err = s.records.Plain(k, stored, s.buf)
