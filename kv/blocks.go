@@ -37,7 +37,7 @@ func RecordDigest(id []byte) (row []byte, hash uint64, err error) {
 	return blockRow(blockOf(r.main)), r.hash(), nil
 }
 
-var errEnough = errors.New("no more rows are needed")
+var errEnough = errors.New("no more rows or records are needed")
 
 // verifyBlocks checks that found is the digest of a block, and that the following blocks before end
 // are empty. Error: *Damage.
@@ -74,14 +74,26 @@ func damagedBlock(block int64, found, want digest.Sum) *Damage {
 // A visitor gets a record of the key bucket, and reports whether it wants the next one.
 type visitor func(r revision, id, stored []byte) (more bool, err error)
 
+// A walker remembers what it has read of the block in which it paused. Its next walk must begin after the last
+// record. That walk reads the block again only if a commit has changed it.
+type walker struct {
+	last        revision
+	found, want digest.Sum
+}
+
 // walk calls visit for the records from a revision on, in order. In a checksummed file it also verifies
 // that these are exactly the records that were written. It knows that only at its end, so nothing that visit
-// got may be used after an error. check is Store.check.
-func walk(tx *bbolt.Tx, from revision, check func(main int64) error, visit visitor) error {
+// got may be used after an error. check is Store.check. If visit returns errEnough, the walk pauses before
+// that record, and what visit got is not verified until a later walk of w has ended without a pause.
+func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error, visit visitor) error {
 	verify, start := digest.Enabled(tx), from
 	block, found := blockOf(from.main), digest.Sum{}
 	if verify {
 		start = revision{main: block << blockShift}
+	}
+	more, last := true, revision{main: start.main - 1, sub: maxSub}
+	if paused := w.found.Count > 0 && w.want.Count > 0; paused && blockOf(w.last.main) == block && digestOf(tx, block) == w.want {
+		start, last, found = from, w.last, w.found
 	}
 	if err := check(start.main); err != nil {
 		return err
@@ -92,7 +104,6 @@ func walk(tx *bbolt.Tx, from revision, check func(main int64) error, visit visit
 		c = keys.Cursor()
 		id, stored = c.Seek(appendRevKey(nil, start))
 	}
-	more, last := true, revision{main: start.main - 1, sub: maxSub}
 	for ; id != nil; id, stored = c.Next() {
 		r, err := parseRevKey(id)
 		if err == nil && verify && !last.before(r) {
@@ -107,6 +118,10 @@ func walk(tx *bbolt.Tx, from revision, check func(main int64) error, visit visit
 		}
 		if err == nil && more && !r.before(from) {
 			more, err = visit(r, id, stored)
+		}
+		if errors.Is(err, errEnough) {
+			*w = walker{last: last, found: found, want: digestOf(tx, block)}
+			return nil
 		}
 		if err != nil || !more && !verify {
 			return err
@@ -128,14 +143,15 @@ func walk(tx *bbolt.Tx, from revision, check func(main int64) error, visit visit
 	return verifyBlocks(tx, block, block+1, found)
 }
 
-// stepRecords returns how many records one of several walks should visit. Each walk reads the IDs of its
+func digestOf(tx *bbolt.Tx, block int64) digest.Sum {
+	sum, _ := digest.Row(tx, blockRow(block)) // zero if the file has no digests; verifyBlocks reports damage
+	return sum
+}
+
+// stepRecords returns how many records one of several walks should visit. Each walk may read the IDs of its
 // whole block, so a very large block must not take many walks.
 func stepRecords(tx *bbolt.Tx, from revision) int {
-	sum, err := digest.Row(tx, blockRow(blockOf(from.main)))
-	if err != nil { // the file has no digests, or walk reports it
-		return chunkRecords
-	}
-	return max(chunkRecords, int(min(sum.Count/16, math.MaxInt32)))
+	return max(chunkRecords, int(min(digestOf(tx, blockOf(from.main)).Count/16, math.MaxInt32)))
 }
 
 // successor returns the first revision after r.
@@ -155,7 +171,7 @@ func WalkRecords(tx *bbolt.Tx, after []byte, visit func(id, stored []byte) (more
 	if err != nil {
 		return err
 	}
-	err = walk(tx, from, func(int64) error { return nil }, func(_ revision, id, stored []byte) (bool, error) { return visit(id, stored) })
+	err = new(walker).walk(tx, from, func(int64) error { return nil }, func(_ revision, k, v []byte) (bool, error) { return visit(k, v) })
 	if err != nil && digest.Enabled(tx) {
 		return asDamage(err)
 	}

@@ -123,7 +123,7 @@ func (v *View) writtenAt(rev int64) (found bool, err error) {
 		}
 	}
 	err = v.st.read(func(tx *bbolt.Tx) error {
-		return walk(tx, revision{main: rev}, v.st.check, func(r revision, _, _ []byte) (bool, error) {
+		return new(walker).walk(tx, revision{main: rev}, v.st.check, func(r revision, _, _ []byte) (bool, error) {
 			found = r.main == rev
 			return false, nil
 		})

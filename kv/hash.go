@@ -117,6 +117,7 @@ type hasher struct {
 	last   revision // newest record examined
 	buf    []byte   // reused
 	ahead  readahead.Window
+	walker walker
 }
 
 // file hashes the records in the file, in transactions of bounded length.
@@ -142,12 +143,12 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 		from = from.successor()
 	}
 	records, left, size := h.v.st.reader(tx), stepRecords(tx, from), 0
-	err = walk(tx, from, h.v.st.check, func(r revision, id, stored []byte) (bool, error) {
+	err = h.walker.walk(tx, from, h.v.st.check, func(r revision, id, stored []byte) (bool, error) {
 		if r.main > h.at {
 			return false, nil
 		}
 		if more = left == 0 || size >= chunkBytes; more {
-			return false, nil
+			return false, errEnough
 		}
 		h.ahead.Reach(stored)
 		enc, err := records.plain(r, stored, h.buf)

@@ -5,7 +5,7 @@ import "container/heap"
 // A staleKey is a key with unreachable records.
 type staleKey struct {
 	e      *entry // as it was listed: only its key counts
-	oldest oldRev
+	oldest revision
 }
 
 // staleChunk is how many keys share an allocation. One slice of millions would hold up all requests
@@ -28,7 +28,7 @@ func (s *staleKeys) removeFirst() { heap.Pop(s) }
 
 // postponeFirst moves the first key to the place of its next record.
 func (s *staleKeys) postponeFirst(next revision) {
-	s.at(0).oldest = packRev(next)
+	s.at(0).oldest = next
 	heap.Fix(s, 0)
 }
 
@@ -37,16 +37,14 @@ func (s *staleKeys) postponeFirst(next revision) {
 func (s *staleKeys) Len() int      { return s.n }
 func (s *staleKeys) Swap(i, j int) { *s.at(i), *s.at(j) = *s.at(j), *s.at(i) }
 
-func (s *staleKeys) Less(i, j int) bool {
-	return s.at(i).oldest.unpack().before(s.at(j).oldest.unpack())
-}
+func (s *staleKeys) Less(i, j int) bool { return s.at(i).oldest.before(s.at(j).oldest) }
 
 func (s *staleKeys) Push(x any) {
 	if s.n == len(s.chunks)*staleChunk {
 		s.chunks = append(s.chunks, new([staleChunk]staleKey))
 	}
 	e := x.(*entry)
-	*s.at(s.n) = staleKey{e, packRev(e.oldest())}
+	*s.at(s.n) = staleKey{e, e.oldest()}
 	s.n++
 }
 

@@ -67,14 +67,17 @@ func (w *RecordWriter) PutPlaceholder(d *Damage) error {
 
 // Copy verifies a record of another file and writes it. Placeholders are copied too, if this file is
 // checksummed. With a Compressor, compressed values stay as they are, so this file must have the dictionaries
-// of the other one, whose transaction must outlast this one. Copy returns the size of the record in this file,
-// without its envelope. Errors: as for RecordReader.Plain.
+// of the other one. The other transaction must outlast this one. Copy returns the approximate size of the
+// record in this file. Errors: as for RecordReader.Plain.
 func (w *RecordWriter) Copy(from *RecordReader, id, stored []byte) (size int, err error) {
 	r, err := parseRevKey(id)
 	if err != nil {
 		return 0, err
 	}
 	_, packed := unmark(stored)
+	if w.checksummed && packed == (w.values != nil) && new(envelope).verify(r, stored) == nil {
+		return len(stored) - envelopeLen(stored), w.storeSealed(r, stored) // sealing it again would change nothing
+	}
 	keep := packed && w.values != nil
 	var plain []byte
 	switch legacy := from.isLegacy(stored); {
@@ -119,6 +122,10 @@ func (w *RecordWriter) seal(r revision, mark byte, body []byte) error {
 		return err
 	}
 	w.slab = w.slab[n:]
+	return w.storeSealed(r, sealed)
+}
+
+func (w *RecordWriter) storeSealed(r revision, sealed []byte) error {
 	if !w.has(r) {
 		if err := w.enter(r); err != nil {
 			return err
@@ -157,8 +164,9 @@ func (w *RecordWriter) store(r revision, stored []byte) error {
 func (w *RecordWriter) drop(revs []revision) error {
 	var buf [revKeyLen + 1]byte
 	var ahead readahead.Window
+	cursor := w.keys.Cursor()
 	for _, r := range revs {
-		cursor, want := w.keys.Cursor(), appendRevKey(buf[:0], r)
+		want := appendRevKey(buf[:0], r)
 		k, v := cursor.Seek(want)
 		if !bytes.Equal(k, want) {
 			continue

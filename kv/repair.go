@@ -62,7 +62,7 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 		}
 		var ahead readahead.Window
 		var buf []byte
-		return walk(tx, from, s.check, func(r revision, id, stored []byte) (bool, error) {
+		return new(walker).walk(tx, from, s.check, func(r revision, id, stored []byte) (bool, error) {
 			ahead.Reach(stored)
 			plain, err := records.plain(r, stored, buf)
 			if d := valueDamageIn(err); d != nil {

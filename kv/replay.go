@@ -226,7 +226,7 @@ func (r *replayer) records() error {
 func (r *replayer) file(tx *bbolt.Tx, before int64) error {
 	records := r.view.st.reader(tx)
 	var ahead readahead.Window
-	return walk(tx, revision{main: r.last + 1}, r.view.st.check, func(rev revision, _, stored []byte) (bool, error) {
+	return new(walker).walk(tx, revision{main: r.last + 1}, r.view.st.check, func(rev revision, _, stored []byte) (bool, error) {
 		if rev.main >= before || !r.fits(rev) {
 			return false, nil
 		}
