@@ -24,6 +24,7 @@ func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{
 			f.updates.Linger(true)
 			round = time.After(d)
 		} else if u, ok, err = f.updates.Next(); ok || err != nil {
+			f.throttle.observe(len(u.Events))
 			return u, ok, err
 		} else {
 			f.throttle.left = 0
@@ -61,6 +62,8 @@ const (
 	maxLate = 4 * time.Millisecond
 	// lateRounds is the number of rounds over which the delay is averaged.
 	lateRounds = 8
+	// freeRounds is the number of rounds that start immediately after a wait has batched nothing.
+	freeRounds = 32
 )
 
 // A throttle batches the events of a stream on which many watches see the same keys. One more
@@ -68,12 +71,16 @@ const (
 // response. So while keys change quickly, the stream sends in rounds: in each round, a watch gets
 // all events since the last one. The first round after a pause starts immediately, and a stream with
 // few watches never waits. On busy CPUs rounds start late. They then get longer, so that all events
-// arrive sooner.
+// arrive sooner. Waiting is useless if the writer waits for each event, so the stream stops waiting
+// for a while when a wait has not added an event.
 type throttle struct {
 	left  int           // updates left in this round
 	began time.Time     // start of the round
 	due   time.Time     // start of the next round, once the stream waits for it
 	late  time.Duration // average delay of the rounds' starts
+
+	waited bool // for this round, which has not sent an event yet
+	free   int  // rounds left that do not wait
 }
 
 // delay returns how long the stream must wait before it sends, given the number of watches with
@@ -88,7 +95,7 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 	if ready < throttleWatches {
 		return 0
 	}
-	if next := c.began.Add(c.interval()); now.Before(next) {
+	if next := c.began.Add(c.interval()); c.free == 0 && now.Before(next) {
 		c.due = next
 		return next.Sub(now)
 	}
@@ -96,8 +103,17 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 		late := min(max(0, now.Sub(due)-timerSlack), maxLate)
 		c.late += (late - c.late) / lateRounds
 	}
-	c.began, c.left = now, ready-1
+	c.began, c.left, c.waited, c.free = now, ready-1, !due.IsZero(), max(0, c.free-1)
 	return 0
+}
+
+// observe notes the number of events in an update that the stream sends.
+func (c *throttle) observe(events int) {
+	if events > 1 {
+		c.waited, c.free = false, 0
+	} else if events == 1 && c.waited {
+		c.waited, c.free = false, freeRounds
+	}
 }
 
 // interval returns the time between the starts of two rounds.

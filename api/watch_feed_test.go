@@ -117,5 +117,23 @@ func TestWatchFeed_throttled(t *testing.T) {
 		expect(1, kv.Progress, 0, 0)
 		put()
 		expect(throttleWatches, kv.Events, 2, minRoundInterval)
+
+		// A writer that waits for each event is rarely delayed.
+		for range 2 {
+			put()
+			expect(throttleWatches, kv.Events, 1, minRoundInterval)
+			for range freeRounds {
+				put()
+				expect(throttleWatches, kv.Events, 1, 0)
+			}
+		}
+		// Events that accumulate end the free rounds.
+		put()
+		expect(throttleWatches, kv.Events, 1, minRoundInterval)
+		for _, after := range []time.Duration{0, minRoundInterval} {
+			put()
+			put()
+			expect(throttleWatches, kv.Events, 2, after)
+		}
 	})
 }
