@@ -10,11 +10,12 @@ import (
 // an install is being sent with their latency during a short pause in each round. Both are measured in the
 // same round, so a change in the load is not blamed on the install.
 //
-// The rate is multiplied by paceStep after a round that did not slow writes down, and divided by it
-// otherwise. It therefore adapts to any disk and network within seconds.
+// The first round is as fast as most hosts can be. After a round that slowed writes down, the rate is what
+// that round achieved, divided by paceStep, so even a slow disk or network is saturated for only one round.
+// After any other round it is multiplied by paceStep.
 const (
 	// paceFirst is the rate of the first round, in bytes a second.
-	paceFirst = 32 << 20
+	paceFirst = 1 << 30
 	// paceFloor is the lowest rate. The leader's log cannot be truncated during an install, so the install
 	// must finish even if writes suffer. At this rate, 30 GiB take an hour.
 	paceFloor = 8 << 20
@@ -23,16 +24,14 @@ const (
 	paceRest = 150 * time.Millisecond
 	// paceSettle is how long after the last byte writes count as undisturbed.
 	paceSettle = 30 * time.Millisecond
-	// paceHarm is the slowdown of writes above which the rate is reduced.
-	paceHarm = 1.5
+	// paceHarm is the slowdown of writes above which the rate is reduced: they keep half of their rate.
+	paceHarm = 2
 	// paceQuick is a write latency that is always acceptable. On a fast, idle host any install adds half a
 	// millisecond to writes, which would otherwise hold it at paceFloor.
 	paceQuick = 5 * time.Millisecond
 	paceStep  = 1.5
-	// paceFew is how many writes are needed to judge a rate, so the rate changes less often if writes are
-	// rare. After paceQuiet without any write, the rate grows freely.
-	paceFew   = 3
-	paceQuiet = 5 * time.Second
+	// paceRare is a total time of a round's writes that is always acceptable.
+	paceRare = 50 * time.Millisecond
 	// paceMemory is the weight of earlier rounds in the latency of undisturbed writes. It makes up for the
 	// pause being shorter than the rest of a round. The latest paceLeast writes count fully.
 	paceMemory = 0.85
@@ -52,9 +51,8 @@ type installPace struct {
 	sent  int       // bytes in this round
 	last  int       // bytes in the round before
 
-	beside  writeTimes // of writes while an install is sent at the present rate
-	alone   writeTimes // of writes while it rests
-	wroteAt time.Time  // end of the last write
+	beside writeTimes // of writes while an install is sent at the present rate
+	alone  writeTimes // of writes while it rests, and before it began
 }
 
 // writeTimes has the number of writes and the seconds that they took.
@@ -65,7 +63,7 @@ func (w *writeTimes) add(took time.Duration) {
 	w.seconds += took.Seconds()
 }
 
-func (w writeTimes) mean() float64 { return w.seconds / w.count }
+func (w writeTimes) mean() float64 { return w.seconds / max(w.count, 1) }
 
 // age reduces the weight of earlier writes.
 func (w *writeTimes) age() {
@@ -81,8 +79,7 @@ func (p *installPace) reserve(n int) time.Duration {
 	now := time.Now()
 	switch passed := now.Sub(p.round); {
 	case passed >= paceForget:
-		p.rate, p.round, p.sent, p.last = paceFirst, now, 0, 0
-		p.beside, p.alone = writeTimes{}, writeTimes{}
+		p.rate, p.round, p.sent, p.last, p.beside = paceFirst, now, 0, 0, writeTimes{}
 	case passed >= paceSend+paceRest:
 		p.adapt()
 		p.round, p.sent, p.last = now, 0, p.sent
@@ -91,19 +88,12 @@ func (p *installPace) reserve(n int) time.Duration {
 		p.next = earliest
 	}
 	if rest := p.round.Add(paceSend); !p.next.Before(rest) {
-		p.next = later(p.next, rest.Add(paceRest))
+		p.next = rest.Add(max(p.next.Sub(rest), paceRest))
 	}
 	wait := max(p.next.Sub(now), 0)
 	p.next = p.next.Add(time.Duration(float64(n) / p.rate * float64(time.Second)))
 	p.sent += n
 	return wait
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // chunks returns how many chunks may be sent without an answer, but no more than most. It is half
@@ -117,12 +107,10 @@ func (p *installPace) chunks(most int) int {
 
 // adapt sets the rate for the next round.
 func (p *installPace) adapt() {
-	switch known := p.beside.count >= paceFew && p.alone.count >= 1; {
-	case !known && time.Since(p.wroteAt) < paceQuiet:
-		return
-	case known && p.beside.mean() > max(paceHarm*p.alone.mean(), paceQuick.Seconds()):
-		p.rate = max(p.rate/paceStep, paceFloor)
-	case float64(p.sent) > p.rate*paceSend.Seconds()/paceStep: // otherwise something else limits it
+	switch achieved := float64(p.sent) / paceSend.Seconds(); {
+	case p.beside.seconds > paceRare.Seconds() && p.beside.mean() > max(paceHarm*p.alone.mean(), paceQuick.Seconds()):
+		p.rate = max(min(p.rate, achieved)/paceStep, paceFloor)
+	case achieved > p.rate/paceStep: // otherwise something else limits it
 		p.rate *= paceStep
 	}
 	p.beside = writeTimes{} // the next writes are measured at another rate
@@ -133,17 +121,17 @@ func (p *installPace) adapt() {
 func (p *installPace) wrote(began time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.wroteAt = time.Now()
-	took := p.wroteAt.Sub(began)
-	at := began.Sub(p.round)
+	took, at := time.Since(began), began.Sub(p.round)
 	if at < 0 { // in the round before
 		at += paceSend + paceRest
 	}
 	switch {
-	case at < 0 || at >= paceSend+paceRest: // no install is sent
+	case at >= paceForget: // no install is sent
+		p.alone.age()
+		p.alone.add(took)
 	case at < paceSend:
 		p.beside.add(took)
-	case at >= paceSend+paceSettle:
+	case at >= paceSend+paceSettle && at < paceSend+paceRest:
 		p.alone.add(took)
 	}
 }

@@ -104,7 +104,7 @@ func TestInstallPace_findsTheRoom(t *testing.T) {
 	for _, speed := range []float64{100 << 20, 1 << 30, 10 << 30} {
 		paced(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
 			rate, slower := h.send(30 * time.Second)
-			if share := rate * (1 << 20) / speed; share < 0.1 || slower > 1.6 {
+			if share := rate * (1 << 20) / speed; share < 0.1 || slower > 2.2 {
 				t.Errorf("disk of %.0f MiB/s: %.0f MiB/s, and writes take %.2f times as long", speed/(1<<20), rate, slower)
 			}
 		})
@@ -124,13 +124,62 @@ func TestInstallPace_quickWrites(t *testing.T) {
 	})
 }
 
-// Without writes an install is as fast as the disk.
+// Without writes an install is as fast as the disk from its start.
 func TestInstallPace_nobodyWrites(t *testing.T) {
 	paced(t, 0, 0, 1<<30, func(t *testing.T, h *pacedHost) {
-		if rate, _ := h.send(30 * time.Second); rate < 512 {
+		if rate, _ := h.send(2 * time.Second); rate < 800 {
 			t.Errorf("%.0f MiB/s on a disk of 1024 MiB/s", rate)
 		}
 	})
+}
+
+// Only the first round saturates a slow disk.
+func TestInstallPace_slowDisk(t *testing.T) {
+	for _, speed := range []float64{40 << 20, 150 << 20} {
+		paced(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
+			time.Sleep(time.Second)
+			h.send(time.Second)
+			if rate, _ := h.send(time.Second); rate*(1<<20) > speed*0.7 {
+				t.Errorf("disk of %.0f MiB/s: %.0f MiB/s in the second round", speed/(1<<20), rate)
+			}
+			if _, slower := h.send(3 * time.Second); slower > 2.5 {
+				t.Errorf("disk of %.0f MiB/s: later writes take %.2f times as long", speed/(1<<20), slower)
+			}
+		})
+	}
+}
+
+// Two writes a second reduce the rate only if they take long, even if none of them begins in a pause.
+func TestInstallPace_rareWrites(t *testing.T) {
+	for _, c := range []struct {
+		before, beside time.Duration
+		reduced        bool
+	}{
+		{time.Millisecond, 20 * time.Millisecond, false},
+		{time.Millisecond, 200 * time.Millisecond, true},
+		{160 * time.Millisecond, 200 * time.Millisecond, false}, // distant members
+	} {
+		paced(t, 0, 0, 1<<30, func(t *testing.T, h *pacedHost) {
+			write := func(took time.Duration) {
+				began := time.Now()
+				time.Sleep(took)
+				h.pace.wrote(began)
+				time.Sleep(500*time.Millisecond - took)
+			}
+			write(c.before)
+			var writing sync.WaitGroup
+			writing.Go(func() {
+				time.Sleep(100 * time.Millisecond)
+				for range 8 {
+					write(c.beside)
+				}
+			})
+			if rate, _ := h.send(4 * time.Second); (rate < 800) != c.reduced {
+				t.Errorf("writes of %v, and %v before: %.0f MiB/s on a disk of 1024 MiB/s", c.beside, c.before, rate)
+			}
+			writing.Wait()
+		})
+	}
 }
 
 // Writes are slow now and then for reasons of their own. That does not hold an install up.
@@ -141,16 +190,6 @@ func TestInstallPace_busyHost(t *testing.T) {
 		h.mu.Unlock()
 		rate, slower := h.send(3 * time.Minute)
 		if rate < 100 {
-			t.Errorf("%.0f MiB/s on a disk of 1024 MiB/s, and writes take %.2f times as long", rate, slower)
-		}
-	})
-}
-
-// A write now and then does not hold an install up.
-func TestInstallPace_rareWrites(t *testing.T) {
-	paced(t, 1, 2*time.Second, 1<<30, func(t *testing.T, h *pacedHost) {
-		h.send(time.Minute)
-		if rate, slower := h.send(time.Minute); rate < 100 || slower > 1.6 {
 			t.Errorf("%.0f MiB/s on a disk of 1024 MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 	})
@@ -167,12 +206,12 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 		h.send(10 * time.Second)
 		set(150<<20, paceQuick)
 		h.send(10 * time.Second) // to notice
-		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > 1.6 {
+		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > 2.2 {
 			t.Errorf("a slower disk: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 		set(1<<30, 2*paceQuick) // writes are slower by themselves
 		h.send(10 * time.Second)
-		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > 1.6 {
+		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > 2.2 {
 			t.Errorf("slower writes: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 		set(10<<20, paceQuick)

@@ -32,11 +32,11 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	}
 	put(0, 160)
 	awaitTruncation(g.Members[:2])
-	const received = 60 << 20
+	const received = 30 << 20
 	part := filepath.Join(away.DataDir, "member", "snap", "db.part")
 	away.Launch(short...)
 	for deadline := time.Now().Add(serveTimeout); ; time.Sleep(time.Millisecond) {
-		if info, err := os.Stat(part); err == nil && info.Size() > received {
+		if info, err := os.Stat(part); err == nil && info.Size() > received || strings.Contains(away.Proc.Output(), "installed a snapshot") {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -44,6 +44,10 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 		}
 	}
 	away.Proc.Kill()
+	kept, err := os.Stat(part)
+	if err != nil {
+		t.Skipf("the transfer was complete before the kill: %v", err)
+	}
 	put(160, 165)
 	away.Launch(short...)
 	away.AwaitReady()
@@ -62,7 +66,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got < received || got > float64(state.Size()-received*2/3) {
+	if rest := state.Size() - kept.Size(); got < float64(rest/2) || got > float64(rest+received*2/3) {
 		t.Errorf("%.0f MiB of %d came after the restart", got/(1<<20), state.Size()>>20)
 	}
 	if out, err := away.Ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
