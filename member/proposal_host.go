@@ -1,8 +1,10 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -10,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/member/proposal"
 	"github.com/conclave-kv/conclave/member/shares"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
+	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // proposalHost is the Member as its proposal.Proposer sees it.
@@ -42,6 +45,22 @@ func (m *Member) answerForward(ctx context.Context, from uint64, payload []byte)
 		return nil, wait.ErrNoResponse
 	}
 	return answer, err
+}
+
+// RoundTrip returns the ping time to the leader or to a majority, whichever is longer. Zero means unknown.
+func (h proposalHost) RoundTrip() time.Duration {
+	lead, _ := h.m.node.Leadership()
+	return roundTrip(h.m.mesh.Peers(), lead.Leader)
+}
+
+func roundTrip(peers []mesh.PeerStatus, leader uint64) (trip time.Duration) {
+	slices.SortFunc(peers, func(a, b mesh.PeerStatus) int { return cmp.Compare(a.RTT, b.RTT) })
+	for i, p := range peers {
+		if p.ID == leader || leader != 0 && 2*i < len(peers) {
+			trip = p.RTT
+		}
+	}
+	return trip
 }
 
 // CompleteResponse reads the parts that were left out while the request was applied, so that

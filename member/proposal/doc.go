@@ -10,6 +10,6 @@
 // The package must not know what a request means (except how much it costs to apply, see weight.go), which
 // permissions it needs, or what a member stores.
 //
-// Its Host runs Proposer.Run on a goroutine. Run starts a few goroutines that send batches. It
-// waits for them, and for those started with Proposer.Go.
+// Its Host runs Proposer.Run on a goroutine. Run starts a bounded number of goroutines that send batches.
+// It waits for them, and for those started with Proposer.Go.
 package proposal

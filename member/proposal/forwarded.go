@@ -4,7 +4,7 @@ import "sync"
 
 const (
 	// takenWindow is how many ids behind an origin's newest batch the leader still
-	// remembers. An origin has at most inFlight batches in progress, but may retry one of them
+	// remembers. An origin has only a few dozen batches in progress, but may retry one of them
 	// while others come and go.
 	takenWindow = 4096
 	// takenRuns is how many runs of one origin the leader remembers. An origin may restart

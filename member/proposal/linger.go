@@ -6,8 +6,15 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// batchPause is how long after the last batch was sent the next one waits at most.
-const batchPause = 40 * time.Millisecond
+const (
+	// batchPause is how long after the last batch was sent the next one waits at most.
+	batchPause = 40 * time.Millisecond
+	// Members count as distant if no round trip for distantAfter was below distantTrip, because load also
+	// delays pings. A batch then waits for at most 1/distantBatches of the time that the last one took.
+	distantTrip    = 5 * time.Millisecond
+	distantAfter   = time.Minute
+	distantBatches = 16
+)
 
 // A linger decides how long the next batch waits for more requests. A small batch costs the members about as
 // much as a large one. So it waits
@@ -21,6 +28,10 @@ type linger struct {
 	sizes    wait.Rounds
 	wanted   int       // requests that the next batch waits for
 	returned time.Time // by when the clients of the last responses should be back
+
+	distant       bool
+	checked, near time.Time     // when the round trip was last read, and last short
+	took          time.Duration // by the last batch with an outcome
 }
 
 // enough reports whether a batch with this number of requests should be sent. pending counts all requests
@@ -31,10 +42,25 @@ func (h *linger) enough(requests, batchesInFlight, pending int) bool {
 
 // until returns when the next batch is sent without enough requests.
 func (h *linger) until(batchesInFlight int) time.Time {
-	if last := h.lastSent.Add(batchPause); batchesInFlight > 0 || last.Before(h.returned) {
+	pause := batchPause
+	if h.distant {
+		pause = min(pause, h.took/distantBatches)
+	}
+	if last := h.lastSent.Add(pause); batchesInFlight > 0 || last.Before(h.returned) {
 		return last
 	}
 	return h.returned
+}
+
+// checkDistance reads the round trip time once a second, if the host reports one.
+func (h *linger) checkDistance(host Host, now time.Time) {
+	if pings, ok := host.(interface{ RoundTrip() time.Duration }); ok && now.Sub(h.checked) >= time.Second {
+		trip := pings.RoundTrip()
+		if 0 < trip && trip < distantTrip {
+			h.near = now
+		}
+		h.checked, h.distant = now, trip > 0 && now.Sub(h.near) > distantAfter
+	}
 }
 
 func (h *linger) sent(requests int, now time.Time) {

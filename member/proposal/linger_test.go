@@ -48,3 +48,76 @@ func TestProposer_waitsForClientsOfALargeBatch(t *testing.T) {
 		})
 	}
 }
+
+// pingedHost reports a round trip time.
+type pingedHost struct {
+	testHost
+	trip time.Duration
+}
+
+func (h *pingedHost) RoundTrip() time.Duration { return h.trip }
+
+// sendOne sends a batch with one request. It returns the batch, and how long it waited.
+func sendOne(t *testing.T, p *Proposer, w weight, bytes int) (*batch, time.Duration) {
+	t.Helper()
+	p.pending.Add(1)
+	if err := p.enqueue(t.Context(), w, text("x", bytes), newWaiter()); err != nil {
+		t.Fatal(err)
+	}
+	b, waits := p.nextBatch()
+	if b == nil {
+		time.Sleep(waits)
+		b, _ = p.nextBatch()
+	}
+	return b, waits
+}
+
+// Only between distant members does a batch wait for a small part of a round trip, and overlap with many others.
+func TestProposer_pauseFollowsDistance(t *testing.T) {
+	const near, far = time.Millisecond, 80 * time.Millisecond
+	for name, c := range map[string]struct {
+		first, then, after, waits time.Duration
+	}{
+		"near":          {near, near, time.Hour, batchPause},
+		"unknown":       {0, 0, time.Hour, batchPause},
+		"distant":       {0, far, time.Second, far / distantBatches},
+		"delayed pings": {near, far, distantAfter / 2, batchPause},
+		"moved away":    {near, far, 2 * distantAfter, far / distantBatches},
+		"moved close":   {far, near, time.Second, batchPause},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			host := &pingedHost{trip: c.first}
+			p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, host)
+			b, _ := sendOne(t, p, weight{}, 1)
+			time.Sleep(far)
+			p.forget(b)
+			host.trip = c.then
+			time.Sleep(c.after)
+			sendOne(t, p, weight{}, 1)
+			b, waits := sendOne(t, p, weight{}, 1)
+			if waits != c.waits || p.overlaps(b) != (c.waits < batchPause) {
+				t.Errorf("%s: a batch waits %v, want %v; it overlaps: %v", name, waits, c.waits, p.overlaps(b))
+			}
+		})
+	}
+}
+
+// The additional batches between distant members are bounded in number, bytes and keys.
+func TestProposer_boundsOverlappingBatches(t *testing.T) {
+	for name, c := range map[string]struct{ keys, bytes, want int }{
+		"small":     {1, 1, overlapping},
+		"large":     {1, batchBytes / 2, 2 * inFlight},
+		"many keys": {heavyKeys / 2, 1, 0},
+	} {
+		p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, &pingedHost{trip: time.Second})
+		got := 0
+		for range overlapping + inFlight {
+			if b, _ := sendOne(t, p, weight{keys: c.keys}, c.bytes); p.overlaps(b) {
+				got++
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: %d batches overlap, want %d", name, got, c.want)
+		}
+	}
+}

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// inFlight bounds how many batches wait for their outcome at once.
-	inFlight = 4
+	// inFlight bounds how many batches wait for their outcome at once. Distant members add overlapping ones.
+	inFlight, overlapping = 4, 2 * distantBatches
 	// queueBytes bounds the requests in the queue, in bytes.
 	queueBytes = 64 << 20
 	// retryPropose is the pause before a batch that was definitely not proposed is proposed

@@ -8,35 +8,36 @@ import (
 	"github.com/conclave-kv/conclave/raftstore"
 )
 
-// sendAll sends batches, one at a time, until the member stops. Requests that arrive before it
-// wakes share a batch.
+// sendAll sends batches until the member stops. Requests that arrive before it wakes share a batch.
 func (p *Proposer) sendAll() {
-	for {
-		select {
-		case <-p.wake:
-		case <-p.ctx.Done():
-			return
-		}
-		for {
-			b, delay := p.nextBatch()
-			if b == nil && delay == 0 {
-				break
-			}
-			if b == nil {
-				select {
-				case <-time.After(delay):
-				case <-p.grew:
-				case <-p.ctx.Done():
-				}
-				if p.ctx.Err() != nil {
-					return
-				}
-				continue
-			}
+	for p.ctx.Err() == nil {
+		switch b, delay := p.nextBatch(); {
+		case b != nil && p.overlaps(b):
+			p.work.Go(func() { p.send(b) })
+		case b != nil:
 			p.send(b)
-			p.recycle(b)
+		case delay > 0:
+			select {
+			case <-time.After(delay):
+			case <-p.grew:
+			case <-p.ctx.Done():
+			}
+		default:
+			select {
+			case <-p.wake:
+			case <-p.ctx.Done():
+			}
 		}
 	}
+}
+
+// overlaps reports whether b may be in flight in addition to the inFlight batches. Such batches together are
+// no more work than those, so a flood still waits in the fair queue.
+func (p *Proposer) overlaps(b *batch) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	small := b.weight.keys <= inFlight*heavyKeys/overlapping && p.unapplied.Load() <= inFlight*batchBytes
+	return p.linger.distant && small && len(p.proposed) <= overlapping
 }
 
 // nextBatch removes the oldest batch from the queue and returns it. If the batch should stay there
@@ -48,6 +49,7 @@ func (p *Proposer) nextBatch() (b *batch, delay time.Duration) {
 		return nil, 0
 	}
 	now := time.Now()
+	p.linger.checkDistance(p.host, now)
 	if p.linger.active = !p.batchReady(); p.linger.active {
 		if delay = p.linger.until(len(p.proposed)).Sub(now); delay > 0 {
 			return nil, delay
@@ -87,6 +89,7 @@ func (p *Proposer) forget(b *batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.proposed, b.id)
+	p.linger.took = time.Since(b.begun)
 	p.linger.answered(len(b.waiters), time.Now())
 	p.unapplied.Add(-int64(b.size()))
 }
@@ -94,17 +97,15 @@ func (p *Proposer) forget(b *batch) {
 // send proposes a batch, and proposes it again in later terms, until this member has applied it or it times
 // out.
 func (p *Proposer) send(b *batch) {
+	defer p.recycle(b)
 	defer p.forget(b)
 	ctx, cancel := p.limit(b)
 	defer cancel()
-	for {
+	for ctx.Err() == nil {
 		lead, changed := p.node.Leadership()
 		if lead.Leader != 0 {
 			switch err := p.attempt(ctx, b, lead); {
 			case err == nil:
-				return
-			case ctx.Err() != nil:
-				b.fail(p.host.TimeoutError())
 				return
 			case errors.Is(err, errAgain):
 				continue
@@ -115,11 +116,8 @@ func (p *Proposer) send(b *batch) {
 		case <-time.After(retryPropose):
 		case <-ctx.Done():
 		}
-		if ctx.Err() != nil {
-			b.fail(p.host.TimeoutError())
-			return
-		}
 	}
+	b.fail(p.host.TimeoutError())
 }
 
 // limit bounds how long a batch may wait for its outcome. Its time in the queue counts.
@@ -145,28 +143,21 @@ func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leaders
 	} else { // the leader need not respond to a success
 		p.work.Go(func() { answered <- p.sendToLeader(ctx, lead, msg) })
 	}
-	select {
-	case <-b.done:
-		return nil
-	case <-lost:
-		return errAgain
-	case err := <-answered:
-		if errors.Is(err, raftstore.ErrNotLeader) {
-			b.refused()
-			return err
+	for {
+		select {
+		case <-b.done:
+			return nil
+		case <-lost:
+			return errAgain
+		case err := <-answered:
+			if errors.Is(err, raftstore.ErrNotLeader) {
+				b.refused()
+				return err
+			}
+			// Either the batch is committed and not applied here yet, or its outcome is unknown. The log will tell.
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	// Either the batch is committed and not applied here yet, or its outcome is unknown. The log
-	// will tell.
-	select {
-	case <-b.done:
-		return nil
-	case <-lost:
-		return errAgain
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
