@@ -34,7 +34,7 @@ func (h *Host) TakeOver(ctx context.Context) error {
 		defer client.Close()
 		deadline := time.Now().Add(etcdStopTimeouts * h.Config.ElectionTimeout)
 		for first := true; ; first = false {
-			running := client.findEtcds(ctx, peers)
+			running := client.findEtcds(ctx, peers, !first)
 			switch {
 			case running == "" || ctx.Err() != nil:
 				return ctx.Err()
@@ -58,8 +58,9 @@ func (h *Host) requiresAuthentication() bool {
 	return err == nil && first.Want.Authentication
 }
 
-// findEtcds describes the members that run etcd, or that may. It is empty if there are none.
-func (c *Client) findEtcds(ctx context.Context, members []bootstrap.Member) string {
+// findEtcds describes the members that run etcd, or that may. It is empty if there are none. A port that
+// connects but does not respond may be a proxy for a stopped member, so it counts only after etcd was seen.
+func (c *Client) findEtcds(ctx context.Context, members []bootstrap.Member, seen bool) string {
 	found := make([]string, len(members))
 	var asked sync.WaitGroup
 	for i, m := range members {
@@ -70,6 +71,8 @@ func (c *Client) findEtcds(ctx context.Context, members []bootstrap.Member) stri
 					found[i] = fmt.Sprintf("%s may run etcd, but the certificates do not match (%s)", u, p.Failure)
 				case p.Reach == start.Answers && !c.runsConclave(ctx, u):
 					found[i] = u + " runs etcd"
+				case p.Reach == start.Mute && seen:
+					found[i] = u + " is open, but does not respond"
 				}
 			}
 		})
