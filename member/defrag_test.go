@@ -115,6 +115,7 @@ func TestDefragment_noRoom(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	f.diskFree = func(string) (int64, error) { return defrag.Margin - 1, nil }
 	f.begin(t)
+	awaitChecksums(t, f) // the conversion uses the same file
 	err := f.Defragment(limited(t))
 	if err == nil || !strings.Contains(err.Error(), "must be free") {
 		t.Fatalf("without room: %v", err)
