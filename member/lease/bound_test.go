@@ -83,7 +83,7 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 // TestLessor_expiresWhileLeadershipMoves checks the share of today's leaders. That of 0.3.0 is a quarter.
 func TestLessor_boundAtEveryMoment(t *testing.T) {
 	for level, share := range map[uint32]time.Duration{6: 4, 7: 20} {
-		for seed, ttls := range [][]time.Duration{{2, 3, 5}, {10}, {7, 12, 20}, {60}, {2, 10, 600}, {3600, 3600, 30, 2}} {
+		for seed, ttls := range [][]int{{2, 3, 5}, {10}, {7, 12, 20}, {60}, {2, 10, 600}, {3600, 3600, 30, 2}} {
 			t.Run(fmt.Sprint("level ", level, " seed ", seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					g, rnd := newLedGroup(t, level), rand.New(rand.NewPCG(uint64(seed), 0))
@@ -94,7 +94,7 @@ func TestLessor_boundAtEveryMoment(t *testing.T) {
 						if found && time.Since(h.sent) < h.ttl {
 							g.keep(t, id, h.ttl)
 						} else {
-							id, h.ttl = n, ttls[rnd.IntN(len(ttls))]*time.Second
+							id, h.ttl = n, time.Duration(ttls[rnd.IntN(len(ttls))])*time.Second
 							g.grant(t, id, h.ttl)
 							if rnd.IntN(2) == 0 { // as etcd's client does
 								g.keep(t, id, h.ttl)
