@@ -24,7 +24,7 @@ const (
 	password  = "of the benchmark"
 )
 
-// fixture is what a row needs besides the keys.
+// A fixture is the state that a row needs besides the keys.
 type fixture struct {
 	leases int   // number of leases
 	ttl    int64 // of each, in seconds

@@ -10,9 +10,9 @@ import (
 // an install is being sent with their latency during a short pause in each round. Both are measured in the
 // same round, so a change in the load is not blamed on the install.
 //
-// The first round is as fast as most hosts can be. After a round that slowed writes down, the rate is what
-// that round achieved, divided by paceStep, so even a slow disk or network is saturated for only one round.
-// After any other round it is multiplied by paceStep.
+// The first round runs at full speed. If a round slows writes down, the next one gets the achieved rate
+// divided by paceStep, so even a slow disk or network is saturated for only one round. Otherwise the rate is
+// multiplied by paceStep.
 const (
 	// paceFirst is the rate of the first round, in bytes a second.
 	paceFirst = 1 << 30

@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// variant is what differs between the images of a release.
+// A variant has the properties that differ between the images of a release.
 type variant struct {
 	file, name, tag string
 	passwd, group   string
