@@ -108,6 +108,7 @@ func TestMember_refusesWhileTheDiskIsBehind(t *testing.T) {
 	release := sync.OnceFunc(func() { close(slow) })
 	for _, f := range all {
 		f.backlogLimit = 1 << 20
+		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
 		f.committer.write = func() error { <-slow; return f.machine.Commit() }
 		f.begin(t)
 	}

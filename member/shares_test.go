@@ -10,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // Limits are refused while a member may not understand them.
@@ -35,6 +36,7 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	slow := make(chan struct{})
 	release := sync.OnceFunc(func() { close(slow) })
 	f.backlogLimit = 4 << 20
+	f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
 	f.committer.write = func() error { <-slow; return f.machine.Commit() }
 	f.begin(t)
 	t.Cleanup(release)
