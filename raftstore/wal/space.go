@@ -29,7 +29,9 @@ type Space struct {
 // WatchSpace returns a Space for the disk that a directory is on. The zero Space has no disk,
 // and is never low.
 func WatchSpace(dir string) *Space {
-	return &Space{base: time.Now(), free: func() (int64, error) { return durable.Free(dir) }}
+	w := &Space{base: time.Now(), free: func() (int64, error) { return durable.Free(dir) }}
+	w.Low() // callers that arrive during a check get the previous result, so there must be one
+	return w
 }
 
 // Left returns how many bytes were free at the last check.

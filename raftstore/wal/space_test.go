@@ -58,6 +58,9 @@ func TestOpen_space(t *testing.T) {
 	s, err := Open(t.TempDir(), Options{})
 	must(t, err)
 	defer s.Close()
+	if s.Space().Left() <= 0 {
+		t.Error("the first of several concurrent writes would have to check the disk, and the others would pass")
+	}
 	if free, err := s.space.free(); err != nil || free <= 0 || s.LowSpace() != (free < LowSpaceBytes) {
 		t.Errorf("%d bytes free: %v", free, err)
 	}
