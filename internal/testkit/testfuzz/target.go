@@ -4,9 +4,12 @@ import (
 	"flag"
 	"math/rand/v2"
 	"reflect"
+	"runtime/debug"
 	"runtime/metrics"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -21,6 +24,7 @@ const (
 type F struct {
 	*testing.F
 	// MaxAlloc is how many bytes one input may allocate, besides 1,000 for each of its own bytes.
+	// It is not checked with the race detector.
 	MaxAlloc uint64
 
 	mutations int
@@ -87,12 +91,19 @@ func (f *F) run(t *testing.T, target reflect.Value, args []reflect.Value) {
 	before := allocated()
 	target.Call(args)
 	returned = true
-	if n := allocated() - before; n > limit {
+	if n := allocated() - before; n > limit && !raceDetector() {
 		t.Errorf("allocated %d bytes; the limit is %d", n, limit)
 	}
 }
 
 func isText(v reflect.Value) bool { return v.Kind() == reflect.String || v.Kind() == reflect.Slice }
+
+// raceDetector reports whether the race detector runs. It makes sync.Pool drop items at random, so the same input
+// allocates more, and a different amount each time.
+var raceDetector = sync.OnceValue(func() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+})
 
 // allocated returns how many bytes the process has allocated so far.
 func allocated() uint64 {
