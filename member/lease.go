@@ -38,7 +38,9 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		if err != nil {
 			return nil, err
 		}
-		if resp.TTL, err = m.coverGrant(ctx, resp.ID); err != nil {
+		if resp.TTL, err = m.coverGrant(ctx, resp.ID); errors.Is(err, kv.ErrLeaseNotFound) {
+			return nil, ErrTimeoutLeaderFail // the next leader found it expired; the client can try again
+		} else if err != nil {
 			return nil, err
 		}
 		m.fillHeader(resp.Header)

@@ -118,7 +118,7 @@ func (m *Member) renewSlowly(ctx context.Context, id int64) (ttl int64, err erro
 
 // coverGrant waits until the next leader would keep a new lease for its TTL, and returns how
 // many seconds are left. Usually there is nothing to wait for. If the replicated clock is late,
-// as on a slow disk, it takes another entry.
+// as on a slow disk or beside long leases only, it takes another entry.
 func (m *Member) coverGrant(ctx context.Context, id int64) (left int64, err error) {
 	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
 		if leader == m.cfg.ID {

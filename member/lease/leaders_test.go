@@ -19,13 +19,15 @@ import (
 const (
 	// commitTime is how long a group takes to commit an entry or to confirm a term.
 	commitTime = 2 * time.Millisecond
-	// theLease is the only lease of a group.
+	// theLease is the lease whose expiry a group records.
 	theLease = 7
 )
 
 // A group is three lessors that share a store and lead in turn. It runs in a synctest bubble.
 type group struct {
 	lessors []*Lessor
+	level   uint32        // set it before the first term
+	slow    time.Duration // what the disk adds to a commit; likewise
 
 	mu      sync.Mutex
 	store   *kv.Store
@@ -40,14 +42,14 @@ type group struct {
 	ledThen time.Duration // time with a leader until then
 }
 
-// newGroup starts a group without a leader, and with one lease.
+// newGroup starts a group without a leader, and with one lease unless ttl is 0.
 func newGroup(t *testing.T, ttl time.Duration) *group {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &group{leader: -1, changed: make(chan struct{}), expired: make(chan struct{})}
+	g := &group{level: 7, leader: -1, changed: make(chan struct{}), expired: make(chan struct{})}
 	var running sync.WaitGroup
 	t.Cleanup(func() {
 		running.Wait()
@@ -61,11 +63,13 @@ func newGroup(t *testing.T, ttl time.Duration) *group {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	b := g.store.NewBatch()
-	if err := b.Grant(theLease, int64(ttl/time.Second)); err != nil {
-		t.Fatal(err)
+	if ttl > 0 {
+		b := g.store.NewBatch()
+		if err := b.Grant(theLease, int64(ttl/time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		b.Freeze()
 	}
-	b.Freeze()
 	for i := range 3 {
 		l := New(groupHost{g, i})
 		g.lessors = append(g.lessors, l)
@@ -124,7 +128,7 @@ func (g *group) renew(ctx context.Context) (ttl time.Duration, err error) {
 
 // commit applies an entry, unless its term ends first.
 func (g *group) commit(term uint64, apply func(*kv.Batch)) error {
-	time.Sleep(commitTime)
+	time.Sleep(commitTime + g.slow)
 	g.mu.Lock()
 	if g.term != term {
 		g.mu.Unlock()
@@ -151,6 +155,8 @@ type groupHost struct {
 func (h groupHost) Keys() *kv.View { return h.store.View() }
 func (h groupHost) Frozen() bool   { return false }
 
+func (h groupHost) FeatureLevel() uint32 { return h.level }
+
 func (h groupHost) Term() (uint64, <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -170,11 +176,13 @@ func (h groupHost) ReplicateClock(_ context.Context, term uint64, clock int64, r
 	return h.commit(term, func(b *kv.Batch) { b.AdvanceLeases(clock, renewed) })
 }
 
-func (h groupHost) ReplicateExpiry(_ context.Context, term uint64, _ []int64) error {
+func (h groupHost) ReplicateExpiry(_ context.Context, term uint64, ids []int64) error {
 	_ = h.commit(term, func(b *kv.Batch) { // a Host does not report that the term is over
-		if b.Revoke(theLease) == nil {
-			h.ended, h.ledThen = time.Now(), h.led+time.Since(h.since)
-			close(h.expired)
+		for _, id := range ids {
+			if b.Revoke(id) == nil && id == theLease {
+				h.ended, h.ledThen = time.Now(), h.led+time.Since(h.since)
+				close(h.expired)
+			}
 		}
 	})
 	return nil
@@ -189,14 +197,14 @@ func forTerms(t *testing.T, test func(t *testing.T, term time.Duration)) {
 	}
 }
 
-// The bound is that of docs/guarantees.md, in which the last moments of a term do not count. Here
-// they are the shortest pause and a commit, because no renewal delays an entry.
+// The bound is the share of the later terms in the package comment. As in docs/guarantees.md, the last moments
+// of a term do not count. Here they are the shortest pause and a commit, because no renewal delays an entry.
 func TestLessor_expiresWhileLeadershipMoves(t *testing.T) {
 	forTerms(t, func(t *testing.T, term time.Duration) {
 		const ttl = 20 * time.Second
 		g := newGroup(t, ttl)
 		counted := term - minPause - commitTime
-		bound := time.Duration(float64(ttl*5/4+4*time.Second) * float64(term) / float64(counted))
+		bound := time.Duration(float64(ttl*21/20+2350*time.Millisecond) * float64(term) / float64(counted))
 		if !g.rotate(term, 5*time.Millisecond, bound) {
 			t.Fatalf("the lease has not expired after %v with a leader", bound)
 		}
@@ -248,14 +256,14 @@ func TestLessor_renewalOutlivesItsLeader(t *testing.T) {
 func TestLessor_entriesOfALongTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, time.Hour)
-		g.rotate(time.Minute, time.Second, time.Minute)
-		if g.entries < 60 || g.entries > 60+25 {
-			t.Errorf("%d entries in a minute, want one per second and at most 25 more", g.entries)
+		g.rotate(time.Hour, time.Second, time.Hour)
+		if g.entries > 260 {
+			t.Errorf("%d entries in an hour, want at most 260", g.entries)
 		}
 	})
 }
 
-// A leader that answers a grant of the leader before it promises no more than is left.
+// A leader that answers a grant of the leader before it renews the lease first.
 func TestLessor_grantAnsweredByTheNextLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ttl = 10 * time.Second
@@ -267,8 +275,8 @@ func TestLessor_grantAnsweredByTheNextLeader(t *testing.T) {
 		g.lead(0)
 		synctest.Wait()
 		left, err := g.lessors[0].AwaitGrant(t.Context(), theLease)
-		if err != nil {
-			t.Fatal(err)
+		if err != nil || left != 10 {
+			t.Fatalf("granted for %d s, %v", left, err)
 		}
 		<-g.expired
 		if lived := g.ended.Sub(sent); lived < time.Duration(left)*time.Second {

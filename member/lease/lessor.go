@@ -61,6 +61,7 @@ type Lessor struct {
 	clock      int64  // at the last tick, in milliseconds
 	ticked     time.Duration
 	began      time.Duration // when the term began
+	inherited  bool          // the term began with leases
 	leases     map[int64]*promise
 	byDeadline promiseQueue
 	renewals   []int64                 // renewals that wait for an entry
@@ -76,6 +77,8 @@ type promise struct {
 	replicated int64 // deadline that every member knows
 	promised   int64 // deadline that clients were told
 	checkAt    int64 // place in the queue: no later than promised, unless a renewal is in progress
+	granted    bool  // this leader has counted the TTL of the grant
+	kept       bool  // promised is from a renewal in this term
 	renewing   bool  // in Lessor.renewals, or in an entry in progress
 	expiring   bool  // its end is being replicated, and nothing renews it
 	gone       bool  // ended, and perhaps still in the queue
@@ -115,7 +118,7 @@ func (l *Lessor) beginTerm(term uint64, view func() *kv.View) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := view()
-	l.term, l.confirmed, l.began = term, false, l.since()
+	l.term, l.confirmed, l.began, l.inherited = term, false, l.since(), v.LeaseCount() > 0
 	l.clock, l.ticked = v.LeaseClock(), l.since()
 	l.leases, l.byDeadline, l.renewals = make(map[int64]*promise, v.LeaseCount()), nil, nil
 	l.waiting = map[int64]chan struct{}{}
@@ -172,13 +175,14 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 			delete(l.leases, c.ID)
 		case c.Gone:
 		case t == nil:
-			t = &promise{id: c.ID, ttl: c.TTL, replicated: c.Deadline, promised: now + c.TTL*1000}
+			t = &promise{id: c.ID, ttl: c.TTL, replicated: c.Deadline, promised: now + c.TTL*1000, granted: true}
 			l.leases[c.ID] = t
 			l.enqueue(t)
 			l.replicateDeadline(t)
-		default:
-			t.replicated, t.renewing = c.Deadline, false
-			t.promised = max(t.promised, c.Deadline)
+		case t.renewing:
+			t.replicated, t.promised, t.renewing = c.Deadline, max(t.promised, c.Deadline), false
+		default: // replicated ahead, which promises nothing
+			t.replicated = c.Deadline
 		}
 		if ch := l.waiting[c.ID]; ch != nil {
 			close(ch)
@@ -186,7 +190,8 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 		}
 	}
 	if len(l.byDeadline) > 64 && len(l.byDeadline) > 2*len(l.leases) {
-		l.removeGone()
+		l.byDeadline = slices.DeleteFunc(l.byDeadline, func(t *promise) bool { return t.gone })
+		heap.Init(&l.byDeadline)
 	}
 }
 
@@ -211,12 +216,6 @@ func (l *Lessor) queueRenewal(t *promise) {
 func (l *Lessor) enqueue(t *promise) {
 	t.checkAt = t.promised
 	heap.Push(&l.byDeadline, t)
-}
-
-// removeGone removes revoked leases from the queue. Held: mu.
-func (l *Lessor) removeGone() {
-	l.byDeadline = slices.DeleteFunc(l.byDeadline, func(t *promise) bool { return t.gone })
-	heap.Init(&l.byDeadline)
 }
 
 // tick advances the clock. It returns whether there are leases to look after, and whether

@@ -3,6 +3,7 @@ package lease
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -27,6 +28,11 @@ func newTestLessor(clock int64, leases ...kv.Lease) *testLessor {
 	}
 	l.confirm(1, l.gaps.Load())
 	return l
+}
+
+// renew asks for a renewal once, as TryRenew does.
+func (l *testLessor) renew(id int64) (ttl int64, news, all <-chan struct{}, err error) {
+	return l.renewSince(id, math.MaxInt64)
 }
 
 // pass advances the clock as in a process that runs without gaps.

@@ -10,23 +10,16 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// TryRenew renews a lease if that needs no entry of the log, and returns its TTL in
-// seconds.
+// TryRenew renews a lease if that needs no entry of the log, and returns its TTL in seconds.
 func (l *Lessor) TryRenew(id int64) (ttl int64, renewed bool) {
-	ttl, _, all, err := l.renew(id)
+	ttl, _, all, err := l.renewSince(id, math.MaxInt64)
 	return ttl, all == nil && err == nil
 }
 
-// renew renews a lease and returns its TTL in seconds. If that needs an entry of the log first,
-// it returns two channels. The caller waits until either is closed, and calls renew again.
-// Errors: kv.ErrLeaseNotFound, ErrNotLessor.
-func (l *Lessor) renew(id int64) (ttl int64, news, all <-chan struct{}, err error) {
-	return l.renewSince(id, math.MaxInt64)
-}
-
-// renewSince is renew for a request that arrived when the clock showed asked. An entry may have renewed the
-// lease since then, but have taken longer than slack to commit. The client then gets the remaining time,
-// because the next entry would take as long.
+// renewSince renews a lease and returns its TTL in seconds. If that needs an entry of the log first, it returns
+// two channels. The caller waits until either is closed, and calls again. The request arrived when the clock
+// showed asked. If an entry has renewed the lease since then, but took longer than slack to commit, the client
+// gets the remaining time, because the next entry would take as long. Errors: kv.ErrLeaseNotFound, ErrNotLessor.
 func (l *Lessor) renewSince(id, asked int64) (ttl int64, news, all <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -40,7 +33,7 @@ func (l *Lessor) renewSince(id, asked int64) (ttl int64, news, all <-chan struct
 			ttl = (t.replicated + slack - now) / 1000
 		}
 		if deadline := now + ttl*1000; ttl > 0 && deadline-t.replicated <= slack {
-			t.promised = max(t.promised, deadline)
+			t.promised, t.kept = max(t.promised, deadline), t.kept || deadline >= t.promised
 			l.renewed.Add(1)
 			return ttl, nil, nil, nil
 		}
@@ -50,7 +43,7 @@ func (l *Lessor) renewSince(id, asked int64) (ttl int64, news, all <-chan struct
 }
 
 // grantCovered returns how many seconds a new lease has left, if the next leader would also keep
-// it that long. Otherwise it returns channels, as renew does.
+// it that long. Otherwise it returns channels, as renewSince does.
 func (l *Lessor) grantCovered(id int64) (left int64, news, all <-chan struct{}, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,9 +51,12 @@ func (l *Lessor) grantCovered(id int64) (left int64, news, all <-chan struct{}, 
 	if t == nil {
 		return 0, nil, all, err
 	}
-	if !t.expiring && t.promised-t.replicated <= slack {
-		// Rounded up, because the client counts from its request. But never beyond what the next
-		// leader keeps: a leader that took over the lease does not know when it was requested.
+	if !t.granted && !t.expiring { // an earlier leader granted it, and its replicated clock may have been stale
+		t.granted = true
+		l.queueRenewal(t)
+	}
+	if !t.expiring && !t.renewing && t.promised-t.replicated <= slack {
+		// Rounded up, because the client counts from its request. But never beyond what the next leader keeps.
 		return min((t.promised-now+999)/1000, (t.replicated+slack-now)/1000, t.ttl), nil, nil, nil
 	}
 	l.replicateDeadline(t)
@@ -143,7 +139,7 @@ func (l *Lessor) AwaitRenewals(ctx context.Context, ids []int64) []int64 {
 	return ttls
 }
 
-// awaitNews waits for either channel of renew. news may be nil.
+// awaitNews waits for either channel of renewSince. news may be nil.
 func awaitNews(ctx context.Context, news, all <-chan struct{}) error {
 	select {
 	case <-news:

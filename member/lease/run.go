@@ -9,13 +9,15 @@ import (
 )
 
 const (
-	// clockInterval is how often the clock is replicated while there are leases. A leader
-	// change discards the time since the last entry, so a new leader replicates it sooner.
-	clockInterval = time.Second
+	// The clock is replicated at an interval between these two while there are leases.
+	clockInterval, maxClockInterval = time.Second, 2 * time.Minute
+	// maxAhead is the most leases for which deadlines are replicated ahead. More leases share entries anyway.
+	maxAhead = 1024
 	// minPause is the shortest pause between entries. It lets the renewals that waited for a
 	// leader arrive, so that a term does not count against a lease that it could not renew.
 	minPause = 10 * time.Millisecond
-	// renewalPause is how long renewals are collected for one entry.
+	// renewalPause is how long after a commit renewals are collected for the next entry. A follower sends its
+	// next renewals only after the response to the previous ones. Without the pause, they would miss that entry.
 	renewalPause = 25 * time.Millisecond
 	// maxRenewals bounds the renewals of one entry.
 	maxRenewals = 4096
@@ -80,29 +82,59 @@ func (l *Lessor) anyExpired() bool {
 	return len(l.byDeadline) > 0 && l.byDeadline[0].checkAt <= l.now()
 }
 
-// pause returns how long to wait before the next entry: a quarter of the term so far, between
-// minPause and limit. So about four fifths of even a short term reach the replicated clock, and
-// leases expire although leadership keeps moving.
+// upgraded reports whether the cluster has feature level 7, so that no later leader runs 0.3.0.
+func (l *Lessor) upgraded() bool {
+	h, ok := l.host.(interface{ FeatureLevel() uint32 })
+	return ok && h.FeatureLevel() >= 7
+}
+
+// pause returns how long to wait between two entries, at most limit. The package comment derives the numbers.
+// The time until the first expiry stands in for the shortest TTL, which is not less.
 func (l *Lessor) pause(limit time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return min(max((l.since()-l.began)/4, minPause), limit)
+	var left int64
+	if len(l.byDeadline) > 0 && l.upgraded() {
+		left = min(l.byDeadline[0].checkAt-l.now(), time.Hour.Milliseconds()) // a Duration could overflow
+	}
+	if l.inherited {
+		limit = min(limit, max((l.since()-l.began)/20, minPause))
+	}
+	return min(limit, max(clockInterval, time.Duration(left)*time.Millisecond/5-clockInterval))
+}
+
+// ahead returns the leases whose deadline the entry for clock extends although no client has asked yet, once
+// after each renewal. The next renewal then needs no entry if it comes within 3.5 s, as for a TTL of 10 s.
+func (l *Lessor) ahead(clock int64) (ids []int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.byDeadline) > maxAhead || !l.upgraded() {
+		return nil
+	}
+	for _, t := range l.byDeadline {
+		latest := t.promised + min(t.ttl*1000/5+500, 2500)
+		due := func(deadline int64) bool { return latest-clockInterval.Milliseconds() < deadline && deadline <= latest }
+		if idle := !t.gone && !t.renewing; t.kept && idle && due(clock+t.ttl*1000) && !due(t.replicated) {
+			ids = append(ids, t.id)
+		}
+	}
+	return ids
 }
 
 // ReplicateClock replicates the clock, and the renewals that wait for it, until ctx ends.
 func (l *Lessor) ReplicateClock(ctx context.Context) {
-	var last time.Time
+	var last, done time.Time // when the last entry was proposed, and when it was committed
 	var next <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-l.renewalDue:
-			if !wait.For(ctx, l.pause(renewalPause)) {
+			if !wait.For(ctx, l.pause(renewalPause)-time.Since(done)) {
 				return
 			}
 		case <-l.clockDue:
-			if time.Since(last) < l.pause(clockInterval) {
+			if time.Since(last) < l.pause(maxClockInterval) {
 				continue
 			}
 		case <-next:
@@ -111,8 +143,9 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 		if !busy {
 			continue
 		}
-		last, next = time.Now(), time.After(l.pause(clockInterval))
-		if err := l.host.ReplicateClock(ctx, term, clock, ids); err != nil {
+		last, next = time.Now(), time.After(l.pause(maxClockInterval))
+		err := l.host.ReplicateClock(ctx, term, clock, append(ids, l.ahead(clock)...))
+		if done = time.Now(); err != nil {
 			l.requeueRenewals(term, ids)
 			if !wait.For(ctx, l.pause(retryAfter)) {
 				return

@@ -277,7 +277,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 	c.Stop()
 	recovered(t, m, daemon.RecoverOptions{})
 	launchAll(m)
-	// A new leader adds two seconds, which others may have promised, and one without an entry.
+	// A new leader adds two seconds, which others may have promised. The renewal has replicated the clock.
 	if a, b := left(kept), left(renewed); a > ttl-6 || b <= ttl-6 {
 		t.Errorf("the leases have %d and %d seconds left", a, b)
 	}

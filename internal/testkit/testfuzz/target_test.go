@@ -33,6 +33,9 @@ func FuzzPlanted(tf *testing.F) {
 
 func TestFuzz_findsPlantedBugs(t *testing.T) {
 	for bug, want := range map[string]string{"error": "wrong result", "panic": "crash", "allocation": "the limit is"} {
+		if bug == "allocation" && raceDetector() {
+			continue
+		}
 		out, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^FuzzPlanted$", "-test.failfast", "-planted="+bug).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) || !strings.Contains(string(out), `argument 1: "`) {
 			t.Errorf("%s: %v\n%s", bug, err, out)
