@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/klauspost/compress/gzhttp"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc"
@@ -39,8 +40,9 @@ func newHandlers(o Options, g *grpc.Server, r *relay.Relay) (*handlers, error) {
 	if err != nil {
 		return nil, err
 	}
-	scrapes := promhttp.InstrumentMetricHandler(o.Registry,
-		promhttp.HandlerFor(o.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
+	// gzhttp compresses with less CPU time than promhttp does.
+	scrapes := gzhttp.GzipHandler(promhttp.InstrumentMetricHandler(o.Registry,
+		promhttp.HandlerFor(o.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, DisableCompression: true})))
 	return &handlers{opts: o, grpc: g, relay: r, health: hm, scrapes: scrapes}, nil
 }
 
