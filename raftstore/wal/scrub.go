@@ -75,6 +75,7 @@ func (s segment) scrub(path string, pace func(int) error) error {
 		return err
 	}
 	defer file.Close()
+	defer dropCache(file) // reads fill the cache with large folios, and each later append would dirty a whole one
 	found, err := file.Stat()
 	if err != nil {
 		return err
