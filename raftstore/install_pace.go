@@ -24,8 +24,8 @@ const (
 	paceRest = 150 * time.Millisecond
 	// paceSettle is how long after the last byte writes count as undisturbed.
 	paceSettle = 30 * time.Millisecond
-	// paceHarm is the slowdown of writes above which the rate is reduced: they keep half of their rate.
-	paceHarm = 2
+	// paceHarm is the slowdown of writes above which the rate is reduced: they keep two fifths of their rate.
+	paceHarm = 2.5
 	// paceQuick is a write latency that is always acceptable. On a fast, idle host any install adds half a
 	// millisecond to writes, which would otherwise hold it at paceFloor.
 	paceQuick = 5 * time.Millisecond

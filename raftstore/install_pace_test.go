@@ -104,7 +104,7 @@ func TestInstallPace_findsTheRoom(t *testing.T) {
 	for _, speed := range []float64{100 << 20, 1 << 30, 10 << 30} {
 		paced(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
 			rate, slower := h.send(30 * time.Second)
-			if share := rate * (1 << 20) / speed; share < 0.1 || slower > 2.2 {
+			if share := rate * (1 << 20) / speed; share < 0.1 || slower > paceHarm+0.2 {
 				t.Errorf("disk of %.0f MiB/s: %.0f MiB/s, and writes take %.2f times as long", speed/(1<<20), rate, slower)
 			}
 		})
@@ -142,7 +142,7 @@ func TestInstallPace_slowDisk(t *testing.T) {
 			if rate, _ := h.send(time.Second); rate*(1<<20) > speed*0.7 {
 				t.Errorf("disk of %.0f MiB/s: %.0f MiB/s in the second round", speed/(1<<20), rate)
 			}
-			if _, slower := h.send(3 * time.Second); slower > 2.5 {
+			if _, slower := h.send(3 * time.Second); slower > paceHarm+0.5 {
 				t.Errorf("disk of %.0f MiB/s: later writes take %.2f times as long", speed/(1<<20), slower)
 			}
 		})
@@ -206,12 +206,12 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 		h.send(10 * time.Second)
 		set(150<<20, paceQuick)
 		h.send(10 * time.Second) // to notice
-		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > 2.2 {
+		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > paceHarm+0.2 {
 			t.Errorf("a slower disk: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 		set(1<<30, 2*paceQuick) // writes are slower by themselves
 		h.send(10 * time.Second)
-		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > 2.2 {
+		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > paceHarm+0.2 {
 			t.Errorf("slower writes: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 		set(10<<20, paceQuick)
