@@ -40,7 +40,7 @@ func TestDisaster_restoreFrom(t *testing.T) {
 	}
 }
 
-// The steps of "Restore with missing hosts" in docs/recovery.md.
+// The steps of "Restore with missing hosts" in docs/restore.md.
 func TestDisaster_restoreOnFewerHosts(t *testing.T) {
 	long(t)
 	g := newGroup(t, 4, 3)

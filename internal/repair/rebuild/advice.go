@@ -13,7 +13,7 @@ const keep = "Keep this data directory: it may hold the only copy of some writes
 // advice says how an operator recovers a member that cannot repair itself. No step destroys data, and
 // each works only if the cluster has the data elsewhere.
 func (s *Stage) advice() string {
-	const restore = `restore the newest backup into a new data directory with "conclave snapshot restore" (see docs/backup.md); writes after that backup are lost`
+	const restore = `restore the newest backup into a new data directory with "conclave snapshot restore" (see docs/restore.md); writes after that backup are lost`
 	const keep = keep + " "
 	if s.alone() && s.logDamaged && s.logRepair.Synced != nil {
 		return keep + "If the cluster has other members, start them and then this one. Otherwise " + s.Restore

@@ -97,7 +97,7 @@ EOF
 boot infra3
 healthy 'https://10.0.1.13:2379 is healthy'
 
-# backup.md: a new cluster on the hosts that DNS names, which goes on as the member's user
+# backup.md and restore.md: a new cluster on the hosts that DNS names, which goes on as the member's user
 typed infra0 backup.md 'conclave snapshot save backup.db --endpoints 127.0.0.1:2379'
 typed infra0 backup.md 'conclave snapshot status backup.db -w table' | expect REVISION
 typed infra0 auth.md 'conclave --user alice put /app/x 1' '--user alice=' '/x 1=/x later'
@@ -107,7 +107,7 @@ done
 for n in 0 1 2; do
 	[ $n = 0 ] || cp "$HOSTS"/infra{0,$n}/backup.db
 	on infra$n bash -c 'mkdir /var/lib/old && mv /var/lib/conclave/* /var/lib/old'
-	typed infra$n backup.md 'conclave snapshot restore backup.db --data-dir /var/lib/conclave --name m1 \
+	typed infra$n restore.md 'conclave snapshot restore backup.db --data-dir /var/lib/conclave --name m1 \
   --initial-cluster m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 \
   --initial-advertise-peer-urls https://10.0.0.1:2380' \
 		"--name m1=--name infra$n" "-urls https://10.0.0.1=-urls https://10.0.1.1$n" \
