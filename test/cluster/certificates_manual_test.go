@@ -29,8 +29,8 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// The life of the certificates of a cluster, by hand: with etcd and cfssl, and with conclave. docs/ca.md
-// has the table that this test prints.
+// The life of the certificates of a cluster, by hand: with etcd and cfssl, and with conclave.
+// docs/reference/measurements.md has the table that this test prints.
 func TestCertificates_byHand(t *testing.T) {
 	t.Parallel()
 	var etcds, ours []*operation
@@ -47,7 +47,7 @@ func TestCertificates_byHand(t *testing.T) {
 	if t.Failed() || len(etcds) != len(ours) { // by -run, for one of them
 		return
 	}
-	docs, err := os.ReadFile(filepath.Join("..", "..", "docs", "ca.md"))
+	docs, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "measurements.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestCertificates_byHand(t *testing.T) {
 		row := fmt.Sprintf("| %s | %s | %s |", o.title, etcds[i].figures(), o.figures())
 		t.Logf("%s\netcd: %s; conclave: %s", row, etcds[i].effort(), o.effort())
 		if !strings.Contains(string(docs), row) {
-			t.Errorf("docs/ca.md has no row\n%s", row)
+			t.Errorf("docs/reference/measurements.md has no row\n%s", row)
 		}
 	}
 	if all := ours[len(ours)-1]; all.failed > 0 {

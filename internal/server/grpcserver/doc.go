@@ -1,5 +1,5 @@
 // Package grpcserver serves gRPC on HTTP/2 connections. It exists because grpc-go's server spends much of a
-// short call on goroutine switches and headers. docs/security.md has the measurements, and --client-server
+// short call on goroutine switches and headers. docs/benchmarks.md has the measurements, and --client-server
 // grpc turns it off. It serves the same generated services and interceptors as grpc-go's server.
 //
 // The package must not know what the calls mean. Its caller accepts the connections, and does the

@@ -52,7 +52,7 @@ func TestKubeadmRoot_new(t *testing.T) {
 	first.expectObjects(before)
 }
 
-// One line of the manifest replaces a single etcd under a running API server. The way back is in docs/etcd.md.
+// One line of the manifest replaces a single etcd under a running API server. The way back is in docs/replace-etcd.md.
 func TestKubeadmRoot_swap(t *testing.T) {
 	k := newKubelet(t)
 	n := k.initNode("")

@@ -83,6 +83,7 @@ func restoreCommands(t *testing.T, examples *strings.Replacer) (lines []string) 
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(examples.Replace(string(text)), "\n## Restore\n")
+	section, _, _ = strings.Cut(section, "\n## ")
 	section = strings.NewReplacer("\\\n", "", "'", "").Replace(section)
 	return regexp.MustCompile(`(?m)^(kubectl|helm) .*`).FindAllString(section, -1)
 }
