@@ -10,6 +10,9 @@ var examples = map[string][]string{
 	"watch":      {"conclave watch greeting", "conclave watch --prefix /config/ -- ./reload"},
 	"compaction": {"conclave compaction 12345", "conclave compaction --at '1 day ago'"},
 
+	"import": {"conclave import /config/ ./config", "conclave import /config/ config.yaml --prune --dry-run"},
+	"export": {"conclave export /config/ ./config", "conclave export /config/ - --format yaml --at '1 hour ago'"},
+
 	"history": {"conclave history /config/app", "conclave history --prefix /config/ --since '2 hours ago' --keys-only"},
 	"revert": {
 		"conclave revert --prefix /config/ --to '10 minutes ago'", "conclave revert /config/app --to-rev 1234 --values --dry-run",

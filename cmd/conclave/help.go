@@ -29,7 +29,7 @@ var groups = []struct{ title, commands string }{
 	{"Services", "lock elect register gateway grpc-proxy"},
 	{"Members", "member move-leader endpoint alarm defrag"},
 	{"Diagnostics", "status doctor debug check recover"},
-	{"Backups", "history revert snapshot make-mirror follow"},
+	{"Backups", "import export history revert snapshot make-mirror follow"},
 	{"Users", "user role auth apply limits top audit"},
 	{"Certificates", "cert join-token cluster-secret host-key recovery-key"},
 	{"Installation", "dev discovery dns upgrade downgrade completion version"},

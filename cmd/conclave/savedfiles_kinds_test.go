@@ -35,6 +35,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/internal/client/transfer"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/pki"
@@ -60,6 +61,13 @@ const (
 	agePart  = "AGE-SECRET-KEY-"
 )
 
+func imported(format, text, quotable, own string) inputFile {
+	return inputFile{name: "import " + format, text: text, quotable: quotable, own: own, read: func(_ *testing.T, path string) (string, error) {
+		set, err := transfer.Location{Path: path, Format: format}.Read(nil)
+		return fmt.Sprint(set.Values), err
+	}}
+}
+
 func inputFiles(t *testing.T) []inputFile {
 	const users = "version: 1\nauthentication: OFF\nusers:\n  - name: zoë\n    certificate: TRUE\n    roles: [app]\n" +
 		"roles:\n  - name: app\n    rights: [Backup, ISSUE Client App-* MAX 2]\n    permissions:\n      - access: READ\n        prefix: /App/\n"
@@ -83,6 +91,9 @@ func inputFiles(t *testing.T) []inputFile {
 			}
 			return text, nil
 		}},
+		imported("json", "{\n\"a\": \"möwe\"\n}\n", "", ""),
+		imported("yaml", "a: möwe\nb:\n  c: no\n", "möwe", ""),
+		imported("env", "A=möwe\nB='b'\n", "möwe", "an environment file"),
 		{name: "hosts", text: "m1 192.0.2.1\nm2 192.0.2.2 # two\n", quotable: "m2", read: func(t *testing.T, path string) (string, error) {
 			members, err := dnssrv.ParseHostList(bytes.NewReader(must(os.ReadFile(path))(t)), "example.com", "https")
 			return fmt.Sprint(members), err

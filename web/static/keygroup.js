@@ -98,9 +98,8 @@ async function revertAll(prefix, target, cluster, link, told) {
     told,
     failure + `Reverted ${keysOf(result.written)}.`,
     result.skipped > 0 && ` Skipped ${keysOf(result.skipped)} that changed after the preview: ${names}.`,
-    leasedNote(plan) + ' To undo this, revert to ',
-    h('a', {href: link(plan.base)}, 'revision ' + plan.base),
-    '.',
+    leasedNote(plan),
+    result.written > 0 && [' To undo this, revert to ', h('a', {href: link(plan.base)}, 'revision ' + plan.base), '.'],
   );
 }
 

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protodelim"
+
+	"github.com/conclave-kv/conclave/internal/client"
 )
 
 // The limits of one transaction. They fit the default limits of a member; with lower ones, steps are split.
@@ -28,6 +30,10 @@ const (
 type Result struct {
 	Counts
 	Revision int64 // that contains all writes; 0 if there were none
+	// Base is the latest revision that is known to contain none of the writes, nor those of an earlier attempt.
+	Base int64
+	// Uncertain means that the last transaction may have been applied, although it is not counted.
+	Uncertain bool
 	// Missed is the number of keys that the plan would have written, but that had to be skipped.
 	Missed int64
 }
@@ -40,10 +46,10 @@ type writer struct {
 }
 
 // Apply writes the plan, and calls progress with the number of keys that it has finished. The result is
-// valid after an error too, but may lack the last transaction.
+// valid after an error too.
 func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, error) {
 	w := &writer{plan: p, stepKeys: StepKeys}
-	w.Already, w.Skipped = p.Already, maps.Clone(p.Skipped)
+	w.Already, w.Skipped, w.Base = p.Already, maps.Clone(p.Skipped), p.opts.Preview
 	in := bufio.NewReader(io.NewSectionReader(p.file, 0, math.MaxInt64))
 	var step []Change
 	size := 0
@@ -52,15 +58,15 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 		if err := (protodelim.UnmarshalOptions{MaxSize: -1}).UnmarshalFrom(in, e); err != nil {
 			return w.Result, fmt.Errorf("read the planned changes: %w", err)
 		}
-		n := 3*len(e.Kv.Key) + len(e.Kv.Value)
-		if len(step) >= w.stepKeys || size+n > stepBytes {
+		c := ChangeOf(e)
+		if len(step) >= w.stepKeys || size+c.Size() > stepBytes {
 			if err := w.write(ctx, step); err != nil {
 				return w.Result, err
 			}
 			step, size = step[:0], 0
 			progress(i)
 		}
-		step, size = append(step, ChangeOf(e)), size+n
+		step, size = append(step, c), size+c.Size()
 	}
 	err := w.write(ctx, step)
 	if err == nil {
@@ -79,6 +85,9 @@ func (w *writer) write(ctx context.Context, step []Change) error {
 	var reason Reason
 	switch {
 	case err == nil && resp.Succeeded:
+		if w.Writes()+w.Already == 0 {
+			w.Base = resp.Header.Revision - 1
+		}
 		for _, c := range step {
 			w.add(c)
 		}
@@ -130,6 +139,7 @@ func (w *writer) commit(ctx context.Context, step []Change) (resp *clientv3.TxnR
 	}
 	err = w.plan.cluster.retry(ctx, func(ctx context.Context) (err error) {
 		resp, err = w.plan.cluster.Client.Txn(ctx).If(unchanged...).Then(writes...).Else(reads...).Commit()
+		w.Uncertain = err != nil && (w.Uncertain || client.IsUnavailable(err) || ctx.Err() != nil)
 		return err
 	})
 	return resp, err

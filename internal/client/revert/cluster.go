@@ -88,7 +88,7 @@ func (c *Cluster) Scan(ctx context.Context, keys Keys, revision int64) Scan {
 		case errors.Is(err, io.EOF):
 			return nil, nil
 		case status.Code(err) == codes.Unimplemented:
-			return nil, errors.New("the server does not support RangeStream; a revert requires conclave, or etcd 3.7 or later")
+			return nil, errors.New("the server does not support RangeStream; this command requires conclave, or etcd 3.7 or later")
 		case err != nil:
 			return nil, rpctypes.Error(err)
 		}

@@ -1,5 +1,6 @@
 // Package revert reads the history of keys, and reverts keys to an earlier revision. It is an
-// ordinary client, so it needs only the permissions of its caller.
+// ordinary client, so it needs only the permissions of its caller. An import is a revert whose target
+// comes from files.
 //
 // A revert has two phases. [Cluster.Plan] compares the target revision with the preview revision,
 // and keeps the differences in a temporary file, so that a compaction cannot affect what was

@@ -44,6 +44,9 @@ type Change struct {
 	Skipped       Reason // empty if the change is to be written
 }
 
+// Size returns about how many bytes a transaction needs for the change.
+func (c Change) Size() int { return 3*len(c.Key) + len(c.After.GetValue()) }
+
 // Counts are numbers of keys.
 type Counts struct {
 	Created, Changed, Deleted int64
@@ -75,6 +78,7 @@ type Options struct {
 	// revision, which is later if the revert is resumed.
 	Preview, Current int64
 	Leases           LeasePolicy
+	KeepOthers       bool // do not delete the keys that Target lacks
 	// Report is called for each key that differs, and again if Apply skips it.
 	Report func(Change) error
 }
@@ -82,6 +86,7 @@ type Options struct {
 // A Plan has the writes of a revert. The caller closes it.
 type Plan struct {
 	Counts
+	Kept int64 // because of KeepOthers
 
 	cluster *Cluster
 	opts    Options
@@ -178,6 +183,10 @@ func (p *Plan) fill(ctx context.Context) error {
 // consider decides about one key, whose current record is now.
 func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, now *mvccpb.KeyValue) error {
 	if same(c.Before, c.After) {
+		return nil
+	}
+	if c.After == nil && p.opts.KeepOthers {
+		p.Kept++
 		return nil
 	}
 	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {

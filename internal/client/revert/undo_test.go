@@ -248,6 +248,39 @@ func TestRevert_resumes(t *testing.T) {
 	}
 }
 
+func TestApply_knowsWhatToUndo(t *testing.T) {
+	f := start(t, nil)
+	target := f.set("a=1 b=1")
+	preview := f.set("a=2 b=2")
+	p := f.plan("", target, preview, SkipLeased)
+	for _, c := range []struct {
+		errs      []error // of successive attempts
+		uncertain bool
+	}{
+		{[]error{rpctypes.ErrGRPCPermissionDenied}, false},
+		{[]error{context.DeadlineExceeded, rpctypes.ErrGRPCPermissionDenied}, true},
+	} {
+		f.around = func(func() error) (err error) {
+			err, c.errs = c.errs[0], c.errs[1:]
+			return err
+		}
+		if r, err := p.Apply(t.Context(), func(int64) {}); err == nil || r.Uncertain != c.uncertain || r.Base != preview {
+			t.Errorf("result %+v, error %v", r, err)
+		}
+	}
+	f.around = nil
+	theirs := f.set("b=3")
+	if r := f.apply(p); r.Base != theirs || r.Uncertain {
+		t.Errorf("result %+v, want the base %d", r, theirs)
+	}
+	f.set("a=4 b=2")
+	preview = f.now()
+	f.set("a=1") // as by an earlier attempt
+	if r := f.apply(f.plan("", target, preview, SkipLeased)); r.Base != preview {
+		t.Errorf("resumed with the result %+v, want the base %d", r, preview)
+	}
+}
+
 func TestRevert_fitsTheServersLimits(t *testing.T) {
 	f := start(t, func(_ int, cfg *daemon.Config) { cfg.MaxTxnOps, cfg.MaxRequestBytes = 10, 8000 })
 	long := "k/" + strings.Repeat("x", 3000) // a transaction names it three times

@@ -1,0 +1,227 @@
+package keys
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client/revert"
+)
+
+// planFlags are the flags that revert and import share.
+func planFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.Int64Flag{Name: "preview-rev", Usage: "resume or apply an earlier preview: skip keys that changed after this revision (default: the current one)"},
+		&cli.IntFlag{Name: "limit", Value: 100, Usage: "maximum number of keys to list, or 0 for all; the default does not apply to -w json"},
+		&cli.BoolFlag{Name: "dry-run", Usage: "only show the preview"},
+		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation"},
+	}
+}
+
+// planJob previews, confirms and applies the changes of revert or import.
+type planJob struct {
+	*session.Session
+	revert.Options
+	cluster *revert.Cluster
+	verb    string         // the name of the command
+	key     string         // the key or prefix, as an argument of revert
+	resume  func() string  // returns the command that continues from the preview
+	result  session.Fields // for JSON
+	values  bool           // whether the list has diffs
+	notes   io.Writer      // for sentences, which must not mix with JSON
+	limit   int            // of keys to list; 0: none
+	listed  int            // keys in the current list, including those beyond the limit
+}
+
+func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) {
+	j := &planJob{verb: c.Command.Name, key: key, result: session.Fields{}, values: c.Bool("values"), notes: c.App.Writer, limit: c.Int("limit")}
+	j.Options = revert.Options{Keys: keys, Leases: revert.LeasePolicy(c.String("leased-keys")), Preview: c.Int64("preview-rev"), Report: j.list}
+	switch {
+	case c.IsSet("preview-rev") && j.Preview <= 0, j.limit < 0:
+		return nil, exit.Failf(exit.BadArgs, "--preview-rev must be positive, and --limit must not be negative")
+	case !slices.Contains([]revert.LeasePolicy{revert.SkipLeased, revert.IncludeLeased, revert.DetachLeased}, j.Leases):
+		return nil, exit.Failf(exit.BadArgs, "invalid --leased-keys %q: use skip, include or detach", j.Leases)
+	}
+	if session.WantsJSON(c) {
+		if j.notes = c.App.ErrWriter; !c.IsSet("limit") {
+			j.limit = 0
+		}
+	}
+	return j, nil
+}
+
+// run connects, and applies the plan that preview has described.
+func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Plan, error)) error {
+	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
+		j.Session, j.cluster = s, &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
+		plan, err := preview(c.Context)
+		if err != nil {
+			return err
+		}
+		defer plan.Close()
+		if plan.Already > 0 {
+			fmt.Fprintf(j.notes, "Already %sed: %s.\n", j.verb, printing.Count(plan.Already, "key"))
+		}
+		j.describeSkipped(plan.Skipped)
+		if plan.Writes() == 0 || c.Bool("dry-run") {
+			return j.finish(revert.Result{Counts: plan.Counts}, nil)
+		}
+		if err := session.Confirm(c, j.verb+" "+printing.Count(plan.Writes(), "key")); err != nil {
+			return err
+		}
+		return j.apply(c.Context, plan)
+	})
+}
+
+// compare lists the keys that differ from a target.
+func (j *planJob) compare(ctx context.Context, target revert.Scan) (plan *revert.Plan, err error) {
+	if j.Current, err = j.cluster.Revision(ctx, j.Keys); err != nil {
+		return nil, err
+	}
+	if j.Preview == 0 {
+		j.Preview = j.Current
+	} else if err := j.cluster.Readable(ctx, j.Keys, j.Preview); err != nil {
+		return nil, fmt.Errorf("cannot use --preview-rev %d: %w; omit the flag to preview the keys that still differ", j.Preview, err)
+	}
+	j.Target = target
+	if plan, err = j.cluster.Plan(ctx, j.Options); err != nil {
+		return nil, fmt.Errorf("cannot prepare the %s: %w", j.verb, err)
+	}
+	j.endList()
+	return plan, nil
+}
+
+// skipReasons has the text for each reason, and what the user can do.
+var skipReasons = map[revert.Reason]struct{ text, advice string }{
+	revert.Leased:       {"has or had a lease", "Such keys usually belong to a running process, such as the holder of a lock; see --leased-keys."},
+	revert.LeaseExpired: {"its lease has expired", "With --leased-keys detach, such keys are written without a lease and never expire."},
+	revert.Conflict:     {"changed after the preview", "For a new preview, run the command without --preview-rev."},
+	revert.TooLarge:     {"exceeds --max-request-bytes", "Write such keys with conclave put, or raise that flag on the members."},
+}
+
+func (j *planJob) describeSkipped(skipped map[revert.Reason]int64) {
+	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
+		r := skipReasons[reason]
+		fmt.Fprintf(j.notes, "Skipping %s (%s). %s\n", printing.Count(skipped[reason], "key"), r.text, r.advice)
+	}
+}
+
+// list prints one key.
+func (j *planJob) list(c revert.Change) error {
+	if j.listed++; j.limit > 0 && j.listed > j.limit {
+		return nil
+	}
+	verb := "change"
+	if c.Before == nil {
+		verb = "create"
+	} else if c.After == nil {
+		verb = "delete"
+	}
+	fields, line := changeFields(verb, c, j.values), verb+" "+Readable(c.Key)
+	if c.Skipped != "" {
+		fields["skipped"], line = c.Skipped, fmt.Sprintf("skip   %s (%s)", Readable(c.Key), skipReasons[c.Skipped].text)
+	}
+	return j.Print.Report(printing.Report{Value: fields, Text: func(w io.Writer) error {
+		if _, err := fmt.Fprintln(w, line); err != nil || !j.values || c.Skipped != "" {
+			return err
+		}
+		return printDiff(w, c)
+	}})
+}
+
+func (j *planJob) endList() {
+	if j.limit > 0 && j.listed > j.limit {
+		fmt.Fprintf(j.notes, "... and %d more; --limit 0 lists all\n", j.listed-j.limit)
+	}
+	j.listed = 0
+}
+
+func (j *planJob) apply(ctx context.Context, plan *revert.Plan) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	bar := term.NewProgress(io.Discard, "")
+	if plan.Writes() > revert.StepKeys {
+		fmt.Fprintf(j.notes, "If the %s is interrupted, resume it with the same connection flags:\n  %s\n", j.verb, j.resume())
+		bar = term.NewProgress(j.Stderr, "Writing")
+		bar.Unit = func(n int64) string { return printing.Count(n, "key") }
+	}
+	result, err := plan.Apply(ctx, func(done int64) { bar.Update(done, plan.Writes()) })
+	bar.Done()
+	j.endList()
+	fmt.Fprintf(j.notes, "Created %d, changed %d and deleted %s.\n", result.Created, result.Changed, printing.Count(result.Deleted, "key"))
+	if result.Missed > 0 {
+		j.describeSkipped(result.Skipped)
+	}
+	if ctx.Err() != nil && err != nil {
+		err = errors.New("interrupted")
+	}
+	switch base, last := strconv.FormatInt(result.Base, 10), strconv.FormatInt(max(result.Revision, j.Current), 10); {
+	case result.Uncertain:
+		fmt.Fprintf(j.notes, "More keys may have been written. To undo the %s and any later changes to these keys, run with the same connection flags:\n  %s\n",
+			j.verb, j.revertLine("--to-rev", base))
+	case result.Writes()+result.Already > 0:
+		fmt.Fprintf(j.notes, "To undo the %s, run with the same connection flags:\n  %s\n", j.verb, j.revertLine("--to-rev", base, "--preview-rev", last))
+	case err != nil:
+		return j.finish(result, fmt.Errorf("the %s failed before its first write: %w", j.verb, err))
+	}
+	if err != nil {
+		err = fmt.Errorf("the %s is incomplete: %w\nTo resume it, run with the same connection flags:\n  %s", j.verb, err, j.resume())
+	}
+	return j.finish(result, err)
+}
+
+// finish prints the result as JSON if that is selected, and returns the command's error.
+func (j *planJob) finish(r revert.Result, failure error) error {
+	dryRun := j.CLI.Bool("dry-run")
+	if dryRun && r.Writes() > 0 {
+		fmt.Fprintf(j.notes, "Nothing has changed. To apply this preview, run with the same connection flags:\n  %s\n", j.resume())
+	}
+	if n := r.Skipped[revert.Conflict] + r.Skipped[revert.TooLarge]; failure == nil && !dryRun && n > 0 {
+		failure = fmt.Errorf("%s could not be %sed", printing.Count(n, "key"), j.verb)
+	}
+	maps.Copy(j.result, session.Fields{
+		"dry_run": dryRun, "complete": failure == nil, "preview_revision": j.Preview, "revision": r.Revision,
+		"created": r.Created, "changed": r.Changed, "deleted": r.Deleted, "already_" + j.verb + "ed": r.Already, "skipped_keys": r.Skipped,
+	})
+	return cmp.Or(failure, session.PrintResult(j.CLI, "", j.result))
+}
+
+// revertLine returns the command line that reverts the same keys.
+func (j *planJob) revertLine(flags ...string) string {
+	if j.Keys.End != "" {
+		flags = append(flags, "--prefix")
+	}
+	return j.commandLine("revert", flags, j.key)
+}
+
+// commandLine returns a command to paste. It omits --yes, so that the command shows a preview first.
+func (j *planJob) commandLine(verb string, flags []string, args ...string) string {
+	words := append([]string{"conclave", verb}, flags...)
+	if j.Leases != revert.SkipLeased {
+		words = append(words, "--leased-keys", string(j.Leases))
+	}
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		words = append(words, "--")
+	}
+	words = append(words, args...)
+	for i, word := range words {
+		words[i] = term.ShellQuote(word)
+	}
+	return strings.Join(words, " ")
+}

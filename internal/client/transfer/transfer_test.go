@@ -1,0 +1,316 @@
+package transfer
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
+)
+
+type values = map[string]string
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func expectError(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+		t.Errorf("got the error %v, want %q", err, want)
+	}
+}
+
+func parse(format, text string) (values, error) {
+	s, err := Location{Stream, format}.Read(strings.NewReader(text))
+	return s.Values, err
+}
+
+// pieces have a meaning in a path, a shell or one of the formats.
+var pieces = []string{
+	"a", "A", "b", "/", "/", "/", ".", "..", ".git", ".GIT", "..data", "%", "%%", "%2F", staging, base64Mark, "no", "1.10", "null", "~", "<<",
+	" ", "\t", "\n", "\n", "\r", "\x00", "\x1b", "\x7f", "\xff", "\u0085", "\u00a0", "\u2028", "\ufeff", "\ufffd", "é", "e\u0301", "“", "😀",
+	"'", `"`, `\`, `\n`, "$", "${a}", "`", "#", " #", ": ", "=", "- ", "---", "...", "|", "!", "&", "*", "{", "[", ";",
+}
+
+func randomText(r *rand.Rand) (text string) {
+	for range r.IntN(6) {
+		if text += pieces[r.IntN(len(pieces))]; r.IntN(20) == 0 {
+			text += string([]byte{byte(r.Uint32())})
+		}
+	}
+	return text
+}
+
+func TestRoundTrip_randomKeysAndValues(t *testing.T) {
+	for format, rounds := range map[string]int{directory: 20, "json": 40, "yaml": 40} {
+		for seed := range uint64(rounds) {
+			r, want := rand.New(rand.NewPCG(seed, 0)), values{}
+			for range 50 {
+				name := randomText(r)
+				if format == directory { // the file system may ignore case and normalization
+					name = strings.NewReplacer("A", "a", "B", "b", "e\u0301", "é").Replace(name)
+				}
+				want[name] = randomText(r)
+			}
+			if format != directory {
+				want[strings.Repeat("long", 300)] = "two\nlines\n"
+			}
+			parent := t.TempDir()
+			l := Location{filepath.Join(parent, "out"), format}
+			check(t, l.Write(&Set{Values: want}, nil))
+			got, err := l.Read(nil)
+			if err != nil || !maps.Equal(got.Values, want) {
+				t.Fatalf("%s, seed %d: %v\n got %q\nwant %q", format, seed, err, got.Values, want)
+			}
+			check(t, filepath.Walk(parent, func(path string, info fs.FileInfo, err error) error {
+				if path != parent && (!strings.HasPrefix(path, l.Path) || info.Mode().Perm()&0o077 != 0) {
+					t.Errorf("%s, seed %d: created %q with mode %v", format, seed, path, info.Mode())
+				}
+				return err
+			}))
+		}
+	}
+}
+
+// A shell reads the same values as an import.
+func TestRoundTrip_env(t *testing.T) {
+	r, accepted := rand.New(rand.NewPCG(1, 0)), 0
+	var script, want strings.Builder
+	for range 1000 {
+		value := randomText(r)
+		var out bytes.Buffer
+		if err := (Location{Stream, "env"}).Write(&Set{Values: values{"NAME": value}}, &out); err != nil {
+			if out.Len() > 0 || isText(value) && !strings.ContainsAny(value, "\r'") {
+				t.Errorf("%q: wrote %q: %v", value, &out, err)
+			}
+			continue
+		}
+		if got, err := parse("env", out.String()); err != nil || !maps.Equal(got, values{"NAME": value}) {
+			t.Errorf("%q became %q: %v", value, got, err)
+		}
+		accepted++
+		script.WriteString(out.String() + `printf '%s|' "$NAME"` + "\n")
+		want.WriteString(value + "|")
+	}
+	sh := exec.CommandContext(t.Context(), "sh")
+	sh.Dir, sh.Stdin = t.TempDir(), strings.NewReader(script.String())
+	if got, err := sh.Output(); err != nil || string(got) != want.String() || accepted < 500 {
+		t.Errorf("the shell read other values from %d files: %v", accepted, err)
+	}
+	expectError(t, Location{Stream, "env"}.Write(&Set{Values: values{"db/host": "hunter2"}}, nil), "not a valid variable name")
+}
+
+func TestWrite_otherProgramsReadText(t *testing.T) {
+	want := values{"no": "no", "version": "1.10", "empty": "", "null": "~", "<<": "<a>", "db/host": "db1", "text": "a\n  b\n"}
+	for format, unmarshal := range map[string]func([]byte, any) error{"json": json.Unmarshal, "yaml": yaml.Unmarshal} {
+		var out bytes.Buffer
+		var got map[string]any
+		check(t, Location{Stream, format}.Write(&Set{Values: want}, &out))
+		check(t, unmarshal(out.Bytes(), &got))
+		if !maps.EqualFunc(got, want, func(a any, b string) bool { return a == b }) || strings.Contains(out.String(), " no") {
+			t.Errorf("%s reads as %v", &out, got)
+		}
+	}
+}
+
+var documents = []struct {
+	format, text string
+	want         values
+	err          string
+}{
+	{format: "json", text: `{"v": 1.10, "db": {"on": true, "x": null}, "s": "\ud83d\ude00\/", "b": "$base64:/wA="}`, want: values{"v": "1.10", "db/on": "true", "db/x": "null", "s": "😀/", "b": "\xff\x00"}},
+	{format: "json", text: `{"a": "1", "a": "2"}`, err: `duplicate key "a"`},
+	{format: "json", text: `{"a/b": "1", "a": {"b": "2"}}`, err: `duplicate key "a/b"`},
+	{format: "json", text: `{"a": ["hunter2"]}`, err: `key "a": lists`},
+	{format: "json", text: `{"a": "$base64:hunter2!"}`, err: "base64"},
+	{format: "json", text: "{\"a\": 1,\n\"b\": \"hunter2", err: "line 2: invalid JSON"},
+	{format: "json", text: `{"a": 1} {"b": 2}`, err: "invalid JSON"},
+	{format: "json", text: `["hunter2"]`, err: "not a map"},
+	{format: "json", text: "{\"a\": \"\xe9\"}", err: "not valid UTF-8"},
+	{format: "json", text: strings.Repeat(`{"a":`, 600) + "1" + strings.Repeat("}", 600), err: "very deep"},
+	{format: "json", text: `{}`, err: "no keys"},
+	{format: "json", err: "invalid JSON"},
+	{format: "yaml", text: "---\nno: no\n1.10: 1.10\nz: 007\nt: 2001-01-01\ne:\nn: ~\n---\n", want: values{"no": "no", "1.10": "1.10", "z": "007", "t": "2001-01-01", "e": "", "n": "~"}},
+	{format: "yaml", text: "db:\n  host: &h x\nb: *h\nc: |\n  1 \n  2\nd: !!binary /wA=", want: values{"db/host": "x", "b": "x", "c": "1 \n2\n", "d": "\xff\x00"}},
+	{format: "yaml", text: "a: 1\na: 2\n", err: `duplicate key "a"`},
+	{format: "yaml", text: "a: 1\n---\nb: 2\n", err: "line 2: a second YAML document"},
+	{format: "yaml", text: "  a: 1\nb: 2\n", err: "yaml: "},
+	{format: "yaml", text: "a: &a {x: 1}\nb: {<<: *a}\n", err: "aliases of maps"},
+	{format: "yaml", text: "a: &a {x: *a}\n", err: "aliases of maps"},
+	{format: "yaml", text: "a: !hunter2\n", err: "tags are not supported"},
+	{format: "yaml", text: "a:hunter2\n", err: "not a map"},
+	{format: "yaml", text: "a: {b:hunter2}\n", err: "line 1: expected KEY: VALUE"},
+	{format: "yaml", text: "# nothing\n", err: "no keys"},
+	{
+		format: "env", text: "# c\nexport A=1\n B = x y # c\nC=#fff\nD= # c\nE='${A}\\n\n' # c\nF=\"a\\n\\\"\\d\"\ng.h=a=b#c",
+		want: values{"A": "1", "B": "x y", "C": "#fff", "D": "", "E": "${A}\\n\n", "F": "a\n\"\\d", "g.h": "a=b#c"},
+	},
+	{format: "env", text: "A='\n'\nA=2\n", err: `line 3: duplicate key "A"`},
+	{format: "env", text: "A=1\nB=\"hunter2\n", err: "line 2: expected NAME=VALUE"},
+	{format: "env", text: "A='a'hunter2\n", err: "line 1: expected"},
+	{format: "env", text: "hunter2\n", err: "line 1: expected"},
+	{format: "env", text: "\n# nothing\n", err: "no keys"},
+}
+
+func TestRead_documents(t *testing.T) {
+	for _, d := range documents {
+		t.Run(d.format, func(t *testing.T) {
+			if got, err := parse(d.format, d.text); d.err != "" {
+				expectError(t, err, d.err)
+			} else if err != nil || !maps.Equal(got, d.want) {
+				t.Errorf("%q: got %q, %v", d.text, got, err)
+			}
+		})
+	}
+}
+
+// Whatever can be read survives JSON and YAML.
+func FuzzRead(tf *testing.F) {
+	f := testfuzz.New(tf, 1000)
+	for _, d := range documents {
+		f.Add(d.text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for from := range formats {
+			want, err := parse(from, text)
+			if err != nil {
+				continue
+			}
+			for _, to := range []string{"json", "yaml"} {
+				var out bytes.Buffer
+				check(t, Location{Stream, to}.Write(&Set{Values: want}, &out))
+				if got, err := parse(to, out.String()); err != nil || !maps.Equal(got, want) {
+					t.Errorf("%q became %q in %s: %v", want, got, to, err)
+				}
+			}
+		}
+	})
+}
+
+// tree creates files from words such as a/b=value, link>target and fifo, and enters their directory.
+func tree(t *testing.T, words string) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	for word := range strings.FieldsSeq(words) {
+		check(t, os.MkdirAll(filepath.Dir(strings.Split(word, ">")[0]), 0o700))
+		if name, value, ok := strings.Cut(word, "="); ok {
+			check(t, os.WriteFile(name, []byte(value), 0o600))
+		} else if name, target, ok := strings.Cut(word, ">"); ok {
+			check(t, os.Symlink(target, name))
+		} else {
+			check(t, syscall.Mkfifo(word, 0o600))
+		}
+	}
+}
+
+func TestRead_directories(t *testing.T) {
+	for words, want := range map[string]values{
+		"d/a=1 d/.git/config=x d/m/.git=x d/.b=2 d/..c=3 d/%41=4":                   {"a": "1", ".b": "2", "..c": "3", "%41": "4"},
+		"real/s/a=1 real/b>s/a real/t>s real/s/c>../b d>real":                       {"s/a": "1", "s/c": "1", "b": "1", "t/a": "1", "t/c": "1"},
+		"d/..2026/a=1 d/..2026/s/b=2 d/..data>..2026 d/a>..data/a d/s>..data/s x=3": {"a": "1", "s/b": "2"},
+	} {
+		tree(t, words)
+		if got, err := (Location{"d", directory}).Read(nil); err != nil || !maps.Equal(got.Values, want) {
+			t.Errorf("%s: got %q, %v", words, got.Values, err)
+		}
+	}
+	for words, want := range map[string]string{
+		"d/a=1 secret=x d/b>../secret":        "leads out of the directory",
+		"d/a=1 d2/x=x d/b>../d2":              "leads out of the directory",
+		"d/a=1 d/.git/config=x d/b>.git":      "into .git",
+		"d/a=1 d/b>missing":                   "no such file",
+		"d/a=1 d/b>.":                         "within a linked directory",
+		"d/a/x>../b d/b/y>../a":               "within a linked directory",
+		"d/a=1 d/fifo":                        "a pipe",
+		"d/a=1 d/%%a=2":                       "duplicate key",
+		"d/a=1 d/%%%incomplete-export/rest=2": "interrupted export",
+		"d/.git/config=x":                     "no keys",
+		"d=text":                              "set --format",
+		"other=1":                             "no such file",
+	} {
+		tree(t, words)
+		_, err := Location{"d", directory}.Read(nil)
+		expectError(t, err, want)
+	}
+	tree(t, "d/a=1 d/large=")
+	check(t, os.Truncate("d/large", maxSize+1))
+	_, err := Location{"d", directory}.Read(nil)
+	expectError(t, err, "exceeds 256 MiB")
+}
+
+func TestWrite_replacesNothing(t *testing.T) {
+	tree(t, "used/old=1 linked/a>../old.json old.json=1 link.json>missing dangling>missing repo/.git/config=1")
+	list := func() (paths string) {
+		check(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+			paths += path + " "
+			return err
+		}))
+		return paths
+	}
+	before, set := list(), &Set{Values: values{"a": "new", strings.Repeat("x", 256): ""}}
+	for path, want := range map[string]string{
+		"used": "not empty", "linked": "not empty", "old.json": "already exists", "link.json": "already exists", "dangling": "exists",
+		"used/old": "not a directory", "new": "name too long", "repo": "name too long",
+	} {
+		expectError(t, Location{path, formatOf(path)}.Write(set, nil), want)
+	}
+	if after := list(); after != before {
+		t.Errorf("the files were %s, and are %s", before, after)
+	}
+	check(t, Location{"repo", directory}.Write(&Set{Values: values{"a": "", "a/": "", "../x": "", ".git/config": ""}}, nil))
+	t.Chdir("repo")
+	if got, want := list(), ". %%.. %%../x %%.git %%.git/config %%a% .git .git/config a a/%% "; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// On a file system that ignores case, A and a exist after either was created.
+func TestCreateFile_refusesTakenNames(t *testing.T) {
+	tree(t, "dir/x=1 file=1")
+	for _, name := range []string{"dir/y", "file"} {
+		if err := createFile(".", name, "", false, map[string]bool{}); !errors.Is(err, fs.ErrExist) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestCollect_failsWithItsScan(t *testing.T) {
+	scan, lost := (&Set{Values: values{"a": "1"}}).Scan("p/"), errors.New("connection lost")
+	_, err := Collect("p/", func() (*mvccpb.KeyValue, error) {
+		if kv, _ := scan(); kv != nil {
+			return kv, nil
+		}
+		return nil, lost
+	})
+	if !errors.Is(err, lost) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestLocate_formatByName(t *testing.T) {
+	tree(t, "venv/.env/x=1")
+	for path, want := range (values{
+		"-": "json", "a.JSON": "json", "a.yml": "yaml", "a.yaml": "yaml", ".env": "env", "x/.env.local": "env", "prod.env": "env",
+		"conf.d": directory, "a.json/": directory, "venv/.env": directory,
+	}) {
+		if l, err := Locate(path, ""); err != nil || l.Format != want {
+			t.Errorf("%s: got %s, %v", path, l.Format, err)
+		}
+	}
+}
