@@ -12,6 +12,8 @@ import (
 	"path"
 	"strings"
 	"sync"
+
+	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
 
 // Path is the console's path on a member.
@@ -77,6 +79,11 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 // loadFiles reads and compresses all files, by their path below Path.
 func loadFiles() map[string]file {
 	files := map[string]file{}
+	add := func(name string, plain []byte) {
+		sum := sha256.Sum256(plain)
+		files[name] = file{plain: plain, packed: pack(plain), kind: mime.TypeByExtension(path.Ext(name)), tag: `"` + hex.EncodeToString(sum[:8]) + `"`}
+	}
+	add("kubernetesfields.js", []byte("export const {kinds, messages} = "+kubernetes.Fields)) // older browsers cannot import JSON
 	err := fs.WalkDir(static, "static", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -85,10 +92,7 @@ func loadFiles() map[string]file {
 		if err != nil {
 			return err
 		}
-		sum := sha256.Sum256(plain)
-		files[strings.TrimPrefix(name, "static/")] = file{
-			plain: plain, packed: pack(plain), kind: mime.TypeByExtension(path.Ext(name)), tag: `"` + hex.EncodeToString(sum[:8]) + `"`,
-		}
+		add(strings.TrimPrefix(name, "static/"), plain)
 		return nil
 	})
 	if err != nil {

@@ -1,3 +1,4 @@
 // Package pb groups the code that is generated from .proto files: conclave's own messages and services
 // (conclavepb), and etcd's lock and election services (lockpb). Run make generate after a change.
+// Package kubernetes decodes the messages that Kubernetes stores.
 package pb

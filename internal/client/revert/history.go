@@ -31,6 +31,15 @@ const progressEvery = 200 * time.Millisecond
 // History calls each with the events of the revisions from first to last, in order and with their
 // previous values, unless those are compacted. Error: *CompactedError.
 func (c *Cluster) History(ctx context.Context, keys Keys, first, last int64, each func([]*mvccpb.Event) error) error {
+	return c.replay(ctx, keys, first, last, true, each)
+}
+
+// Events is History without the previous values.
+func (c *Cluster) Events(ctx context.Context, keys Keys, first, last int64, each func([]*mvccpb.Event) error) error {
+	return c.replay(ctx, keys, first, last, false, each)
+}
+
+func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, previous bool, each func([]*mvccpb.Event) error) error {
 	if first > last {
 		return nil
 	}
@@ -45,7 +54,7 @@ func (c *Cluster) History(ctx context.Context, keys Keys, first, last int64, eac
 	}
 	asking.Go(func() {
 		err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{
-			Key: []byte(keys.Key), RangeEnd: []byte(keys.End), StartRevision: first, PrevKv: true,
+			Key: []byte(keys.Key), RangeEnd: []byte(keys.End), StartRevision: first, PrevKv: previous, Fragment: true,
 		}}})
 		for more := true; more && err == nil; more = wait.For(ctx, progressEvery) { // Recv reports a broken stream
 			err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
@@ -61,7 +70,9 @@ func (c *Cluster) History(ctx context.Context, keys Keys, first, last int64, eac
 		case resp.Canceled:
 			return fmt.Errorf("cannot read the history: %s", resp.CancelReason)
 		case len(events) > 0:
-			reached = events[len(events)-1].Kv.ModRevision
+			if !resp.Fragment { // otherwise the revision continues
+				reached = events[len(events)-1].Kv.ModRevision
+			}
 			if err := each(slices.DeleteFunc(events, func(e *mvccpb.Event) bool { return e.Kv.ModRevision > last })); err != nil {
 				return err
 			}

@@ -16,17 +16,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
 
 var kubernetesMode = flag.String("kubernetes", "",
-	"`check` compares the console's Kubernetes field names with k8s.io/api; write generates them. Both download modules")
+	"`check` compares the table of Kubernetes field names with k8s.io/api; write generates them. Both download modules")
 
 const (
 	kubernetesVersion = "v0.37.2"
-	kubernetesTable   = "../../../web/static/kubernetesfields.js"
+	kubernetesTable   = "../../../internal/pb/kubernetes/fields.json"
 )
 
-// kubernetesKinds are the kinds whose fields the console names, by package of k8s.io/api.
+// kubernetesKinds are the kinds whose fields the table names, by package of k8s.io/api.
 var kubernetesKinds = []struct{ pkg, apiVersion, kinds string }{
 	{"core.v1", "v1", "ConfigMap Endpoints Event LimitRange Namespace Node PersistentVolume PersistentVolumeClaim " +
 		"Pod RangeAllocation ResourceQuota Secret Service ServiceAccount"},
@@ -42,7 +46,7 @@ var kubernetesKinds = []struct{ pkg, apiVersion, kinds string }{
 	{"storage.v1", "storage.k8s.io/v1", "StorageClass"},
 }
 
-// leafTypes are the types that kubernetes.js decodes without the table.
+// leafTypes are the types that kubernetes.js and package kubernetes decode without the table.
 var leafTypes = strings.Fields("string bytes bool int32 int64 meta.v1.Time meta.v1.MicroTime meta.v1.FieldsV1 " +
 	"api.resource.Quantity util.intstr.IntOrString pkg.runtime.RawExtension")
 
@@ -67,29 +71,27 @@ func kubernetesModule(t *testing.T, name string) string {
 
 // The table of field names is what Kubernetes' own definitions produce.
 func TestKubernetes_fieldTable(t *testing.T) {
-	g := tableGenerator{t: t, api: kubernetesModule(t, "api"), machinery: kubernetesModule(t, "apimachinery"), messages: map[string]string{}}
-	var out strings.Builder
-	fmt.Fprintf(&out, "// Code generated from k8s.io/api %s. DO NOT EDIT.\n", kubernetesVersion)
-	out.WriteString("// In test/external/console, run: go test -run TestKubernetes -kubernetes=write\n\n" +
-		"// kinds maps an apiVersion and a kind to a message.\nexport const kinds = {\n")
+	g := tableGenerator{t: t, api: kubernetesModule(t, "api"), machinery: kubernetesModule(t, "apimachinery"), messages: map[string][]string{}}
+	var kinds, messages []string
 	for _, group := range kubernetesKinds {
 		for kind := range strings.FieldsSeq(group.kinds) {
-			fmt.Fprintf(&out, "  '%s %s': '%s.%s',\n", group.apiVersion, kind, group.pkg, kind)
+			kinds = append(kinds, fmt.Sprintf("  %q: %q", group.apiVersion+" "+kind, group.pkg+"."+kind))
 			g.add(group.pkg + "." + kind)
 		}
 	}
-	out.WriteString("};\n\n// messages maps field numbers to [name, type, mode]. A field without a name is inlined in its parent.\n" +
-		"// The mode is list, map (of strings to the type), omitzero (zero means unset), or absent.\nexport const messages = {\n")
 	for _, name := range slices.Sorted(maps.Keys(g.messages)) {
-		fmt.Fprintf(&out, "  '%s': {\n%s  },\n", name, g.messages[name])
+		messages = append(messages, fmt.Sprintf("  %q: {%s\n  }", name, strings.Join(g.messages[name], ",")))
 	}
-	out.WriteString("};\n")
+	comment := "Generated from k8s.io/api " + kubernetesVersion + ". DO NOT EDIT. " +
+		"In test/external/console, run: go test -run TestKubernetes -kubernetes=write"
+	table := fmt.Sprintf("{\n\"comment\": %q,\n\"kinds\": {\n%s\n},\n\"messages\": {\n%s\n}\n}\n",
+		comment, strings.Join(kinds, ",\n"), strings.Join(messages, ",\n"))
 	if *kubernetesMode == "write" {
-		if err := os.WriteFile(kubernetesTable, []byte(out.String()), 0o644); err != nil {
+		if err := os.WriteFile(kubernetesTable, []byte(table), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if readText(t, kubernetesTable) != out.String() {
+	if readText(t, kubernetesTable) != table {
 		t.Errorf("%s is out of date: run with -kubernetes=write", kubernetesTable)
 	}
 }
@@ -106,8 +108,8 @@ func readText(t *testing.T, path string) string {
 // tableGenerator takes numbers and types from generated.proto, and names from the JSON tags of the Go types.
 type tableGenerator struct {
 	t              *testing.T
-	api, machinery string            // directories
-	messages       map[string]string // lines of the table, by a name such as core.v1.Pod
+	api, machinery string              // directories
+	messages       map[string][]string // lines of the table, by a name such as core.v1.Pod
 }
 
 var protoField = regexp.MustCompile(`(?m)^  (?:(optional|repeated) (\S+)|map<string, (\S+)>) \w+ = (\d+);`)
@@ -117,7 +119,7 @@ func (g *tableGenerator) add(name string) {
 	if _, done := g.messages[name]; done || slices.Contains(leafTypes, name) {
 		return
 	}
-	g.messages[name] = ""
+	g.messages[name] = nil
 	dot := strings.LastIndex(name, ".")
 	pkg, message := name[:dot], name[dot+1:]
 	dir := filepath.Join(g.api, strings.ReplaceAll(pkg, ".", "/"))
@@ -144,13 +146,13 @@ func (g *tableGenerator) add(name string) {
 		mode := ""
 		switch {
 		case label == "repeated":
-			mode = ", 'list'"
+			mode = `, "list"`
 		case label == "":
-			mode = ", 'map'"
+			mode = `, "map"`
 		case field.omitZero && !strings.Contains(typ, "."):
-			mode = ", 'omitzero'"
+			mode = `, "omitzero"`
 		}
-		g.messages[name] += fmt.Sprintf("    %s: ['%s', '%s'%s],\n", number, field.name, typ, mode)
+		g.messages[name] = append(g.messages[name], fmt.Sprintf("\n    %q: [%q, %q%s]", number, field.name, typ, mode))
 		g.add(typ)
 	}
 }
@@ -193,8 +195,20 @@ func (g *tableGenerator) goFields(dir, name string) map[string]goField {
 	return fields
 }
 
+// sameAsYAML reports whether the commands show an object as Kubernetes does, except that embedded JSON is a string.
+func sameAsYAML(t *testing.T, encoded string, want any) bool {
+	text, _, _ := kubernetes.YAML([]byte(encoded))
+	text = regexp.MustCompile(`(?m)'(\{.*\})'$`).ReplaceAllString(text, "$1")
+	var object, got any
+	if err := yaml.Unmarshal([]byte(text), &object); err != nil {
+		t.Fatal(err)
+	}
+	asJSON, err := json.Marshal(object)
+	return err == nil && json.Unmarshal(asJSON, &got) == nil && reflect.DeepEqual(got, want)
+}
+
 // Kubernetes publishes each kind, with every field set, both as protobuf and as JSON. The console
-// must decode the first to the second.
+// and the commands must decode the first to the second.
 func TestKubernetes_publishedObjects(t *testing.T) {
 	dir := filepath.Join(kubernetesModule(t, "api"), "testdata", "HEAD")
 	m := launchMembers(t, 1, "http", nil)[0].ready()
@@ -221,6 +235,9 @@ func TestKubernetes_publishedObjects(t *testing.T) {
 			}
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("%s.pb does not decode to %[1]s.json, but to\n%s", file, decoded)
+			}
+			if !sameAsYAML(t, readText(t, file+".pb"), want) {
+				t.Errorf("the YAML of %s.pb differs from %[1]s.json", file)
 			}
 		}
 	}

@@ -1,13 +1,11 @@
 package keys
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -16,7 +14,9 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client/edit"
 	"github.com/conclave-kv/conclave/internal/client/revert"
+	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
 
 // keyOrPrefix reads the argument of history and revert.
@@ -65,12 +65,12 @@ func leaseText(id int64) string {
 }
 
 // printDiff prints how a change affects the value and the lease of its key.
-func printDiff(w io.Writer, c revert.Change) error {
+func printDiff(flags *cli.Context, w io.Writer, c revert.Change) error {
 	var out []any
 	if from, to := c.Before.GetLease(), c.After.GetLease(); from != to {
 		out = append(out, fmt.Sprintf("    lease: %s -> %s\n", leaseText(from), leaseText(to)))
 	}
-	before, after := valueLines(c.Before), valueLines(c.After)
+	before, after := valueLines(flags, c.Before), valueLines(flags, c.After)
 	// A final newline is shown, as an empty line, only if it is added or removed.
 	complete := func(lines []string) bool { return lines == nil || len(lines) > 1 && lines[len(lines)-1] == "" }
 	if complete(before) && complete(after) {
@@ -86,16 +86,40 @@ func printDiff(w io.Writer, c revert.Change) error {
 	return term.Fprint(w, out...)
 }
 
+func decodeFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "decode", Usage: "show Kubernetes objects as YAML in the simple format; the default on a terminal, except for Secrets"}
+}
+
+// decoded returns the text that replaces a Kubernetes object, if --decode or a terminal calls for one.
+func decoded(c *cli.Context, value []byte) (text string, ok bool) {
+	if !c.Bool("decode") && (c.IsSet("decode") || !term.IsScreen(c.App.Writer)) {
+		return "", false
+	}
+	text, kind, ok := kubernetes.YAML(value)
+	if kind == "Secret" && !c.Bool("decode") {
+		text = fmt.Sprintf("(Kubernetes Secret, %s; --decode shows it)", fingerprint(value))
+	}
+	return text, ok
+}
+
+func fingerprint(value []byte) string {
+	sum := sha256.Sum256(value)
+	return fmt.Sprintf("%s, SHA-256 %x...", printing.Count(len(value), "byte"), sum[:8])
+}
+
 // valueLines returns the lines of a value for people, and nil if there is no record.
-func valueLines(kv *mvccpb.KeyValue) []string {
+func valueLines(c *cli.Context, kv *mvccpb.KeyValue) []string {
 	if kv == nil {
 		return nil
 	}
-	if !utf8.Valid(kv.Value) || bytes.IndexByte(kv.Value, 0) >= 0 {
-		sum := sha256.Sum256(kv.Value)
-		return []string{fmt.Sprintf("(binary, %s, SHA-256 %x...)", printing.Count(len(kv.Value), "byte"), sum[:8])}
+	text, ok := decoded(c, kv.Value)
+	if !ok {
+		text = string(kv.Value)
 	}
-	lines := strings.Split(string(kv.Value), "\n")
+	if edit.IsBinary(text) {
+		return []string{"(binary, " + fingerprint(kv.Value) + ")"}
+	}
+	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		if !term.IsPrintable(strings.ReplaceAll(line, "\t", "")) {
 			lines[i] = strconv.Quote(line)

@@ -1,5 +1,5 @@
 // Package keys has the commands that read and write keys: get, put, del, txn, watch, lease and
-// compaction, whose arguments, output and exit codes are etcdctl's, and history, revert, import and export.
+// compaction, whose arguments, output and exit codes are etcdctl's, and history, revert, import, export, tree and edit.
 //
 // It must not know how a member stores keys.
 //

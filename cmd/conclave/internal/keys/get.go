@@ -3,6 +3,7 @@ package keys
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,6 +50,8 @@ func SelectionFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "keys-only", Usage: "get only the keys"},
 		&cli.BoolFlag{Name: "count-only", Usage: "get only the count"},
 		&cli.BoolFlag{Name: "print-value-only", Usage: "print only the values; requires --write-out simple"},
+		&cli.BoolFlag{Name: "raw", Usage: "print the exact bytes of one value, without adding a newline; fail if the key does not exist"},
+		decodeFlag(),
 		&cli.StringFlag{Name: "min-create-rev", Usage: "minimum create revision, or a time as for --at"},
 		&cli.StringFlag{Name: "max-create-rev", Usage: "maximum create revision, or a time as for --at"},
 		&cli.StringFlag{Name: "min-mod-rev", Usage: "minimum modification revision, or a time as for --at"},
@@ -65,6 +68,8 @@ type GetRequest struct {
 	filters []timedFilter
 }
 
+var notWithRaw = []string{"prefix", "from-key", "keys-only", "count-only", "decode", "hex"}
+
 // NewGetRequest reads the flags, and key [range_end].
 func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
 	prefix, fromKey := c.Bool("prefix"), c.Bool("from-key")
@@ -78,6 +83,8 @@ func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
 		usage = errors.New("`--keys-only` and `--count-only` cannot be set at the same time, choose one")
 	case len(args) == 2 && (prefix || fromKey):
 		usage = errRangeEndTwice
+	case c.Bool("raw") && (len(args) == 2 || slices.ContainsFunc(notWithRaw, c.Bool) || c.String("write-out") != "simple"):
+		usage = errors.New("--raw prints the value of one key, and cannot be combined with a range_end, --write-out, --" + strings.Join(notWithRaw, ", --"))
 	}
 	if usage != nil {
 		return GetRequest{}, exit.With(exit.BadArgs, usage)
@@ -179,11 +186,25 @@ func runGet(c *cli.Context, req GetRequest) error {
 
 // PrintGet prints the result of a get, as its flags say.
 func PrintGet(s *session.Session, resp *clientv3.GetResponse) error {
+	if s.CLI.Bool("raw") {
+		if len(resp.Kvs) == 0 {
+			return errors.New("the key does not exist")
+		}
+		_, err := s.CLI.App.Writer.Write(resp.Kvs[0].Value)
+		return err
+	}
 	if s.CLI.Bool("count-only") && s.CLI.String("write-out") != "fields" {
 		return exit.Failf(exit.BadArgs, "--count-only is only for `--write-out=fields`")
 	}
 	if s.CLI.Bool("print-value-only") && !printing.ValuesOnly(s.Print) {
 		return exit.Failf(exit.BadArgs, "print-value-only is only for `--write-out=simple`")
+	}
+	if printing.IsSimple(s.Print) && !s.CLI.Bool("hex") {
+		for _, kv := range resp.Kvs {
+			if text, ok := decoded(s.CLI, kv.Value); ok {
+				kv.Value = []byte(text)
+			}
+		}
 	}
 	return s.Print.Get(resp)
 }

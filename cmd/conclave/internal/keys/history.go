@@ -36,6 +36,7 @@ func historyCommand() *cli.Command {
 			&cli.Int64Flag{Name: "rev", Usage: "revision to start at"},
 			&cli.StringFlag{Name: "until", Usage: "show the changes up to this time"},
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the values"},
+			decodeFlag(),
 		}, backupFlags()...),
 		Action: runHistory,
 	}
@@ -262,7 +263,7 @@ func (j *historyJob) printEvent(at time.Time, e *mvccpb.Event) error {
 		if change.Before == nil && verb != "created" {
 			fmt.Fprintln(w, "    (the previous value has been compacted)")
 		}
-		return printDiff(w, change)
+		return printDiff(j.CLI, w, change)
 	}
 	return j.Print.Report(printing.Report{
 		Text:   func(w io.Writer) error { return text(w, printing.Time(at)) },

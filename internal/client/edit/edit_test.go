@@ -1,0 +1,53 @@
+package edit
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+)
+
+func TestNewline_addedByEditor(t *testing.T) {
+	for _, c := range [][3]string{ // before, saved, written
+		{"a", "a\n", "a"}, {"a", "b\n\n", "b\n"}, {"a\n", "b\n", "b\n"}, {"a\n", "b", "b"}, {"a\r\nb", "a\r\nb\r\n", "a\r\nb"},
+		{"a\r", "a\r\n", "a\r"}, {"", "\n", ""}, {"", "a\n", "a"}, {"", "a\nb\n", "a\nb\n"},
+	} {
+		if got := withoutAddedNewline(c[0], c[1]); got != c[2] {
+			t.Errorf("%q saved as %q became %q, want %q", c[0], c[1], got, c[2])
+		}
+	}
+}
+
+func TestKey_lostResponse(t *testing.T) {
+	lose := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		if err := invoke(ctx, method, req, reply, cc, opts...); err != nil || method != pb.KV_Txn_FullMethodName {
+			return err
+		}
+		return rpctypes.ErrGRPCTimeout
+	}
+	opts := &client.Options{
+		Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), CommandTimeout: time.Minute,
+		DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(lose)},
+	}
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	t.Setenv("VISUAL", "echo mine >")
+	_, err := Key(t.Context(), opts, "k", term.Command{})
+	files, _ := filepath.Glob(dir + "/*/value")
+	if err == nil || len(files) != 1 || !strings.Contains(err.Error(), "may or may not") || !strings.Contains(err.Error(), files[0]) {
+		t.Fatalf("got %v, and the files %q", err, files)
+	}
+	if text, _ := os.ReadFile(files[0]); string(text) != "mine\n" {
+		t.Errorf("the file contains %q", text)
+	}
+}
