@@ -6,6 +6,8 @@ var examples = map[string][]string{
 	"get":        {"conclave get greeting", "conclave get --prefix /config/", "conclave get greeting --rev 5 -w json", "conclave get greeting --at '2 hours ago'"},
 	"put":        {"conclave put greeting hello", "conclave put /config/app <app.yaml"},
 	"del":        {"conclave del greeting", "conclave del --prefix /config/"},
+	"edit":       {"conclave edit /config/app"},
+	"tree":       {"conclave tree", "conclave tree /config/ --depth 2 --sort-by size"},
 	"txn":        {"conclave txn --interactive", "conclave txn <changes.txt"},
 	"watch":      {"conclave watch greeting", "conclave watch --prefix /config/ -- ./reload"},
 	"compaction": {"conclave compaction 12345", "conclave compaction --at '1 day ago'"},

@@ -25,9 +25,9 @@ var signatures = []struct{ line, about string }{
 
 // groups lists the commands by task. A test checks that each command is in one group.
 var groups = []struct{ title, commands string }{
-	{"Keys", "get put del txn watch lease compaction context console"},
+	{"Keys", "get put del edit tree txn watch lease context console"},
 	{"Services", "lock elect register gateway grpc-proxy"},
-	{"Members", "member move-leader endpoint alarm defrag"},
+	{"Members", "member move-leader endpoint alarm compaction defrag"},
 	{"Diagnostics", "status doctor debug check recover"},
 	{"Backups", "import export history revert snapshot make-mirror follow"},
 	{"Users", "user role auth apply limits top audit"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 var timedOut = regexp.MustCompile(`context deadline exceeded|etcdserver: (request timed out|no leader)`)
@@ -32,6 +33,8 @@ func commandHint(line cmdline.Line, err error) string {
 			"then conclave upgrade status shows what the level waits for"
 	case strings.Contains(text, "cannot connect to") && session.UnusedContext(line.App) != "":
 		return session.UnusedContext(line.App)
+	case strings.Contains(text, "mvcc: database space exceeded"):
+		return "to see which keys and how much history use the space, run conclave tree --sort-by size; to free it, see docs/space.md"
 	case strings.Contains(text, "etcdserver: unhealthy cluster"):
 		return "the change could cost the quorum, because a voter is down or connected only seconds ago; check conclave status, and then retry"
 	case timedOut.MatchString(text) && line.Words[0].Name != "doctor" && !strings.Contains(text, "conclave doctor"):
@@ -54,6 +57,8 @@ func explainArgs(line cmdline.Line) string {
 		if end := slices.Index(keys, "--"); end >= 0 {
 			keys = keys[:end]
 		}
+	case "tree tree":
+		return "get --prefix -- " + term.ShellQuote(strings.Join(keys, ""))
 	case "get get", "del del":
 	default:
 		return ""

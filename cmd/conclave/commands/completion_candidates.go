@@ -83,6 +83,9 @@ func runCandidates(c *cli.Context) error {
 // there. It returns false if the candidates are unknown, as for file names.
 func candidates(ctx context.Context, app *cli.App, typed typedLine) ([]candidate, bool) {
 	line, err := cmdline.Begin(app, typed.before)
+	if line.Awaits == "sort-by" && line.Leaf() && line.Words[0].Name == "tree" {
+		return choicesOf([]string{"name", "size"}), true
+	}
 	if line.Awaits != "" {
 		return valuesOfFlag(ctx, line.Awaits, "", typed)
 	}

@@ -67,7 +67,7 @@ func TestYAML_objects(t *testing.T) {
 	for want, value := range map[string][]byte{
 		podYAML: pod,
 		"\"2\":\n  \"1\": 7\n  \"2\":\n  - a\n  - /w==\napiVersion: x/v1\nkind: New\nmetadata:\n  name: \"n\"": unknown,
-		"apiVersion: v1\ndata:\n  k: aHVudGVyMg==\nkind: Secret": secret,
+		"apiVersion: v1\ndata:\n  k: aHVudGVyMg==\nkind: Secret":                                               secret,
 	} {
 		if got, kind, ok := YAML(value); !ok || got != want || !strings.Contains(want, "kind: "+kind) {
 			t.Errorf("got a %s, %v:\n%s\nwant:\n%s", kind, ok, got, want)

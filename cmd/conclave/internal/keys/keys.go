@@ -6,6 +6,6 @@ import "github.com/urfave/cli/v2"
 func Commands() []*cli.Command {
 	return []*cli.Command{
 		getCommand(runGet), putCommand(runOp), delCommand(runOp), txnCommand(), watchCommand(runWatch), leaseCommand(), compactionCommand(),
-		historyCommand(), revertCommand(), importCommand(), exportCommand(),
+		treeCommand(), editCommand(), historyCommand(), revertCommand(), importCommand(), exportCommand(),
 	}
 }

@@ -28,6 +28,7 @@ import (
 func planFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.Int64Flag{Name: "preview-rev", Usage: "resume or apply an earlier preview: skip keys that changed after this revision (default: the current one)"},
+		decodeFlag(),
 		&cli.IntFlag{Name: "limit", Value: 100, Usage: "maximum number of keys to list, or 0 for all; the default does not apply to -w json"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "only show the preview"},
 		&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation"},
@@ -141,7 +142,7 @@ func (j *planJob) list(c revert.Change) error {
 		if _, err := fmt.Fprintln(w, line); err != nil || !j.values || c.Skipped != "" {
 			return err
 		}
-		return printDiff(w, c)
+		return printDiff(j.CLI, w, c)
 	}})
 }
 
