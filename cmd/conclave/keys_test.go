@@ -102,3 +102,11 @@ Database: `)
 	k.expect(true, "tree absent", "No keys found.")
 	k.expect(false, "tree --sort-by value", "use name or size")
 }
+
+func TestTree_completesItsOwnOrders(t *testing.T) {
+	var out strings.Builder
+	run([]string{"__complete", "bash"}, cmdline.Streams{In: strings.NewReader("conclave tree --sort-by "), Out: &out, Err: &out})
+	if out.String() != "name\nsize\n" {
+		t.Errorf("got %q", out.String())
+	}
+}

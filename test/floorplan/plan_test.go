@@ -19,8 +19,8 @@ var floors = [][]area{
 	{{"internal/repair", "repairs damaged data from other members"}},
 	{{"raftstore", "Raft, its log, its transport and the state machine"}, {"internal/autopilot", "decides who is a member"}},
 	{{"kv", "keys, watches, leases"}, {"auth", "users and roles"}, {"pki", "the built-in CA"}, {"bootstrap", "peer discovery"}},
-	{{"internal/storage", "formats on disk"}, {"backup", "snapshots and their destinations"}, {"audit", "the audit log"}},
-	{{"internal/base", "general helpers"}, {"internal/pb", "protobuf messages"}, {"web", "the console's files"}},
+	{{"internal/storage", "formats on disk"}, {"backup", "snapshots and their destinations"}, {"audit", "the audit log"}, {"web", "the console's files"}},
+	{{"internal/base", "general helpers"}, {"internal/pb", "protobuf messages"}},
 }
 
 // tools are the areas beside the floors. They may import anything, and only tests may import them.

@@ -204,6 +204,7 @@ func sameAsYAML(t *testing.T, encoded string, want any) bool {
 		t.Fatal(err)
 	}
 	asJSON, err := json.Marshal(object)
+	asJSON = regexp.MustCompile(`(\.\d{5})Z`).ReplaceAll(asJSON, []byte("${1}0Z")) // Go omits a time's trailing zeros
 	return err == nil && json.Unmarshal(asJSON, &got) == nil && reflect.DeepEqual(got, want)
 }
 
