@@ -17,6 +17,8 @@ var differences = []difference{
 	{"all", "on a terminal, lists are tables and control characters are escaped, unless the binary runs as etcdctl", "see [output formats](../output.md)"},
 	{"alarm list, lease list, role list, user list", "`-w table` is supported, unless the binary runs as etcdctl", "every list has a table"},
 	{"all", "under the name conclave, `-o` means `-w`, durations can have days, `lease grant` takes a duration, and a member's name can replace its ID", "people type them"},
+	{"auth enable, auth disable, check perf, check datascale, compaction, completion, defrag, make-mirror, snapshot save, snapshot restore, txn, user get, version, watch",
+		"`-w json` prints only JSON, unless the binary runs as etcdctl", "etcdctl prints text, or mixes text with JSON"},
 	{"check perf, check datascale", "the figures differ", "they are measurements"},
 	{"completion", "the script differs", "it also completes members, users, roles and keys from the cluster"},
 	{"help, options, --help", "the text differs", "conclave has more commands"},

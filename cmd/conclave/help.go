@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // signatures are the most common command lines, in the order in which a new user needs them.
@@ -52,8 +55,28 @@ func printHelp(w io.Writer, line cmdline.Line) error {
 	default:
 		overview(&b)
 	}
-	_, err := io.WriteString(w, b.String())
+	text := b.String()
+	if term.IsScreen(w) {
+		text = fit(text, term.Columns(w))
+	}
+	_, err := io.WriteString(w, text)
 	return err
+}
+
+var (
+	paragraph = regexp.MustCompile(`(?m)^\S.*(\n\S.*)+`)
+	example   = regexp.MustCompile(`^  conclave( \S+)+$`)
+)
+
+// fit wraps help to the width of a terminal. Examples stay on one line, so that they can be copied.
+func fit(text string, width int) string {
+	lines := strings.Split(paragraph.ReplaceAllStringFunc(text, strings.NewReplacer("\n", " ").Replace), "\n")
+	for i, line := range lines {
+		if !example.MatchString(line) {
+			lines[i] = term.Fit(line, width, 0)
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // overview is the first screen: 80 columns and 24 lines.
@@ -125,7 +148,7 @@ func serverHelp(b *strings.Builder) {
 				if f.Default != "" {
 					usage += " (default: " + f.Default + ")"
 				}
-				row("--"+f.Name, usage)
+				row(serverFlag(f), usage)
 			}
 		})
 		rows = nil
@@ -218,11 +241,41 @@ func flagRows(flags []cli.Flag, row func(string, string)) {
 			}
 		}
 		usage := doc.GetUsage()
+		if doc.TakesValue() {
+			spelled += " " + valueName(f, f.Names()[0])
+		}
 		if def := doc.GetValue(); !slices.Contains([]string{"", "0", "0s", "false"}, def) {
 			usage += " (default: " + strings.Trim(def, "[]") + ")"
 		}
 		row(spelled, usage)
 	}
+}
+
+// serverFlag returns a flag of the server as it is written.
+func serverFlag(f settings.Flag) string {
+	if f.Boolean {
+		return "--" + f.Name
+	}
+	return "--" + f.Name + " " + valueName(nil, f.Name)
+}
+
+// valueNames are the placeholders for the values of flags, by the last word of the flag's name.
+var valueNames = map[string]string{
+	"file": "FILE", "cacert": "FILE", "cert": "FILE", "key": "FILE", "dir": "DIR", "url": "URL", "urls": "URLS", "endpoints": "URLS",
+	"name": "NAME", "context": "NAME", "user": "NAME", "role": "NAME", "member": "NAME", "prefix": "PREFIX", "lease": "ID",
+	"at": "TIME", "since": "TIME", "until": "TIME", "rev": "REVISION", "ttl": "DURATION", "timeout": "DURATION", "interval": "DURATION",
+}
+
+// valueName returns the placeholder for the value of a flag. f is nil for the server's flags.
+func valueName(f cli.Flag, name string) string {
+	fallback := "VALUE"
+	switch f.(type) {
+	case *cli.DurationFlag:
+		return "DURATION"
+	case *cli.IntFlag, *cli.Int64Flag, *cli.UintFlag, *cli.Uint64Flag:
+		fallback = "NUMBER"
+	}
+	return cmp.Or(valueNames[name[strings.LastIndex(name, "-")+1:]], fallback)
 }
 
 // table writes two aligned columns.

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // The first screen is one, on the smallest terminal there usually is, and has all commands.
@@ -70,4 +71,33 @@ func pathOf(words []*cli.Command) string {
 		names = append(names, w.Name)
 	}
 	return strings.Join(names, " ")
+}
+
+// On a terminal, all help fits the width and loses no word. Only examples may be wider.
+func TestHelp_fitsTheTerminal(t *testing.T) {
+	pages := []string{"", "flags", "commands", "options", "cert"}
+	leaves(newProgram(cmdline.Conclave, cmdline.Streams{}).Commands, "", func(path, _ string) { pages = append(pages, path) })
+	for _, page := range pages {
+		var piped, screen strings.Builder
+		args := strings.Fields("help " + page)
+		run(args, cmdline.Streams{Out: &piped, Err: &piped})
+		run(args, cmdline.Streams{Out: term.NewScreen(&screen, 80, false), Err: &screen})
+		if !slices.Equal(strings.Fields(piped.String()), strings.Fields(screen.String())) {
+			t.Errorf("help %s has other words on a terminal:\n%s", page, screen.String())
+		}
+		for line := range strings.SplitSeq(screen.String(), "\n") {
+			if utf8.RuneCountInString(line) > 80 && !example.MatchString(line) {
+				t.Errorf("help %s is too wide: %s", page, line)
+			}
+		}
+	}
+}
+
+func TestErrors_fitTheTerminal(t *testing.T) {
+	var b strings.Builder
+	run([]string{"zzzzzzzz"}, cmdline.Streams{Out: &b, Err: term.NewScreen(&b, 60, false)})
+	lines := strings.Split(b.String(), "\n")
+	if len(lines) < 3 || slices.ContainsFunc(lines, func(line string) bool { return len(line) > 60 }) {
+		t.Errorf("got:\n%s", b.String())
+	}
 }

@@ -22,7 +22,7 @@ func commandHint(line cmdline.Line, err error) string {
 	case strings.Contains(text, "etcdserver: permission denied"):
 		who := session.Caller(line.App)
 		if args := explainArgs(line); args != "" {
-			return fmt.Sprintf("%s lacks permission; to see why, run with the same credentials: conclave auth explain %s", who, args)
+			return fmt.Sprintf("%s lacks permission; to see why, run: conclave auth explain %s", who, args)
 		}
 		return who + " lacks permission; administration requires the root role, and conclave auth explain checks access to keys"
 	case strings.Contains(text, "etcdserver: user name is empty") && !slices.Contains(line.Rest, ""):
@@ -38,7 +38,7 @@ func commandHint(line cmdline.Line, err error) string {
 	case strings.Contains(text, "etcdserver: unhealthy cluster"):
 		return "the change could cost the quorum, because a voter is down or connected only seconds ago; check conclave status, and then retry"
 	case timedOut.MatchString(text) && line.Words[0].Name != "doctor" && !strings.Contains(text, "conclave doctor"):
-		return "to find the cause, run conclave doctor with the same connection flags"
+		return "to find the cause, run conclave doctor"
 	}
 	return ""
 }
@@ -75,18 +75,5 @@ func explainArgs(line cmdline.Line) string {
 	if slices.ContainsFunc(keys, func(key string) bool { return strings.HasPrefix(key, "-") }) {
 		args = append(args, "--")
 	}
-	for _, key := range keys {
-		args = append(args, shellWord(key))
-	}
-	return strings.Join(args, " ")
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:@,+-]+$`)
-
-// shellWord quotes s for a shell, if necessary.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return term.ShellJoin(append(args, keys...))
 }

@@ -193,10 +193,10 @@ func TestHints_deniedAndTimedOut(t *testing.T) {
 		args     []string
 		want     string
 	}{
-		{denied, []string{"put", "it's", "secret"}, `conclave auth explain put 'it'\''s'` + "\n"},
-		{denied, []string{"get", "--prefix", "--", "-a"}, "conclave auth explain get --prefix -- -a\n"},
+		{denied, []string{"put", "it's", "secret"}, ` auth explain put 'it'\''s'` + "\n"},
+		{denied, []string{"get", "--prefix", "--", "-a"}, " auth explain get --prefix -- -a\n"},
 		{denied, []string{"user", "list"}, "requires the root role"},
-		{slow, []string{"put", "a", "b"}, "run conclave doctor"},
+		{slow, []string{"put", "a", "b"}, " doctor\n"},
 	} {
 		timeout := "1m"
 		if tt.endpoint == slow { // the client retries until its deadline

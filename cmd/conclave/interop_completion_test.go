@@ -41,7 +41,8 @@ func TestCompletion_inShells(t *testing.T) {
 	}
 	here(endpoint, "", "user", "add", "alice:secret")
 	here(endpoint, "", "role", "add", "readers")
-	id, _, _ := strings.Cut(here(endpoint, "", "member", "list").stdout, ",")
+	member := strings.Split(here(endpoint, "", "member", "list").stdout, ", ")
+	offered := map[string]string{"etcdctl": member[0], "conclave": member[2]} // etcdctl takes only IDs
 
 	for name, shell := range map[string]struct{ start, settings string }{
 		"bash": {"bash --noprofile --rcfile settings -i", "for p in conclave etcdctl etcdutl; do source <($p completion bash); done"},
@@ -61,7 +62,7 @@ func TestCompletion_inShells(t *testing.T) {
 			var keys, want strings.Builder
 			press := func(program, line, arguments string) {
 				keys.WriteString(program + " " + line + "\x01./seen \n") // at the start of the line
-				want.WriteString(program + "|" + strings.ReplaceAll(arguments, "ID", id) + "\n")
+				want.WriteString(program + "|" + strings.ReplaceAll(arguments, "ID", offered[program]) + "\n")
 			}
 			for _, line := range typing {
 				press("conclave", line.keys, line.want)

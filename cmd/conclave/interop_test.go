@@ -89,13 +89,20 @@ func call(t *testing.T, program, endpoint, stdin string, args ...string) outcome
 // of a short command.
 func here(endpoint, stdin string, args ...string) outcome {
 	var stdout, stderr bytes.Buffer
-	code := run(append([]string{"--endpoints", endpoint}, args...), cmdline.Streams{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr})
+	name := cmdline.Conclave
+	if ownJSONPattern.MatchString(strings.Join(args, " ")) {
+		name = cmdline.Etcdctl
+	}
+	code := runAs(name, append([]string{"--endpoints", endpoint}, args...), cmdline.Streams{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr})
 	if code == exit.BadArgs && rewordedPattern.MatchString(stderr.String()) {
 		stderr.Reset()
 		code = runAs(cmdline.Etcdctl, append([]string{"--endpoints", endpoint}, args...), cmdline.Streams{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr})
 	}
 	return seen(stdout.String(), stderr.String(), code)
 }
+
+// ownJSONPattern matches the commands that print etcdctl's text with -w json only under that name.
+var ownJSONPattern = regexp.MustCompile(`(^| )(auth (enable|disable)|compaction|defrag|snapshot save|txn -i|user get \S+ --detail).* -w json`)
 
 // rewordedPattern matches the errors for which the binary prints etcdctl's text only under that name.
 var rewordedPattern = regexp.MustCompile(`is not a valid number|bad TTL|no member has the name`)

@@ -17,17 +17,17 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 )
 
-// etcdFormats lists the commands that etcd's programs have. They print what those print, which the
+// etcdFormats lists the commands for which etcd's programs print JSON. They print the same, which the
 // interop tests check.
-const etcdFormats = `get, put, del, txn, watch, compaction, lock, elect, move-leader, defrag, make-mirror, version, completion,
+const etcdFormats = `get, put, del, txn, watch, lock, elect, move-leader,
 lease grant, lease revoke, lease timetolive, lease list, lease keep-alive, member add, member remove, member update, member list,
 member promote, endpoint health, endpoint status, endpoint hashkv, alarm list, alarm disarm, downgrade validate, downgrade enable,
-downgrade cancel, snapshot save, snapshot status, snapshot restore, snapshot hashkv, gateway start, grpc-proxy start, user add,
-user delete, user get, user list, user passwd, user grant-role, user revoke-role, role add, role delete, role get, role list,
-role grant-permission, role revoke-permission, auth enable, auth disable, auth status, check perf, check datascale`
+downgrade cancel, snapshot status, snapshot hashkv, user add, user delete, user list, user passwd, user grant-role, user revoke-role,
+role add, role delete, role get, role list, role grant-permission, role revoke-permission, auth status`
 
-// noResult lists the servers, which print nothing on standard output.
-var noResult = []string{"discovery serve", "dns serve"}
+// noResult lists the servers, whose only output is their log, and the commands that print a result only after
+// 30 seconds or more.
+var noResult = []string{"discovery serve", "dns serve", "gateway start", "grpc-proxy start", "check perf", "make-mirror"}
 
 // Each of conclave's own commands is run with -w json by a script, and each list with -w table.
 func TestCommands_printJSON(t *testing.T) {

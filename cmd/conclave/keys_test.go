@@ -85,7 +85,7 @@ func TestTree_outOfSpace(t *testing.T) {
 	if _, err := pb.NewMaintenanceClient(cl.ActiveConnection()).Alarm(t.Context(), alarm); err != nil {
 		t.Fatal(err)
 	}
-	k.expect(false, "put k v", "conclave tree --sort-by size")
+	k.expect(false, "put k v", " tree --sort-by size")
 	k.expect(true, "tree --depth 2 --sort-by size", `SIZE  KEYS  NAME
 21 B     2  /a/
 11 B     1    "/a/y\n"

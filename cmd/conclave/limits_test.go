@@ -38,7 +38,7 @@ func TestLimits_commands(t *testing.T) {
 		if err == nil {
 			break
 		}
-		if !strings.Contains(out, "conclave upgrade finish") || time.Now().After(deadline) {
+		if !strings.Contains(out, " upgrade finish") || time.Now().After(deadline) {
 			t.Fatalf("%s, %v", out, err)
 		}
 	}

@@ -55,7 +55,7 @@ func manPage() string {
 		if f.Default != "" {
 			usage += " (default: " + f.Default + ")"
 		}
-		item("--"+f.Name, usage)
+		item(serverFlag(f), usage)
 	}
 	return b.String()
 }

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/commands"
 	"github.com/conclave-kv/conclave/cmd/conclave/dev"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -27,9 +27,9 @@ func runAs(name string, args []string, std cmdline.Streams) int {
 		err = dispatch(line, std)
 	}
 	if err != nil && !errors.Is(err, exit.ErrSilent) {
-		fmt.Fprintln(std.Err, "Error:", cmdline.ErrorText(line.App, err))
+		session.PrintMessage(std.Err, "Error: ", session.Advice(line.App, cmdline.ErrorText(line.App, err)))
 		if hint := cmp.Or(hintFor(err), commandHint(line, err)); hint != "" {
-			fmt.Fprintln(std.Err, "Hint: ", hint)
+			session.PrintMessage(std.Err, "Hint:  ", session.Advice(line.App, hint))
 		}
 	}
 	return exit.Code(err)

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/commands"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/version"
@@ -96,7 +96,7 @@ func reportExit(to io.Writer, err error) error {
 	said := make(chan struct{})
 	go func() {
 		defer close(said)
-		fmt.Fprintln(to, "Error:", exit.Readable(err))
+		session.PrintMessage(to, "Error: ", exit.Readable(err))
 	}()
 	select {
 	case <-said:

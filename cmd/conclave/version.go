@@ -11,6 +11,7 @@ import (
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
@@ -23,9 +24,10 @@ func versionCommand() *cli.Command {
 			if c.App.Name == cmdline.Etcdutl {
 				tool = cmdline.Etcdutl
 			}
-			_, err := fmt.Fprintf(c.App.Writer, "%sGit SHA: %s\n", ownFirst(c.App.Name, "conclave version: "+version.Conclave+"\n",
-				tool+" version: "+etcdversion.Version+"\nAPI version: "+etcdversion.APIVersion+"\n"), revision())
-			return err
+			text := ownFirst(c.App.Name, "conclave version: "+version.Conclave+"\n", tool+" version: "+etcdversion.Version+"\nAPI version: "+etcdversion.APIVersion+"\n")
+			return session.PrintTextOrJSON(c, text+"Git SHA: "+revision()+"\n", session.Fields{
+				"version": version.Conclave, "etcdctl_version": etcdversion.Version, "api_version": etcdversion.APIVersion, "git_sha": revision(),
+			})
 		},
 	}
 }

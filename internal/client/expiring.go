@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -36,7 +37,7 @@ func NewExpiringCerts(own clientv3.SecureConfig) *ExpiringCerts {
 		return e // Config reports it
 	}
 	if cert, err := certificate.FirstCertificate(text); err == nil && certificate.ExpiresSoon(cert, e.now) {
-		e.add("", "the client certificate %s expires at %s: run conclave cert renew %s", own.Cert, expiry(cert), own.Cert)
+		e.add("", "the client certificate %s expires at %s: run conclave cert renew %s", own.Cert, expiry(cert), term.ShellQuote(own.Cert))
 	}
 	return e
 }
@@ -68,22 +69,16 @@ func (e *ExpiringCerts) observe(endpoints []string, c *tls.Config) {
 	}
 }
 
-// For returns the warnings about the client certificate and about an endpoint, sorted.
-func (e *ExpiringCerts) For(endpoint string) []string {
+// For returns the warnings about the client certificate, and then those about each endpoint, sorted.
+func (e *ExpiringCerts) For(endpoints ...string) (lines []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return slices.Concat(slices.Sorted(maps.Keys(e.lines[""])), slices.Sorted(maps.Keys(e.lines[endpoint])))
-}
-
-// WarnExpiring prints the warnings of Expiring for these endpoints, each once.
-func (o *Options) WarnExpiring(endpoints []string) {
-	printed := map[string]bool{}
-	for _, endpoint := range endpoints {
-		for _, line := range o.Expiring.For(endpoint) {
-			if !printed[line] {
-				printed[line] = true
-				o.printf("Warning: %s\n", line)
+	for _, endpoint := range append([]string{""}, endpoints...) {
+		for _, line := range slices.Sorted(maps.Keys(e.lines[endpoint])) {
+			if !slices.Contains(lines, line) {
+				lines = append(lines, line)
 			}
 		}
 	}
+	return lines
 }

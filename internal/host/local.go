@@ -25,6 +25,15 @@ func ClientURLs(dataDir string) ([]string, error) {
 	return id.ClientURLs, err
 }
 
+// RecordedDiscovery returns how the member of a data directory last found its peers, or the zero value.
+func RecordedDiscovery(dataDir string) config.Discovery {
+	if dataDir == "" {
+		return config.Discovery{}
+	}
+	id, _, _ := datadir.At(dataDir, "").Load() // ClientURLs reports an error
+	return id.Discovery
+}
+
 // LocalMember returns the client URLs of the member in a data directory. It returns nil unless the directory
 // is readable, and the member is running, uses the built-in CA and advertises only https.
 func LocalMember(dataDir string) []string {

@@ -300,7 +300,7 @@ func wrongData(s *site) {
 	s.bootAll()
 	s.works("root")
 	s.rejects("alice")
-	s.diagnoses(nil, "failed", "evicted-cas", "conclave cert ca retire")
+	s.diagnoses(nil, "failed", "evicted-cas", " cert ca retire")
 }
 
 func lostAllDisksAfterEviction(s *site) {

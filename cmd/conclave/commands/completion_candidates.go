@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 // Candidates is the hidden command that the scripts of completion call.
@@ -83,19 +84,16 @@ func runCandidates(c *cli.Context) error {
 // there. It returns false if the candidates are unknown, as for file names.
 func candidates(ctx context.Context, app *cli.App, typed typedLine) ([]candidate, bool) {
 	line, err := cmdline.Begin(app, typed.before)
-	if line.Awaits == "sort-by" && line.Leaf() && line.Words[0].Name == "tree" {
-		return choicesOf([]string{"name", "size"}), true
-	}
 	if line.Awaits != "" {
-		return valuesOfFlag(ctx, line.Awaits, "", typed)
+		return valuesOfFlag(ctx, line, line.Awaits, "", typed)
 	}
-	if err != nil || line.Help {
+	if err != nil || line.Help && line.Leaf() {
 		return nil, true
 	}
 	if strings.HasPrefix(typed.current, "-") && !slices.Contains(typed.before, "--") {
 		if flag, value, ok := strings.Cut(typed.current, "="); ok {
 			typed.current = value
-			return valuesOfFlag(ctx, strings.TrimLeft(flag, "-"), flag+"=", typed)
+			return valuesOfFlag(ctx, line, strings.TrimLeft(flag, "-"), flag+"=", typed)
 		}
 		return flagCandidates(line), true
 	}
@@ -141,31 +139,30 @@ func flagCandidates(line cmdline.Line) []candidate {
 	return out
 }
 
-// flagChoices are the values of the flags that have a fixed set.
+// flagChoices are the values of the flags that have a fixed set. A command before the name takes precedence.
 var flagChoices = map[string]string{
 	"write-out": "fields json protobuf simple table", "order": "ASCEND DESCEND", "sort-by": "CREATE KEY MODIFY VALUE VERSION",
 	"consistency": "l s", "profile": "client server peer", "output": "bind route53 text",
 	"initial-cluster-state": "new existing auto", "client-cert-user": "cn uri dns", "tls-min-version": "TLS1.2 TLS1.3",
 	"tls-max-version": "TLS1.2 TLS1.3", "auto-compaction-mode": "periodic revision", "log-level": "debug info warn error panic fatal",
 	"log-format": "json text console", "metrics": "basic extensive", "audit-level": "none denied writes all",
+	"by": "user role prefix", "load": "s m l xl", "leased-keys": "skip include detach", "backup-credentials-source": "static web-identity container instance",
+	"format": "dir json yaml env", "import leased-keys": "skip include", "tree sort-by": "name size",
 }
 
 // valuesOfFlag lists a flag's values, each prefixed with head.
-func valuesOfFlag(ctx context.Context, name, head string, typed typedLine) ([]candidate, bool) {
-	var out []candidate
-	query := map[string]lookup{"user": lookupUsers, "member-id": lookupMembers}[name]
-	switch choices, ok := flagChoices[name]; {
-	case ok:
-		out = choicesOf(strings.Fields(choices))
-	case query != nil:
-		out = queryCluster(ctx, typed, query)
-	default:
-		return nil, false
+func valuesOfFlag(ctx context.Context, line cmdline.Line, name, head string, typed typedLine) ([]candidate, bool) {
+	out, known := names(ctx, "--"+name, typed)
+	if len(line.Words) > 0 && flagChoices[line.Words[0].Name+" "+name] != "" {
+		name = line.Words[0].Name + " " + name
+	}
+	if choices, ok := flagChoices[name]; ok {
+		out, known = choicesOf(strings.Fields(choices)), true
 	}
 	for i := range out {
 		out[i].text = head + out[i].text
 	}
-	return out, true
+	return out, known
 }
 
 func choicesOf(words []string) []candidate {
@@ -180,14 +177,43 @@ var (
 	// argumentPattern is one argument in a command's help.
 	argumentPattern = regexp.MustCompile(`<([^>]*)>|\[([^\]]*)\]`)
 	// filesPattern matches arguments in the help that are files or programs.
-	filesPattern = regexp.MustCompile(`(?i)file|exec-command`)
+	filesPattern = regexp.MustCompile(`(?i)file|dir|exec-command`)
 )
 
-// lookups are the requests that complete an argument, by the argument's name in the help.
-var lookups = map[string]lookup{
-	"key": lookupKeys, "key or prefix": lookupKeys, "range_end": lookupKeys, "endkey": lookupKeys,
-	"user name": lookupUsers, "role name": lookupRoles,
-	"memberID or name": lookupMembers, "memberName": lookupMemberNames,
+// lookups are the requests that complete a flag, or an argument by its name in the help.
+var lookups = []struct {
+	takes *regexp.Regexp
+	query lookup
+}{
+	{regexp.MustCompile(`^(key|prefix|key or prefix|range_end|endkey|lockname|election-name|--prefix|--namespace)$`), lookupKeys},
+	{regexp.MustCompile(`^(user name|user or host name|--user|--cn)$`), lookupUsers},
+	{regexp.MustCompile(`^(role name|--role)$`), lookupRoles},
+	{regexp.MustCompile(`^(member\w+ or \w+|--member)$`), lookupMemberNames},
+	{regexp.MustCompile(`^--member-id$`), lookupMembers},
+	{regexp.MustCompile(`^(leaseID|--lease)$`), lookupLeases},
+	{regexp.MustCompile(`^token ID$`), lookupTokens},
+}
+
+// names lists the existing names for a flag or an argument. It returns false if that takes none.
+func names(ctx context.Context, taker string, typed typedLine) ([]candidate, bool) {
+	if taker == "context name" || taker == "--context" || taker == "--save-context" {
+		var out []candidate
+		list, _ := contexts.Default().List() // a damaged one is not offered
+		for _, saved := range list {
+			out = append(out, candidate{saved.Name, saved.Location()})
+		}
+		return out, true
+	}
+	for _, l := range lookups {
+		if !l.takes.MatchString(taker) {
+			continue
+		}
+		if strings.HasPrefix(taker, "memberID") && typed.program == cmdline.Etcdctl { // it takes no names
+			l.query = lookupMembers
+		}
+		return queryCluster(ctx, typed, l.query), true
+	}
+	return nil, false
 }
 
 func argumentCandidates(ctx context.Context, line cmdline.Line, typed typedLine) ([]candidate, bool) {
@@ -196,17 +222,16 @@ func argumentCandidates(ctx context.Context, line cmdline.Line, typed typedLine)
 	if arguments := argumentPattern.FindAllStringSubmatch(command.ArgsUsage, -1); len(line.Rest) < len(arguments) {
 		name = arguments[len(line.Rest)][1] + arguments[len(line.Rest)][2]
 	}
-	switch query := lookups[name]; {
+	switch {
 	case strings.Contains(name, "|"):
 		return choicesOf(strings.Split(name, "|")), true
 	case name == "permission type":
 		return choicesOf([]string{"read", "write", "readwrite"}), true
 	case name == "right":
 		return choicesOf(auth.Rights), true
-	case command.Name == "add" && query != nil: // the name is to be a new one
+	case command.Name == "add": // the name is to be a new one
 		return nil, true
-	case query != nil:
-		return queryCluster(ctx, typed, query), true
 	}
-	return nil, !filesPattern.MatchString(command.ArgsUsage)
+	found, known := names(ctx, name, typed)
+	return found, known || !filesPattern.MatchString(command.ArgsUsage)
 }

@@ -3,19 +3,23 @@ package commands
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // lookup queries a cluster for words with the typed prefix. It may also return others.
-type lookup func(ctx context.Context, client *clientv3.Client, typed string) ([]candidate, error)
+type lookup func(ctx context.Context, cl *clientv3.Client, typed string) ([]candidate, error)
 
 // queryCluster connects with the flags of the typed line and the environment, like the command
 // itself, but prints nothing and never prompts. After a timeout it returns no candidates; its
@@ -24,8 +28,8 @@ func queryCluster(ctx context.Context, typed typedLine, query lookup) []candidat
 	app := newApp(cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard})
 	app.Name = cmp.Or(typed.program, app.Name)
 	line, _ := cmdline.Begin(app, typed.before) // a flag without its value is left out
-	if !line.Leaf() {
-		return nil
+	if !line.Leaf() {                           // only global flags so far
+		line.Words = []*cli.Command{app.Command("get")}
 	}
 	answer := make(chan []candidate, 1)
 	line.Words[len(line.Words)-1].Action = func(c *cli.Context) error {
@@ -61,12 +65,31 @@ func lookupMembers(ctx context.Context, cl *clientv3.Client, _ string) ([]candid
 	return out, nil
 }
 
+// lookupMemberNames offers a member's ID if it has no name yet, or if the user has begun to type the ID.
 func lookupMemberNames(ctx context.Context, cl *clientv3.Client, typed string) ([]candidate, error) {
 	members, err := lookupMembers(ctx, cl, typed)
 	for i, m := range members {
-		members[i] = candidate{m.about, m.text}
+		if m.about != "" && strings.HasPrefix(m.about, typed) {
+			members[i] = candidate{m.about, m.text}
+		}
 	}
 	return members, err
+}
+
+func lookupLeases(ctx context.Context, cl *clientv3.Client, _ string) (out []candidate, err error) {
+	resp, err := clientv3.RetryLeaseClient(cl).LeaseLeases(ctx, &pb.LeaseLeasesRequest{}, client.WaitForReady)
+	for _, l := range resp.GetLeases() {
+		out = append(out, candidate{text: fmt.Sprintf("%016x", l.GetID())})
+	}
+	return out, err
+}
+
+func lookupTokens(ctx context.Context, cl *clientv3.Client, _ string) (out []candidate, err error) {
+	resp, err := conclavepb.NewPKIClient(cl.ActiveConnection()).ListJoinTokens(ctx, &conclavepb.ListJoinTokensRequest{}, client.WaitForReady)
+	for _, t := range resp.GetTokens() {
+		out = append(out, candidate{fmt.Sprintf("%x", t.GetId()), t.GetUser() + t.GetName()})
+	}
+	return out, err
 }
 
 func lookupUsers(ctx context.Context, cl *clientv3.Client, _ string) ([]candidate, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -53,6 +54,12 @@ func TestCandidates_withoutCluster(t *testing.T) {
 		{"conclave completion ", "bash zsh fish"},
 		{"conclave role grant-permission r ", "read write readwrite"},
 		{"conclave user add ", ""},
+		{"conclave help endp", "endpoint"},
+		{"conclave top --by ", "user role prefix"},
+		{"conclave snapshot list ", "FILES"},
+		{"conclave import --leased-keys ", "skip include"},
+		{"conclave import /app/ ", "FILES"},
+		{"conclave tree --sort-by ", "name size"},
 		{"conclave nonsense ", ""},
 		{"conclave get --nonsense ", ""},
 		{"conclave put k ", ""},
@@ -98,17 +105,16 @@ func TestFlagChoices_inHelp(t *testing.T) {
 	for _, f := range settings.Flags() {
 		usages[f.Name] = f.Usage
 	}
-	var add func(flags []cli.Flag, below []*cli.Command)
-	add = func(flags []cli.Flag, below []*cli.Command) {
-		for _, f := range flags {
-			usages[f.Names()[0]] = f.(cli.DocGenerationFlag).GetUsage()
-		}
-		for _, c := range below {
-			add(c.Flags, c.Subcommands)
+	add := func(path string, c *cli.Command) {
+		for _, f := range c.Flags {
+			usage := f.(cli.DocGenerationFlag).GetUsage()
+			usages[f.Names()[0]] += usage
+			usages[path+" "+f.Names()[0]] = usage
 		}
 	}
 	app := newApp(cmdline.Streams{})
-	add(app.Flags, app.Commands)
+	add("", &cli.Command{Flags: app.Flags})
+	eachCommand("", app.Commands, add)
 	for name, choices := range flagChoices {
 		for _, c := range strings.Fields(choices) {
 			if !strings.Contains(usages[name], c) {
@@ -205,4 +211,34 @@ func TestAskKeys_ofMany(t *testing.T) {
 			t.Errorf("%q: %d requests for %d keys", c.typed, store.requests, store.given)
 		}
 	}
+}
+
+// Every flag and argument whose name says that it takes an existing name is completed.
+func TestCandidates_coverAllNames(t *testing.T) {
+	takesName := regexp.MustCompile(`(?i)name|user|role|member|lease|context|key|prefix|id$`)
+	// These are files, new names, or names in another cluster.
+	other := regexp.MustCompile(`^--(source-|dest-|new-user)|-file$|^--(key|name|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	check := func(path, taker string) {
+		if !takesName.MatchString(taker) || other.MatchString(taker) || flagChoices[strings.TrimPrefix(taker, "--")] != "" {
+			return
+		}
+		// The empty endpoint keeps the lookup from connecting.
+		if _, known := names(ctx, taker, typedLine{before: []string{"--endpoints="}}); !known {
+			t.Errorf("%s: completion offers nothing for %s; add it to lookups", path, taker)
+		}
+	}
+	eachCommand("", All(), func(path string, c *cli.Command) {
+		for _, m := range argumentPattern.FindAllStringSubmatch(c.ArgsUsage, -1) {
+			if c.Name != "add" {
+				check(path, m[1]+m[2])
+			}
+		}
+		for _, f := range c.Flags {
+			if _, ok := f.(*cli.StringFlag); ok && path != "doctor" { // which has the server's flags
+				check(path, "--"+f.Names()[0])
+			}
+		}
+	})
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
-	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 func contextCommand() *cli.Command {
@@ -30,18 +29,18 @@ func contextCommand() *cli.Command {
 		Subcommands: []*cli.Command{
 			{Name: "list", Usage: "List contexts", Action: runContextList},
 			{
-				Name: "use", Usage: "Set the current context", ArgsUsage: "<name>", Action: runContextUse,
+				Name: "use", Usage: "Set the current context", ArgsUsage: "<context name>", Action: runContextUse,
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "none", Usage: "unset the current context"}},
 			},
-			{Name: "show", Usage: "Show a context, by default the one that commands use", ArgsUsage: "[name]", Action: runContextShow},
+			{Name: "show", Usage: "Show a context, by default the one that commands use", ArgsUsage: "[context name]", Action: runContextShow},
 			{
-				Name: "add", Usage: "Save the connection flags as a context", ArgsUsage: "<name>", Action: runContextAdd,
+				Name: "add", Usage: "Save the connection flags as a context", ArgsUsage: "<context name>", Action: runContextAdd,
 				Description: "Saves --endpoints, --discovery-srv or --discovery-dns, the paths of the certificate files, and --user, from flags or variables.\n" +
 					"The context becomes current if no other one is.",
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Usage: "replace an existing context"}},
 			},
 			{
-				Name: "remove", Usage: "Remove a context", ArgsUsage: "<name>", Action: runContextRemove,
+				Name: "remove", Usage: "Remove a context", ArgsUsage: "<context name>", Action: runContextRemove,
 				Description: "Also deletes the certificate and key that --save-context stored with it. The certificate is not revoked.",
 			},
 		},
@@ -52,6 +51,8 @@ func contextCommand() *cli.Command {
 type contextInfo struct {
 	contexts.Context
 	Current bool `json:"current"`
+	// EffectiveUser is the user as whom commands act, with the flags and variables of context show.
+	EffectiveUser string `json:"effective_user,omitempty"`
 }
 
 func contextName(c *cli.Context) (string, error) {
@@ -77,14 +78,11 @@ func runContextList(c *cli.Context) error {
 	infos, rows := []contextInfo{}, [][]string{{"Current", "Name", "Cluster", "User"}}
 	table := term.NewTable(term.Column{Name: "current"}, term.Column{Name: "name"}, term.Column{Name: "cluster", Wrap: true}, term.Column{Name: "user"})
 	for _, saved := range list {
-		mark, user := "", saved.User
+		mark, user := "", session.SavedIdentity(saved).User
 		if saved.Name == current {
 			mark = "*"
 		}
-		if name, _ := certificateOf(saved); user == "" {
-			user = name
-		}
-		infos, rows = append(infos, contextInfo{saved, mark != ""}), append(rows, []string{mark, saved.Name, saved.Location(), user})
+		infos, rows = append(infos, contextInfo{Context: saved, Current: mark != ""}), append(rows, []string{mark, saved.Name, saved.Location(), user})
 		table.Row(mark, saved.Name, strings.ReplaceAll(saved.Location(), ",", " "), user)
 	}
 	session.WarnContextDisabled(c)
@@ -95,30 +93,17 @@ func runContextList(c *cli.Context) error {
 			}
 			return nil
 		},
-		Screen: func(w io.Writer) error {
-			if len(list) == 0 {
-				_, err := fmt.Fprintln(w, "No contexts. To create one, see conclave context add --help.")
-				return err
-			}
-			return table.Print(w)
-		},
-		Table: rows,
-		Value: map[string]any{"contexts": infos},
+		Screen: printing.List(table, "No contexts. To create one, see conclave context add --help."),
+		Table:  rows,
+		Value:  map[string]any{"contexts": infos},
 	}))
-}
-
-// certificateOf returns the name and the expiry of a context's certificate, if it has a readable one.
-func certificateOf(saved contexts.Context) (name string, notAfter time.Time) {
-	text, _ := os.ReadFile(saved.Cert) // commands that connect report this
-	cert, err := certificate.FirstCertificate(text)
-	if err != nil {
-		return "", notAfter
-	}
-	return cert.Subject.CommonName, cert.NotAfter
 }
 
 func runContextShow(c *cli.Context) error {
 	s, err := session.NewLocal(c)
+	if err == nil {
+		err = cmdline.ApplyEnvironment(c, session.CredentialFlags...)
+	}
 	if err != nil {
 		return err
 	}
@@ -137,24 +122,27 @@ func runContextShow(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return reportContext(s, saved, func(w io.Writer) error {
+	identity := session.IdentityOf(c, saved)
+	return reportContext(s, contextInfo{Context: saved, EffectiveUser: identity.User}, func(w io.Writer) error {
 		fmt.Fprintf(w, "name: %s\n", saved.Name)
-		for _, f := range settingsOf(saved) {
-			fmt.Fprint(w, term.Sprintf(w, "%s: %s\n", f.flag, f.value))
+		for _, f := range saved.Settings() {
+			fmt.Fprint(w, term.Sprintf(w, "%s: %s\n", f.Flag, f.Value))
 		}
-		if name, notAfter := certificateOf(saved); !notAfter.IsZero() {
+		if name, notAfter := saved.Certificate(); !notAfter.IsZero() {
 			fmt.Fprint(w, term.Sprintf(w, "certificate: user %s, not after %s\n", name, notAfter.UTC().Format(time.RFC3339)))
 		}
-		return nil
+		_, err := fmt.Fprintf(w, "acts as: %s\n", identity)
+		return err
 	})
 }
 
-func reportContext(s *session.Session, saved contexts.Context, text func(io.Writer) error) error {
+func reportContext(s *session.Session, info contextInfo, text func(io.Writer) error) error {
 	current, err := contexts.Default().Current()
 	if err != nil {
 		return err
 	}
-	return s.Print.Report(printing.Report{Text: text, Value: contextInfo{saved, current == saved.Name}})
+	info.Current = current == info.Name
+	return s.Print.Report(printing.Report{Text: text, Value: info})
 }
 
 // newContextSession prepares a command that changes contexts. It checks the output format first.
@@ -185,10 +173,7 @@ func runContextUse(c *cli.Context) error {
 		return err
 	}
 	session.WarnContextDisabled(c)
-	return s.Print.Report(printing.Report{
-		Text:  func(w io.Writer) error { _, err := fmt.Fprintln(w, text); return err },
-		Value: map[string]string{"current": name},
-	})
+	return s.Print.Report(printing.Report{Text: printing.Plain(text + "\n"), Value: session.Fields{"current": name}})
 }
 
 func runContextAdd(c *cli.Context) error {
@@ -211,9 +196,9 @@ func runContextAdd(c *cli.Context) error {
 	if err := saved.Check(); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	for _, f := range settingsOf(saved) {
-		if _, err := os.Stat(f.value); f.isFile && err != nil {
-			return exit.Failf(exit.BadArgs, "--%s: %w", f.flag, err)
+	for _, f := range saved.Settings() {
+		if _, err := os.Stat(f.Value); f.IsFile && err != nil {
+			return exit.Failf(exit.BadArgs, "--%s: %w", f.Flag, err)
 		}
 	}
 	if err := session.CheckNewContext(name, c.Bool("force")); err != nil {
@@ -227,7 +212,7 @@ func runContextAdd(c *cli.Context) error {
 		return err
 	}
 	session.WarnContextDisabled(c)
-	return reportContext(s, saved, func(w io.Writer) error { _, err := fmt.Fprintln(w, message); return err })
+	return reportContext(s, contextInfo{Context: saved}, printing.Plain(message+"\n"))
 }
 
 func runContextRemove(c *cli.Context) error {
@@ -242,8 +227,5 @@ func runContextRemove(c *cli.Context) error {
 	if err := contexts.Default().Remove(name); err != nil {
 		return err
 	}
-	return s.Print.Report(printing.Report{
-		Text:  func(w io.Writer) error { _, err := fmt.Fprintf(w, "Removed context %q.\n", name); return err },
-		Value: map[string]string{"removed": name},
-	})
+	return s.Print.Report(printing.Report{Text: printing.Plain(fmt.Sprintf("Removed context %q.\n", name)), Value: session.Fields{"removed": name}})
 }

@@ -11,7 +11,7 @@ import (
 // destructive commands delete data, take away access, or change members. They first name the cluster
 // if a context selects it.
 var destructive = []string{
-	"del", "edit", "txn", "revert", "compaction", "lease revoke", "defrag", "alarm disarm", "follow", "check perf", "check datascale",
+	"del", "edit", "txn", "revert", "import", "compaction", "lease revoke", "defrag", "alarm disarm", "follow", "check perf", "check datascale",
 	"member add", "member remove", "member update", "member promote", "member apply", "member evict", "member readmit", "member resize", "member accept-copy", "move-leader",
 	"upgrade finish", "downgrade enable", "apply", "limits set", "limits remove", "auth enable", "auth disable",
 	"user delete", "user passwd", "user revoke-role", "role delete", "role revoke-permission", "role revoke-right",

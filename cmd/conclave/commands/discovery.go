@@ -1,19 +1,14 @@
 package commands
 
 import (
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
-	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/pki/filetls"
 )
 
@@ -41,15 +36,12 @@ func discoveryCommand() *cli.Command {
 				&cli.StringFlag{Name: "cert-file", Usage: "TLS certificate file for https URLs"},
 				&cli.StringFlag{Name: "key-file", Usage: "private key file for --cert-file"},
 			},
-			Action: runDiscoveryServe,
+			Action: session.WithoutArgs(runDiscoveryServe),
 		}},
 	}
 }
 
 func runDiscoveryServe(c *cli.Context) error {
-	if c.NArg() > 0 {
-		return exit.Failf(exit.BadArgs, "discovery serve takes no arguments; see conclave discovery serve --help")
-	}
 	if ttl := c.Duration("discovery-token-ttl"); ttl < time.Minute {
 		return exit.Failf(exit.BadArgs, "--discovery-token-ttl %s is less than the minimum of 1m; specify a lifetime such as 168h", ttl)
 	}
@@ -57,12 +49,11 @@ func runDiscoveryServe(c *cli.Context) error {
 	if err != nil {
 		return exit.Failf(exit.BadArgs, "--listen-discovery-urls: %w", err)
 	}
-	lines, err := logging.Open(nil, nil)
+	out, lines, err := openLog(c)
 	if err != nil {
 		return err
 	}
 	defer lines.Close() //nolint:errcheck // there is nowhere to log it
-	out := logging.New(zerolog.InfoLevel, logging.DefaultFormat(nil), lines)
 	files, err := filetls.New(filetls.Options{
 		Client: filetls.Port{CertFile: c.String("cert-file"), KeyFile: c.String("key-file")}, Passphrases: session.Passphrases(c), Log: out,
 	})
@@ -78,7 +69,7 @@ func runDiscoveryServe(c *cli.Context) error {
 			return exit.Failf(exit.BadArgs, "--listen-discovery-urls %s requires --cert-file and --key-file", u.String())
 		}
 	}
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := session.Interruptible(c)
 	defer stop()
 	return serveDiscovery(ctx, o)
 }

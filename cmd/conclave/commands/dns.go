@@ -8,12 +8,9 @@ import (
 	"maps"
 	"net/netip"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 
-	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -21,7 +18,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
 const hostsUsage = "file with one host per line: NAME ADDRESS [PEER-PORT [CLIENT-PORT]]"
@@ -45,7 +41,7 @@ func dnsCommand() *cli.Command {
 					&cli.StringFlag{Name: "listen-dns", Usage: "host:port to listen on (UDP and TCP); :53 for all addresses"},
 					domain, plain,
 				},
-				Action: runDNSServe,
+				Action: session.WithoutArgs(runDNSServe),
 			},
 			{
 				Name:  "zone",
@@ -61,7 +57,7 @@ func dnsCommand() *cli.Command {
 					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "bind", Usage: "output format: bind, route53 or text"},
 					domain, plain,
 				},
-				Action: runDNSZone,
+				Action: session.WithoutArgs(runDNSZone),
 			},
 		},
 	}
@@ -69,9 +65,6 @@ func dnsCommand() *cli.Command {
 
 // checkDNSArgs validates the arguments that both commands share.
 func checkDNSArgs(c *cli.Context) error {
-	if c.NArg() > 0 {
-		return exit.Failf(exit.BadArgs, "dns %s takes no arguments, got %q; see conclave dns %[1]s --help", c.Command.Name, c.Args().First())
-	}
 	if c.String("dns-domain") == "" {
 		return exit.Failf(exit.BadArgs, "--dns-domain is required: specify the domain of the records, such as etcd.example.com")
 	}
@@ -118,17 +111,16 @@ func runDNSServe(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	lines, err := logging.Open(nil, nil)
+	out, lines, err := openLog(c)
 	if err != nil {
 		return err
 	}
 	defer lines.Close() //nolint:errcheck // there is nowhere to log it
-	out := logging.New(zerolog.InfoLevel, logging.DefaultFormat(nil), lines)
 	server, err := dnssrv.NewServer(domain, append(records, daemon.NameServer(at, domain)...), out)
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := session.Interruptible(c)
 	defer stop()
 	if err := server.Listen(listen); err != nil {
 		return err

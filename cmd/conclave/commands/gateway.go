@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"strings"
 	"time"
 
@@ -64,18 +65,26 @@ func runProxy(c *cli.Context, command string, run func(context.Context, proxy.Op
 	if err != nil {
 		return err
 	}
-	out, err := logging.Open(nil, nil)
+	log, out, err := openLog(c)
 	if err != nil {
 		return err
 	}
 	defer out.Close()
-	format := logging.JSON
-	if c.App.Name == cmdline.Conclave {
-		format = logging.DefaultFormat(nil)
-	}
-	log := logging.New(zerolog.InfoLevel, format, out)
 	o := proxy.Options{Cluster: s.Options, ListenAddr: c.String("listen-addr"), Log: log, Ready: func() { notifyReady(log) }}
 	return untilStopped(c, func(ctx context.Context) error { return run(ctx, o) })
+}
+
+// openLog returns the log of a command that serves, which is its only output. The caller closes out.
+func openLog(c *cli.Context) (log zerolog.Logger, out io.Closer, err error) {
+	format := logging.JSON
+	if c.App.Name == cmdline.Conclave && !session.WantsJSON(c) {
+		format = logging.DefaultFormat(nil)
+	}
+	lines, err := logging.Open(nil, nil)
+	if err != nil {
+		return log, nil, err
+	}
+	return logging.New(zerolog.InfoLevel, format, lines), lines, nil
 }
 
 // gatewayTLS returns the configuration that verifies endpoints, or nil for no verification.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
 )
@@ -27,7 +28,7 @@ func ReportIgnored(line cmdline.Line) {
 	}
 	leaf.Before = func(c *cli.Context) error {
 		for _, text := range slices.Concat(ignoredBy(c, strings.Join(words, " ")), cmdline.UnknownVariables(c)) {
-			fmt.Fprintln(c.App.ErrWriter, "Warning:", text)
+			session.Warn(c, text)
 		}
 		return nil
 	}

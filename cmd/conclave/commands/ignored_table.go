@@ -1,13 +1,13 @@
 package commands
 
 import (
-	"os"
 	"slices"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 )
 
 // unused says that some commands accept flags without using them.
@@ -45,16 +45,19 @@ func with(names ...string) func(*cli.Context) bool {
 // withGlobal is the condition that any of the global flags is set, or its variable.
 func withGlobal(names ...string) func(*cli.Context) bool {
 	return func(c *cli.Context) bool {
-		return slices.ContainsFunc(names, func(name string) bool {
-			return cmdline.Globals(c).IsSet(name) ||
-				slices.ContainsFunc(globals.Prefixes, func(prefix string) bool { return os.Getenv(globals.Variable(prefix, name)) != "" })
-		})
+		return slices.ContainsFunc(names, cmdline.Globals(c).IsSet) || session.SetVariables(names...) != nil
 	}
 }
 
 func otherFormat(c *cli.Context) bool { return c.String("write-out") != "simple" }
 
 func isJSON(c *cli.Context) bool { return c.String("write-out") == "json" }
+
+// formatIgnored is the condition that a command which has only text in etcd's programs does not print the selected format.
+func formatIgnored(c *cli.Context) bool {
+	explains := isJSON(c) && c.Command.Name == "enable" && c.Bool("dry-run") // under any name
+	return otherFormat(c) && !session.AddsJSON(c) && !explains
+}
 
 func not(condition func(*cli.Context) bool) func(*cli.Context) bool {
 	return func(c *cli.Context) bool { return !condition(c) }
@@ -72,13 +75,13 @@ var unusedFlags = []unused{
 		"snapshot status", "snapshot list", "snapshot get", "snapshot hashkv", "hashkv", "snapshot restore", "snapshot keygen",
 		"cert show", "cluster-secret new", "host-key new", "version", "context list", "context use", "context remove",
 	}, flags: connectionFlags(), why: offlineCommand},
-	{commands: []string{"context show"}, flags: connectionFlags(globals.Context), why: offlineCommand},
+	{commands: []string{"context show"}, flags: connectionFlags(append([]string{globals.Context}, session.CredentialFlags...)...), why: offlineCommand},
 	{commands: []string{"context add"}, flags: connectionFlags(append(locationFlags(), "cacert", "cert", "key", passphraseFlag, "user", "password", "auth-jwt-token")...), why: "a context does not store it"},
 	{commands: []string{"dns serve"}, flags: connectionFlags("discovery-srv-name"), why: offlineCommand},
 	{commands: []string{"cert ca init", "cert ca import", "discovery serve"}, flags: connectionFlags(passphraseFlag), why: offlineCommand},
 	{commands: []string{"recover"}, flags: connectionFlags(passphraseFlag), why: `recover uses only its own flags, which follow the word "recover"`},
 	{commands: []string{"dev"}, flags: connectionFlags("debug"), why: "dev starts its own cluster"},
-	{commands: []string{"cert request"}, flags: connectionFlags("endpoints"), why: "the join token identifies both sides"},
+	{commands: []string{"cert request"}, flags: connectionFlags("endpoints", "discovery-srv-server"), why: "the join token identifies both sides"},
 	{commands: []string{"cert issue", "cert renew"}, when: with("data-dir", "ca-dir"), flags: connectionFlags(append(locationFlags(), passphraseFlag)...), why: offlineSigner},
 	{
 		commands: []string{"cert issue", "cert renew"}, when: func(c *cli.Context) bool { return with("data-dir", "ca-dir")(c) && !c.IsSet("save-context") },
@@ -102,14 +105,10 @@ var unusedFlags = []unused{
 		"cert issue", "cert renew", "cert request", "cert crl", "cert ca init", "cert ca import", "cluster-secret new", "cluster-secret rotate", "host-key new",
 	}, when: func(c *cli.Context) bool { return otherFormat(c) && !isJSON(c) }, flags: []string{"write-out"}, why: "this command supports only simple and json"},
 	{commands: []string{"dns zone"}, when: func(c *cli.Context) bool { return isJSON(c) && c.IsSet("output") }, flags: []string{"write-out"}, why: "--output takes precedence"},
-	{
-		commands: []string{"auth enable"}, when: func(c *cli.Context) bool { return otherFormat(c) && (!isJSON(c) || !c.Bool("dry-run")) },
-		flags: []string{"write-out"}, why: "it does not apply to this command",
-	},
 	{commands: []string{
-		"compaction", "defrag", "check perf", "check datascale", "make-mirror", "auth disable", "snapshot save", "snapshot restore",
+		"compaction", "defrag", "check perf", "check datascale", "make-mirror", "auth enable", "auth disable", "snapshot save", "snapshot restore",
 		"dns serve", "discovery serve", "gateway start", "grpc-proxy start", "version",
-	}, when: otherFormat, flags: []string{"write-out"}, why: "it does not apply to this command"},
+	}, when: formatIgnored, flags: []string{"write-out"}, why: "it does not apply to this command"},
 
 	{when: withGlobal("discovery-srv"), flags: []string{"endpoints"}, why: "--discovery-srv or its variable takes precedence"},
 	{when: withGlobal("discovery-dns"), flags: []string{"endpoints"}, why: "--discovery-dns or its variable takes precedence"},

@@ -51,7 +51,7 @@ func TestReportIgnored_commands(t *testing.T) {
 		{"", "cert verify f --cacert x --user u:secret --endpoints a:1", ""},
 		{"", "grpc-proxy start --tls-min-version TLS1.3", "--tls-min-version:"},
 		{"", "grpc-proxy start --tls-min-version TLS1.3 --auto-tls", ""},
-		{"", "defrag -w json", "--write-out:"},
+		{"", "defrag -w table", "--write-out:"},
 		{"", "defrag -w simple", ""},
 		{"CONCLAVE_DISCOVERY_SRV=x", "get k --endpoints a:1", "--endpoints:"},
 		{"", "doctor --discovery-srv x --endpoints a:1", ""},
@@ -104,4 +104,21 @@ func TestReportIgnored_tablesMatchCommands(t *testing.T) {
 			}
 		}
 	}
+}
+
+// eachCommand calls visit for every command that can run.
+func eachCommand(prefix string, all []*cli.Command, visit func(path string, c *cli.Command)) {
+	for _, c := range all {
+		if eachCommand(prefix+c.Name+" ", c.Subcommands, visit); len(c.Subcommands) == 0 && !c.Hidden {
+			visit(prefix+c.Name, c)
+		}
+	}
+}
+
+func TestReportIgnored_neverJSON(t *testing.T) {
+	eachCommand("", All(), func(path string, _ *cli.Command) {
+		if got := warningsOf(t, path+" -w json"); strings.Contains(got, "--write-out") {
+			t.Errorf("%s: %s", path, got)
+		}
+	})
 }

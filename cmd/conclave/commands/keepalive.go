@@ -2,7 +2,6 @@ package commands
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"os"
 	"os/signal"
@@ -31,7 +30,7 @@ func releaseLease(c *cli.Context, lease *keepalive.Lease, err error, child bool,
 	case err == nil && !child:
 		return releaseErr
 	case releaseErr != nil && !gone:
-		fmt.Fprintln(c.App.ErrWriter, "Warning:", releaseErr)
+		session.Warn(c, releaseErr.Error())
 	}
 	return err
 }

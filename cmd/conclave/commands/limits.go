@@ -25,16 +25,16 @@ import (
 func limitsCommand() *cli.Command {
 	subjectFlags := func(more ...cli.Flag) []cli.Flag {
 		return append([]cli.Flag{
-			&cli.StringFlag{Name: "user", Usage: "apply to the user `NAME`, or to clients with this certificate name"},
-			&cli.StringFlag{Name: "role", Usage: "apply to each user with the role `NAME`, individually"},
-			&cli.StringFlag{Name: "prefix", Usage: "apply to the total of all requests for keys with `PREFIX`; \"\" means all keys"},
+			&cli.StringFlag{Name: "user", Usage: "apply to this user, or to clients with this certificate name"},
+			&cli.StringFlag{Name: "role", Usage: "apply to each user with this role, individually"},
+			&cli.StringFlag{Name: "prefix", Usage: "apply to the total of all requests for keys with this prefix; \"\" means all keys"},
 		}, more...)
 	}
 	return &cli.Command{
 		Name:  "limits",
 		Usage: "Manage request rate limits",
 		Subcommands: []*cli.Command{
-			{Name: "list", Usage: "List the limits and how often the responding member enforced them", Action: runLimitsList},
+			{Name: "list", Usage: "List the limits and how often the responding member enforced them", Action: session.WithoutArgs(runLimitsList)},
 			{Name: "set", Usage: "Set or replace the limit of a user, role or prefix", Action: runLimitsSet,
 				Description: "Limits apply per member: clients that use all members of a three-member cluster can reach three times the limit, so\n" +
 					"set a third of the intended total. A request that exceeds the limit is delayed for up to one second, and rejected if it\n" +
@@ -148,9 +148,6 @@ func listed(s *conclavepb.LimitState) listedLimit {
 }
 
 func runLimitsList(c *cli.Context) error {
-	if c.NArg() != 0 {
-		return exit.Failf(exit.BadArgs, "limits list takes no arguments")
-	}
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		resp, err := conclavepb.NewSharesClient(cl.ActiveConnection()).ListLimits(ctx, &conclavepb.ListLimitsRequest{}, client.WaitForReady)
 		if err != nil {

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/urfave/cli/v2"
 
@@ -65,7 +66,8 @@ func runMakeMirror(c *cli.Context) error {
 	}
 	o := mirror.Options{
 		Source: s.Options, Prefix: prefix, DestPrefix: to, Prune: c.Bool("prune"),
-		StateFile: c.String("state-file"), MaxTxnOps: int(c.Uint("max-txn-ops")), Stdout: c.App.Writer, Stderr: c.App.ErrWriter,
+		StateFile: c.String("state-file"), MaxTxnOps: int(c.Uint("max-txn-ops")), Stderr: c.App.ErrWriter,
+		Count: func(n int64) { _ = session.PrintTextOrJSON(c, fmt.Sprintln(n), session.Fields{"writes": n}) }, // the output stream records a failure
 	}
 	if o.Dest, err = mirrorDest.options(s); err != nil {
 		return err

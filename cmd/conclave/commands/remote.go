@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -60,7 +57,7 @@ func (r remote) login(c *cli.Context, prompt, passwordFlag string) (*clientv3.Au
 
 // untilStopped calls run with a context that SIGINT and SIGTERM cancel.
 func untilStopped(c *cli.Context, run func(context.Context) error) error {
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := session.Interruptible(c)
 	defer stop()
 	err := run(ctx)
 	if errors.Is(err, source.ErrStopped) {

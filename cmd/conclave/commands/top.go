@@ -30,7 +30,7 @@ func topCommand() *cli.Command {
 		Description: "On a terminal, the display refreshes until you press q. Each member tracks its 256 busiest clients and prefixes.\n" +
 			"If authentication is enabled, this command requires the root role.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "by", Value: "user", Usage: "group by `FIELD`: user, role or prefix; anonymous clients are listed by address"},
+			&cli.StringFlag{Name: "by", Value: "user", Usage: "group by user, role or prefix; anonymous clients are listed by address"},
 			&cli.DurationFlag{Name: "interval", Value: 2 * time.Second, Usage: "sampling interval"},
 			&cli.IntFlag{Name: "rows", Value: 20, Usage: "maximum number of rows"},
 			&cli.BoolFlag{Name: "once", Usage: "stop after the first interval"},

@@ -17,8 +17,12 @@ var OldWords = map[string]string{
 	"start": "", "server": "", "status": "endpoint status", "health": "endpoint health", "members": "member list",
 }
 
-// KubectlWords are commands that users of kubectl try, with conclave's equivalents.
+// KubectlWords are commands that users of kubectl and similar tools try, with conclave's equivalents.
 var KubectlWords = map[string]string{
+	"conclave undo":                    "revert",
+	"conclave rollback":                "revert",
+	"conclave ui":                      "console",
+	"conclave whoami":                  "status, which shows your user and cluster",
 	"conclave config":                  "context list, context show or context use",
 	"conclave context current":         "show",
 	"conclave context current-context": "show",

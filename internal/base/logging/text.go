@@ -36,6 +36,9 @@ type textWriter struct {
 
 type field struct{ key, value string }
 
+// durationKeys are the keys of zerolog's Dur, which writes a number of milliseconds. A test finds missing ones.
+var durationKeys = []string{"took", "waited", "retry-in", "expected-duration"}
+
 var levelColors = map[string]term.Color{"debug": term.Faint, "warn": term.Warn, "error": term.Bad, "fatal": term.Bad, "panic": term.Bad}
 
 // Write writes the time, level, message and fields of one JSON line. A line that is not JSON is
@@ -102,10 +105,13 @@ func fieldsOf(line []byte) (fields []field, ok bool) {
 		}
 		f := field{key: fmt.Sprint(key)}
 		var list []string
+		var millis float64
 		switch {
 		case json.Unmarshal(raw, &f.value) == nil:
 		case json.Unmarshal(raw, &list) == nil:
 			f.value = strings.Join(list, ",")
+		case slices.Contains(durationKeys, f.key) && json.Unmarshal(raw, &millis) == nil:
+			f.value = time.Duration(millis * float64(time.Millisecond)).Round(time.Microsecond).String()
 		default:
 			f.value = string(raw)
 		}

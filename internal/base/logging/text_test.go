@@ -2,6 +2,11 @@ package logging
 
 import (
 	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,5 +54,43 @@ func TestNames_addedToJSON(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", out, want)
 		}
 		clear(known)
+	}
+}
+
+func TestText_durationsHaveUnits(t *testing.T) {
+	for format, want := range map[Format]string{Text: "took=1.5s retry-in=250µs entries=3", JSON: `"took":1500,"retry-in":0.25,"entries":3`} {
+		var out strings.Builder
+		log := New(zerolog.InfoLevel, format, &out)
+		log.Info().Dur("took", 1500*time.Millisecond).Dur("retry-in", 250*time.Microsecond).Int("entries", 3).Msg("done")
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%s: %s", format, out.String())
+		}
+	}
+}
+
+func TestDurationKeys_complete(t *testing.T) {
+	call, found := regexp.MustCompile(`\bDur\("([^"]*)"`), 0
+	err := filepath.WalkDir("../../..", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && (d.Name() == "bin" || d.Name() != ".." && d.Name()[0] == '.') {
+			return fs.SkipDir
+		}
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return nil // other tests create and remove files
+		}
+		text, err := os.ReadFile(path)
+		for line := range strings.Lines(string(text)) {
+			if !strings.Contains(line, "Dur(") {
+				continue
+			}
+			for _, m := range call.FindAllStringSubmatch(line, -1) {
+				if found++; !slices.Contains(durationKeys, m[1]) {
+					t.Errorf("%s: add %q to durationKeys", path, m[1])
+				}
+			}
+		}
+		return err
+	})
+	if err != nil || found == 0 {
+		t.Errorf("found %d durations: %v", found, err)
 	}
 }

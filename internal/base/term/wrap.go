@@ -1,7 +1,9 @@
 package term
 
 import (
+	"cmp"
 	"io"
+	"regexp"
 	"strings"
 	"unicode"
 )
@@ -80,4 +82,34 @@ func Paragraph(w io.Writer, label, text Text) error {
 		label = Plain.Text(strings.Repeat(" ", indent))
 	}
 	return Fprint(w, operands...)
+}
+
+// columnStart matches a line of a list up to its second column.
+var columnStart = regexp.MustCompile(`^ +\S.*?  +`)
+
+// Fit wraps the lines of text that are wider than width. Their continuations are indented by hang, or like the line if
+// that is indented. In a list of two columns, they are aligned with the second one; if that would leave less than half
+// of the width, the second column moves below the first.
+func Fit(text string, width, hang int) string {
+	var out []string
+	for line := range strings.SplitSeq(text, "\n") {
+		rest := strings.TrimLeft(line, " ")
+		head := cmp.Or(columnStart.FindString(line), line[:len(line)-len(rest)])
+		if rest = line[len(head):]; textWidth(line) <= width {
+			out = append(out, line)
+			continue
+		}
+		if textWidth(head) > width/2 {
+			out, head = append(out, strings.TrimRight(head, " ")), "        "
+		}
+		indent := cmp.Or(textWidth(head), hang)
+		first := Wrap(rest, width-textWidth(head))[0]
+		out = append(out, head+first)
+		if rest = strings.TrimLeft(rest[len(first):], " "); rest != "" {
+			for _, next := range Wrap(rest, width-indent) {
+				out = append(out, strings.Repeat(" ", indent)+next)
+			}
+		}
+	}
+	return strings.Join(out, "\n")
 }

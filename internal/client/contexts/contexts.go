@@ -10,8 +10,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // ErrNotFound means that no context has a name.
@@ -68,6 +70,38 @@ func address(endpoint string) string {
 		endpoint = rest
 	}
 	return strings.TrimSuffix(endpoint, "/")
+}
+
+// Setting is one value of a context, with the global flag that it stands for.
+type Setting struct {
+	Flag, Value string
+	IsFile      bool
+}
+
+// Settings returns the values that are set.
+func (c Context) Settings() []Setting {
+	return slices.DeleteFunc([]Setting{
+		{"endpoints", strings.Join(c.Endpoints, ","), false},
+		{"discovery-dns", c.DiscoveryDNS, false},
+		{"discovery-srv", c.DiscoverySRV, false},
+		{"discovery-srv-name", c.DiscoverySRVName, false},
+		{"discovery-srv-server", c.DiscoverySRVServer, false},
+		{"cacert", c.CACert, true},
+		{"cert", c.Cert, true},
+		{"key", c.Key, true},
+		{"key-passphrase-file", c.KeyPassphraseFile, true},
+		{"user", c.User, false},
+	}, func(s Setting) bool { return s.Value == "" })
+}
+
+// Certificate returns the name and the expiry of the client certificate, if it is readable.
+func (c Context) Certificate() (name string, notAfter time.Time) {
+	text, _ := os.ReadFile(c.Cert) // commands that connect report this
+	cert, err := certificate.FirstCertificate(text)
+	if err != nil {
+		return "", notAfter
+	}
+	return cert.Subject.CommonName, cert.NotAfter
 }
 
 func (c *Context) files() []*string {
@@ -132,6 +166,25 @@ func (s Store) FilesDir(name string) (string, error) {
 
 const settingsFile = "context.json"
 
+// stored is the content of settingsFile. Its paths are absolute, as version 0.3.0 requires.
+type stored struct {
+	Context
+	SavedIn string `json:"saved_in,omitempty"` // Store.Dir at that time; 0.3.0 does not write it
+}
+
+// relocate points the files that were moved or copied with the store to their new place.
+func (s Store) relocate(c *stored) {
+	for _, path := range c.files() {
+		from, dir := c.SavedIn, filepath.Dir(*path)
+		if from == "" && (filepath.Base(dir) == c.Name || !exists(*path)) {
+			from = filepath.Dir(filepath.Dir(dir)) // if --save-context stored the file
+		}
+		if rest, ok := strings.CutPrefix(*path, from+"/"); ok && from != "" && exists(filepath.Join(s.Dir, rest)) {
+			*path = filepath.Join(s.Dir, rest)
+		}
+	}
+}
+
 func (s Store) currentPath() string { return filepath.Join(s.Dir, "current-context") }
 
 // Get returns a context. If there is none of that name, the error wraps ErrNotFound.
@@ -145,7 +198,7 @@ func (s Store) Get(name string) (Context, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return Context{}, fmt.Errorf("context %q %w; see conclave context list", name, ErrNotFound)
 	}
-	var c Context
+	var c stored
 	if err == nil {
 		err = json.Unmarshal(text, &c)
 	}
@@ -155,7 +208,8 @@ func (s Store) Get(name string) (Context, error) {
 	if err != nil {
 		return Context{}, fmt.Errorf("cannot use context %q in %s: %w", name, path, err)
 	}
-	return c, nil
+	s.relocate(&c)
+	return c.Context, nil
 }
 
 // List returns the usable contexts sorted by name, and an error for the others.
@@ -199,7 +253,7 @@ func (s Store) Save(c Context) error {
 			return err
 		}
 	}
-	text, err := json.MarshalIndent(c, "", "  ")
+	text, err := json.MarshalIndent(stored{c, s.Dir}, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package contexts
 
 import (
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -59,5 +60,42 @@ func TestRemove_keepsFilesOfOthers(t *testing.T) {
 	}
 	if current, err := s.Current(); current != "" || err != nil {
 		t.Errorf("current context: %q, %v", current, err)
+	}
+}
+
+func TestGet_afterTheStoreHasMoved(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		released, kept bool // the file is that of 0.3.0; the store was copied
+	}{{"moved", false, false}, {"copied", false, true}, {"0.3.0 moved", true, false}, {"0.3.0 copied", true, true}} {
+		old, moved, outside := Store{t.TempDir()}, Store{t.TempDir()}, filepath.Join(t.TempDir(), "ca.pem")
+		key := filepath.Join("contexts", "a", "key.pem")
+		saved := Context{Name: "a", DiscoverySRV: "x", CACert: outside, Key: filepath.Join(old.Dir, key)}
+		err := errors.Join(old.Save(saved), os.WriteFile(saved.Key, nil, 0o600))
+		file := filepath.Join(old.Dir, "contexts", "a", settingsFile)
+		if text, _ := os.ReadFile(file); !strings.Contains(string(text), saved.Key) {
+			t.Errorf("version 0.3.0 needs absolute paths: %s", text)
+		}
+		if c.released {
+			text, _ := json.Marshal(saved)
+			err = errors.Join(err, os.WriteFile(file, text, 0o600))
+		}
+		if err = errors.Join(err, os.CopyFS(moved.Dir, os.DirFS(old.Dir))); !c.kept {
+			err = errors.Join(err, os.RemoveAll(old.Dir))
+		}
+		got, failed := moved.Get("a")
+		if err := errors.Join(err, failed); err != nil || got.Key != filepath.Join(moved.Dir, key) || got.CACert != outside {
+			t.Errorf("%s: %+v, %v", c.name, got, err)
+		}
+	}
+}
+
+// A path into another user's store is not taken for a move.
+func TestGet_keepsPathsIntoAnotherStore(t *testing.T) {
+	s := Store{t.TempDir()}
+	theirs := filepath.Join(t.TempDir(), "contexts", "a", "key.pem")
+	err := errors.Join(s.Save(Context{Name: "a", DiscoverySRV: "x", Key: theirs}), os.WriteFile(filepath.Join(s.Dir, "contexts", "a", "key.pem"), nil, 0o600))
+	if got, failed := s.Get("a"); errors.Join(err, failed) != nil || got.Key != theirs {
+		t.Errorf("%+v, %v, %v", got, err, failed)
 	}
 }

@@ -38,7 +38,8 @@ type Options struct {
 	Prune              bool   // also delete keys under DestPrefix that the source never had
 	StateFile          string // optional
 	MaxTxnOps          int    // 0: no limit
-	Stdout, Stderr     io.Writer
+	Stderr             io.Writer
+	Count              func(writes int64) // called every countInterval
 }
 
 // Run mirrors until a permanent error occurs, and retries while either cluster is unavailable. If
@@ -58,7 +59,7 @@ func Run(ctx context.Context, o Options) error {
 		var counting sync.WaitGroup
 		defer counting.Wait()
 		defer cancel()
-		counting.Go(func() { m.printCounts(ctx, o.Stdout) })
+		counting.Go(func() { m.reportCounts(ctx, o.Count) })
 		err := m.run(ctx)
 		return errors.Join(err, m.saveState())
 	})
@@ -343,14 +344,14 @@ func (m *mirror) write(ctx context.Context, b *batch) error {
 	return nil
 }
 
-// printCounts periodically prints the number of writes, until ctx is done.
-func (m *mirror) printCounts(ctx context.Context, out io.Writer) {
+// reportCounts periodically reports the number of writes, until ctx is done.
+func (m *mirror) reportCounts(ctx context.Context, report func(int64)) {
 	for tick := time.Tick(countInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
-			fmt.Fprintln(out, m.written.Load())
+			report(m.written.Load())
 		}
 	}
 }

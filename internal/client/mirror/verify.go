@@ -27,7 +27,7 @@ func (m *mirror) diverged(format string, args ...any) error {
 		remedy = "delete " + m.stateFile + " and " + remedy
 	}
 	return fatalError{fmt.Errorf("the source was restored, replaced or rolled back: %s\n"+
-		"Hint:  the destination may have the only copy of writes that the source has lost: save it first, with \"conclave snapshot save\".\n"+
+		"Hint:  the destination may have the only copy of writes that the source has lost: save a snapshot of it first.\n"+
 		"       Then, to overwrite it with the source's current keys, %s", fmt.Sprintf(format, args...), remedy)}
 }
 

@@ -29,7 +29,7 @@ func applyCommand() *cli.Command {
 		Description: "Creates and updates what the file declares, and prints each step. The format is that of --first-state.\n" +
 			"With --prune, everything that the file does not declare is removed, except the user root.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "`FILE` to apply, or - for standard input"},
+			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "file to apply, or - for standard input"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the steps without applying them"},
 			&cli.BoolFlag{Name: "prune", Usage: "remove everything that the file does not declare"},
 		},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -112,16 +111,11 @@ func callerLoss(s *session.Session, cl *clientv3.Client) string {
 	case "":
 		return "you would be locked out: this command ran without a user. Afterwards, log in with --user root, or with a certificate for root\n"
 	}
-	word := user
-	if !plainWord.MatchString(user) {
-		word = "'" + strings.ReplaceAll(user, "'", `'\''`) + "'"
-	}
-	word = term.Escape(word)
-	grant := fmt.Sprintf("\tconclave user grant-role %s root\n", word)
+	grant := "\t" + term.Escape(session.Advice(s.CLI.App, "conclave user grant-role ")+term.ShellQuote(user)) + " root\n"
 	found, err := cl.UserGet(ctx, user)
 	switch {
 	case errors.Is(err, rpctypes.ErrUserNotFound):
-		add := "conclave user add " + word
+		add := term.Escape(session.Advice(s.CLI.App, "conclave user add ") + term.ShellQuote(user))
 		if s.Auth == nil {
 			add += " --no-password"
 		}
@@ -133,9 +127,6 @@ func callerLoss(s *session.Session, cl *clientv3.Client) string {
 	}
 	return fmt.Sprintf("you are %q, and could no longer manage users or disable authentication. To remain an administrator, first run:\n%s", user, grant)
 }
-
-// plainWord matches a name that needs no quotes in a shell.
-var plainWord = regexp.MustCompile(`^[\w.:@/-]+$`)
 
 // canceledWatches counts the watches on all members that enabling authentication would cancel. It returns "" if
 // there are none.

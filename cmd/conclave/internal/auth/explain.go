@@ -187,6 +187,10 @@ func (e *explanation) find(c *cli.Context) error {
 	}
 	login := ""
 	err = session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+		if status, err := cl.AuthStatus(ctx); err == nil && !status.Enabled {
+			e.disabled = true
+			session.Warn(c, "authentication is disabled, so permissions are not enforced; this result applies once it is enabled")
+		}
 		user, err := subject(ctx, s, cl, &e.text)
 		if errors.Is(err, errLoginRequired) {
 			login = user
@@ -255,7 +259,7 @@ func dryRunEnable(ctx context.Context, s *session.Session, cl *clientv3.Client) 
 	}
 	text := "clients without a user, or with a certificate that matches no user: lose all access\n" + canceledWatches(s, cl) + b.String()
 	if !root {
-		text = "would fail: the user root does not exist (conclave user add root)\n" + text
+		text = session.Advice(s.CLI.App, "would fail: the user root does not exist (conclave user add root)\n") + text
 	}
 	return text, nil
 }

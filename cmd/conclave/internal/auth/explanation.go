@@ -11,8 +11,9 @@ import (
 
 // explanation collects the result of auth explain.
 type explanation struct {
-	user string
-	text strings.Builder
+	user     string
+	disabled bool // authentication
+	text     strings.Builder
 }
 
 // print prints the result, and returns outcome: nil, errNotAllowed, or the error that prevented a
@@ -22,7 +23,7 @@ func (e *explanation) print(c *cli.Context, outcome error) error {
 		return outcome
 	}
 	text := e.text.String()
-	return errors.Join(outcome, session.PrintResult(c, text, session.Fields{"user": e.user, "allowed": outcome == nil, "explanation": textLines(text)}))
+	return errors.Join(outcome, session.PrintResult(c, text, session.Fields{"user": e.user, "allowed": outcome == nil, "permissions_enforced": !e.disabled, "explanation": textLines(text)}))
 }
 
 // printDryRun prints the effects that a change would have.

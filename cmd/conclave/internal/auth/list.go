@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -23,7 +25,7 @@ func accessDetails(ctx context.Context, cl *clientv3.Client) *conclavepb.AccessL
 	return r
 }
 
-func userTable(names []string, details *conclavepb.AccessListResponse) printing.Report {
+func userTable(app *cli.App, names []string, details *conclavepb.AccessListResponse) printing.Report {
 	users := map[string]*conclavepb.AccessUser{}
 	for _, u := range details.GetUsers() {
 		users[u.GetName()] = u
@@ -38,10 +40,10 @@ func userTable(names []string, details *conclavepb.AccessListResponse) printing.
 		}
 		t.Row(name, password, strings.Join(users[name].GetRoles(), ", "))
 	}
-	return printing.Listing(t, "No users. Create one with: conclave user add NAME")
+	return printing.Listing(t, session.Advice(app, `No users. Create one with "conclave user add NAME".`))
 }
 
-func roleTable(names []string, details *conclavepb.AccessListResponse) printing.Report {
+func roleTable(app *cli.App, names []string, details *conclavepb.AccessListResponse) printing.Report {
 	users, access := map[string][]string{}, map[string][]string{}
 	for _, u := range details.GetUsers() {
 		for _, role := range u.GetRoles() {
@@ -61,7 +63,7 @@ func roleTable(names []string, details *conclavepb.AccessListResponse) printing.
 	for _, name := range names {
 		t.Row(name, strings.Join(users[name], ", "), strings.Join(access[name], ", "))
 	}
-	return printing.Listing(t, "No roles. Create one with: conclave role add NAME")
+	return printing.Listing(t, session.Advice(app, `No roles. Create one with "conclave role add NAME".`))
 }
 
 // accessText describes a permission in few words.

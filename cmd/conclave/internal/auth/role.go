@@ -27,10 +27,10 @@ func roleCommand() *cli.Command {
 		Name:  "role",
 		Usage: "Manage roles",
 		Subcommands: []*cli.Command{
-			{Name: "add", Usage: "Add a role", ArgsUsage: "<role name>", Action: runRoleAdd},
-			{Name: "delete", Usage: "Delete a role", ArgsUsage: "<role name>", Action: runRoleDelete},
-			{Name: "get", Usage: "Show the permissions of a role", ArgsUsage: "<role name>", Action: runRoleGet},
-			{Name: "list", Usage: "List all roles", Action: runRoleList},
+			{Name: "add", Usage: "Add a role", ArgsUsage: "<role name>", Action: session.WithArgs(1, "role add command requires role name as its argument", runRoleAdd)},
+			{Name: "delete", Usage: "Delete a role", ArgsUsage: "<role name>", Action: session.WithArgs(1, "role delete command requires role name as its argument", runRoleDelete)},
+			{Name: "get", Usage: "Show the permissions of a role", ArgsUsage: "<role name>", Action: session.WithArgs(1, "role get command requires role name as its argument", runRoleGet)},
+			{Name: "list", Usage: "List all roles", Action: session.WithArgs(0, "role list command requires no arguments", runRoleList)},
 			{Name: "grant-permission", Usage: "Grant a role a permission on a key or range", ArgsUsage: "<role name> <permission type> <key> [endkey]",
 				Action: runRoleGrant, Description: "The permission type is read, write or readwrite.",
 				Flags: append([]cli.Flag{&cli.BoolFlag{Name: "dry-run", Usage: "show which users would gain access, without granting it"}}, ranges...)},
@@ -47,41 +47,26 @@ func roleCommand() *cli.Command {
 	}
 }
 
-func runRoleAdd(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "role add command requires role name as its argument")
+func runRoleAdd(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	role := s.CLI.Args().First()
+	resp, err := cl.RoleAdd(ctx, role)
+	if err != nil {
+		return err
 	}
-	role := c.Args().First()
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.RoleAdd(ctx, role)
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthRoleAddResponse)(resp), term.Sprintf(c.App.Writer, "Role %s created\n", role))
-	})
+	return s.Print.Auth((*pb.AuthRoleAddResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s created\n", role))
 }
 
-func runRoleDelete(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "role delete command requires role name as its argument")
+func runRoleDelete(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	role := s.CLI.Args().First()
+	resp, err := cl.RoleDelete(ctx, role)
+	if err != nil {
+		return err
 	}
-	role := c.Args().First()
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.RoleDelete(ctx, role)
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthRoleDeleteResponse)(resp), term.Sprintf(c.App.Writer, "Role %s deleted\n", role))
-	})
+	return s.Print.Auth((*pb.AuthRoleDeleteResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s deleted\n", role))
 }
 
-func runRoleGet(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "role get command requires role name as its argument")
-	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		return printRole(ctx, s, cl, c.Args().First())
-	})
+func runRoleGet(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	return printRole(ctx, s, cl, s.CLI.Args().First())
 }
 
 func printRole(ctx context.Context, s *session.Session, cl *clientv3.Client, role string) error {
@@ -92,20 +77,15 @@ func printRole(ctx context.Context, s *session.Session, cl *clientv3.Client, rol
 	return s.Print.Auth((*pb.AuthRoleGetResponse)(resp), roleText(s.CLI.App.Writer, role, resp.Perm)+rightsText(rightsOf(resp)))
 }
 
-func runRoleList(c *cli.Context) error {
-	if c.NArg() != 0 {
-		return exit.Failf(exit.BadArgs, "role list command requires no arguments")
+func runRoleList(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	resp, err := cl.RoleList(ctx)
+	if err != nil {
+		return err
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.RoleList(ctx)
-		if err != nil {
-			return err
-		}
-		if s.Tabular() {
-			return s.Print.Report(roleTable(resp.Roles, accessDetails(ctx, cl)))
-		}
-		return s.Print.Auth((*pb.AuthRoleListResponse)(resp), lines(resp.Roles))
-	})
+	if s.Tabular() {
+		return s.Print.Report(roleTable(s.CLI.App, resp.Roles, accessDetails(ctx, cl)))
+	}
+	return s.Print.Auth((*pb.AuthRoleListResponse)(resp), lines(resp.Roles))
 }
 
 func runRoleGrant(c *cli.Context) error {

@@ -21,29 +21,28 @@ func userCommand() *cli.Command {
 		Name:  "user",
 		Usage: "Manage users",
 		Subcommands: []*cli.Command{
-			{Name: "add", Usage: "Add a user", ArgsUsage: "<user name or user:password>", Action: runUserAdd,
+			{Name: "add", Usage: "Add a user", ArgsUsage: "<user name or user:password>", Action: session.Args(1, "user add command requires user name as its argument", runUserAdd),
 				Description: "Prompts for the password unless one is specified. Arguments are visible to other users of this machine.",
 				Flags: []cli.Flag{
 					interactive,
 					&cli.StringFlag{Name: "new-user-password", Usage: "password of the new user"},
 					&cli.BoolFlag{Name: "no-password", Usage: "create a user without a password, who authenticates with a certificate"},
 				}},
-			{Name: "delete", Usage: "Delete a user", ArgsUsage: "<user name>", Action: runUserDelete},
-			{Name: "get", Usage: "Show the roles of a user", ArgsUsage: "<user name>", Action: runUserGet,
+			{Name: "delete", Usage: "Delete a user", ArgsUsage: "<user name>", Action: session.WithArgs(1, "user delete command requires user name as its argument", runUserDelete)},
+			{Name: "get", Usage: "Show the roles of a user", ArgsUsage: "<user name>", Action: session.WithArgs(1, "user get command requires user name as its argument", runUserGet),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "detail", Usage: "show the permissions of the user's roles"}}},
-			{Name: "list", Usage: "List all users", Action: runUserList},
-			{Name: "passwd", Usage: "Change a user's password", ArgsUsage: "<user name>", Action: runUserPasswd,
+			{Name: "list", Usage: "List all users", Action: session.WithArgs(0, "user list command requires no arguments", runUserList)},
+			{Name: "passwd", Usage: "Change a user's password", ArgsUsage: "<user name>", Action: session.Args(1, "user passwd command requires user name as its argument", runUserPasswd),
 				Flags: []cli.Flag{interactive}},
-			{Name: "grant-role", Usage: "Grant a role to a user", ArgsUsage: "<user name> <role name>", Action: runUserGrantRole},
-			{Name: "revoke-role", Usage: "Revoke a role from a user", ArgsUsage: "<user name> <role name>", Action: runUserRevokeRole},
+			{Name: "grant-role", Usage: "Grant a role to a user", ArgsUsage: "<user name> <role name>",
+				Action: session.WithArgs(2, "user grant command requires user name and role name as its argument", runUserGrantRole)},
+			{Name: "revoke-role", Usage: "Revoke a role from a user", ArgsUsage: "<user name> <role name>",
+				Action: session.WithArgs(2, "user revoke-role requires user name and role name as its argument", runUserRevokeRole)},
 		},
 	}
 }
 
 func runUserAdd(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "user add command requires user name as its argument")
-	}
 	name, password, err := newUser(c)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
@@ -76,44 +75,37 @@ func newUser(c *cli.Context) (name, password string, err error) {
 	return arg, password, err
 }
 
-func runUserDelete(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "user delete command requires user name as its argument")
+func runUserDelete(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	name := s.CLI.Args().First()
+	resp, err := cl.UserDelete(ctx, name)
+	if err != nil {
+		return err
 	}
-	name := c.Args().First()
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.UserDelete(ctx, name)
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthUserDeleteResponse)(resp), term.Sprintf(c.App.Writer, "User %s deleted\n", name))
-	})
+	return s.Print.Auth((*pb.AuthUserDeleteResponse)(resp), term.Sprintf(s.CLI.App.Writer, "User %s deleted\n", name))
 }
 
-func runUserGet(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "user get command requires user name as its argument")
+func runUserGet(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	name := s.CLI.Args().First()
+	resp, err := cl.UserGet(ctx, name)
+	if err != nil {
+		return err
 	}
-	name := c.Args().First()
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.UserGet(ctx, name)
-		if err != nil {
-			return err
-		}
-		if c.Bool("detail") {
-			return printRolesOf(ctx, s, cl, name, resp.Roles)
-		}
-		text := term.Sprintf(c.App.Writer, "User: %s\nRoles:%s\n", name, strings.Join(append([]string{""}, resp.Roles...), " "))
-		return s.Print.Auth((*pb.AuthUserGetResponse)(resp), text)
-	})
+	if s.CLI.Bool("detail") {
+		return printRolesOf(ctx, s, cl, name, resp.Roles)
+	}
+	text := term.Sprintf(s.CLI.App.Writer, "User: %s\nRoles:%s\n", name, strings.Join(append([]string{""}, resp.Roles...), " "))
+	return s.Print.Auth((*pb.AuthUserGetResponse)(resp), text)
 }
 
 // printRolesOf prints each role of a user, as role get does.
 func printRolesOf(ctx context.Context, s *session.Session, cl *clientv3.Client, name string, roles []string) error {
-	out := s.CLI.App.Writer
-	fmt.Fprint(out, term.Sprintf(out, "User: %s\n", name))
+	if err := session.PrintTextOrJSON(s.CLI, term.Sprintf(s.CLI.App.Writer, "User: %s\n", name), session.Fields{"user": name, "roles": append([]string{}, roles...)}); err != nil {
+		return err
+	}
 	for _, role := range roles {
-		fmt.Fprintln(out)
+		if !session.AddsJSON(s.CLI) {
+			fmt.Fprintln(s.CLI.App.Writer)
+		}
 		if err := printRole(ctx, s, cl, role); err != nil {
 			return err
 		}
@@ -121,26 +113,18 @@ func printRolesOf(ctx context.Context, s *session.Session, cl *clientv3.Client, 
 	return nil
 }
 
-func runUserList(c *cli.Context) error {
-	if c.NArg() != 0 {
-		return exit.Failf(exit.BadArgs, "user list command requires no arguments")
+func runUserList(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	resp, err := cl.UserList(ctx)
+	if err != nil {
+		return err
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.UserList(ctx)
-		if err != nil {
-			return err
-		}
-		if s.Tabular() {
-			return s.Print.Report(userTable(resp.Users, accessDetails(ctx, cl)))
-		}
-		return s.Print.Auth((*pb.AuthUserListResponse)(resp), lines(resp.Users))
-	})
+	if s.Tabular() {
+		return s.Print.Report(userTable(s.CLI.App, resp.Users, accessDetails(ctx, cl)))
+	}
+	return s.Print.Auth((*pb.AuthUserListResponse)(resp), lines(resp.Users))
 }
 
 func runUserPasswd(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "user passwd command requires user name as its argument")
-	}
 	name := c.Args().First()
 	password, err := newPassword(c, name)
 	if err != nil {
@@ -155,32 +139,22 @@ func runUserPasswd(c *cli.Context) error {
 	})
 }
 
-func runUserGrantRole(c *cli.Context) error {
-	if c.NArg() != 2 {
-		return exit.Failf(exit.BadArgs, "user grant command requires user name and role name as its argument")
+func runUserGrantRole(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	name, role := s.CLI.Args().Get(0), s.CLI.Args().Get(1)
+	resp, err := cl.UserGrantRole(ctx, name, role)
+	if err != nil {
+		return err
 	}
-	name, role := c.Args().Get(0), c.Args().Get(1)
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.UserGrantRole(ctx, name, role)
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthUserGrantRoleResponse)(resp), term.Sprintf(c.App.Writer, "Role %s is granted to user %s\n", role, name))
-	})
+	return s.Print.Auth((*pb.AuthUserGrantRoleResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s is granted to user %s\n", role, name))
 }
 
-func runUserRevokeRole(c *cli.Context) error {
-	if c.NArg() != 2 {
-		return exit.Failf(exit.BadArgs, "user revoke-role requires user name and role name as its argument")
+func runUserRevokeRole(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	name, role := s.CLI.Args().Get(0), s.CLI.Args().Get(1)
+	resp, err := cl.UserRevokeRole(ctx, name, role)
+	if err != nil {
+		return err
 	}
-	name, role := c.Args().Get(0), c.Args().Get(1)
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.UserRevokeRole(ctx, name, role)
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthUserRevokeRoleResponse)(resp), term.Sprintf(c.App.Writer, "Role %s is revoked from user %s\n", role, name))
-	})
+	return s.Print.Auth((*pb.AuthUserRevokeRoleResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s is revoked from user %s\n", role, name))
 }
 
 // lines is a line for each text.

@@ -95,8 +95,9 @@ func requestTrust(c *cli.Context, ask func(context.Context, pb.PKIClient) (*pb.T
 
 func printTrust(s *session.Session, cl *clientv3.Client, t *pb.TrustResponse, next string) error {
 	for _, text := range t.GetWarnings() {
-		fmt.Fprintf(s.CLI.App.ErrWriter, "Warning: %s\n", text)
+		session.Warn(s.CLI, text)
 	}
+	next = session.Advice(s.CLI.App, next)
 	rows := [][]string{{"Generation", "Created", "Expires", "Status", "Certificates"}}
 	for i, ca := range t.GetCas() {
 		rows = append(rows, []string{
@@ -104,10 +105,7 @@ func printTrust(s *session.Session, cl *clientv3.Client, t *pb.TrustResponse, ne
 		})
 	}
 	return s.Print.Report(printing.Report{
-		Text: func(w io.Writer) error {
-			_, err := io.WriteString(w, trustText(t, next))
-			return err
-		},
+		Text:   printing.Plain(trustText(t, next)),
 		Table:  rows,
 		Screen: func(w io.Writer) error { return showTrust(w, t, s.Names(cl), next, time.Now()) },
 		Value:  printing.Regular(t),

@@ -26,14 +26,11 @@ func caRotateCommand() *cli.Command {
 			"cert ca import). After conclave cert ca retire, clients that trust only that root accept the members. The CA key is sent\n" +
 			"to the cluster over TLS, and stored like its other CA keys.",
 		Flags:  []cli.Flag{&cli.StringFlag{Name: "ca-dir", Usage: "directory of an intermediate CA under your own root, to sign client and server certificates"}},
-		Action: runCARotate,
+		Action: session.WithoutArgs(runCARotate),
 	}
 }
 
 func runCARotate(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	req, next := new(pb.RotateCARequest), "next: renew every client's certificate (conclave cert renew --force FILE), then run conclave cert ca retire"
 	dir := c.String("ca-dir")
 	if c.IsSet("ca-dir") {

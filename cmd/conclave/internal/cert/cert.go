@@ -41,7 +41,7 @@ func certCommand() *cli.Command {
 						&cli.DurationFlag{Name: "lifetime", Value: certificate.CALifetime, Usage: "validity period of the CA"},
 						&cli.BoolFlag{Name: "csr", Usage: "write ca.csr for an external CA to sign instead of a self-signed root; then run conclave cert ca import"},
 					},
-					Action: runCAInit,
+					Action: session.WithoutArgs(runCAInit),
 				}, caImportCommand(), caStatusCommand(), caRotateCommand(), caRetireCommand()},
 			},
 			certRequestCommand(),
@@ -56,9 +56,6 @@ func certCommand() *cli.Command {
 }
 
 func runCAInit(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	dir := c.String("dir")
 	if dir == "" {
 		return exit.Failf(exit.BadArgs, "--dir is required: specify the CA directory, such as --dir ca")

@@ -32,15 +32,12 @@ func hostKeyCommand() *cli.Command {
 				&cli.StringFlag{Name: "out", Value: vault.HostKeyFile, Usage: "output file, created with mode 0600"},
 				&cli.BoolFlag{Name: "if-missing", Usage: "keep an existing key instead of failing, for idempotent scripts"},
 			},
-			Action: runHostKeyNew,
+			Action: session.WithoutArgs(runHostKeyNew),
 		}},
 	}
 }
 
 func runHostKeyNew(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	out := c.String("out")
 	if _, err := os.Lstat(out); err == nil && c.Bool("if-missing") {
 		have, err := vault.LoadHostKey(out)

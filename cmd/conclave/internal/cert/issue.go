@@ -30,7 +30,7 @@ func certIssueCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "issue",
 		Usage:     "Issue a certificate and generate its key",
-		ArgsUsage: "[name]",
+		ArgsUsage: "[user or host name]",
 		Description: "Select one of three signers:\n" +
 			"  --cluster-secret-file F --data-dir D   the built-in CA in a member's data directory; the member may be stopped\n" +
 			"  --ca-dir D                             a standalone CA (conclave cert ca init)\n" +
@@ -74,6 +74,8 @@ type certJob struct {
 	context *contexts.Context                                                           // for --save-context
 	saved   string                                                                      // the message about it
 	signers []string                                                                    // the endpoints of the cluster that signed
+
+	advertised bool // the context has the members' own URLs, and not endpoints that the user chose
 }
 
 // issued is a signer's response.
@@ -280,7 +282,7 @@ func (j *certJob) endpoints() string {
 	if dataDir := j.c.String("data-dir"); dataDir != "" {
 		list, _ = host.ClientURLs(dataDir) // only for a hint
 	}
-	return term.ShellQuote(cmp.Or(strings.Join(list, ","), "https://HOST:2379"))
+	return cmp.Or(strings.Join(list, ","), "https://HOST:2379")
 }
 
 // Report prints the names of the files and how to use them.
@@ -317,12 +319,12 @@ func (j *certJob) Report(got issued) {
 		return
 	}
 	trusted := cmp.Or(j.trusted, o.CA)
+	use := []string{"--endpoints", j.endpoints(), "--cacert", o.CA, "--cert", o.Cert, "--key", o.Key, "endpoint", "health"}
 	switch j.request.Profile {
-	case certificate.ProfileClient:
-		fmt.Fprintf(w, "use it: conclave --endpoints %s --cacert %s --cert %s --key %s endpoint health\n", j.endpoints(), o.CA, o.Cert, o.Key)
 	case certificate.ProfileServer:
-		fmt.Fprintf(w, "use it: conclave --cert-file %s --key-file %s --trusted-ca-file %s --client-cert-auth\n", o.Cert, o.Key, trusted)
+		use = []string{"--cert-file", o.Cert, "--key-file", o.Key, "--trusted-ca-file", trusted, "--client-cert-auth"}
 	case certificate.ProfilePeer:
-		fmt.Fprintf(w, "use it: conclave --peer-cert-file %s --peer-key-file %s --peer-trusted-ca-file %s --peer-client-cert-auth\n", o.Cert, o.Key, trusted)
+		use = []string{"--peer-cert-file", o.Cert, "--peer-key-file", o.Key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth"}
 	}
+	fmt.Fprintln(w, "use it: conclave", term.ShellJoin(use))
 }

@@ -44,7 +44,7 @@ func joinTokenCommand() *cli.Command {
 					&cli.DurationFlag{Name: "lifetime", Value: pki.JoinTokenLifetime, Usage: "validity period of the token, up to 168h"},
 					&cli.StringFlag{Name: "out", Usage: "output file, created with mode 0600, or - for standard output (default: NAME.token)"},
 				},
-				Action: runJoinTokenCreate,
+				Action: session.WithoutArgs(runJoinTokenCreate),
 			},
 			{
 				Name:        "list",
@@ -55,7 +55,7 @@ func joinTokenCommand() *cli.Command {
 			{
 				Name:        "revoke",
 				Usage:       "Revoke a join token",
-				ArgsUsage:   "<id>",
+				ArgsUsage:   "<token ID>",
 				Description: "The ID is in the token file and in join-token list. A certificate already issued for the token remains valid:\nrevoke it with conclave cert revoke.",
 				Action:      runJoinTokenRevoke,
 			},
@@ -116,9 +116,9 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 // PrintUsage says how to use the file.
 func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error {
 	token, end := r.GetToken(), time.Unix(r.GetToken().GetNotAfter(), 0).UTC()
-	whom, use := "user "+token.GetUser(), "conclave cert request --join-token-file "+f.Path+" --save-context default"
+	whom, use := "user "+token.GetUser(), "conclave cert request --join-token-file "+term.ShellQuote(f.Path)+" --save-context default"
 	if token.GetUser() == "" {
-		whom, use = "member "+token.GetName(), "conclave --join-token-file "+f.Path+" --name "+token.GetName()
+		whom, use = "member "+token.GetName(), term.ShellJoin([]string{"conclave", "--join-token-file", f.Path, "--name", token.GetName()})
 		if urls := r.GetUrls(); len(urls) > 0 {
 			use = strings.Replace(use, "conclave", "conclave --join "+urls[0], 1)
 		}
@@ -129,9 +129,6 @@ func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error 
 }
 
 func runJoinTokenCreate(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	user, member, urls := c.String("user"), c.String("member"), c.String("peer-urls")
 	switch {
 	case (user == "") == (member == ""):
@@ -188,7 +185,7 @@ func runJoinTokenList(c *cli.Context) error {
 				}
 				return nil
 			},
-			Screen: printing.List(tokenTable(r.GetTokens(), time.Now()), "No join tokens. Create one with: conclave join-token create --user NAME"),
+			Screen: printing.List(tokenTable(r.GetTokens(), time.Now()), session.Advice(c.App, `No join tokens. Create one with "conclave join-token create --user NAME".`)),
 			Table:  rows,
 			Value:  printing.Regular(r),
 		})
@@ -236,7 +233,7 @@ func runJoinTokenRevoke(c *cli.Context) error {
 			Text: func(w io.Writer) error {
 				_, err := term.Fprintf(w, "revoked join token %s for %s\n", rows[1][0], rows[1][1])
 				if err == nil && r.GetToken().GetUsed() != 0 {
-					_, err = fmt.Fprintln(w, "the token was already used: revoke the certificate issued for it with conclave cert revoke")
+					_, err = fmt.Fprintln(w, session.Advice(c.App, "the token was already used: revoke the certificate issued for it with conclave cert revoke"))
 				}
 				return err
 			},

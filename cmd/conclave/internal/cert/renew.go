@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -66,7 +65,7 @@ func runCertRenew(c *cli.Context) error {
 	if c.NArg() > 1 || r.file == "" {
 		return exit.Failf(exit.BadArgs, "cert renew requires one file, such as conclave cert renew alice.pem, or a context with a certificate")
 	}
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := session.Interruptible(c)
 	defer stop()
 	if !c.Bool("daemon") {
 		_, err := r.once()

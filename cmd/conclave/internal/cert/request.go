@@ -26,14 +26,11 @@ func certRequestCommand() *cli.Command {
 			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files"},
 			saveContextFlag(),
 		},
-		Action: runCertRequest,
+		Action: session.WithoutArgs(runCertRequest),
 	}
 }
 
 func runCertRequest(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	if c.String("join-token-file") == "" || c.String("out") == "" {
 		return exit.Failf(exit.BadArgs, "cert request requires --join-token-file FILE (from conclave join-token create) and --out DIRECTORY")
 	}

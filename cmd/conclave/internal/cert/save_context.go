@@ -62,6 +62,7 @@ func (j *certJob) clusterLocation(tokenURLs []string) (at contexts.Context, err 
 	at = session.FlagSettings(c)
 	switch dataDir := c.String("data-dir"); {
 	case tokenURLs != nil:
+		j.advertised = !c.IsSet("endpoints")
 		return contexts.Context{Endpoints: tokenURLs}, nil
 	case dataDir == "" && c.String("ca-dir") == "":
 		if err := cmdline.ApplyEnvironment(c); err != nil {
@@ -70,6 +71,7 @@ func (j *certJob) clusterLocation(tokenURLs []string) (at contexts.Context, err 
 		return session.EffectiveSettings(c)
 	case dataDir != "" && at.Location() == "":
 		at.Endpoints, err = host.ClientURLs(dataDir)
+		j.advertised = true
 	}
 	return at, err
 }
@@ -78,6 +80,9 @@ func (j *certJob) clusterLocation(tokenURLs []string) (at contexts.Context, err 
 func (j *certJob) storeContext() (err error) {
 	if j.context == nil {
 		return nil
+	}
+	if j.advertised {
+		*j.context = session.PreferDNS(j.c, *j.context, host.RecordedDiscovery(j.c.String("data-dir")))
 	}
 	if j.saved, err = session.SaveContext(*j.context); err != nil {
 		return fmt.Errorf("the certificate is in %s, but the context was not saved: %w; save it with conclave context add", filepath.Dir(j.out.Cert), err)

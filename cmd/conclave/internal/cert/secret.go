@@ -37,7 +37,7 @@ func secretCommand() *cli.Command {
 					&cli.StringFlag{Name: "out", Value: "cluster.secret", Usage: "output file, created with mode 0600"},
 					&cli.BoolFlag{Name: "if-missing", Usage: "keep an existing secret instead of failing, for idempotent scripts"},
 				},
-				Action: runSecretNew,
+				Action: session.WithoutArgs(runSecretNew),
 			},
 			{
 				Name:  "rotate",
@@ -46,7 +46,7 @@ func secretCommand() *cli.Command {
 					"If such a copy may have leaked too, also rotate the CAs (conclave cert ca rotate). Members that have a host key\n" +
 					"do not need the new file. If the new file is lost, run the command again.",
 				Flags:  []cli.Flag{&cli.StringFlag{Name: "out", Value: "cluster.secret.new", Usage: "output file, created with mode 0600"}},
-				Action: runSecretRotate,
+				Action: session.WithoutArgs(runSecretRotate),
 			},
 			{
 				Name:  "forget",
@@ -64,9 +64,6 @@ func secretCommand() *cli.Command {
 }
 
 func runSecretNew(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	out := c.String("out")
 	if out == "" {
 		return exit.Failf(exit.BadArgs, "--out is empty: specify the output file")
@@ -92,9 +89,6 @@ func runSecretNew(c *cli.Context) error {
 }
 
 func runSecretRotate(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	out := c.String("out")
 	if err := checkOutputFile(out); err != nil {
 		return err

@@ -39,14 +39,11 @@ func certVerifyCommand() *cli.Command {
 			&cli.StringFlag{Name: "crl-file", Usage: "revocation lists to check, for offline verification with --cacert"},
 			&cli.StringFlag{Name: "profile", Usage: "required usage: client, server or peer (default: any)"},
 		},
-		Action: runCertVerify,
+		Action: session.Args(1, "cert verify requires one file, such as conclave cert verify alice.pem", runCertVerify),
 	}
 }
 
 func runCertVerify(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "cert verify requires one file, such as conclave cert verify alice.pem")
-	}
 	e := verdict.Evidence{Now: time.Now(), Passphrases: certificate.Passphrases(c.String("key-passphrase-file"))}
 	if p := c.String("profile"); p != "" {
 		var err error

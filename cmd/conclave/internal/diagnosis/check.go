@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"os/signal"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -76,7 +73,7 @@ func withCheck(c *cli.Context, n int, do func(context.Context, *check) error) er
 	if err := k.requireEmptyPrefix(); err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := session.Interruptible(c)
 	defer stop()
 	err = do(ctx, k)
 	if ctx.Err() != nil {
@@ -143,7 +140,7 @@ func (k *check) clean() error {
 		defer cancel()
 		return do(ctx)
 	}
-	cl, out := k.clients[0], k.CLI.App.Writer
+	cl, out := k.clients[0], session.Notes(k.CLI)
 	var rev int64
 	err := step(func(ctx context.Context) error {
 		deleted, err := cl.Delete(ctx, k.prefix, clientv3.WithPrefix())
@@ -180,9 +177,9 @@ func (k *check) printErrors(count map[string]int) bool {
 	if len(count) == 0 {
 		return false
 	}
-	fmt.Fprintln(k.CLI.App.Writer, "FAIL: too many errors")
+	fmt.Fprintln(session.Notes(k.CLI), "FAIL: too many errors")
 	for text, n := range count {
-		fmt.Fprintf(k.CLI.App.Writer, "FAIL: ERROR(%s) -> %d\n", text, n)
+		fmt.Fprintf(session.Notes(k.CLI), "FAIL: ERROR(%s) -> %d\n", text, n)
 	}
 	return true
 }

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -41,7 +43,7 @@ func runCheckDatascale(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(c.App.Writer, "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n",
+		fmt.Fprintf(session.Notes(c), "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n",
 			load.keys, 2*scaleHalf, load.clients)
 		failed, done, left := map[string]int{}, int64(0), load.keys
 		p := term.NewProgress(c.App.ErrWriter, "writing")
@@ -58,10 +60,10 @@ func runCheckDatascale(c *cli.Context) error {
 			return err
 		}
 		if k.printErrors(failed) {
-			return exit.ErrSilent
+			return cmp.Or(session.PrintTextOrJSON(c, "", session.Fields{"passed": false}), exit.ErrSilent)
 		}
-		fmt.Fprintf(c.App.Writer, "PASS: Approximate system memory used : %.2f MB.\n", (after-before)/(1<<20))
-		return nil
+		text := fmt.Sprintf("PASS: Approximate system memory used : %.2f MB.\n", (after-before)/(1<<20))
+		return session.PrintTextOrJSON(c, text, session.Fields{"passed": true, "memory_bytes": int64(after - before)})
 	})
 }
 

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
@@ -101,7 +103,7 @@ func (s *perfStats) deviation() float64 {
 
 // printResults prints each result in etcdctl's format.
 func (k *check) printResults(s perfStats, rate float64, target int) error {
-	out, good := k.CLI.App.Writer, !k.printErrors(s.errors)
+	out, good := session.Notes(k.CLI), !k.printErrors(s.errors)
 	report := func(ok bool, pass, fail string, value any) {
 		text := pass
 		if !ok {
@@ -112,10 +114,11 @@ func (k *check) printResults(s perfStats, rate float64, target int) error {
 	report(rate/float64(target) > 0.9, "PASS: Throughput is %d writes/s", "FAIL: Throughput too low: %d writes/s", int(rate)+1)
 	report(s.slowest <= 0.5, "PASS: Slowest request took %fs", "Slowest request took too long: %fs", s.slowest)
 	report(s.deviation() <= 0.1, "PASS: Stddev is %fs", "Stddev too high: %fs", s.deviation())
+	verdict, failure := "PASS\n", error(nil)
 	if !good {
-		fmt.Fprintln(out, "FAIL")
-		return exit.ErrSilent
+		verdict, failure = "FAIL\n", exit.ErrSilent
 	}
-	fmt.Fprintln(out, "PASS")
-	return nil
+	return cmp.Or(failure, session.PrintTextOrJSON(k.CLI, verdict, session.Fields{
+		"passed": good, "writes_per_second": rate, "slowest_seconds": s.slowest, "stddev_seconds": s.deviation(),
+	}))
 }

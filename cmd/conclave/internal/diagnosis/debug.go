@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 
@@ -68,10 +68,8 @@ func runDebugRaft(c *cli.Context) error {
 		return err
 	}
 	compareReports(s, reports)
-	for _, a := range reports {
-		if a.Error != "" {
-			return exit.ErrSilent
-		}
+	if slices.ContainsFunc(reports, func(a printing.RaftAnswer) bool { return a.Error != "" }) {
+		return exit.ErrSilent
 	}
 	return nil
 }
@@ -85,7 +83,7 @@ func compareReports(s *session.Session, reports []printing.RaftAnswer) {
 	queried := func(context.Context) []doctor.Member { return members }
 	for _, r := range doctor.Run(s.CLI.Context, doctor.Debug, doctor.Patient{Members: queried}) {
 		for _, problem := range r.Problems {
-			fmt.Fprintf(s.CLI.App.ErrWriter, "Warning: %s\n", problem)
+			session.Warn(s.CLI, problem)
 		}
 	}
 }

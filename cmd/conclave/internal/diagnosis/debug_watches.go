@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/urfave/cli/v2"
@@ -41,10 +42,8 @@ func runDebugWatches(c *cli.Context) error {
 	if err := s.Print.WatchReports(reports); err != nil {
 		return err
 	}
-	for _, a := range reports {
-		if a.Error != "" {
-			return exit.ErrSilent
-		}
+	if slices.ContainsFunc(reports, func(a printing.WatchAnswer) bool { return a.Error != "" }) {
+		return exit.ErrSilent
 	}
 	return nil
 }

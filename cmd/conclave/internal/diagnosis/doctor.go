@@ -83,6 +83,11 @@ func runDoctor(c *cli.Context) error {
 	if p.settings != nil {
 		results = slices.Insert(results, 1, doctor.IgnoredSettings(p.settings.Report())) // after "settings"
 	}
+	for _, r := range results {
+		for i, problem := range r.Problems {
+			r.Problems[i] = session.Advice(c.App, problem)
+		}
+	}
 	if err := local.Print.Report(doctorReport(results)); err != nil {
 		return err
 	}
@@ -164,9 +169,7 @@ func asClient(c *cli.Context, endpoints bool) bool {
 	return typed || !c.Bool("elsewhere") && slices.ContainsFunc(credentials, inEnvironment)
 }
 
-func inEnvironment(flag string) bool {
-	return slices.ContainsFunc(globals.Prefixes, func(prefix string) bool { return os.Getenv(globals.Variable(prefix, flag)) != "" })
-}
+func inEnvironment(flag string) bool { return session.SetVariables(flag) != nil }
 
 // onlyEndpoints reports whether endpoints were typed, and no other way to members.
 func onlyEndpoints(c *cli.Context) bool {

@@ -62,7 +62,7 @@ func runStatus(c *cli.Context) error {
 	}
 	status, err := hostStatus(c.Context, members)
 	if err == nil {
-		err = s.Print.Report(statusReport(status, s))
+		err = s.Print.Report(statusReport(status, members))
 	}
 	if err != nil {
 		return unknownHealth(err)
@@ -100,7 +100,7 @@ func watchStatus(c *cli.Context, s *connections) error {
 		if s.OnScreen() {
 			term.Clear(c.App.Writer)
 		}
-		if err := s.Print.Report(statusReport(status, s.Session)); err != nil {
+		if err := s.Print.Report(statusReport(status, s)); err != nil {
 			return err
 		}
 		if !wait.For(ctx, c.Duration("interval")) {

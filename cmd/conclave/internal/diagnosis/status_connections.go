@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
@@ -17,6 +18,7 @@ import (
 // again for every refresh. It is safe for concurrent use.
 type connections struct {
 	*session.Session
+	user atomic.Value // the caller's name according to a member, which may take it from a token or a URI in the certificate
 
 	mu   sync.Mutex
 	idle map[string]*clientv3.Client // nil after close

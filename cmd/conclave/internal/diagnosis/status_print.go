@@ -19,17 +19,29 @@ import (
 type statusJSON struct {
 	*conclavepb.ClusterStatus
 	Context string                     `json:"context,omitempty"`
+	User    string                     `json:"user,omitempty"`
 	Reasons []*conclavepb.StatusReason `json:"reasons"`
 	Members []*conclavepb.MemberStatus `json:"members"`
 	Details []*conclavepb.StatusDetail `json:"details"`
 }
 
-func statusReport(s *conclavepb.ClusterStatus, from *session.Session) printing.Report {
+func statusReport(s *conclavepb.ClusterStatus, from *connections) printing.Report {
 	var details []*conclavepb.StatusDetail
 	if name := from.Settings.Name; name != "" {
 		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: name})
 	} else if why := session.UnusedContext(from.CLI.App); why != "" {
 		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: "none; " + why})
+	}
+	identity := from.Identity
+	if name, ok := from.user.Load().(string); ok {
+		identity.User = name
+	}
+	details = append(details, &conclavepb.StatusDetail{Label: "Acts as", Text: identity.String()})
+	for _, r := range s.GetReasons() {
+		r.Message = session.Advice(from.CLI.App, r.GetMessage())
+	}
+	for _, d := range s.GetDetails() {
+		d.Text = session.Advice(from.CLI.App, d.GetText())
 	}
 	rows := memberRows(s.GetMembers())
 	return printing.Report{
@@ -38,6 +50,7 @@ func statusReport(s *conclavepb.ClusterStatus, from *session.Session) printing.R
 		Value: statusJSON{
 			ClusterStatus: s,
 			Context:       from.Settings.Name,
+			User:          identity.User,
 			Reasons:       append([]*conclavepb.StatusReason{}, s.GetReasons()...),
 			Members:       append([]*conclavepb.MemberStatus{}, s.GetMembers()...),
 			Details:       append([]*conclavepb.StatusDetail{}, s.GetDetails()...),

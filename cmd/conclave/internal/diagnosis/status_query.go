@@ -96,6 +96,11 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 	var overview *conclavepb.OverviewResponse
 	err := s.call(ctx, endpoint, func(ctx context.Context, cl *clientv3.Client) (err error) {
 		overview, err = conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(ctx, &conclavepb.OverviewRequest{})
+		if accepts(overview.GetStatus()) {
+			if me, _ := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}); me.GetUser() != "" {
+				s.user.Store(me.GetUser())
+			}
+		}
 		return err
 	})
 	switch {

@@ -56,7 +56,6 @@ func runCompaction(c *cli.Context) error {
 		if _, err := cl.Compact(ctx, rev, opts...); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintln(c.App.Writer, "compacted revision", rev)
-		return err
+		return session.PrintTextOrJSON(c, fmt.Sprintln("compacted revision", rev), session.Fields{"compacted_revision": rev})
 	})
 }

@@ -158,7 +158,7 @@ func (j *planJob) apply(ctx context.Context, plan *revert.Plan) error {
 	defer stop()
 	bar := term.NewProgress(io.Discard, "")
 	if plan.Writes() > revert.StepKeys {
-		fmt.Fprintf(j.notes, "If the %s is interrupted, resume it with the same connection flags:\n  %s\n", j.verb, j.resume())
+		fmt.Fprintf(j.notes, "If the %s is interrupted, resume it with:\n  %s\n", j.verb, j.resume())
 		bar = term.NewProgress(j.Stderr, "Writing")
 		bar.Unit = func(n int64) string { return printing.Count(n, "key") }
 	}
@@ -174,15 +174,15 @@ func (j *planJob) apply(ctx context.Context, plan *revert.Plan) error {
 	}
 	switch base, last := strconv.FormatInt(result.Base, 10), strconv.FormatInt(max(result.Revision, j.Current), 10); {
 	case result.Uncertain:
-		fmt.Fprintf(j.notes, "More keys may have been written. To undo the %s and any later changes to these keys, run with the same connection flags:\n  %s\n",
+		fmt.Fprintf(j.notes, "More keys may have been written. To undo the %s and any later changes to these keys, run:\n  %s\n",
 			j.verb, j.revertLine("--to-rev", base))
 	case result.Writes()+result.Already > 0:
-		fmt.Fprintf(j.notes, "To undo the %s, run with the same connection flags:\n  %s\n", j.verb, j.revertLine("--to-rev", base, "--preview-rev", last))
+		fmt.Fprintf(j.notes, "To undo the %s, run:\n  %s\n", j.verb, j.revertLine("--to-rev", base, "--preview-rev", last))
 	case err != nil:
 		return j.finish(result, fmt.Errorf("the %s failed before its first write: %w", j.verb, err))
 	}
 	if err != nil {
-		err = fmt.Errorf("the %s is incomplete: %w\nTo resume it, run with the same connection flags:\n  %s", j.verb, err, j.resume())
+		err = fmt.Errorf("the %s is incomplete: %w\nTo resume it, run:\n  %s", j.verb, err, j.resume())
 	}
 	return j.finish(result, err)
 }
@@ -191,7 +191,7 @@ func (j *planJob) apply(ctx context.Context, plan *revert.Plan) error {
 func (j *planJob) finish(r revert.Result, failure error) error {
 	dryRun := j.CLI.Bool("dry-run")
 	if dryRun && r.Writes() > 0 {
-		fmt.Fprintf(j.notes, "Nothing has changed. To apply this preview, run with the same connection flags:\n  %s\n", j.resume())
+		fmt.Fprintf(j.notes, "Nothing has changed. To apply this preview, run:\n  %s\n", j.resume())
 	}
 	if n := r.Skipped[revert.Conflict] + r.Skipped[revert.TooLarge]; failure == nil && !dryRun && n > 0 {
 		failure = fmt.Errorf("%s could not be %sed", printing.Count(n, "key"), j.verb)
@@ -213,16 +213,12 @@ func (j *planJob) revertLine(flags ...string) string {
 
 // commandLine returns a command to paste. It omits --yes, so that the command shows a preview first.
 func (j *planJob) commandLine(verb string, flags []string, args ...string) string {
-	words := append([]string{"conclave", verb}, flags...)
+	words := append([]string{verb}, flags...)
 	if j.Leases != revert.SkipLeased {
 		words = append(words, "--leased-keys", string(j.Leases))
 	}
 	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
 		words = append(words, "--")
 	}
-	words = append(words, args...)
-	for i, word := range words {
-		words[i] = term.ShellQuote(word)
-	}
-	return strings.Join(words, " ")
+	return j.Command(append(words, args...)...)
 }

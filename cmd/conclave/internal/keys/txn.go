@@ -96,7 +96,7 @@ func readTxn(c *cli.Context) (transaction, error) {
 		{"failure requests", "failure requests (get, put, del):", addOp(&t.failures)},
 	} {
 		if c.Bool("interactive") {
-			fmt.Fprintln(c.App.Writer, block.prompt)
+			fmt.Fprintln(session.Notes(c), block.prompt)
 		}
 		err := readBlock(in, block.take)
 		if errors.Is(err, io.EOF) {

@@ -131,7 +131,7 @@ func (w *watcher) show(resp *clientv3.WatchResponse) error {
 		fmt.Fprintf(w.errOut, "watch was canceled (%v)\n", resp.Err())
 	}
 	if resp.IsProgressNotify() {
-		fmt.Fprintf(w.out, "progress notify: %d\n", resp.Header.GetRevision())
+		fmt.Fprintf(session.Notes(w.session.CLI), "progress notify: %d\n", resp.Header.GetRevision())
 	}
 	return w.print.Watch(resp)
 }

@@ -39,7 +39,7 @@ func memberApplyCommand() *cli.Command {
 			&cli.BoolFlag{Name: "remove-only", Usage: "do not add members"},
 			&cli.DurationFlag{Name: "wait", Value: 10 * time.Minute, Usage: "how long to wait for a healthy cluster, and for added members to start"},
 		},
-		Action: runMemberApply,
+		Action: session.Args(1, "member apply takes one list of members, as in m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380", runMemberApply),
 	}
 }
 
@@ -47,9 +47,6 @@ func memberApplyCommand() *cli.Command {
 const applyPollInterval = time.Second
 
 func runMemberApply(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "member apply takes one list of members, as in m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380")
-	}
 	desired, err := bootstrap.ParseInitialCluster(c.Args().First())
 	if err != nil {
 		return exit.With(exit.BadArgs, errors.New(strings.Replace(err.Error(), "--initial-cluster", "the list of members", 1)))

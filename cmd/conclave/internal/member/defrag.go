@@ -21,15 +21,12 @@ func defragCommand() *cli.Command {
 		Description: "Members are defragmented one at a time, and keep serving reads and writes. Each needs free disk space for a\n" +
 			"second copy of the data in use. Members also defragment automatically; see --background-defrag.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "cluster", Usage: "use all endpoints from the cluster member list"}},
-		Action: runDefrag,
+		Action: session.Args(0, "defrag takes no arguments; specify members with --endpoints", runDefrag),
 	}
 }
 
 // runDefrag defragments the endpoints in turn. It continues after a failure, and then exits with 1.
 func runDefrag(c *cli.Context) error {
-	if c.NArg() > 0 {
-		return exit.Failf(exit.BadArgs, "defrag takes no arguments; specify members with --endpoints")
-	}
 	s, targets, err := session.NewWithTargets(c)
 	if err != nil {
 		return err
@@ -46,7 +43,8 @@ func runDefrag(c *cli.Context) error {
 			fmt.Fprintf(c.App.ErrWriter, "Failed to defragment etcd member[%s]. took %s. (%v)\n", ep, took, cmdline.ErrorText(c.App, err))
 			continue
 		}
-		fmt.Fprintf(c.App.Writer, "Finished defragmenting etcd member[%s]. took %s\n", ep, took)
+		text := fmt.Sprintf("Finished defragmenting etcd member[%s]. took %s\n", ep, took)
+		_ = session.PrintTextOrJSON(c, text, session.Fields{"endpoint": ep, "took_seconds": took.Seconds()}) // the output stream records a failure
 	}
 	if failed {
 		return exit.ErrSilent

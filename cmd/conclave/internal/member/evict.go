@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -40,14 +39,11 @@ func memberEvictCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "keep", Usage: "serial number of a certificate to keep valid, along with those requested with it (repeatable)"},
 			&cli.BoolFlag{Name: "revoke-own-certificate", Usage: "continue even if the client certificate in use will be revoked"},
 		},
-		Action: runMemberEvict,
+		Action: session.Args(1, "member evict takes one member name or ID, as shown by conclave member list", runMemberEvict),
 	}
 }
 
 func runMemberEvict(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "member evict takes one member name or ID, as shown by conclave member list")
-	}
 	request := &pb.EvictRequest{RevokeOwn: c.Bool("revoke-own-certificate")}
 	for _, text := range c.StringSlice("keep") {
 		serial, ok := cert.ParseSerial(text)
@@ -83,7 +79,7 @@ func runMemberEvict(c *cli.Context) error {
 			return explainEviction(err)
 		}
 		down := client.Unresponsive(cl, list.Members, m.GetID())
-		fmt.Fprint(c.App.ErrWriter, evictionText(client.MemberLabel(m), plan, down))
+		fmt.Fprint(c.App.ErrWriter, session.Advice(c.App, evictionText(client.MemberLabel(m), plan, down)))
 		if err := confirmEviction(c, m, plan.GetOwn()); err != nil {
 			return err
 		}
@@ -253,10 +249,7 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 		return fmt.Errorf("the host has lost its access, but is still in the member list: %w; remove it with conclave member remove %x", client.StripStatus(removal), m.GetID())
 	}
 	return s.Print.Report(printing.Report{
-		Text: func(w io.Writer) error {
-			_, err := io.WriteString(w, evictedText(client.MemberLabel(m), r))
-			return err
-		},
+		Text:  printing.Plain(session.Advice(s.CLI.App, evictedText(client.MemberLabel(m), r))),
 		Value: printing.Regular(r),
 	})
 }

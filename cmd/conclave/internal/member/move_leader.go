@@ -18,14 +18,11 @@ func moveLeaderCommand() *cli.Command {
 		Usage:       "Transfer leadership to another member",
 		ArgsUsage:   "<memberID or name>",
 		Description: "The current leader must be in --endpoints, because only the leader can transfer leadership.",
-		Action:      runMoveLeader,
+		Action:      session.Args(1, "move-leader command needs 1 argument", runMoveLeader),
 	}
 }
 
 func runMoveLeader(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "move-leader command needs 1 argument")
-	}
 	if _, err := strconv.ParseUint(c.Args().First(), 16, 64); err != nil && cmdline.Strict(c.App) {
 		return exit.Failf(exit.BadArgs, "invalid member ID %q: specify it in hexadecimal, as shown by conclave member list", c.Args().First())
 	}

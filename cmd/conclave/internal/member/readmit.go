@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/client"
@@ -31,14 +30,11 @@ func memberReadmitCommand() *cli.Command {
 		Description: "The old ID is removed permanently. Afterwards, start the member with an empty data directory and the flags that\n" +
 			"this command prints. The command requires a quorum, and refuses to readmit a running member.\n" +
 			"If it is interrupted, run it again.",
-		Action: runMemberReadmit,
+		Action: session.Args(1, "member readmit takes one member name or ID, as shown by conclave member list", runMemberReadmit),
 	}
 }
 
 func runMemberReadmit(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "member readmit takes one member name or ID, as shown by conclave member list")
-	}
 	err := session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		target, name := resolveReadmit(ctx, cl, c.Args().First())
 		r, err := conclavepb.NewMembershipClient(cl.ActiveConnection()).Readmit(ctx, &conclavepb.ReadmitRequest{Name: target}, client.WaitForReady)

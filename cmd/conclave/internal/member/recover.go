@@ -44,21 +44,15 @@ func recoverCommand() *cli.Command {
 			&cli.BoolFlag{Name: "skip-discovery", Usage: "contact only the members that the data directory knows, although the cluster may run on other hosts"},
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
 		},
-		Action: runRecover,
+		Action: session.WithoutArgs(runRecover),
 	}
 }
 
 func runRecover(c *cli.Context) error {
-	if c.NArg() > 0 {
-		return exit.Failf(exit.BadArgs, "recover takes no arguments, got %q; see conclave recover --help", c.Args().First())
-	}
 	if c.String("data-dir") == "" {
 		return exit.Failf(exit.BadArgs, "--data-dir is required: specify the data directory of the surviving member")
 	}
-	out := c.App.Writer
-	if session.WantsJSON(c) {
-		out = c.App.ErrWriter
-	}
+	out := session.Notes(c)
 	p := term.NewProgress(c.App.ErrWriter, "copying")
 	end := sync.OnceFunc(p.Done)
 	options := daemon.RecoverOptions{Survivors: c.StringSlice("survivor"), SkipDiscovery: c.Bool("skip-discovery"), Progress: p.Update, Confirm: func(r daemon.Recovery) error {

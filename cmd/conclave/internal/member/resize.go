@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
@@ -57,7 +56,7 @@ func runMemberResize(c *cli.Context) error {
 			return err
 		}
 		if tolerated := (size - 1) / 2; tolerated == 0 {
-			fmt.Fprintln(c.App.ErrWriter, "Warning: a cluster with fewer than 3 voters tolerates no failure.")
+			session.Warn(c, "a cluster with fewer than 3 voters tolerates no failure.")
 		} else if size%2 == 0 {
 			fmt.Fprintf(c.App.ErrWriter, "Warning: %d voters tolerate no more failures than %d.\n", size, size-1)
 		}
@@ -67,10 +66,7 @@ func runMemberResize(c *cli.Context) error {
 			}
 		}
 		return s.Print.Report(printing.Report{
-			Text: func(w io.Writer) error {
-				_, err := fmt.Fprintf(w, "Set the target size to %d (was %d).\n", r.GetSize(), r.GetPrevious())
-				return err
-			},
+			Text:  printing.Plain(fmt.Sprintf("Set the target size to %d (was %d).\n", r.GetSize(), r.GetPrevious())),
 			Table: [][]string{{"Size", "Previous"}, {fmt.Sprint(r.GetSize()), fmt.Sprint(r.GetPrevious())}},
 			Value: printing.Regular(r),
 		})

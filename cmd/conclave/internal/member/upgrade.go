@@ -55,7 +55,7 @@ func upgradeAction(name string, call func(context.Context, conclavepb.UpgradeCli
 			if err != nil {
 				return client.StripStatus(err)
 			}
-			summary := upgradeSummary(r, name == "finish")
+			summary := session.Advice(c.App, upgradeSummary(r, name == "finish"))
 			err = s.Print.Report(printing.Report{
 				Text:   func(w io.Writer) error { return printUpgrade(w, r, summary) },
 				Table:  upgradeRows(r),

@@ -1,7 +1,10 @@
 package session
 
 import (
+	"context"
+
 	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 )
@@ -24,4 +27,29 @@ func Serializable(c *cli.Context) (bool, error) {
 	default:
 		return false, exit.Failf(exit.BadFeature, "unknown consistency flag %q", s)
 	}
+}
+
+// WithoutArgs returns an action that rejects positional arguments.
+func WithoutArgs(run cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if err := NoArgs(c); err != nil {
+			return err
+		}
+		return run(c)
+	}
+}
+
+// Args returns an action that takes n positional arguments. usage is the error for another number.
+func Args(n int, usage string, run cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if c.NArg() != n {
+			return exit.Failf(exit.BadArgs, "%s", usage)
+		}
+		return run(c)
+	}
+}
+
+// WithArgs is Args for a command that connects at once.
+func WithArgs(n int, usage string, do func(context.Context, *Session, *clientv3.Client) error) cli.ActionFunc {
+	return Args(n, usage, func(c *cli.Context) error { return WithClient(c, do) })
 }

@@ -1,12 +1,15 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
-	"os"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 // sessionKey is the key of a command's last session in the metadata of its App.
@@ -20,21 +23,70 @@ func remember(c *cli.Context, key string, value any) {
 	c.App.Metadata[key] = value
 }
 
+// CredentialFlags are the global flags that decide as whom a command acts.
+var CredentialFlags = []string{"cert", "key", "user", "password", "auth-jwt-token"}
+
+// Identity is the user as whom a command acts, according to its credentials.
+type Identity struct {
+	User   string // empty for a token, and for a certificate that has no common name
+	Source string // the flag, variable or context with the credentials; empty if there are none
+}
+
+func (id Identity) String() string {
+	switch {
+	case id.Source == "":
+		return "an anonymous user"
+	case id.User == "":
+		return "the user of " + id.Source
+	}
+	return fmt.Sprintf("user %q (from %s)", id.User, id.Source)
+}
+
+// IdentityOf returns the identity of a command that uses a context, which may be empty. A login takes precedence
+// over a certificate. The environment must have been applied.
+func IdentityOf(c *cli.Context, saved contexts.Context) Identity {
+	source := func(flag string) string { return cmp.Or(cmdline.Source(c, flag), "--"+flag) }
+	switch g, flags := cmdline.Globals(c), FlagSettings(c); {
+	case g.String("auth-jwt-token") != "":
+		return Identity{"", source("auth-jwt-token")}
+	case flags.User != "" && g.String("password") != "":
+		return Identity{flags.User, source("user")}
+	case flags.User != "":
+		name, _, _ := strings.Cut(flags.User, ":")
+		return Identity{name, source("user")}
+	case flags.Cert != "" && saved.User == "":
+		name, _ := flags.Certificate()
+		return Identity{name, source("cert")}
+	}
+	return SavedIdentity(saved)
+}
+
+// SavedIdentity returns the identity of a context's own credentials.
+func SavedIdentity(saved contexts.Context) Identity {
+	if saved.User == "" && saved.Cert == "" {
+		return Identity{}
+	}
+	name, _ := saved.Certificate()
+	return Identity{cmp.Or(saved.User, name), fmt.Sprintf("context %q", saved.Name)}
+}
+
+// identify sets the session's identity. It warns if a variable replaces the user of the context, because
+// unlike a flag it is not visible in the command.
+func (s *Session) identify() {
+	saved, _ := SelectedContext(s.CLI) // EffectiveSettings has read it
+	s.Identity = IdentityOf(s.CLI, saved)
+	own, variables := SavedIdentity(saved), SetVariables("cert", "key", "user", "auth-jwt-token")
+	replaced := own.Source != "" && (own.User != s.Identity.User || own.User == "")
+	first := s.CLI.App.Metadata[sessionKey] == nil // some commands connect twice
+	if first && replaced && slices.Contains(variables, s.Identity.Source) {
+		Warn(s.CLI, fmt.Sprintf(`acting as %s, not as %s; to use the context's credentials, run "unset %s"`, s.Identity, own, strings.Join(variables, " ")))
+	}
+}
+
 // Caller describes the identity with which a command connected, for messages.
 func Caller(app *cli.App) string {
-	const unknown = "the current user"
-	s, ok := app.Metadata[sessionKey].(*Session)
-	switch {
-	case !ok:
-		return unknown
-	case s.Auth != nil && s.Auth.Token != "":
-		return "the user of --auth-jwt-token"
-	case s.Auth != nil && s.Auth.Username != "":
-		return fmt.Sprintf("user %q", s.Auth.Username)
+	if s, ok := app.Metadata[sessionKey].(*Session); ok {
+		return s.Identity.String()
 	}
-	text, _ := os.ReadFile(s.TLS.Cert) // without a readable file, there is no name
-	if cert, err := certificate.FirstCertificate(text); err == nil && cert.Subject.CommonName != "" {
-		return fmt.Sprintf("user %q (the name in the client certificate)", cert.Subject.CommonName)
-	}
-	return unknown
+	return "the current user"
 }

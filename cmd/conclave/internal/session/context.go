@@ -16,19 +16,21 @@ import (
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
-// variableOf returns the name of the variable that sets a global flag, or "".
-func variableOf(flag string) string {
-	for _, prefix := range globals.Prefixes {
-		if name := globals.Variable(prefix, flag); os.Getenv(name) != "" {
-			return name
+// SetVariables returns the variables of global flags that are set.
+func SetVariables(flags ...string) (names []string) {
+	for _, flag := range flags {
+		for _, prefix := range globals.Prefixes {
+			if name := globals.Variable(prefix, flag); os.Getenv(name) != "" {
+				names = append(names, name)
+			}
 		}
 	}
-	return ""
+	return names
 }
 
 // given reports whether any of the global flags is set, or its variable.
 func given(c *cli.Context, flags ...string) bool {
-	return slices.ContainsFunc(flags, func(flag string) bool { return c.IsSet(flag) || variableOf(flag) != "" })
+	return slices.ContainsFunc(flags, c.IsSet) || SetVariables(flags...) != nil
 }
 
 // locationGiven reports whether a flag or a variable says where the cluster is.
@@ -133,14 +135,7 @@ func locationFlag(s contexts.Context) string {
 // redirected returns the error for a variable that points to another cluster than --context. It also
 // names the variables with credentials, which are meant for that other cluster.
 func redirected(variable string, named, effective contexts.Context) error {
-	var set []string
-	for _, flag := range []string{"endpoints", "discovery-srv", "discovery-dns", "cacert", "cert", "key"} {
-		for _, prefix := range globals.Prefixes {
-			if name := globals.Variable(prefix, flag); os.Getenv(name) != "" {
-				set = append(set, name)
-			}
-		}
-	}
+	set := SetVariables("endpoints", "discovery-srv", "discovery-dns", "cacert", "cert", "key")
 	return exit.Failf(exit.BadArgs, "%s points to %s, but context %q is at %s: run \"unset %s\", or pass --%s",
 		variable, effective.Location(), named.Name, named.Location(), strings.Join(set, " "), locationFlag(effective))
 }
@@ -152,8 +147,7 @@ func UnusedContext(app *cli.App) string {
 	if !ok || s.Settings.Name != "" || app.Name != cmdline.Conclave || app.Metadata[explicitOnly] != nil {
 		return ""
 	}
-	current, _ := contexts.Default().Current() // only for a hint
-	name, variable := cmp.Or(cmdline.Global(s.CLI, globals.Context), current), locationVariable(s.CLI)
+	name, variable := defaultContext(s.CLI), locationVariable(s.CLI)
 	if name == "" || variable == "" {
 		return ""
 	}
@@ -196,12 +190,12 @@ func SaveContext(saved contexts.Context) (message string, err error) {
 	if current != "" && current != saved.Name {
 		return fmt.Sprintf("Saved context %q. The current context is still %q; to switch, run: conclave context use %[1]s", saved.Name, current), nil
 	}
-	return fmt.Sprintf("Saved context %q, which is now the current context. Next, run: conclave status", saved.Name), store.Use(saved.Name)
+	return fmt.Sprintf("Saved context %q, which is now the current context. Next, run: conclave --context %[1]s status", saved.Name), store.Use(saved.Name)
 }
 
 // WarnContextDisabled warns if a variable keeps the current context from being used.
 func WarnContextDisabled(c *cli.Context) {
-	if variable := cmp.Or(variableOf("discovery-srv"), variableOf("discovery-dns"), variableOf("endpoints"), variableOf(globals.Context)); variable != "" {
-		fmt.Fprintf(c.App.ErrWriter, "Warning: %s is set, so commands in this shell do not use the current context\n", variable)
+	if set := SetVariables("discovery-srv", "discovery-dns", "endpoints", globals.Context); set != nil {
+		Warn(c, set[0]+" is set, so commands in this shell do not use the current context")
 	}
 }

@@ -5,10 +5,20 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // clientPort is the port of a --discovery-dns that has none.
@@ -91,4 +101,46 @@ func (s *Session) findAddresses(ctx context.Context, resolver *dnssrv.Resolver) 
 	}
 	s.Dialer = resolver.DialContext
 	return nil
+}
+
+// dnsNameTimeout bounds each step of PreferDNS, whose result is optional.
+const dnsNameTimeout = 2 * time.Second
+
+// PreferDNS replaces the endpoints of a new context by the cluster's DNS name, which outlasts its hosts. It does so only if
+// the name resolves to one of those endpoints on this host. known is the discovery of a member; without it, the
+// cluster is queried.
+func PreferDNS(c *cli.Context, saved contexts.Context, known config.Discovery) contexts.Context {
+	first, err := url.Parse(saved.Endpoints[0])
+	if err != nil {
+		return saved
+	}
+	s := &Session{CLI: c, Options: client.Options{
+		Endpoints: saved.Endpoints, TLS: clientv3.SecureConfig{Cacert: saved.CACert, Cert: saved.Cert, Key: saved.Key}, CommandTimeout: dnsNameTimeout,
+	}}
+	var name, domain string
+	if known.Flag == "discovery-srv" || known.Flag == "discovery-dns" {
+		name, _ = peerlist.Split(known.Value)
+	} else if !c.IsSet("data-dir") {
+		_ = s.WithClient(func(ctx context.Context, _ *Session, cl *clientv3.Client) error { // without a name, the endpoints stay
+			overview, err := conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(ctx, &conclavepb.OverviewRequest{}, client.WaitForReady)
+			name = overview.GetClusterName()
+			return err
+		})
+	}
+	if net.ParseIP(first.Hostname()) == nil { // a cluster with its own token reports that as its name
+		_, domain, _ = strings.Cut(first.Hostname(), ".")
+	}
+	candidates := []contexts.Context{{DiscoverySRV: name, DiscoverySRVName: known.SRVName}, {DiscoverySRV: domain}}
+	if name != "" {
+		candidates = append(candidates, contexts.Context{DiscoveryDNS: net.JoinHostPort(name, cmp.Or(first.Port(), clientPort))})
+	}
+	for _, at := range candidates {
+		at.DiscoverySRVServer = cmp.Or(c.String("discovery-srv-server"), known.Server)
+		s.Settings, s.Endpoints = at, nil
+		if at.UsesDNS() && s.findEndpoints() == nil && saved.Overlaps(contexts.Context{Endpoints: s.Endpoints}) {
+			at.Name, at.CACert, at.Cert, at.Key = saved.Name, saved.CACert, saved.Cert, saved.Key
+			return at
+		}
+	}
+	return saved
 }

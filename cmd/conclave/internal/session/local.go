@@ -51,6 +51,7 @@ func (s *Session) UseLocalMember() error {
 		return fmt.Errorf("cannot authenticate to the member in %s: %w; run the command as the member's user, or use a context", cfg.DataDir, err)
 	}
 	s.Endpoints, s.Settings.Endpoints, s.LocalTLS = urls, urls, secure
+	s.Identity = Identity{"root", "the member on this host"}
 	return nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
-	"github.com/conclave-kv/conclave/cmd/conclave/globals"
 )
 
 // Fields is a result in JSON, which follows the convention in docs/output.md.
@@ -20,12 +19,8 @@ func JSONFlag(c *cli.Context) bool { return cmdline.Globals(c).String("write-out
 
 // WantsJSON reports whether the command line or the environment selects JSON.
 func WantsJSON(c *cli.Context) bool {
-	if !cmdline.Globals(c).IsSet("write-out") {
-		for _, prefix := range globals.Prefixes {
-			if value := os.Getenv(globals.Variable(prefix, "write-out")); value != "" {
-				return value == "json"
-			}
-		}
+	if set := SetVariables("write-out"); set != nil && !cmdline.Globals(c).IsSet("write-out") {
+		return os.Getenv(set[0]) == "json"
 	}
 	return JSONFlag(c)
 }
@@ -38,6 +33,26 @@ func PrintResult(c *cli.Context, text string, value any) error {
 	}
 	_, err := io.WriteString(c.App.Writer, text)
 	return err
+}
+
+// AddsJSON is WantsJSON for output that etcd's programs print as text in every format. Under their names it stays text.
+func AddsJSON(c *cli.Context) bool { return c.App.Name == cmdline.Conclave && WantsJSON(c) }
+
+// PrintTextOrJSON is PrintResult for such output.
+func PrintTextOrJSON(c *cli.Context, text string, value Fields) error {
+	if AddsJSON(c) {
+		return PrintResult(c, text, value)
+	}
+	_, err := io.WriteString(c.App.Writer, text)
+	return err
+}
+
+// Notes returns where to print the sentences that accompany a result: standard output, unless that is for JSON.
+func Notes(c *cli.Context) io.Writer {
+	if AddsJSON(c) {
+		return c.App.ErrWriter
+	}
+	return c.App.Writer
 }
 
 // Tabular reports whether one of etcdctl's lists is to be printed as conclave's own table: on a

@@ -21,6 +21,7 @@ type Session struct {
 	Print printing.Printer
 	// Settings are those of the flags, the variables and the context. Name is the context's, or empty.
 	Settings contexts.Context
+	Identity Identity
 }
 
 // New reads the global flags, the environment and the context. It connects to nothing except, with
@@ -56,6 +57,7 @@ func FromFlags(c *cli.Context) (*Session, error) {
 	if s.Auth, err = authFlags(c, effective.User); err != nil {
 		return nil, err
 	}
+	s.identify()
 	remember(c, sessionKey, s)
 	s.PasswordHadBOM = Stdin(c).HadBOM
 	if s.Print, err = newPrinter(c); err != nil {
@@ -144,4 +146,11 @@ func (s *Session) ClientURLs() ([]string, error) {
 		out = append(out, m.ClientURLs...)
 	}
 	return out, nil
+}
+
+// WarnExpiring prints the warnings of Expiring for these endpoints.
+func (s *Session) WarnExpiring(endpoints []string) {
+	for _, line := range s.Expiring.For(endpoints...) {
+		Warn(s.CLI, line)
+	}
 }

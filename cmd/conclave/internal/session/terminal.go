@@ -1,7 +1,10 @@
 package session
 
 import (
+	"context"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -32,6 +35,11 @@ func Confirm(c *cli.Context, action string) error {
 // AskSecret prompts for one line of standard input, without echo.
 func AskSecret(c *cli.Context, prompt string) (string, error) {
 	return Stdin(c).ReadSecret(prompt)
+}
+
+// Interruptible returns a context that SIGINT and SIGTERM cancel.
+func Interruptible(c *cli.Context) (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 }
 
 // RunChild is term.Command.Run on the command's streams. Its error has the child's exit code.

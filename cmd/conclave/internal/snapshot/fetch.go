@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
 	"slices"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
 	"github.com/conclave-kv/conclave/member/offline"
@@ -23,7 +22,7 @@ var errCorrupt = errors.New("the backup is corrupt")
 
 // fetch copies a backup to a temporary file: the named one if b is nil, or else the newest intact one of b.
 func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func(), err error) {
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := session.Interruptible(c)
 	defer stop()
 	candidates := []backup.Stored{{Name: s.name}}
 	if b != nil {
@@ -32,7 +31,7 @@ func (s source) fetch(c *cli.Context, b *branch.Branch) (plain string, done func
 	for i, next := range slices.Backward(candidates) {
 		fmt.Fprintf(c.App.ErrWriter, "Using backup %s\n", next.Name)
 		if next.Incomplete {
-			fmt.Fprintln(c.App.ErrWriter, "Warning: it lacks values that the cluster had lost. An earlier backup may have them; see conclave snapshot list.")
+			session.Warn(c, "it lacks values that the cluster had lost. An earlier backup may have them; see conclave snapshot list.")
 		}
 		plain, done, err = readBackup(ctx, c, s.store, next.Name)
 		laterChanges := b != nil && len(b.Segments) > 0 && b.End.Revision > next.Revision

@@ -20,14 +20,11 @@ func snapshotKeygenCommand() *cli.Command {
 			"away from the members, and keep a copy: without it, the backups cannot be decrypted. The key is in age format, so the\n" +
 			"age tools can also decrypt the backups.",
 		Flags:  []cli.Flag{&cli.StringFlag{Name: "out", Value: "backup.key", Usage: "output file (mode 0600); an existing file is never overwritten"}},
-		Action: runSnapshotKeygen,
+		Action: session.WithoutArgs(runSnapshotKeygen),
 	}
 }
 
 func runSnapshotKeygen(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	out := c.String("out")
 	if out == "" {
 		return exit.Failf(exit.BadArgs, "--out is empty: specify the output file")

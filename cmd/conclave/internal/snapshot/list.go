@@ -9,7 +9,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
@@ -25,7 +24,7 @@ func snapshotListCommand() *cli.Command {
 			"Standard error shows where each incarnation came from, which one a restore would use, and, with continuous backup,\n" +
 			"the periods in which any second can be restored. To read a single backup, append its name to the location.",
 		Flags:  session.StoreFlags(),
-		Action: runSnapshotList,
+		Action: session.Args(1, "snapshot list requires exactly one argument: the value of the members' --backup-to", runSnapshotList),
 	}
 }
 
@@ -67,9 +66,6 @@ func describeTree(out io.Writer, tree *branch.Tree) {
 }
 
 func runSnapshotList(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "snapshot list requires exactly one argument: the value of the members' --backup-to")
-	}
 	s, err := session.NewLocal(c)
 	if err != nil {
 		return err

@@ -12,6 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/base/term"
@@ -48,24 +50,19 @@ func snapshotRestoreCommand() *cli.Command {
 			&cli.BoolFlag{Name: "mark-compacted", Usage: "mark the latest revision as compacted; requires --bump-revision"},
 			&cli.Uint64Flag{Name: "initial-memory-map-size", Usage: "ignored; accepted for compatibility with etcdutl"},
 		}, snapshotFlags()...),
-		Action: runSnapshotRestore,
+		Action: session.Args(1, "snapshot restore requires exactly one argument", runSnapshotRestore),
 	}
 }
 
 func runSnapshotRestore(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "snapshot restore requires exactly one argument")
-	}
 	if (c.Uint64("bump-revision") > 0) != c.Bool("mark-compacted") {
 		return exit.Failf(exit.BadArgs, "--bump-revision and --mark-compacted must be used together")
 	}
-	if c.String("discovery-srv") != "" && c.String("initial-cluster") == "" {
-		return exit.Failf(exit.BadArgs, "snapshot restore does not look up --discovery-srv, and would restore a single member at localhost\n"+
-			"Specify the members of the SRV records with --initial-cluster, and this one with --name and --initial-advertise-peer-urls.")
-	}
-	if c.String("discovery-dns") != "" && c.String("initial-cluster") == "" {
-		return exit.Failf(exit.BadArgs, "snapshot restore does not look up --discovery-dns, and would restore a single member at localhost\n"+
-			"Specify the members with --initial-cluster, and this one with --name and --initial-advertise-peer-urls.")
+	for _, flag := range []string{"discovery-srv", "discovery-dns"} {
+		if c.String(flag) != "" && c.String("initial-cluster") == "" {
+			return exit.Failf(exit.BadArgs, "snapshot restore does not look up --%s, and would restore a single member at localhost\n"+
+				"Specify the members with --initial-cluster, and this one with --name and --initial-advertise-peer-urls.", flag)
+		}
 	}
 	if err := branch.CheckSelector(c.String("restore-incarnation")); err != nil {
 		return err
@@ -82,7 +79,7 @@ func runSnapshotRestore(c *cli.Context) error {
 		Bump:           c.Uint64("bump-revision"),
 		NewCAs:         !c.Bool("keep-cas"),
 		Log:            zerolog.Nop(),
-		Warn:           func(text string) { fmt.Fprintln(c.App.ErrWriter, "Warning:", text) },
+		Warn:           func(text string) { session.Warn(c, text) },
 	}
 	if strings.ContainsAny(name, `/\`) && !c.IsSet("data-dir") {
 		return exit.Failf(exit.BadArgs, "--name %q is not a valid directory name: specify --data-dir", name)
@@ -125,13 +122,15 @@ func restoreAndReport(c *cli.Context, cfg daemon.RestoreConfig) error {
 	if r.Backup != nil {
 		printBuilt(c, *r.Backup)
 	}
-	fmt.Fprintf(c.App.Writer, "Snapshot restored to %s: member %x of cluster %x, revision %d, %d keys\n", cfg.DataDir, r.MemberID, r.ClusterID, r.Revision, r.Keys)
+	fmt.Fprintf(session.Notes(c), "Snapshot restored to %s: member %x of cluster %x, revision %d, %d keys\n", cfg.DataDir, r.MemberID, r.ClusterID, r.Revision, r.Keys)
 	if r.Warning != "" {
-		fmt.Fprintln(c.App.ErrWriter, "Warning:", r.Warning)
+		session.Warn(c, r.Warning)
 	}
-	printInvalidated(c.App.Writer, r.Ended())
+	printInvalidated(session.Notes(c), r.Ended())
 	printKeptCAs(c, cfg, r.CAs)
-	return nil
+	return session.PrintTextOrJSON(c, "", session.Fields{
+		"data_dir": cfg.DataDir, "member_id": printing.ID(r.MemberID), "cluster_id": printing.ID(r.ClusterID), "revision": r.Revision, "keys": r.Keys,
+	})
 }
 
 // printInvalidated lists the holders of certificates that the new cluster will reject.

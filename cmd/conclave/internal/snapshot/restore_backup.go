@@ -72,16 +72,16 @@ func previewRestore(c *cli.Context, plan *restore.Plan) error {
 		return err
 	}
 	printBuilt(c, built)
-	fmt.Fprintln(c.App.Writer, "Dry run: nothing was changed.")
-	return nil
+	facts, _ := built.Describe(time.UTC)
+	return session.PrintTextOrJSON(c, "Dry run: nothing was changed.\n", session.Fields{"dry_run": true, "effects": facts})
 }
 
 func printBuilt(c *cli.Context, built restore.Result) {
 	facts, warnings := built.Describe(time.Local)
 	for _, line := range facts {
-		fmt.Fprintln(c.App.Writer, line)
+		fmt.Fprintln(session.Notes(c), line)
 	}
 	for _, line := range warnings {
-		fmt.Fprintln(c.App.ErrWriter, "Warning:", line)
+		session.Warn(c, line)
 	}
 }

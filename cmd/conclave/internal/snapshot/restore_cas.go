@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
 )
 
@@ -35,7 +36,7 @@ func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), 
 
 // printKeptCAs says which credentials a restore with --keep-cas makes valid again.
 func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs) {
-	out, warn := c.App.Writer, c.App.ErrWriter
+	out, warn := session.Notes(c), c.App.ErrWriter
 	switch {
 	case cfg.NewCAs:
 		return

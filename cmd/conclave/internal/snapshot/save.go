@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -20,9 +17,6 @@ import (
 )
 
 func runSnapshotSave(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "snapshot save expects one argument <filename>")
-	}
 	s, err := session.New(c)
 	if err != nil {
 		return err
@@ -43,20 +37,21 @@ func saveSnapshot(s *session.Session, path string) error {
 	if err = file.finish(err); err != nil {
 		return err
 	}
-	if file.file == nil {
-		out, path = errOut, "standard output"
-	}
-	fmt.Fprintf(out, "Snapshot saved at %s\n", path)
+	server := ""
 	if version != "" {
-		fmt.Fprintf(out, "Server version %s\n", version)
+		server = "Server version " + version + "\n"
 	}
-	return nil
+	if file.file == nil { // standard output has the snapshot, in every format
+		fmt.Fprint(errOut, "Snapshot saved at standard output\n", server)
+		return nil
+	}
+	return session.PrintTextOrJSON(s.CLI, "Snapshot saved at "+path+"\n"+server, session.Fields{"file": path, "server_version": version})
 }
 
 // fetchSnapshot writes one member's snapshot to w. It has no deadline unless --command-timeout is
 // set.
 func fetchSnapshot(s *session.Session, w io.Writer) (version string, err error) {
-	ctx, stop := signal.NotifyContext(s.CLI.Context, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := session.Interruptible(s.CLI)
 	defer stop()
 	endpoint, err := s.HealthyEndpoint(ctx)
 	if err != nil {

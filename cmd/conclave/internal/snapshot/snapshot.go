@@ -31,7 +31,7 @@ func snapshotCommand() *cli.Command {
 					Name:  "native",
 					Usage: "keep values compressed (see the server's --compress-values): the file is smaller, but only conclave can read it",
 				}},
-				Action: runSnapshotSave,
+				Action: session.Args(1, "snapshot save expects one argument <filename>", runSnapshotSave),
 			},
 			{
 				Name:        "status",
@@ -39,7 +39,7 @@ func snapshotCommand() *cli.Command {
 				ArgsUsage:   "<filename>",
 				Description: "Prints the hash, revision, number of keys, size and storage version.",
 				Flags:       snapshotFlags(),
-				Action:      runSnapshotStatus,
+				Action:      session.Args(1, "snapshot status requires exactly one argument", runSnapshotStatus),
 			},
 			snapshotTakeCommand(),
 			snapshotListCommand(),
@@ -53,9 +53,6 @@ func snapshotCommand() *cli.Command {
 }
 
 func runSnapshotStatus(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "snapshot status requires exactly one argument")
-	}
 	s, err := session.NewLocal(c)
 	if err != nil {
 		return err

@@ -3,9 +3,6 @@ package snapshot
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -22,16 +19,13 @@ func snapshotTakeCommand() *cli.Command {
 		Usage: "Take a backup now, at the destination of the members",
 		Description: "Stores a snapshot at the members' --backup-to, and waits until it is verified. If each member has its own directory,\n" +
 			"only the member that receives the request takes one. There is no timeout unless --command-timeout is set.",
-		Action: runSnapshotTake,
+		Action: session.WithoutArgs(runSnapshotTake),
 	}
 }
 
 func runSnapshotTake(c *cli.Context) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+		ctx, stop := session.Interruptible(c)
 		defer stop()
 		if err := s.AwaitConnection(ctx, cl); err != nil {
 			return err
