@@ -131,6 +131,15 @@ func TestKeys_revertToTime(t *testing.T) {
 	if got := strings.Join(strings.Fields(m.run("get", "--prefix", "/app/")), " "); got != want {
 		t.Errorf("after the revert: %s, want %s", got, want)
 	}
+
+	p.click("button", "revert to this revision")
+	p.shows("create 0, change 1 and delete 0 keys")
+	m.run("put", "/app/raced", "again")
+	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
+	p.click("button", "^revert 1 key")
+	if p.shows("reverted 0 keys"); strings.Contains(p.text(), "To undo") {
+		t.Error("a revert that wrote nothing offers an undo")
+	}
 	p.quiet()
 }
 
