@@ -49,13 +49,8 @@ func newHandlers(o Options, g *grpc.Server, r *relay.Relay) (*handlers, error) {
 // newHTTP returns an HTTP server for HTTP/1.1 and HTTP/2. It sets no timeout for a whole
 // request, because a gRPC stream may use it. bounded sets a timeout for everything else.
 func (s *Server) newHTTP(h http.Handler) *http.Server {
-	var protocols http.Protocols
-	protocols.SetHTTP1(true)
-	protocols.SetHTTP2(true)
-	protocols.SetUnencryptedHTTP2(true) // also for h2-only connections, whose TLS net/http does not see
 	server := &http.Server{
 		Handler:           h,
-		Protocols:         &protocols,
 		ReadHeaderTimeout: s.opts.HeaderTimeout,
 		IdleTimeout:       s.opts.IdleTimeout,
 		MaxHeaderBytes:    maxRequestHeader,

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log"
@@ -37,12 +36,9 @@ func ServeRepairing(ctx context.Context, o Options, reason func() string) error 
 			routes.Handle("/metrics", promhttp.HandlerFor(o.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 		}
 		server := &http.Server{
-			Handler: routes, Protocols: new(http.Protocols), ErrorLog: log.New(io.Discard, "", 0),
+			Handler: routes, ErrorLog: log.New(io.Discard, "", 0),
 			ReadTimeout: timeout, WriteTimeout: timeout, IdleTimeout: timeout, MaxHeaderBytes: maxRequestHeader,
 		}
-		server.Protocols.SetHTTP1(true)
-		server.Protocols.SetHTTP2(true)
-		server.Protocols.SetUnencryptedHTTP2(true)
 		listener.ConfigureHTTP(server)
 		servers = append(servers, server)
 		work.Go(func() { _ = server.Serve(mux.HTTP(role)) })
@@ -69,9 +65,7 @@ func repairingRoutes(reason func() string) *http.ServeMux {
 	routes.HandleFunc("/livez", live)
 	routes.HandleFunc("/livez/", live)
 	routes.HandleFunc("/health", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusServiceUnavailable)
-		_ = json.NewEncoder(w).Encode(map[string]string{"health": "false", "reason": reason()})
+		writeJSON(w, http.StatusServiceUnavailable, map[string]string{"health": "false", "reason": reason()})
 	})
 	routes.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		text := reason()

@@ -38,10 +38,6 @@ func (p *grpcProxy) serveHTTP(ctx context.Context, ln net.Listener) {
 	calls := grpc.NewServer(p.serverOptions()...) // a separate server, because GracefulStop does not support ServeHTTP
 	defer calls.Stop()
 	routes := p.routes()
-	var protocols http.Protocols
-	protocols.SetHTTP1(true)
-	protocols.SetHTTP2(true)
-	protocols.SetUnencryptedHTTP2(true) // also for h2-only TLS clients, whose TLS the mux hides from net/http
 	server := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
@@ -54,7 +50,7 @@ func (p *grpcProxy) serveHTTP(ctx context.Context, ln net.Listener) {
 			routes.ServeHTTP(w, r)
 		}),
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		ErrorLog: log.New(p.Log, "", 0), Protocols: &protocols,
+		ErrorLog: log.New(p.Log, "", 0),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: int(min(p.MaxConcurrentStreams, math.MaxInt32)),
 			SendPingTimeout:      p.KeepAliveInterval,

@@ -139,6 +139,10 @@ type httpConn struct {
 // Once a GOAWAY is due, a response closes its connection, by a header or a frame. A WebSocket
 // stays open.
 func ConfigureHTTP(s *http.Server) {
+	s.Protocols = new(http.Protocols)
+	s.Protocols.SetHTTP1(true)
+	s.Protocols.SetHTTP2(true)
+	s.Protocols.SetUnencryptedHTTP2(true) // also for h2-only connections, whose TLS net/http does not see
 	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		r, replayed := c.(*replayConn)
 		if replayed {
