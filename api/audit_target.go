@@ -58,19 +58,15 @@ func auditLevel(method string, req any) audit.Level {
 
 // txnWrites reports whether a transaction may change a key.
 func txnWrites(r *pb.TxnRequest) bool {
-	for _, list := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
-		for _, op := range list {
-			switch o := op.GetRequest().(type) {
-			case *pb.RequestOp_RequestPut, *pb.RequestOp_RequestDeleteRange:
-				return true
-			case *pb.RequestOp_RequestTxn:
-				if txnWrites(o.RequestTxn) {
-					return true
-				}
-			}
+	return anyOp(r, func(op *pb.RequestOp) bool {
+		switch o := op.GetRequest().(type) {
+		case *pb.RequestOp_RequestPut, *pb.RequestOp_RequestDeleteRange:
+			return true
+		case *pb.RequestOp_RequestTxn:
+			return txnWrites(o.RequestTxn)
 		}
-	}
-	return false
+		return false
+	})
 }
 
 // targetOf returns the keys and names that a request is about. It never returns a value, a password
@@ -126,10 +122,7 @@ func targetOf(req any) audit.Target {
 	case *conclavepb.RevokeJoinTokenRequest:
 		return audit.Target{Facts: facts("id", hex.EncodeToString(r.GetId()))}
 	}
-	if t, ok := targetOfAuth(req); ok {
-		return t
-	}
-	return targetOfCluster(req)
+	return targetOfAuth(req)
 }
 
 // revokedSerial returns the serial number of the certificate to revoke, or "" if the request names no
@@ -141,36 +134,36 @@ func revokedSerial(r *conclavepb.RevokeRequest) string {
 	return r.GetSerial()
 }
 
-// targetOfAuth returns what a request about users and roles is about.
-func targetOfAuth(req any) (audit.Target, bool) {
+// targetOfAuth continues targetOf for requests about users and roles.
+func targetOfAuth(req any) audit.Target {
 	switch r := req.(type) {
 	case *pb.AuthenticateRequest: // the caller
 	case *pb.AuthUserGrantRoleRequest:
-		return audit.Target{Facts: facts("name", r.GetUser(), "role", r.GetRole())}, true
+		return audit.Target{Facts: facts("name", r.GetUser(), "role", r.GetRole())}
 	case *pb.AuthUserRevokeRoleRequest:
-		return audit.Target{Facts: facts("name", r.GetName(), "role", r.GetRole())}, true
+		return audit.Target{Facts: facts("name", r.GetName(), "role", r.GetRole())}
 	case *pb.AuthRoleGrantPermissionRequest:
 		p := r.GetPerm()
-		return audit.Target{Key: p.GetKey(), End: p.GetRangeEnd(), Facts: facts("role", r.GetName(), "permission", p.GetPermType().String())}, true
+		return audit.Target{Key: p.GetKey(), End: p.GetRangeEnd(), Facts: facts("role", r.GetName(), "permission", p.GetPermType().String())}
 	case *pb.AuthRoleRevokePermissionRequest:
-		return audit.Target{Key: r.GetKey(), End: r.GetRangeEnd(), Facts: facts("role", r.GetRole())}, true
+		return audit.Target{Key: r.GetKey(), End: r.GetRangeEnd(), Facts: facts("role", r.GetRole())}
 	case *conclavepb.GrantRightRequest:
-		return audit.Target{Facts: facts("role", r.GetRole(), "right", r.GetRight())}, true
+		return audit.Target{Facts: facts("role", r.GetRole(), "right", r.GetRight())}
 	case *conclavepb.RevokeRightRequest:
-		return audit.Target{Facts: facts("role", r.GetRole(), "right", r.GetRight())}, true
+		return audit.Target{Facts: facts("role", r.GetRole(), "right", r.GetRight())}
 	case *pb.AuthRoleAddRequest:
-		return audit.Target{Facts: facts("role", r.GetName())}, true
+		return audit.Target{Facts: facts("role", r.GetName())}
 	case *conclavepb.AccessApplyRequest:
-		return audit.Target{Facts: facts("file_sha256", wanted.Digest(r.GetFile()), "prune", r.GetPrune())}, true
+		return audit.Target{Facts: facts("file_sha256", wanted.Digest(r.GetFile()), "prune", r.GetPrune())}
 	case interface{ GetRole() string }:
-		return audit.Target{Facts: facts("role", r.GetRole())}, true
+		return audit.Target{Facts: facts("role", r.GetRole())}
 	case interface{ GetName() string }: // of users
-		return audit.Target{Facts: facts("name", r.GetName())}, true
+		return audit.Target{Facts: facts("name", r.GetName())}
 	}
-	return audit.Target{}, false
+	return targetOfCluster(req)
 }
 
-// targetOfCluster returns what a request about members is about.
+// targetOfCluster continues targetOfAuth for requests about members.
 func targetOfCluster(req any) audit.Target {
 	switch r := req.(type) {
 	case *pb.MemberAddRequest:

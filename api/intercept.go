@@ -64,20 +64,17 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	case err != nil:
 	case decodeErr != nil:
 		err = decodeErr
-	case !wait.Passed(i.ready) && info.FullMethod != conclavepb.Debug_Raft_FullMethodName:
-		err = errNotReady
-	case i.refusesAsLearner(info.FullMethod, req):
-		err = rpctypes.ErrGRPCNotSupportedForLearner
-	case i.backend.Damaged() && refusedWhileCorrupt(info.FullMethod):
-		err = rpctypes.ErrGRPCCorrupt
-	case needsLeader && i.backend.Leader() == 0:
-		err = rpctypes.ErrGRPCNoLeader
 	default:
-		if ctx, err = i.authn.authorizeUnary(ctx, info.FullMethod, req); err == nil {
-			if err = record.ensureRecordable(ctx); err == nil {
-				resp, err = i.shares.serve(ctx, req, start, handler)
-			}
-		}
+		err = i.refusal(info.FullMethod, req, needsLeader)
+	}
+	if err == nil {
+		ctx, err = i.authn.authorizeUnary(ctx, info.FullMethod, req)
+	}
+	if err == nil {
+		err = record.ensureRecordable(ctx)
+	}
+	if err == nil {
+		resp, err = i.shares.serve(ctx, req, start, handler)
 	}
 	cause := err
 	if err != nil {
@@ -115,17 +112,8 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	if err != nil {
 		return err
 	}
-	if !wait.Passed(i.ready) {
-		return errNotReady
-	}
-	if i.refusesAsLearner(info.FullMethod, nil) {
-		return rpctypes.ErrGRPCNotSupportedForLearner
-	}
-	if i.backend.Damaged() && refusedWhileCorrupt(info.FullMethod) {
-		return rpctypes.ErrGRPCCorrupt
-	}
-	if needsLeader && i.backend.Leader() == 0 {
-		return rpctypes.ErrGRPCNoLeader
+	if err := i.refusal(info.FullMethod, nil, needsLeader); err != nil {
+		return err
 	}
 	selfAuthorized := authorizesItself(info.FullMethod)
 	stream := &serverStream{ServerStream: ss, metrics: mm, bulk: i.bulk}
@@ -156,6 +144,21 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 		return cause
 	}
 	return err
+}
+
+// refusal returns why this member cannot serve a call now, whoever makes it. req is nil for a stream.
+func (i *interceptor) refusal(method string, req any, needsLeader bool) error {
+	switch {
+	case !wait.Passed(i.ready) && method != conclavepb.Debug_Raft_FullMethodName:
+		return errNotReady
+	case i.refusesAsLearner(method, req):
+		return rpctypes.ErrGRPCNotSupportedForLearner
+	case i.backend.Damaged() && refusedWhileCorrupt(method):
+		return rpctypes.ErrGRPCCorrupt
+	case needsLeader && i.backend.Leader() == 0:
+		return rpctypes.ErrGRPCNoLeader
+	}
+	return nil
 }
 
 // authorizesItself reports whether a call authorizes and records its requests itself. Such

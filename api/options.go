@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -145,32 +146,25 @@ func (o Options) withDefaults() (Options, error) {
 	case o.Registry == nil:
 		return o, errors.New("api: Options.Registry is required")
 	}
-	orDefault(&o.MaxRequestBytes, DefaultMaxRequestBytes)
-	orDefault(&o.MaxTxnOps, DefaultMaxTxnOps)
-	orDefault(&o.MaxStreams, DefaultMaxStreams)
-	orDefault(&o.MaxHandshakes, 1024)
-	orDefault(&o.KeepaliveMinTime, DefaultKeepaliveMinTime)
-	orDefault(&o.KeepaliveInterval, DefaultKeepaliveInterval)
-	orDefault(&o.KeepaliveTimeout, DefaultKeepaliveTimeout)
-	orDefault(&o.HandshakeTimeout, 10*time.Second)
-	orDefault(&o.HeaderTimeout, 10*time.Second)
-	orDefault(&o.BodyTimeout, 10*time.Second)
-	orDefault(&o.AnswerTimeout, time.Minute)
-	orDefault(&o.IdleTimeout, 2*time.Minute)
-	orDefault(&o.ElectionTimeout, member.DefaultElectionTimeout)
-	orDefault(&o.RequestTimeout, member.RequestTimeout(o.ElectionTimeout))
-	orDefault(&o.StopTimeout, o.RequestTimeout)
-	orDefault(&o.WatchProgressInterval, DefaultWatchProgressInterval)
-	orDefault(&o.SlowRequest, DefaultSlowRequest)
-	orDefault(&o.snapshotPace, defaultPace)
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, DefaultMaxRequestBytes)
+	o.MaxTxnOps = cmp.Or(o.MaxTxnOps, DefaultMaxTxnOps)
+	o.MaxStreams = cmp.Or(o.MaxStreams, DefaultMaxStreams)
+	o.MaxHandshakes = cmp.Or(o.MaxHandshakes, 1024)
+	o.KeepaliveMinTime = cmp.Or(o.KeepaliveMinTime, DefaultKeepaliveMinTime)
+	o.KeepaliveInterval = cmp.Or(o.KeepaliveInterval, DefaultKeepaliveInterval)
+	o.KeepaliveTimeout = cmp.Or(o.KeepaliveTimeout, DefaultKeepaliveTimeout)
+	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, 10*time.Second)
+	o.HeaderTimeout = cmp.Or(o.HeaderTimeout, 10*time.Second)
+	o.BodyTimeout = cmp.Or(o.BodyTimeout, 10*time.Second)
+	o.AnswerTimeout = cmp.Or(o.AnswerTimeout, time.Minute)
+	o.IdleTimeout = cmp.Or(o.IdleTimeout, 2*time.Minute)
+	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, member.DefaultElectionTimeout)
+	o.RequestTimeout = cmp.Or(o.RequestTimeout, member.RequestTimeout(o.ElectionTimeout))
+	o.StopTimeout = cmp.Or(o.StopTimeout, o.RequestTimeout)
+	o.WatchProgressInterval = cmp.Or(o.WatchProgressInterval, DefaultWatchProgressInterval)
+	o.SlowRequest = cmp.Or(o.SlowRequest, DefaultSlowRequest)
+	o.snapshotPace = cmp.Or(o.snapshotPace, defaultPace)
 	return o, nil
-}
-
-func orDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
 }
 
 // pings returns when the server pings a connection. gRPC takes 0 as its own default, so "never"

@@ -76,14 +76,7 @@ func (t *requestTimes) done(req any, c codes.Code, took time.Duration) {
 // onlyReads reports whether a request is a transaction that needs no log entry.
 func onlyReads(req any) bool {
 	txn, ok := req.(*pb.TxnRequest)
-	for _, ops := range [2][]*pb.RequestOp{txn.GetSuccess(), txn.GetFailure()} {
-		for _, op := range ops {
-			if op.GetRequestRange() == nil {
-				return false
-			}
-		}
-	}
-	return ok
+	return ok && !anyOp(txn, func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil })
 }
 
 // newRequestVec returns a histogram with etcd's buckets, from 1 ms to 8 s.

@@ -125,15 +125,10 @@ func (r *release) Get(int) *[]byte { panic("api: this pool only accepts buffers"
 
 // returnsRecords reports whether the response to a transaction may have keys and values.
 func returnsRecords(r *pb.TxnRequest) bool {
-	for _, list := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
-		for _, op := range list {
-			previous := op.GetRequestPut().GetPrevKv() || op.GetRequestDeleteRange().GetPrevKv()
-			if previous || op.GetRequestRange() != nil || op.GetRequestTxn() != nil {
-				return true
-			}
-		}
-	}
-	return false
+	return anyOp(r, func(op *pb.RequestOp) bool {
+		previous := op.GetRequestPut().GetPrevKv() || op.GetRequestDeleteRange().GetPrevKv()
+		return previous || op.GetRequestRange() != nil || op.GetRequestTxn() != nil
+	})
 }
 
 // appendShort appends the encoding of a message if b has space for it.

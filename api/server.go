@@ -158,7 +158,6 @@ func (s *Server) Close() error {
 		s.closeErr = s.stop()
 		close(s.closed)
 	})
-	<-s.closed
 	return s.closeErr
 }
 

@@ -63,25 +63,21 @@ func (u *request) touches(prefix []byte) bool {
 }
 
 func txnTouches(r *pb.TxnRequest, prefix []byte) bool {
-	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
-		for _, op := range ops {
-			var met bool
-			switch o := op.Request.(type) {
-			case *pb.RequestOp_RequestPut:
-				met = overlapsPrefix(o.RequestPut.GetKey(), nil, prefix)
-			case *pb.RequestOp_RequestRange:
-				met = overlapsPrefix(o.RequestRange.GetKey(), o.RequestRange.GetRangeEnd(), prefix)
-			case *pb.RequestOp_RequestDeleteRange:
-				met = overlapsPrefix(o.RequestDeleteRange.GetKey(), o.RequestDeleteRange.GetRangeEnd(), prefix)
-			case *pb.RequestOp_RequestTxn:
-				met = txnTouches(o.RequestTxn, prefix)
-			}
-			if met {
-				return true
-			}
+	opTouches := func(op *pb.RequestOp) bool {
+		switch o := op.Request.(type) {
+		case *pb.RequestOp_RequestPut:
+			return overlapsPrefix(o.RequestPut.GetKey(), nil, prefix)
+		case *pb.RequestOp_RequestRange:
+			return overlapsPrefix(o.RequestRange.GetKey(), o.RequestRange.GetRangeEnd(), prefix)
+		case *pb.RequestOp_RequestDeleteRange:
+			return overlapsPrefix(o.RequestDeleteRange.GetKey(), o.RequestDeleteRange.GetRangeEnd(), prefix)
+		case *pb.RequestOp_RequestTxn:
+			return txnTouches(o.RequestTxn, prefix)
 		}
+		return false
 	}
-	return slices.ContainsFunc(r.Compare, func(c *pb.Compare) bool { return overlapsPrefix(c.Key, c.RangeEnd, prefix) })
+	compareTouches := func(c *pb.Compare) bool { return overlapsPrefix(c.Key, c.RangeEnd, prefix) }
+	return anyOp(r, opTouches) || slices.ContainsFunc(r.Compare, compareTouches)
 }
 
 // overlapsPrefix reports whether a range of etcd's requests may have keys with a prefix.
