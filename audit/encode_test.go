@@ -38,7 +38,7 @@ func TestRecord_bounded(t *testing.T) {
 	long := strings.Repeat("k", 10*maxKey)
 	r := put(long)
 	r.End, r.User, r.Error = []byte(long), strings.Repeat("\xff", 1<<20), strings.Repeat("e", 1<<20)
-	for range 3 * maxOps {
+	for range 3 * MaxOps {
 		r.Ops = append(r.Ops, Op{Kind: "put", In: "then", Key: []byte(long), End: []byte(long)})
 	}
 	r.clip()
@@ -57,7 +57,7 @@ func TestRecord_bounded(t *testing.T) {
 	if err := json.Unmarshal(line, &got); err != nil {
 		t.Fatal(err)
 	}
-	if len(got.Key) != maxKey || got.KeyBytes != len(long) || got.EndBytes != len(long) || len(got.Ops) != maxOps || got.More != 2*maxOps {
+	if len(got.Key) != maxKey || got.KeyBytes != len(long) || got.EndBytes != len(long) || len(got.Ops) != MaxOps || got.More != 2*MaxOps {
 		t.Errorf("%d bytes of key of %d, end %d, %d operations and %d more", len(got.Key), got.KeyBytes, got.EndBytes, len(got.Ops), got.More)
 	}
 	if w := r.weight(); w > 1<<21 {

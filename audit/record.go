@@ -84,13 +84,12 @@ type Fact struct {
 // Bounds of a record.
 const (
 	maxKey  = 256 // bytes of a key; a longer one is cut, and its length recorded
-	maxOps  = 256
 	maxText = 512 // bytes of any other text
 	maxList = 16  // texts of a list
 )
 
 // MaxOps is how many operations of a transaction a record lists at most.
-const MaxOps = maxOps
+const MaxOps = 256
 
 // weight estimates how much memory a record takes, in bytes.
 func (r *Record) weight() int64 {
@@ -131,9 +130,9 @@ func (r *Record) clip() {
 		}
 	}
 	r.Key, r.End = r.cut("key_bytes", r.Key), r.cut("range_end_bytes", r.End)
-	if len(r.Ops) > maxOps {
-		r.Left += len(r.Ops) - maxOps
-		r.Ops = slices.Clone(r.Ops[:maxOps])
+	if len(r.Ops) > MaxOps {
+		r.Left += len(r.Ops) - MaxOps
+		r.Ops = slices.Clone(r.Ops[:MaxOps])
 	}
 	for i := range r.Ops {
 		o := &r.Ops[i]

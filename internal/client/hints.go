@@ -188,7 +188,7 @@ func (h hints) rejected(err error) *cause {
 func certProblem(secure clientv3.SecureConfig) string {
 	text, _ := os.ReadFile(secure.Cert) // Config has read it already
 	if cert, err := certificate.FirstCertificate(text); err == nil && time.Now().After(cert.NotAfter) {
-		return "expired at " + cert.NotAfter.UTC().Format(time.RFC3339) + ": issue a new one"
+		return "expired at " + expiry(cert) + ": issue a new one"
 	}
 	return "was rejected: it may be revoked, signed by another CA, or not valid for client authentication"
 }

@@ -54,13 +54,8 @@ func (o *Options) Connect() (*clientv3.Client, error) { return o.ConnectTo(o.End
 
 // ConnectTo is Connect for other endpoints.
 func (o *Options) ConnectTo(endpoints []string) (*clientv3.Client, error) {
-	cl, _, err := o.connect(endpoints)
+	cl, _, err := o.ConnectMonitored(endpoints)
 	return cl, err
-}
-
-// ConnectMonitored is ConnectTo for a caller that also needs the monitor of the connections.
-func (o *Options) ConnectMonitored(endpoints []string) (*clientv3.Client, *Monitor, error) {
-	return o.connect(endpoints)
 }
 
 // ConnectReady is Connect followed by AwaitConnection.
@@ -77,7 +72,7 @@ func (o *Options) ConnectReady(ctx context.Context) (*clientv3.Client, error) {
 
 // Do calls do with a client for the endpoints, and closes it afterwards.
 func (o *Options) Do(do func(*clientv3.Client) error) error {
-	cl, monitor, err := o.connect(o.Endpoints)
+	cl, monitor, err := o.ConnectMonitored(o.Endpoints)
 	if err != nil {
 		return err
 	}
@@ -97,7 +92,8 @@ func (o *Options) At(ctx context.Context, endpoint string, do func(context.Conte
 	return do(ctx, cl)
 }
 
-func (o *Options) connect(endpoints []string) (*clientv3.Client, *Monitor, error) {
+// ConnectMonitored is ConnectTo for a caller that also needs the monitor of the connections.
+func (o *Options) ConnectMonitored(endpoints []string) (*clientv3.Client, *Monitor, error) {
 	cfg, err := o.Config(endpoints)
 	if err != nil {
 		return nil, nil, err

@@ -210,12 +210,10 @@ func (c *copier) leases(ctx context.Context, st *conclavepb.FollowStatusResponse
 
 // sendLeases adds the granted leases to the cluster, and removes the stale ones.
 func (r *replicator) sendLeases(ctx context.Context, number uint64, granted []*conclavepb.FollowLease, stale map[int64]bool) error {
-	for len(granted) > 0 {
-		n := min(len(granted), leasesPerStep)
-		if err := r.send(ctx, &conclavepb.FollowFeed{Copy: number, Granted: granted[:n]}); err != nil {
+	for part := range slices.Chunk(granted, leasesPerStep) {
+		if err := r.send(ctx, &conclavepb.FollowFeed{Copy: number, Granted: part}); err != nil {
 			return err
 		}
-		granted = granted[n:]
 	}
 	if len(stale) == 0 {
 		return nil

@@ -97,7 +97,6 @@ func recordSize(r *conclavepb.FollowRecord) int { return len(r.GetValue()) + 32 
 // replicateEvents sends what the source writes after a revision. It always returns an error.
 func (r *replicator) replicateEvents(ctx context.Context, w *source.Watch, after int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	q := &eventQueue{added: make(chan struct{}, 1), drained: make(chan struct{}, 1)}
 	var work sync.WaitGroup
 	defer work.Wait()

@@ -40,26 +40,17 @@ type relaySource struct {
 // verifiedSource records whether the source is known to be the cluster that was copied. A different
 // cluster would acknowledge writes that never reach the copy.
 type verifiedSource struct {
-	until atomic.Pointer[<-chan struct{}]
+	until atomic.Pointer[context.Context]
 }
 
 // set marks the source as verified until ctx is done.
 func (v *verifiedSource) set(ctx context.Context) {
-	done := ctx.Done()
-	v.until.Store(&done)
+	v.until.Store(&ctx)
 }
 
 func (v *verifiedSource) ok() bool {
-	done := v.until.Load()
-	if done == nil {
-		return false
-	}
-	select {
-	case <-*done:
-		return false
-	default:
-		return true
-	}
+	ctx := v.until.Load()
+	return ctx != nil && (*ctx).Err() == nil
 }
 
 // respond sends a request to the source, and the response to the member.

@@ -346,12 +346,7 @@ func (m *mirror) write(ctx context.Context, b *batch) error {
 
 // reportCounts periodically reports the number of writes, until ctx is done.
 func (m *mirror) reportCounts(ctx context.Context, report func(int64)) {
-	for tick := time.Tick(countInterval); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-			report(m.written.Load())
-		}
+	for range wait.Every(ctx, countInterval) {
+		report(m.written.Load())
 	}
 }

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -30,27 +31,20 @@ func newNamespace(prefix string) *namespace {
 
 // rewriter rewrites the keys in the messages of one method. A nil rewriter changes nothing.
 type rewriter struct {
-	newRequest, newResponse func() proto.Message // nil: the message has no keys
-	namespace               *namespace
-}
-
-func message[T any, M interface {
-	*T
-	proto.Message
-}]() proto.Message {
-	return M(new(T))
+	requestType, responseType proto.Message // empty messages; nil: the message has no keys
+	namespace                 *namespace
 }
 
 // rewriters lists the methods that are allowed to access keys.
 var rewriters = map[string]rewriter{
-	pb.KV_Range_FullMethodName:              {newRequest: message[pb.RangeRequest], newResponse: message[pb.RangeResponse]},
-	pb.KV_RangeStream_FullMethodName:        {newRequest: message[pb.RangeRequest], newResponse: message[pb.RangeStreamResponse]},
-	pb.KV_Put_FullMethodName:                {newRequest: message[pb.PutRequest], newResponse: message[pb.PutResponse]},
-	pb.KV_DeleteRange_FullMethodName:        {newRequest: message[pb.DeleteRangeRequest], newResponse: message[pb.DeleteRangeResponse]},
-	pb.KV_Txn_FullMethodName:                {newRequest: message[pb.TxnRequest], newResponse: message[pb.TxnResponse]},
+	pb.KV_Range_FullMethodName:              {requestType: &pb.RangeRequest{}, responseType: &pb.RangeResponse{}},
+	pb.KV_RangeStream_FullMethodName:        {requestType: &pb.RangeRequest{}, responseType: &pb.RangeStreamResponse{}},
+	pb.KV_Put_FullMethodName:                {requestType: &pb.PutRequest{}, responseType: &pb.PutResponse{}},
+	pb.KV_DeleteRange_FullMethodName:        {requestType: &pb.DeleteRangeRequest{}, responseType: &pb.DeleteRangeResponse{}},
+	pb.KV_Txn_FullMethodName:                {requestType: &pb.TxnRequest{}, responseType: &pb.TxnResponse{}},
 	pb.KV_Compact_FullMethodName:            {},
-	pb.Watch_Watch_FullMethodName:           {newRequest: message[pb.WatchRequest], newResponse: message[pb.WatchResponse]},
-	pb.Lease_LeaseTimeToLive_FullMethodName: {newResponse: message[pb.LeaseTimeToLiveResponse]},
+	pb.Watch_Watch_FullMethodName:           {requestType: &pb.WatchRequest{}, responseType: &pb.WatchResponse{}},
+	pb.Lease_LeaseTimeToLive_FullMethodName: {responseType: &pb.LeaseTimeToLiveResponse{}},
 }
 
 // rewriterFor returns the rewriter of a method. It rejects unknown methods that access keys, which
@@ -72,10 +66,10 @@ func (n *namespace) rewriterFor(method string) (*rewriter, error) {
 }
 
 func (r *rewriter) request(m *client.RawMessage) error {
-	if r == nil || r.newRequest == nil {
+	if r == nil || r.requestType == nil {
 		return nil
 	}
-	msg := r.newRequest()
+	msg := r.requestType.ProtoReflect().New().Interface()
 	if err := proto.Unmarshal(m.Data, msg); err != nil {
 		return status.Errorf(codes.Internal, "the request cannot be decoded: %v", err)
 	}
@@ -84,10 +78,10 @@ func (r *rewriter) request(m *client.RawMessage) error {
 }
 
 func (r *rewriter) response(m *client.RawMessage) error {
-	if r == nil || r.newResponse == nil {
+	if r == nil || r.responseType == nil {
 		return nil
 	}
-	msg := r.newResponse()
+	msg := r.responseType.ProtoReflect().New().Interface()
 	if err := proto.Unmarshal(m.Data, msg); err != nil {
 		return status.Errorf(codes.Internal, "the answer cannot be decoded: %v", err)
 	}
@@ -109,7 +103,7 @@ func (n *namespace) addPrefix(msg any) {
 		for _, c := range r.Compare {
 			n.add(&c.Key, &c.RangeEnd)
 		}
-		for _, op := range append(r.Success[:len(r.Success):len(r.Success)], r.Failure...) {
+		for _, op := range slices.Concat(r.Success, r.Failure) {
 			switch o := op.Request.(type) {
 			case *pb.RequestOp_RequestRange:
 				n.addPrefix(o.RequestRange)

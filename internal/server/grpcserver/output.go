@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"encoding/binary"
 	"net/http"
 	"sync"
 	"time"
@@ -82,7 +83,7 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 	s, compressor := c.conn.Server, c.request.compressor
 	if s.opts.Append != nil && compressor == nil {
 		if b, ok := s.opts.Append(append(room, make([]byte, prefix)...), message); ok {
-			putSize(b, len(b)-prefix)
+			binary.BigEndian.PutUint32(b[1:], uint32(len(b)-prefix))
 			return encoded{short: b}, nil
 		}
 	}
@@ -102,12 +103,8 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 		long.Free()
 		return encoded{}, status.Errorf(codes.ResourceExhausted, "grpc: the answer has %d bytes, and a message at most %d", size, 1<<32-1)
 	}
-	putSize(head, size)
+	binary.BigEndian.PutUint32(head[1:], uint32(size))
 	return encoded{long: append(mem.BufferSlice{mem.SliceBuffer(head)}, long...)}, nil
-}
-
-func putSize(b []byte, size int) {
-	b[1], b[2], b[3], b[4] = byte(size>>24), byte(size>>16), byte(size>>8), byte(size)
 }
 
 // openResponse sends the headers of a response, once. c.mu is held.

@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // ErrStopped is the reason for connections that GracefulStop or Stop closes.
@@ -174,9 +176,7 @@ func (s *Server) Stop() {
 func (s *Server) release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	select {
-	case <-s.stopped:
-	default:
+	if !wait.Passed(s.stopped) {
 		close(s.stopped)
 	}
 }

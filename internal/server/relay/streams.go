@@ -232,10 +232,8 @@ func (r *streams) receiveResponse(s *stream, a *conclavepb.RelayAnswer) {
 
 // finish completes a request. mu is held.
 func (r *streams) finish(q *call, err error) {
-	select {
-	case <-q.done:
+	if wait.Passed(q.done) {
 		return
-	default:
 	}
 	r.waiting--
 	r.bytes -= len(q.request.Request)
