@@ -83,7 +83,7 @@ func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker,
 	if err == nil && info.ETag == hex.EncodeToString(sum.Sum(nil)) {
 		return nil
 	}
-	return b.confirm(ctx, name, sent, causedIfFailed(put, b.explain(err)))
+	return b.confirm(ctx, name, sent, caused(put, b.explain(err)))
 }
 
 // hashAll writes all of from to sum, and rewinds it.
@@ -101,12 +101,5 @@ func hashAll(sum io.Writer, from io.ReadSeeker) error {
 func (b *bucket) DeleteObject(ctx context.Context, name string) error {
 	ctx, stop := withStallTimeout(ctx, objectStall)
 	defer stop()
-	return causedIfFailed(ctx, b.remove(ctx, name))
-}
-
-func causedIfFailed(ctx context.Context, err error) error {
-	if err == nil {
-		return nil
-	}
-	return caused(ctx, err)
+	return caused(ctx, b.remove(ctx, name))
 }

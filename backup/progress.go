@@ -52,7 +52,7 @@ func withProgress(ctx context.Context, r io.Reader) io.Reader {
 
 // caused adds to err why ctx was canceled, if it was.
 func caused(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
+	if cause := context.Cause(ctx); err != nil && cause != nil && !errors.Is(err, cause) {
 		return fmt.Errorf("%w (%w)", cause, err)
 	}
 	return err
