@@ -68,3 +68,13 @@ func (a *attempt) registerAudit() {
 		gauge("conclave_audit_anchored_record", "Sequence number of this member's newest audit record that is anchored in the cluster.", func(s audit.Stats) uint64 { return s.Anchored }),
 	)
 }
+
+// auditAutomatic records an action that no client has requested, at every audit level but none.
+func (a *attempt) auditAutomatic(at time.Time, method string, facts []audit.Fact) {
+	if a.audit.Records(audit.Denied) {
+		a.audit.Add(&audit.Record{
+			Time: at, Proof: audit.NoProof, Method: method, Decision: audit.Allowed, Code: "OK",
+			Target: audit.Target{Facts: facts},
+		})
+	}
+}

@@ -57,14 +57,8 @@ func (a *attempt) recordActions() func(autopilot.Action) {
 	}, func() float64 { return float64(a.table.Load().View().Members.Size()) }))
 	return func(action autopilot.Action) {
 		actions.WithLabelValues(string(action.Kind)).Inc()
-		if !a.audit.Records(audit.Denied) { // at every level but none
-			return
-		}
-		a.audit.Add(&audit.Record{
-			Time: time.Now(), Proof: audit.NoProof, Method: "/conclave.Member/Autopilot", Decision: audit.Allowed, Code: "OK",
-			Target: audit.Target{Facts: []audit.Fact{
-				{Name: "action", Value: string(action.Kind)}, {Name: "id", Value: hex(action.Member.ID)}, {Name: "name", Value: action.Name()}, {Name: "reason", Value: action.Reason},
-			}},
+		a.auditAutomatic(time.Now(), "/conclave.Member/Autopilot", []audit.Fact{
+			{Name: "action", Value: string(action.Kind)}, {Name: "id", Value: hex(action.Member.ID)}, {Name: "name", Value: action.Name()}, {Name: "reason", Value: action.Reason},
 		})
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -138,7 +137,7 @@ func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 		f.Writes, f.WriteSeconds = count, took.Seconds()
 	}
 	if len(rep.host.Config.ListenConsoleURLs) > 0 {
-		f.ConsoleUrls = slices.Clone(config.AdvertiseURLs(rep.host.Config.ListenConsoleURLs, config.LocalNetwork()).Strings())
+		f.ConsoleUrls = config.AdvertiseURLs(rep.host.Config.ListenConsoleURLs, config.LocalNetwork()).Strings()
 	}
 	return f
 }

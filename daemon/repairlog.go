@@ -22,14 +22,8 @@ func (rp *repairer) repairs() *repairlog.History {
 
 // auditRepair records a repair at every audit level but none.
 func (rp *repairer) auditRepair(r repairlog.Repair) {
-	if !rp.audit.Records(audit.Denied) {
-		return
-	}
-	rp.audit.Add(&audit.Record{
-		Time: r.Time, Proof: audit.NoProof, Method: "/conclave.Member/Repair", Decision: audit.Allowed, Code: "OK",
-		Target: audit.Target{Facts: []audit.Fact{
-			{Name: "repaired", Value: string(r.Kind)}, {Name: "damage", Value: r.Damage}, {Name: "source", Value: r.Source}, {Name: "count", Value: r.Count},
-		}},
+	rp.auditAutomatic(r.Time, "/conclave.Member/Repair", []audit.Fact{
+		{Name: "repaired", Value: string(r.Kind)}, {Name: "damage", Value: r.Damage}, {Name: "source", Value: r.Source}, {Name: "count", Value: r.Count},
 	})
 }
 
