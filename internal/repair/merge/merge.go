@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -44,7 +45,7 @@ type Options struct {
 	GaveUp func(id []byte, index uint64) bool
 	// Peers are the other members. Mesh may be nil if there are none.
 	Peers []uint64
-	Mesh  Mesh
+	Mesh  repair.Mesh
 
 	txBytes int // the constant; less in tests
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -26,12 +27,6 @@ const (
 	// rescanFactor limits the share of time that is spent on reading a file that keeps changing.
 	rescanFactor = 10
 )
-
-// Mesh carries calls between members.
-type Mesh interface {
-	Handle(mesh.Kind, mesh.Handler)
-	Call(ctx context.Context, peer uint64, kind mesh.Kind, payload []byte) ([]byte, error)
-}
 
 type response struct {
 	Items []item `json:"items"`
@@ -88,7 +83,7 @@ func (r *Reader) Value(ctx context.Context, id []byte) []byte {
 }
 
 // Serve responds to members that merge their files.
-func (r *Reader) Serve(m Mesh) {
+func (r *Reader) Serve(m repair.Mesh) {
 	m.Handle(kindMerge, func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
 		var q query
 		if err := json.Unmarshal(request, &q); err != nil {
@@ -165,7 +160,7 @@ func (f *file) source(v *version) source {
 }
 
 // remote returns a file of a peer. After an error, which it notes in failed, the peer is not asked again.
-func remote(m Mesh, peer uint64, file int, failed map[uint64]error) source {
+func remote(m repair.Mesh, peer uint64, file int, failed map[uint64]error) source {
 	return func(ctx context.Context, q query, fn func(item)) {
 		for q.File = file; failed[peer] == nil; {
 			resp, err := call(ctx, m, peer, q)
@@ -184,7 +179,7 @@ func remote(m Mesh, peer uint64, file int, failed map[uint64]error) source {
 	}
 }
 
-func call(ctx context.Context, m Mesh, peer uint64, q query) (resp response, err error) {
+func call(ctx context.Context, m repair.Mesh, peer uint64, q query) (resp response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	payload, err := json.Marshal(q)
