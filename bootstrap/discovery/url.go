@@ -219,7 +219,9 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 	case resp.StatusCode >= http.StatusInternalServerError:
 		return fmt.Errorf("the server returned %s", resp.Status)
 	}
-	u.recordIndex(resp.Header.Get("X-Etcd-Index"))
+	if index, err := strconv.ParseUint(resp.Header.Get("X-Etcd-Index"), 10, 64); err == nil {
+		u.index = index
+	}
 	if resp.StatusCode >= http.StatusBadRequest {
 		refusal := new(keyError)
 		if json.Unmarshal(body, refusal) != nil || refusal.Code == 0 {
@@ -237,13 +239,6 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 		return u.bad("the response is not valid JSON")
 	}
 	return nil
-}
-
-// recordIndex keeps the registry's index, if the answer had one.
-func (u *URL) recordIndex(index string) {
-	if n, err := strconv.ParseUint(index, 10, 64); err == nil {
-		u.index = n
-	}
 }
 
 // bad returns etcd's error for an address that is not a registry.

@@ -116,13 +116,10 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 
 // names lists the absolute names to try for host.
 func (p policy) names(host string) []string {
-	var names []string
-	for _, name := range p.conf.names(host) {
-		if _, ok := dns.IsDomainName(name); ok {
-			names = append(names, name)
-		}
-	}
-	return names
+	return slices.DeleteFunc(p.conf.names(host), func(name string) bool {
+		_, ok := dns.IsDomainName(name)
+		return !ok
+	})
 }
 
 // addresses asks for A and AAAA at once. If one query fails or is slow, the
@@ -183,7 +180,5 @@ func addrsOf(records []dns.RR) []netip.Addr {
 
 // inOrder sorts addresses and drops repetitions; IPv4 comes before IPv6.
 func inOrder(addrs []netip.Addr) []netip.Addr {
-	sorted := slices.Clone(addrs)
-	slices.SortFunc(sorted, netip.Addr.Compare)
-	return slices.Compact(sorted)
+	return slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare))
 }

@@ -153,17 +153,13 @@ func (p policy) query(ctx context.Context, name string, qtype uint16) (*dns.Msg,
 				faults[server] = brief(err)
 			}
 			if ctx.Err() != nil {
-				return nil, "", &LookupError{Name: bare(name), Reason: p.faults(faults), Err: unavailable(ctx)}
+				ended := fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+				return nil, "", &LookupError{Name: bare(name), Reason: p.faults(faults), Err: ended}
 			}
 		}
 	}
 	return nil, "", &LookupError{Name: bare(name), Reason: p.faults(faults), Err: ErrUnavailable,
 		declined: !slices.ContainsFunc(p.servers, func(server string) bool { return !declined[server] })}
-}
-
-// unavailable is ErrUnavailable together with why a context ended.
-func unavailable(ctx context.Context) error {
-	return fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 }
 
 func (p policy) faults(faults map[string]string) string {
