@@ -23,9 +23,8 @@ import (
 // the evidence for its start. It asks other hosts only if the member has moved, was a copy, or was restored for
 // other members than its settings list. waiting is told what discovery still lacks.
 func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.Evidence, error) {
-	var other *otherMembers
 	err := h.completeURLs(ctx, waiting)
-	if errors.As(err, &other) {
+	if other, ok := errors.AsType[*otherMembers](err); ok {
 		e := h.Evidence()
 		e.Settings.Name, e.Settings.PeerURLs = cmp.Or(h.Given.Name, h.ID.Name), other.plan.PeerURLs
 		e.Discovery, e.Dir.Peers = Planned(h.Config, other.plan), nil

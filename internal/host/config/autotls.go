@@ -93,10 +93,7 @@ func (c Config) autoTLSWarnings(clients, peers URLs) (out []string) {
 
 // verificationFlags returns the given flags that concern the other side's certificate.
 func (t TLSFiles) verificationFlags(prefix string) (flags []string) {
-	for _, f := range []struct {
-		name  string
-		given bool
-	}{
+	for _, f := range []flagUse{
 		{prefix + "client-cert-auth", t.ClientCertAuth}, {prefix + "trusted-ca-file", t.TrustedCAFile != ""},
 		{crlFlag(prefix), t.CRLFile != ""}, {prefix + "cert-allowed-cn", len(t.AllowedCNs) > 0},
 		{hostnameFlag(prefix), len(t.AllowedHostnames) > 0},

@@ -39,10 +39,7 @@ func (c Config) validateBackup() error {
 		_, err := BackupOptions(c)
 		return err
 	}
-	for _, f := range []struct {
-		name  string
-		given bool
-	}{
+	for _, f := range []flagUse{
 		{"every", c.BackupEvery != 0}, {"keep", c.BackupKeep != ""}, {"encrypt-to", len(c.BackupEncryptTo) > 0}, {"credentials-file", c.BackupCredentialsFile != "" && c.RestoreFrom == ""},
 		{"credentials-source", c.BackupCredentialsSource != "" && c.RestoreFrom == ""}, {"proxy", c.BackupProxy != "" && c.RestoreFrom == ""}, {"continuous", c.BackupContinuous},
 	} {

@@ -15,9 +15,7 @@ import (
 // contains names of files and hosts, but no secrets.
 func (c Config) Public() string {
 	var b strings.Builder
-	values := reflect.ValueOf(c)
-	for i := range values.NumField() {
-		field, value := values.Type().Field(i), values.Field(i)
+	for field, value := range reflect.ValueOf(c).Fields() {
 		if value.Kind() == reflect.Func || value.IsZero() {
 			continue
 		}

@@ -19,10 +19,7 @@ const (
 // validateRestore opens no file and does not parse the time. The flags may stay in the configuration
 // of a running member, whose start must not depend on them.
 func (c Config) validateRestore() error {
-	for _, f := range []struct {
-		name  string
-		given bool
-	}{
+	for _, f := range []flagUse{
 		{"to", c.RestoreTo != ""}, {"incarnation", c.RestoreIncarnation != ""}, {"key-file", c.RestoreKeyFile != ""}, {"cas", c.RestoreCAs != ""}, {"dry-run", c.RestoreDryRun},
 		{"copy", c.RestoreCopy},
 	} {

@@ -139,7 +139,9 @@ var urlPeers = PeerSource{
 	hint:    "set it to the discovery URL of the new cluster",
 	options: []sourceOption{{"discovery-proxy", func(c Config) string { return c.DiscoveryProxy }}},
 	check:   Config.checkDiscoveryURL,
-	Open:    urlSource,
+	Open: func(c Config, r *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
+		return discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy, Dial: r.DialContext})
+	},
 }
 
 // registryPeers is the source for --discovery-token: members register in a running cluster.
@@ -151,21 +153,19 @@ var registryPeers = PeerSource{
 		{"discovery-endpoints", func(c Config) string { return strings.Join(c.DiscoveryCluster.Endpoints, ",") }},
 	},
 	check: Config.checkDiscoveryToken,
-	Open:  registrySource,
+	Open: func(c Config, _ *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
+		return discovery.NewCluster(c.DiscoveryCluster)
+	},
 }
 
 func (c Config) checkDiscoveryURL() error {
-	if _, err := discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy}); err != nil {
-		return err
-	}
-	return c.requireNewCluster("discovery")
+	_, err := discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy})
+	return cmp.Or(err, c.requireNewCluster("discovery"))
 }
 
 func (c Config) checkDiscoveryToken() error {
-	if _, err := discovery.NewCluster(c.DiscoveryCluster); err != nil {
-		return err
-	}
-	return c.requireNewCluster("discovery-token")
+	_, err := discovery.NewCluster(c.DiscoveryCluster)
+	return cmp.Or(err, c.requireNewCluster("discovery-token"))
 }
 
 // requireNewCluster refuses a registry for a host that joins a running cluster: it has the initial members,
@@ -175,14 +175,6 @@ func (c Config) requireNewCluster(flag string) error {
 		return fmt.Errorf("--%s forms a new cluster, but --initial-cluster-state is existing: use the --initial-cluster that \"conclave member add\" prints", flag)
 	}
 	return nil
-}
-
-func urlSource(c Config, r *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
-	return discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy, Dial: r.DialContext})
-}
-
-func registrySource(c Config, _ *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
-	return discovery.NewCluster(c.DiscoveryCluster)
 }
 
 // srvPeers is the source for --discovery-srv: SRV records.

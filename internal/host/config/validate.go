@@ -33,6 +33,12 @@ const (
 	maxQuota         = 1 << 40
 )
 
+// flagUse says whether a flag was given.
+type flagUse struct {
+	name  string
+	given bool
+}
+
 // Validate checks the values as given, before WithDefaults. It opens the files of the TLS flags
 // to check that they can be read, except the secret file, which pki checks more closely. Each
 // error is one line with the flag, the value and what to do.

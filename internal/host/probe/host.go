@@ -2,8 +2,6 @@ package probe
 
 import (
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,7 +19,6 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -160,9 +157,7 @@ func readCertificates(flag, path string, hosts []string, now time.Time) doctor.F
 		out.Err = fmt.Errorf("--%s %s: %w; specify a certificate file that this user can read", flag, path, err)
 		return out
 	}
-	blocks, _ := pemfile.Blocks(text) // Describe has read them
-	own := slices.IndexFunc(blocks, func(b *pem.Block) bool { return b.Type == "CERTIFICATE" })
-	cert, err := x509.ParseCertificate(blocks[own].Bytes)
+	cert, err := certificate.FirstCertificate(text)
 	if err != nil {
 		out.Err = fmt.Errorf("--%s %s: %w", flag, path, err)
 		return out
