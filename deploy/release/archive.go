@@ -52,16 +52,20 @@ func writeTar(w io.Writer, at time.Time, entries []entry) error {
 	return t.Close()
 }
 
+// documents returns the directory of an archive, with the licenses and the manual.
+func documents(src source, b binary, dir string) []entry {
+	entries := []entry{{name: dir + "/", mode: 0o755}, {name: dir + "/" + noticesName, mode: 0o644, from: b.notices}}
+	for _, name := range append(src.manual(), "LICENSE") {
+		entries = append(entries, entry{name: dir + "/" + name, mode: 0o644, from: filepath.Join(src.root, name)})
+	}
+	return entries
+}
+
 // writeArchive writes the archive of one target: a directory with the program, and for Linux
 // with systemd's units.
 func writeArchive(src source, b binary, out string) error {
 	name := src.name(b.os + "_" + b.arch)
-	entries := []entry{
-		{name: name + "/", mode: 0o755},
-		{name: name + "/conclave", mode: 0o755, from: b.path},
-		{name: name + "/LICENSE", mode: 0o644, from: filepath.Join(src.root, "LICENSE")},
-		{name: name + "/" + noticesName, mode: 0o644, from: b.notices},
-	}
+	entries := append(documents(src, b, name), entry{name: name + "/conclave", mode: 0o755, from: b.path})
 	if b.os == "linux" {
 		entries = append(entries, entry{name: name + "/systemd/", mode: 0o755})
 		files, err := filepath.Glob(filepath.Join(src.root, "deploy", "systemd", "*"))
@@ -83,11 +87,7 @@ func writeArchive(src source, b binary, out string) error {
 // not links, because installers extract or move single files.
 func writeEtcdArchive(src source, b binary, out string) error {
 	name := "etcd-v" + src.etcd + "-" + b.os + "-" + b.arch
-	entries := []entry{
-		{name: name + "/", mode: 0o755},
-		{name: name + "/LICENSE", mode: 0o644, from: filepath.Join(src.root, "LICENSE")},
-		{name: name + "/" + noticesName, mode: 0o644, from: b.notices},
-	}
+	entries := documents(src, b, name)
 	for _, program := range etcdNames {
 		entries = append(entries, entry{name: name + "/" + program, mode: 0o755, from: b.path})
 	}

@@ -67,6 +67,9 @@ func writePackages(src source, b binary, out string) error {
 			file(b.notices, "/usr/share/doc/conclave/"+noticesName, 0o644),
 			file(filepath.Join(src.root, "docs", "reference", "conclave.1"), "/usr/share/man/man1/conclave.1", 0o644),
 		}
+		for _, name := range src.manual() {
+			info.Contents = append(info.Contents, file(filepath.Join(src.root, name), "/usr/share/doc/conclave/"+name, 0o644))
+		}
 		shells, err := completionsFor(src, "conclave", format, filepath.Dir(b.path))
 		if err != nil {
 			return err

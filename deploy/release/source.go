@@ -4,6 +4,7 @@ import (
 	"debug/buildinfo"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -50,6 +51,15 @@ func readSource(root string) (source, error) {
 	}
 	s.time = time.Unix(seconds, 0).UTC()
 	return s, nil
+}
+
+// manual lists the pages and their pictures. They keep their paths in a release, because messages and links use them.
+func (s source) manual() (names []string) {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/*.png", "docs/*.svg"} {
+		found, _ := fs.Glob(os.DirFS(s.root), pattern) // fails only for an invalid pattern
+		names = append(names, found...)
+	}
+	return names
 }
 
 // binary is the program for one target.
