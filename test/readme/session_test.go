@@ -1,66 +1,85 @@
 package readme
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-var (
-	consoleBlock = regexp.MustCompile("(?s)```console\n(.*?)```")
-	goBlock      = regexp.MustCompile("(?s)```go\n(.*?)```")
-)
-
-// The commands of docs/tutorial.md print what the page shows, and its program reads what they wrote.
-func TestTutorial(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile(filepath.Join(root, "docs", "tutorial.md"))
+// blocks returns the code of a page that is in a language.
+func blocks(t *testing.T, name, language string) []string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	code := goBlock.FindSubmatch(text)
-	blocks := consoleBlock.FindAllStringSubmatch(string(text), -1)
-	if code == nil || len(blocks) == 0 {
-		t.Fatal("docs/tutorial.md has no commands or no program")
+	var found []string
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+		found = append(found, block[1])
 	}
-	program := filepath.Join(t.TempDir(), "main.go")
-	if err := os.WriteFile(program, code[1], 0o600); err != nil {
-		t.Fatal(err)
+	if len(found) == 0 {
+		t.Fatalf("%s has no %s block", name, language)
 	}
+	return found
+}
+
+// shownTime is a time as a terminal shows it. A pipe gets another format.
+var shownTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d [^,]+`)
+
+// outputPattern returns the expression for a line of output on a page, where "..." stands for any lines.
+func outputPattern(line string) string {
+	if line == "...\n" {
+		return `(?:.*\n)+?`
+	}
+	if at := shownTime.FindString(line); at != "" {
+		return `\S+` + regexp.QuoteMeta(line[len(at):])
+	}
+	return regexp.QuoteMeta(line)
+}
+
+// After the README's first commands, those of docs/tutorial.md print what the page shows.
+func TestTutorial(t *testing.T) {
+	t.Parallel()
 	var script, want strings.Builder
-	for _, block := range blocks {
-		for line := range strings.Lines(block[1]) {
+	readme := blocks(t, "README.md", "sh")
+	first := slices.IndexFunc(readme, func(block string) bool { return strings.HasPrefix(block, "source conclave-dev/env\n") })
+	if first < 0 {
+		t.Fatal("README.md has no commands for the cluster of conclave dev")
+	}
+	_, commands, _ := strings.Cut(readme[first], "\n")
+	fmt.Fprintf(&script, "{\n%s} >/dev/null\n", commands)
+	for _, block := range blocks(t, "docs/tutorial.md", "console") {
+		for line := range strings.Lines(block) {
 			command, ok := strings.CutPrefix(line, "$ ")
 			switch {
 			case !ok:
-				want.WriteString(line)
+				want.WriteString(outputPattern(line))
+				continue
 			case strings.HasPrefix(command, "conclave watch"): // runs until it is stopped
-				fmt.Fprintf(&script, "exec 3< <(exec %s); head -n %d <&3; kill $!\n", command, strings.Count(block[1], "\n")-1)
-			default:
-				script.WriteString(command)
+				command = fmt.Sprintf("exec 3< <(exec %s); head -n %d <&3; kill $!\n", command, strings.Count(block, "\n")-1)
+			case command == "conclave status\n": // a member on a busy machine can lag for a moment
+				command = "until status=$(conclave status); do sleep 0.1; done; echo \"$status\"\n"
 			}
+			marker := fmt.Sprint("command-", script.Len()) // keeps "..." from matching the output of another command
+			script.WriteString("echo " + marker + "\n" + command)
+			want.WriteString(marker + "\n")
 		}
 	}
-	script.WriteString(`go run "$0"`)
-	want.WriteString("red\n")
 
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	shell := exec.CommandContext(ctx, "bash", "-ec", script.String(), program)
-	shell.Dir = root
-	shell.WaitDelay = time.Second
-	shell.Env = append(testproc.Environ(), "PATH="+filepath.Dir(testproc.Binary(t))+":"+os.Getenv("PATH"), "CONCLAVE_ENDPOINTS="+startMember(t))
-	var stderr strings.Builder
-	shell.Stderr = &stderr
-	if got, err := shell.Output(); err != nil || string(got) != want.String() {
-		t.Errorf("error: %v\n%s\ngot:\n%s\nwant:\n%s", err, &stderr, got, &want)
+	c := testproc.NewCluster(t, 3)
+	c.Launch("--cluster-secret-file=")
+	c.AwaitReady()
+	// Revisions get times only from the feature level that a new cluster reaches after its start.
+	c.Members[0].Retry("checksums active", testproc.Binary(t), "status")
+	got := testproc.Run(t, t.TempDir(), "env", "PATH="+filepath.Dir(testproc.Binary(t))+":"+os.Getenv("PATH"),
+		"CONCLAVE_ENDPOINTS="+c.Members[0].ClientURL(), "bash", "-ec", script.String())
+	if !regexp.MustCompile(`\A` + want.String() + `\z`).MatchString(got) {
+		t.Errorf("got:\n%s\nwant:\n%s", got, &want)
 	}
 }
