@@ -8,6 +8,9 @@ PROTOC_GEN_GO      := v1.36.12
 PROTOC_GEN_GO_GRPC := v1.6.2
 PROTOC_GEN_GATEWAY := v2.29.0
 GOLANGCI_LINT      := 2.12.2
+MKDOCS             := 1.6.1
+MKDOCS_MATERIAL    := 9.6.14
+MARKDOWN_IT        := 3.0.0
 
 # The slowest packages start first, so that none of them runs alone at the end.
 LONGEST := ./test/trust ./test/lifecycle ./test/cluster ./raftstore ./cmd/conclave
@@ -79,7 +82,7 @@ bench   := throughput report whole-api failover bench-test
 
 .DEFAULT_GOAL := build
 .PHONY: help build check test grpc-go race race-interop lint linter vet fmt-check tidy-check apidiff dev-smoke clean \
-	generate generate-check reference manifests interop-programs interop-tagged race-build interop-build full release \
+	generate generate-check reference site site-serve manifests interop-programs interop-tagged race-build interop-build full release \
 	record $(record) soak $(soak) interop $(interop) bench $(bench)
 
 # install PACKAGE@VERSION builds a tool into the target's directory. go does not retry a download that times out.
@@ -95,6 +98,11 @@ $(LINTER):
 HELM := $(TOOLS)/helm/bin/helm
 $(HELM):
 	micromamba create -q -y -p $(TOOLS)/helm -c conda-forge kubernetes-helm=4
+
+SITE_TOOLS := $(TOOLS)/mkdocs-$(MKDOCS)-$(MKDOCS_MATERIAL)-$(MARKDOWN_IT)
+$(SITE_TOOLS)/bin/mkdocs:
+	for attempt in 1 2 3; do micromamba create -q -y -p $(SITE_TOOLS) -c conda-forge python=3.12 \
+		mkdocs=$(MKDOCS) mkdocs-material=$(MKDOCS_MATERIAL) markdown-it-py=$(MARKDOWN_IT) && exit; rm -rf $(SITE_TOOLS); done; exit 1
 
 # The API server, its controllers, kubectl, kubeadm, helm and Prometheus.
 $(TOOLS)/kubernetes/bin/kube-apiserver:
@@ -197,6 +205,13 @@ generate-check: $(PLUGINS)/protoc-gen-go ## Check that *.pb.go are up to date
 
 reference: ## Generate docs/reference/ and the architecture diagram
 	$(GO) test ./cmd/conclave ./daemon ./test/floorplan -count=1 -run '^TestReference_' -reference
+
+site: $(SITE_TOOLS)/bin/mkdocs ## Build the manual into bin/site, and check its links and anchors
+	$(SITE_TOOLS)/bin/python -B deploy/site/hooks_test.py
+	$< build --strict
+
+site-serve: $(SITE_TOOLS)/bin/mkdocs ## Serve the manual, with search, at http://127.0.0.1:8000
+	$< serve
 
 manifests: $(HELM) ## Generate deploy/kubernetes/manifests from the Helm chart
 	cd test/external/deploy && KUBERNETES=$(abspath $(<D)) $(GO) test -count=1 -run '^TestManifests_current$$' . -write
@@ -328,6 +343,7 @@ interop-tagged:
 	$(MAKE) interop-programs
 	.ci/install
 	test/interop/debian-etcd.sh
+	test/interop/node-client.sh
 	$(GO) test -tags interop -vet=off -count=1 -timeout 20m -parallel $(INTEROP_PARALLEL) -run '^($(interop_tests))$$' -skip '$(INTEROP_SKIP)' $(INTEROP)
 
 kvdiff: ### Package kv responds like etcd's store
