@@ -9,8 +9,8 @@ PROTOC_GEN_GO_GRPC := v1.6.2
 PROTOC_GEN_GATEWAY := v2.29.0
 GOLANGCI_LINT      := 2.12.2
 MKDOCS             := 1.6.1
-MKDOCS_MATERIAL    := 9.6.14
-MARKDOWN_IT        := 3.0.0
+MKDOCS_MATERIAL    := 9.7.6
+MARKDOWN_IT        := 4.2.0
 
 # The slowest packages start first, so that none of them runs alone at the end.
 LONGEST := ./test/trust ./test/lifecycle ./test/cluster ./raftstore ./cmd/conclave
