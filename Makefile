@@ -8,9 +8,7 @@ PROTOC_GEN_GO      := v1.36.12
 PROTOC_GEN_GO_GRPC := v1.6.2
 PROTOC_GEN_GATEWAY := v2.29.0
 GOLANGCI_LINT      := 2.12.2
-MKDOCS             := 1.6.1
-MKDOCS_MATERIAL    := 9.7.6
-MARKDOWN_IT        := 4.2.0
+MKDOCS             := python=3.12 mkdocs=1.6.1 mkdocs-material=9.7.6 markdown=3.11 markdown-it-py=4.2.0 pygments=2.21.0
 
 # The slowest packages start first, so that none of them runs alone at the end.
 LONGEST := ./test/trust ./test/lifecycle ./test/cluster ./raftstore ./cmd/conclave
@@ -99,10 +97,9 @@ HELM := $(TOOLS)/helm/bin/helm
 $(HELM):
 	micromamba create -q -y -p $(TOOLS)/helm -c conda-forge kubernetes-helm=4
 
-SITE_TOOLS := $(TOOLS)/mkdocs-$(MKDOCS)-$(MKDOCS_MATERIAL)-$(MARKDOWN_IT)
+SITE_TOOLS := $(TOOLS)/mkdocs-$(firstword $(shell echo $(MKDOCS) | cksum))
 $(SITE_TOOLS)/bin/mkdocs:
-	for attempt in 1 2 3; do micromamba create -q -y -p $(SITE_TOOLS) -c conda-forge python=3.12 \
-		mkdocs=$(MKDOCS) mkdocs-material=$(MKDOCS_MATERIAL) markdown-it-py=$(MARKDOWN_IT) && exit; rm -rf $(SITE_TOOLS); done; exit 1
+	for attempt in 1 2 3; do micromamba create -y -p $(SITE_TOOLS) -c conda-forge $(MKDOCS) && exit; rm -rf $(SITE_TOOLS); done; exit 1
 
 # The API server, its controllers, kubectl, kubeadm, helm and Prometheus.
 $(TOOLS)/kubernetes/bin/kube-apiserver:
@@ -205,6 +202,8 @@ generate-check: $(PLUGINS)/protoc-gen-go ## Check that *.pb.go are up to date
 
 reference: ## Generate docs/reference/ and the architecture diagram
 	$(GO) test ./cmd/conclave ./daemon ./test/floorplan -count=1 -run '^TestReference_' -reference
+
+site site-serve: export NO_MKDOCS_2_WARNING=1
 
 site: $(SITE_TOOLS)/bin/mkdocs ## Build the manual into bin/site, and check its links and anchors
 	$(SITE_TOOLS)/bin/python -B deploy/site/hooks_test.py

@@ -21,6 +21,10 @@ extra_css: [manual.css]
 extra:
   generator: false
 
+plugins:
+  - search:
+      separator: '[\s\-,.:;=/()"]+'
+
 markdown_extensions:
   - toc:
       permalink: true

@@ -23,6 +23,9 @@ from pygments.lexers import get_lexer_by_name
 
 REPOSITORY = "https://github.com/conclave-kv/conclave"
 
+# These pages mention every feature, but do not explain how to use it.
+RANKED_LAST = {"CHANGELOG.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md", "docs/README.md"}
+
 
 def on_config(config):
     config.nav = navigation(Path(config.docs_dir, "README.md").read_text(encoding="utf-8"))
@@ -45,6 +48,8 @@ def on_files(files, config):
 def on_page_markdown(markdown, page, config, files):
     parser = config.markdown_extensions[-1]
     parser.page, parser.files = page.file, files
+    if page.file.src_uri in RANKED_LAST:
+        page.meta["search"] = {"boost": 0.05}
     return markdown
 
 
