@@ -131,7 +131,11 @@ func TestEtcdArchive_layout(t *testing.T) {
 		dir + " drwxr-xr-x 0", dir + "/LICENSE -rw-r--r-- 0", dir + "/THIRD-PARTY-LICENSES -rw-r--r-- 0",
 		dir + "/etcd -rwxr-xr-x 0", dir + "/etcdctl -rwxr-xr-x 0", dir + "/etcdutl -rwxr-xr-x 0",
 	}
-	if files := list(t, z); !slices.Equal(files, want) {
+	for _, name := range src.manual() {
+		want = append(want, dir+"/"+name+" -rw-r--r-- 0")
+	}
+	slices.Sort(want)
+	if files := list(t, z); !slices.Equal(slices.Sorted(slices.Values(files)), want) {
 		t.Errorf("files: %q", files)
 	}
 }
