@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -58,12 +57,7 @@ func runDebugRaft(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	reports := make([]printing.RaftAnswer, len(targets))
-	var wg sync.WaitGroup
-	for i, ep := range targets {
-		wg.Go(func() { reports[i] = raftReport(s, ep) })
-	}
-	wg.Wait()
+	reports := mapParallel(targets, func(ep string) printing.RaftAnswer { return raftReport(s, ep) })
 	if err := s.Print.RaftReports(reports); err != nil {
 		return err
 	}

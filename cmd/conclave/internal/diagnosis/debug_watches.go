@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/urfave/cli/v2"
 
@@ -33,12 +32,7 @@ func runDebugWatches(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	reports := make([]printing.WatchAnswer, len(targets))
-	var wg sync.WaitGroup
-	for i, ep := range targets {
-		wg.Go(func() { reports[i] = watchReport(s, ep, c.Bool("all")) })
-	}
-	wg.Wait()
+	reports := mapParallel(targets, func(ep string) printing.WatchAnswer { return watchReport(s, ep, c.Bool("all")) })
 	if err := s.Print.WatchReports(reports); err != nil {
 		return err
 	}

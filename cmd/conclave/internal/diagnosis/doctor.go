@@ -25,7 +25,7 @@ func doctorCommand() *cli.Command {
 		Usage: "Diagnose a host or cluster",
 		Description: "On a server's host, run conclave doctor with the server's flags. It checks the host, the connections to its peers and,\n" +
 			"if it exists, the cluster. The configuration file and the environment are read as the server reads them.\n" +
-			"Without server flags, it uses " + packagedSettings + " if that exists, and otherwise queries --endpoints, the context,\n" +
+			"Without server flags, it uses " + session.PackagedSettings + " if that exists, and otherwise queries --endpoints, the context,\n" +
 			"or the member on this host. With both server flags and --endpoints, it does both. Together with --cacert, --cert or --user,\n" +
 			"--discovery-srv or --discovery-dns locates the endpoints.\n" +
 			"The command changes nothing. The exit code is 1 if a check failed or could not run (unknown).",
@@ -125,9 +125,6 @@ func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
 	return p, nil
 }
 
-// packagedSettings is the configuration file of the distribution packages.
-const packagedSettings = session.PackagedSettings
-
 // serverSettings returns the settings of the server on this host: the given ones, or else the
 // package's, unless the command asks endpoints. It returns nil if there is no server.
 func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) {
@@ -145,8 +142,8 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 	const size = "max-request-bytes"
 	clients := append([]string{size}, discoveryFlags...)
 	nothingGiven := !endpoints && len(flags) == 0 && !server.GivenBesides(clients...)
-	if _, err := os.Stat(packagedSettings); err == nil && nothingGiven {
-		return settings.New([]settings.Given{{Name: "config-file", Value: packagedSettings}}, nil)
+	if _, err := os.Stat(session.PackagedSettings); err == nil && nothingGiven {
+		return settings.New([]settings.Given{{Name: "config-file", Value: session.PackagedSettings}}, nil)
 	}
 	if !server.GivenBesides(append(clients, "key-passphrase-file")...) && asClient(c, endpoints) {
 		return nil, nil
@@ -189,16 +186,12 @@ func doctorReport(results []doctor.Result) printing.Report {
 			}
 		}
 	}
+	var text strings.Builder
+	for _, row := range rows[1:] {
+		fmt.Fprintln(&text, strings.TrimRight(fmt.Sprintf("%-8s %-19s %s", row[0], row[2], row[3]), " "))
+	}
 	return printing.Report{
-		Text: func(w io.Writer) error {
-			for _, row := range rows[1:] {
-				line := strings.TrimRight(fmt.Sprintf("%-8s %-19s %s", row[0], row[2], row[3]), " ")
-				if _, err := fmt.Fprintln(w, line); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
+		Text:   printing.Plain(text.String()),
 		Screen: func(w io.Writer) error { return showResults(w, results) },
 		Table:  rows,
 		Value:  results,

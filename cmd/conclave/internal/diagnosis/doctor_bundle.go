@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
@@ -95,16 +94,6 @@ func (p *patient) collect(ctx context.Context, results []doctor.Result) ([]bundl
 	return files, nil
 }
 
-func mapParallel(members []doctor.Member, get func(doctor.Member) []byte) [][]byte {
-	out := make([][]byte, len(members))
-	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() { out[i] = get(m) })
-	}
-	wg.Wait()
-	return out
-}
-
 // logTail returns the last complete lines of a log, or nil if it is not a regular file.
 func logTail(path string) []byte {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
@@ -115,10 +104,8 @@ func logTail(path string) []byte {
 		return nil
 	}
 	defer file.Close() //nolint:errcheck // read-only
-	cut := false
-	if _, err := file.Seek(-logTailBytes, io.SeekEnd); err == nil { // an error: it is shorter
-		cut = true
-	}
+	_, err = file.Seek(-logTailBytes, io.SeekEnd)
+	cut := err == nil // an error: it is shorter
 	text, err := io.ReadAll(io.LimitReader(file, logTailBytes))
 	if err != nil {
 		return nil

@@ -94,43 +94,38 @@ func withoutCandidates(all []doctor.Member) []doctor.Member {
 }
 
 func queryAll(s *session.Session, endpoints []string) []doctor.Member {
-	out := make([]doctor.Member, len(endpoints))
-	var wg sync.WaitGroup
-	for i, ep := range endpoints {
-		wg.Go(func() {
-			serves := false
-			var size *conclavepb.MemberFigures // of the state
-			var status sync.WaitGroup
-			status.Go(func() {
-				serves = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
-					s, err := cl.Status(ctx, ep)
-					if err == nil {
-						size = &conclavepb.MemberFigures{Size: s.DbSize, InUse: s.DbSizeInUse, Quota: s.DbSizeQuota}
-					}
-					return err
-				}) == nil
-			})
-			answer := raftReport(s, ep)
-			status.Wait()
-			out[i] = doctor.Member{At: ep, Raft: answer.Report, Figures: size, Err: trimDialError(answer.Error), Advised: answer.Advised, Endings: s.Expiring.For(ep)}
-			if serves && answer.Report == nil {
-				out[i].Err, out[i].NoReport = "", reportFailure(s, ep, out[i].Err)
-			}
-			if answer.Report == nil || !answer.Report.Ready || answer.Report.Leader == "" {
-				return
-			}
-			_ = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error { // an older member has no levels
-				levels, err := conclavepb.NewUpgradeClient(cl.ActiveConnection()).Status(ctx, &conclavepb.UpgradeStatusRequest{})
-				out[i].Levels = levels
-				if err != nil && grpcstatus.Code(err) != codes.Unimplemented {
-					out[i].NoLevels = err.Error()
+	return mapParallel(endpoints, func(ep string) doctor.Member {
+		serves := false
+		var size *conclavepb.MemberFigures // of the state
+		var status sync.WaitGroup
+		status.Go(func() {
+			serves = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
+				s, err := cl.Status(ctx, ep)
+				if err == nil {
+					size = &conclavepb.MemberFigures{Size: s.DbSize, InUse: s.DbSizeInUse, Quota: s.DbSizeQuota}
 				}
 				return err
-			})
+			}) == nil
 		})
-	}
-	wg.Wait()
-	return out
+		answer := raftReport(s, ep)
+		status.Wait()
+		m := doctor.Member{At: ep, Raft: answer.Report, Figures: size, Err: trimDialError(answer.Error), Advised: answer.Advised, Endings: s.Expiring.For(ep)}
+		if serves && answer.Report == nil {
+			m.Err, m.NoReport = "", reportFailure(s, ep, m.Err)
+		}
+		if answer.Report == nil || !answer.Report.Ready || answer.Report.Leader == "" {
+			return m
+		}
+		_ = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error { // an older member has no levels
+			levels, err := conclavepb.NewUpgradeClient(cl.ActiveConnection()).Status(ctx, &conclavepb.UpgradeStatusRequest{})
+			m.Levels = levels
+			if err != nil && grpcstatus.Code(err) != codes.Unimplemented {
+				m.NoLevels = err.Error()
+			}
+			return err
+		})
+		return m
+	})
 }
 
 // reportFailure returns failure if a member that serves clients should have sent a report,
