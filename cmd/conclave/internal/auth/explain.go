@@ -307,15 +307,20 @@ func dryRunGrant(ctx context.Context, s *session.Session, cl *clientv3.Client, r
 
 // gain says what a permission would add.
 func (r userRoles) gain(key, end string, typ clientv3.PermissionType) string {
-	var verbs []string
-	if authpb.Permission_Type(typ) != authpb.WRITE && auth.Explain(r.permissions(), false, []byte(key), []byte(end)) == nil {
-		verbs = append(verbs, "read")
-	}
-	if authpb.Permission_Type(typ) != authpb.READ && auth.Explain(r.permissions(), true, []byte(key), []byte(end)) == nil {
-		verbs = append(verbs, "write")
-	}
+	verbs := r.missing([]byte(key), []byte(end), authpb.Permission_Type(typ))
 	if len(verbs) == 0 {
 		return "no change"
 	}
 	return term.Escapef("could %s all of %s", strings.Join(verbs, " and "), permissionText(key, end))
+}
+
+// missing returns the parts of access to a range, "read" and "write", that these roles do not allow.
+func (r userRoles) missing(key, end []byte, access authpb.Permission_Type) (verbs []string) {
+	if access != authpb.WRITE && auth.Explain(r.permissions(), false, key, end) == nil {
+		verbs = append(verbs, "read")
+	}
+	if access != authpb.READ && auth.Explain(r.permissions(), true, key, end) == nil {
+		verbs = append(verbs, "write")
+	}
+	return verbs
 }

@@ -82,8 +82,8 @@ func (r userRoles) lacks(other userRoles) string {
 			}
 		}
 		for _, p := range (*pb.AuthRoleGetResponse)(other[name]).GetPerm() {
-			if verb := r.missing(p.GetKey(), p.GetRangeEnd(), p.GetPermType().String()); verb != "" {
-				return term.Escapef("may %s %s (role %s), and %s", verb, permissionText(string(p.GetKey()), string(p.GetRangeEnd())), name, lacksIt)
+			if verbs := r.missing(p.GetKey(), p.GetRangeEnd(), p.GetPermType()); len(verbs) > 0 {
+				return term.Escapef("may %s %s (role %s), and %s", verbs[0], permissionText(string(p.GetKey()), string(p.GetRangeEnd())), name, lacksIt)
 			}
 		}
 	}
@@ -91,15 +91,3 @@ func (r userRoles) lacks(other userRoles) string {
 }
 
 const lacksIt = "the requester does not have that access"
-
-// missing returns the first part of access (READ, WRITE or READWRITE) to a range that these rights
-// do not allow, or "" if they allow all of it.
-func (r userRoles) missing(key, end []byte, access string) string {
-	if access != "WRITE" && auth.Explain(r.permissions(), false, key, end) == nil {
-		return "read"
-	}
-	if access != "READ" && auth.Explain(r.permissions(), true, key, end) == nil {
-		return "write"
-	}
-	return ""
-}
