@@ -190,45 +190,36 @@ func (c *devClients) readAll(ctx context.Context) []error {
 	return errs
 }
 
-// devStatus is the state of the cluster, as its members report it.
-type devStatus struct {
-	leader string // name
-}
-
-// status asks one member after the other until one knows.
-func (c *devClients) status(ctx context.Context) (devStatus, error) {
+// leader returns the name of the leader. It asks one member after the other until one knows.
+func (c *devClients) leader(ctx context.Context) (string, error) {
 	var errs []error
 	for i, client := range c.clients {
-		s, err := statusFrom(ctx, client, c.members[i].clientURL())
+		name, err := leaderFrom(ctx, client, c.members[i].clientURL())
 		if err == nil {
-			return s, nil
+			return name, nil
 		}
 		errs = append(errs, err)
 	}
-	return devStatus{}, errors.Join(errs...)
+	return "", errors.Join(errs...)
 }
 
-func statusFrom(ctx context.Context, client *clientv3.Client, url string) (devStatus, error) {
+func leaderFrom(ctx context.Context, client *clientv3.Client, url string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, devStatusTry)
 	defer cancel()
 	status, err := client.Status(ctx, url)
 	if err != nil {
-		return devStatus{}, err
+		return "", err
 	}
 	list, err := client.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
-		return devStatus{}, err
+		return "", err
 	}
-	s := devStatus{}
 	for _, m := range list.Members {
-		if m.ID == status.Leader {
-			s.leader = m.Name
+		if m.ID == status.Leader && m.Name != "" {
+			return m.Name, nil
 		}
 	}
-	if s.leader == "" {
-		return devStatus{}, errors.New("no leader is known")
-	}
-	return s, nil
+	return "", errors.New("no leader is known")
 }
 
 // stopOrder puts the leader last, so that no election is held on the way.
@@ -240,12 +231,12 @@ func (d *dev) stopOrder() []string {
 	if d.clients == nil {
 		return order
 	}
-	s, err := d.clients.status(context.Background())
+	leader, err := d.clients.leader(context.Background())
 	if err != nil {
 		return order
 	}
-	order = slices.DeleteFunc(order, func(name string) bool { return name == s.leader })
-	return append(order, s.leader)
+	order = slices.DeleteFunc(order, func(name string) bool { return name == leader })
+	return append(order, leader)
 }
 
 func (c *devClients) close() {

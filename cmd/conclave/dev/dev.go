@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
@@ -144,7 +145,7 @@ func (d *dev) close(interrupt *devInterrupt) (err error) {
 
 // startDNS serves the zone in which the members look for each other.
 func (d *dev) startDNS(context.Context) error {
-	server, err := dnssrv.NewServer(devDomain, d.state.records(), devNoLog)
+	server, err := dnssrv.NewServer(devDomain, d.state.records(), zerolog.Nop()) // dev itself prints what it would log
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -149,10 +150,7 @@ func (d *dev) choosePorts(ctx context.Context) error {
 		d.out.line("directory", "%s, resuming the existing cluster of %d members", d.dir, len(d.state.Members))
 		return d.awaitPorts(ctx)
 	}
-	n := d.members
-	if n == 0 {
-		n = devDefaultMembers
-	}
+	n := cmp.Or(d.members, devDefaultMembers)
 	state, detours, err := chooseDevState(n, freeTCP, freeUDP)
 	if err != nil {
 		return err
@@ -186,7 +184,7 @@ func (d *dev) prepare(context.Context) error {
 
 // openSecret reads the cluster's secret, or makes one for a cluster that has
 // no member yet.
-func (d *dev) openSecret() error {
+func (d *dev) openSecret() (err error) {
 	if missing(d.dir.secretPath()) {
 		for _, m := range d.state.Members {
 			if path := d.dir.dataPath(m.Name); !missing(path) {
@@ -201,12 +199,8 @@ func (d *dev) openSecret() error {
 			return fmt.Errorf("generate the cluster secret: %w", err)
 		}
 	}
-	secret, err := vault.LoadSecret(d.dir.secretPath())
-	if err != nil {
-		return err
-	}
-	d.secret = secret
-	return nil
+	d.secret, err = vault.LoadSecret(d.dir.secretPath())
+	return err
 }
 
 func missing(path string) bool {

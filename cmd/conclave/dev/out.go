@@ -35,7 +35,7 @@ func (o *devOut) write(s string) {
 
 // show prints the members and what to paste, and writes the env file.
 func (d *dev) show(ctx context.Context) error {
-	status, err := d.clients.status(ctx)
+	leader, err := d.clients.leader(ctx)
 	if err != nil {
 		return fmt.Errorf("list the members: %w", err)
 	}
@@ -48,7 +48,7 @@ func (d *dev) show(ctx context.Context) error {
 			"cacert": d.dir.caPath(), "cert": d.dir.certPath(), "key": d.dir.keyPath(),
 		})
 	}
-	d.out.write("\n" + d.table(status) + "\n")
+	d.out.write("\n" + d.table(leader) + "\n")
 	if d.context != "" {
 		d.out.line("context", "%s; use it with --context %[1]s, or run: conclave context use %[1]s", d.context)
 	}
@@ -59,13 +59,13 @@ func (d *dev) show(ctx context.Context) error {
 }
 
 // table lists the members.
-func (d *dev) table(status devStatus) string {
+func (d *dev) table(leader string) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "MEMBER\tROLE\tCLIENT URL\tPID\tLOG")
 	for _, m := range d.state.Members {
 		role := "follower"
-		if m.Name == status.leader {
+		if m.Name == leader {
 			role = "leader"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.Name, role, m.clientURL(), d.cluster.pid(m.Name), filepath.Base(d.dir.logPath(m.Name)))

@@ -2,6 +2,7 @@ package dev
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -35,9 +36,7 @@ func findPortOwner(port int) (portOwner, bool) {
 		if err != nil {
 			continue
 		}
-		for inode := range listeningInodes(string(raw), port) {
-			inodes[inode] = true
-		}
+		maps.Copy(inodes, listeningInodes(string(raw), port))
 	}
 	if len(inodes) == 0 {
 		return portOwner{}, false

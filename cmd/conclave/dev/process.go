@@ -15,7 +15,6 @@ type devProcess struct {
 	started time.Time
 	exited  chan struct{} // closed when the process is gone
 	err     error         // why it ended; read after exited
-	line    *os.File      // dev's end of the lifeline
 }
 
 // startDevProcess runs program with its output appended to the file log. The
@@ -26,8 +25,8 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 	if err != nil {
 		return nil, err
 	}
-	defer out.Close() //nolint:errcheck // the process has its own handle
-	theirs, ours, err := os.Pipe()
+	defer out.Close()              //nolint:errcheck // the process has its own handle
+	theirs, ours, err := os.Pipe() // the lifeline
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +38,7 @@ func startDevProcess(program string, args []string, log string) (*devProcess, er
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
-	p := &devProcess{pid: cmd.Process.Pid, started: time.Now(), exited: make(chan struct{}), line: ours}
+	p := &devProcess{pid: cmd.Process.Pid, started: time.Now(), exited: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
 		_ = ours.Close() // nobody holds the other end

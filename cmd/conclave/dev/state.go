@@ -10,8 +10,6 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/rs/zerolog"
-
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
@@ -24,9 +22,6 @@ const (
 	devPeerService   = "_etcd-server-ssl._tcp"
 	devClientService = "_etcd-client-ssl._tcp"
 )
-
-// devNoLog is for parts that need a logger. dev itself prints what they would log.
-var devNoLog = zerolog.Nop()
 
 // devState has the values that must be the same at every start of one dev cluster.
 type devState struct {
