@@ -36,12 +36,7 @@ func Known(name string) bool {
 // Named finds a flag: one that has an effect here, one of etcd's that changes nothing or is
 // refused, one that etcd itself ignores, or one of earlier versions of etcd.
 func Named(name string) (Flag, bool) {
-	for _, f := range Flags() {
-		if f.Name == name {
-			return f, true
-		}
-	}
-	for _, f := range idleFlags {
+	for _, f := range slices.Concat(Flags(), idleFlags) {
 		if f.Name == name {
 			return f, true
 		}
@@ -108,56 +103,50 @@ func (f Flag) absent(words string) Flag {
 	return f
 }
 
-// The constructors below bind a flag to a field of daemon.Config, which has its default
-// too.
+// bind makes f set a field of daemon.Config, which has its default too.
+func bind[T any](f Flag, field func(*daemon.Config) *T, parse func(string) (T, error)) Flag {
+	f.Default = formatDefault(*field(defaults()))
+	f.set = func(c *daemon.Config, s string) error {
+		v, err := parse(s)
+		if err == nil {
+			*field(c) = v
+		}
+		return err
+	}
+	return f
+}
 
 func textFlag(name, usage string, field func(*daemon.Config) *string) Flag {
-	return Flag{Name: name, Usage: usage, Default: formatDefault(*field(defaults())), set: func(c *daemon.Config, s string) error {
-		*field(c) = s
-		return nil
-	}}
+	return bind(Flag{Name: name, Usage: usage}, field, func(s string) (string, error) { return s, nil })
 }
 
 func boolFlag(name, usage string, field func(*daemon.Config) *bool) Flag {
-	return Flag{Name: name, Usage: usage, Default: formatDefault(*field(defaults())), Boolean: true, set: func(c *daemon.Config, s string) error {
+	return bind(Flag{Name: name, Usage: usage, Boolean: true}, field, func(s string) (bool, error) {
 		v, err := strconv.ParseBool(s)
 		if err != nil {
-			return errors.New("use true or false")
+			return false, errors.New("use true or false")
 		}
-		*field(c) = v
-		return nil
-	}}
+		return v, nil
+	})
 }
 
 func urlsFlag(name, usage string, field func(*daemon.Config) *daemon.URLs) Flag {
-	return Flag{Name: name, Usage: usage, Default: formatDefault(*field(defaults())), set: func(c *daemon.Config, s string) (err error) {
-		*field(c), err = daemon.ParseURLs(s)
-		return err
-	}}
+	return bind(Flag{Name: name, Usage: usage}, field, daemon.ParseURLs)
 }
 
 func listFlag(name, usage string, field func(*daemon.Config) *[]string) Flag {
-	return Flag{Name: name, Usage: usage, Default: formatDefault(*field(defaults())), set: func(c *daemon.Config, s string) error {
-		var out []string
+	return bind(Flag{Name: name, Usage: usage}, field, func(s string) (out []string, _ error) {
 		for v := range strings.SplitSeq(s, ",") {
 			if v = strings.TrimSpace(v); v != "" && !slices.Contains(out, v) {
 				out = append(out, v)
 			}
 		}
-		*field(c) = out
-		return nil
-	}}
+		return out, nil
+	})
 }
 
 func durationFlag(name, usage string, field func(*daemon.Config) *time.Duration) Flag {
-	return Flag{Name: name, Usage: usage, Default: formatDefault(*field(defaults())), duration: true, set: func(c *daemon.Config, s string) error {
-		d, err := duration.Parse(s)
-		if err != nil {
-			return err
-		}
-		*field(c) = d
-		return nil
-	}}
+	return bind(Flag{Name: name, Usage: usage, duration: true}, field, duration.Parse)
 }
 
 // orDuration lets a flag whose value is a number of units also accept a duration.
@@ -193,14 +182,7 @@ type number interface {
 }
 
 func numberFlag[T number](name, usage string, field func(*daemon.Config) *T) Flag {
-	return Flag{Name: name, Usage: usage, Default: formatDefault(*field(defaults())), number: true, set: func(c *daemon.Config, s string) error {
-		v, err := parseNumber[T](s)
-		if err != nil {
-			return err
-		}
-		*field(c) = v
-		return nil
-	}}
+	return bind(Flag{Name: name, Usage: usage, number: true}, field, parseNumber[T])
 }
 
 func parseNumber[T number](s string) (T, error) {
