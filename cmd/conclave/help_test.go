@@ -101,3 +101,6 @@ func TestErrors_fitTheTerminal(t *testing.T) {
 		t.Errorf("got:\n%s", b.String())
 	}
 }
+
+// run executes one command line as conclave.
+func run(args []string, std cmdline.Streams) int { return runAs(cmdline.Conclave, args, std) }

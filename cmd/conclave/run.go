@@ -13,11 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// run executes one command line, without the program's name, and returns the
-// exit code. An error is one line on standard error, and some have a second with a hint.
-func run(args []string, std cmdline.Streams) int { return runAs(cmdline.Conclave, args, std) }
-
-// runAs is run for one of the names that the program answers to.
+// runAs executes one command line under one of the names that the program answers to, and returns
+// the exit code. An error is one line on standard error, and some have a second with a hint.
 func runAs(name string, args []string, std cmdline.Streams) int {
 	if name == cmdline.Conclave { // etcd's programs print the same bytes everywhere
 		std.Out, std.Err = term.Protect(std.Out), term.Protect(std.Err)

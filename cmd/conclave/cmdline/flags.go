@@ -28,10 +28,8 @@ func (l *Line) takeFlag(args []string) (int, error) {
 		return 1, nil
 	}
 	flag, ok := l.find(name)
-	if !ok && !strings.HasPrefix(spelled, "--") {
-		if l.takeShort(args[0]) {
-			return 1, nil
-		}
+	if !ok && !strings.HasPrefix(spelled, "--") && l.takeShort(args[0]) {
+		return 1, nil
 	}
 	switch {
 	case !ok:
@@ -76,10 +74,8 @@ func (l *Line) usageCode() int {
 // far, what may follow them, the global flags and, while there is no word, the
 // server's flags.
 func (l *Line) find(name string) (KnownFlag, bool) {
-	for _, f := range l.Candidates() {
-		if slices.Contains(f.Names(), name) {
-			return Describe(f), true
-		}
+	if f := flagOf(l.Candidates(), name); f != nil {
+		return Describe(f), true
 	}
 	if (name == "o" || name == outputFlag) && l.App.Name == Conclave {
 		return KnownFlag{name: outputFlag}, true

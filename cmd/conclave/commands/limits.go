@@ -141,8 +141,7 @@ func listed(s *conclavepb.LimitState) listedLimit {
 	case *conclavepb.LimitSubject_Role:
 		out.Role = &of.Role
 	case *conclavepb.LimitSubject_Prefix:
-		prefix := string(of.Prefix)
-		out.Prefix = &prefix
+		out.Prefix = new(string(of.Prefix))
 	}
 	return out
 }

@@ -52,11 +52,7 @@ func (p *fieldsPrinter) kv(prefix string, kv *mvccpb.KeyValue) {
 	p.field(prefix+"ModRevision", kv.GetModRevision())
 	p.field(prefix+"Version", kv.GetVersion())
 	p.text(prefix+"Value", string(kv.GetValue()))
-	if p.hex {
-		p.field(prefix+"Lease", fmt.Sprintf("%016x", kv.GetLease()))
-	} else {
-		p.field(prefix+"Lease", kv.GetLease())
-	}
+	p.lease(prefix+"Lease", clientv3.LeaseID(kv.GetLease()))
 }
 
 func (p *fieldsPrinter) Get(r *clientv3.GetResponse) error {

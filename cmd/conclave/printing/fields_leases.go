@@ -21,17 +21,17 @@ func (p *fieldsPrinter) Watch(r *clientv3.WatchResponse) error {
 
 // lease writes the id of a lease: decimal or, with --hex, hexadecimal at full
 // width.
-func (p *fieldsPrinter) lease(id clientv3.LeaseID) {
+func (p *fieldsPrinter) lease(name string, id clientv3.LeaseID) {
 	if p.hex {
-		p.field("ID", fmt.Sprintf("%016x", id))
+		p.field(name, fmt.Sprintf("%016x", id))
 	} else {
-		p.field("ID", id)
+		p.field(name, id)
 	}
 }
 
 func (p *fieldsPrinter) LeaseGrant(r *clientv3.LeaseGrantResponse) error {
 	p.header(r.ResponseHeader)
-	p.lease(r.ID)
+	p.lease("ID", r.ID)
 	p.field("TTL", r.TTL)
 	return nil
 }
@@ -43,14 +43,14 @@ func (p *fieldsPrinter) LeaseRevoke(_ clientv3.LeaseID, r *clientv3.LeaseRevokeR
 
 func (p *fieldsPrinter) LeaseKeepAlive(r *clientv3.LeaseKeepAliveResponse) error {
 	p.header(r.ResponseHeader)
-	p.lease(r.ID)
+	p.lease("ID", r.ID)
 	p.field("TTL", r.TTL)
 	return nil
 }
 
 func (p *fieldsPrinter) LeaseTimeToLive(r *clientv3.LeaseTimeToLiveResponse, _ bool) error {
 	p.header(r.ResponseHeader)
-	p.lease(r.ID)
+	p.lease("ID", r.ID)
 	p.field("TTL", r.TTL)
 	p.field("GrantedTTL", r.GrantedTTL)
 	for _, key := range r.Keys {
@@ -62,7 +62,7 @@ func (p *fieldsPrinter) LeaseTimeToLive(r *clientv3.LeaseTimeToLiveResponse, _ b
 func (p *fieldsPrinter) Leases(r *clientv3.LeaseLeasesResponse) error {
 	p.header(r.ResponseHeader)
 	for _, l := range r.Leases {
-		p.lease(l.ID)
+		p.lease("ID", l.ID)
 	}
 	return nil
 }

@@ -135,7 +135,7 @@ func printLog(w io.Writer, r *conclavepb.RaftReport) {
 	l := r.Log
 	switch {
 	case l.GetLastIndex() > 0:
-		reportLine(w, "log", "entries %d to %d of term %d, durable to %d; %s in %s", l.FirstIndex, l.LastIndex, l.LastTerm, l.DurableIndex, BytesText(l.Bytes), files(l.Segments))
+		reportLine(w, "log", "entries %d to %d of term %d, durable to %d; %s in %s", l.FirstIndex, l.LastIndex, l.LastTerm, l.DurableIndex, BytesText(l.Bytes), Count(l.Segments, "file"))
 	case l.GetStartIndex() > 0:
 		reportLine(w, "log", "empty, continues after entry %d", l.StartIndex)
 	default:
@@ -186,13 +186,6 @@ func printPeers(w io.Writer, r *conclavepb.RaftReport) {
 		reportLine(w, heading, "%s %s", called(r, p.Id), strings.Join(parts, ", "))
 		heading = ""
 	}
-}
-
-func files(n int32) string {
-	if n == 1 {
-		return "1 file"
-	}
-	return fmt.Sprintf("%d files", n)
 }
 
 func clock(ahead float64) string {

@@ -1,6 +1,7 @@
 package printing
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"time"
@@ -62,8 +63,5 @@ type Names map[uint64]string
 
 // Of returns a member's name, or its ID if the name is unknown.
 func (n Names) Of(id uint64) string {
-	if name := n[id]; name != "" {
-		return name
-	}
-	return ID(id)
+	return cmp.Or(n[id], ID(id))
 }

@@ -190,10 +190,7 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 			return nil, err
 		}
 	}
-	name := job.request.CN
-	if name == "" {
-		name = c.String("member-id")
-	}
+	name := cmp.Or(job.request.CN, c.String("member-id"))
 	if name == "" {
 		return nil, fmt.Errorf("a name is required, as in conclave cert issue alice")
 	}
@@ -288,10 +285,7 @@ func (j *certJob) endpoints() string {
 // Report prints the names of the files and how to use them.
 func (j *certJob) Report(got issued) {
 	w, o := j.c.App.Writer, j.out
-	who := j.request.CN
-	if who == "" {
-		who = "member " + j.c.String("member-id")
-	}
+	who := cmp.Or(j.request.CN, "member "+j.c.String("member-id"))
 	if abs, err := filepath.Abs(filepath.Dir(o.Cert)); err == nil {
 		o = certificate.OutputPaths(abs, strings.TrimSuffix(filepath.Base(o.Cert), ".pem"))
 	}

@@ -63,16 +63,12 @@ func comma(s string) string {
 func certificateRows(list []*pb.CertificateRecord) [][]string {
 	rows := [][]string{{"Serial", "Profile", "Name", "Valid until", "Status", "Issued", "By", "Last seen", "Issued on"}}
 	for _, r := range list {
-		profile := r.GetProfile()
-		if profile == "" {
-			profile = unknown
-		}
 		seen := timeOrUnknown(r.GetSeen())
 		if r.GetSeen() == 0 && r.GetWatched() {
 			seen = "never"
 		}
 		rows = append(rows, []string{
-			r.GetSerial(), profile, r.GetSubject(), timeOrUnknown(r.GetNotAfter()), certificateStatus(r, time.Now()),
+			r.GetSerial(), cmp.Or(r.GetProfile(), unknown), r.GetSubject(), timeOrUnknown(r.GetNotAfter()), certificateStatus(r, time.Now()),
 			timeOrUnknown(r.GetIssued()), cmp.Or(r.GetBy(), unknown), seen, issuedOn(r),
 		})
 	}

@@ -214,13 +214,10 @@ func (r *certRenewal) encrypt(keyPEM []byte) ([]byte, error) {
 
 // runHook runs the command of --then.
 func (r *certRenewal) runHook() error {
-	command := r.c.String("then")
-	if command == "" {
-		r.hookPending = false
-		return nil
-	}
-	if err := session.RunChild(r.c, []string{"/bin/sh", "-c", command}, nil, nil); err != nil {
-		return fmt.Errorf("--then %q: %w", command, err)
+	if command := r.c.String("then"); command != "" {
+		if err := session.RunChild(r.c, []string{"/bin/sh", "-c", command}, nil, nil); err != nil {
+			return fmt.Errorf("--then %q: %w", command, err)
+		}
 	}
 	r.hookPending = false
 	return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
@@ -59,7 +58,7 @@ func runCertRevoke(c *cli.Context) error {
 			fmt.Fprintln(c.App.ErrWriter, "Warning:", explainUnmatched(ctx, cl, request.GetUser()))
 		}
 		return s.Print.Report(printing.Report{
-			Text:  func(w io.Writer) error { return printRevoked(w, request, r) },
+			Text:  printing.Plain(revokedText(request, r)),
 			Table: certificateRows(r.GetCertificates()),
 			Value: printing.Regular(r),
 		})
@@ -126,7 +125,7 @@ func ParseSerial(text string) (serial string, ok bool) {
 	return serial, serial != "" && strings.Trim(serial, "0123456789abcdef") == ""
 }
 
-func printRevoked(w io.Writer, request *pb.RevokeRequest, resp *pb.RevokeResponse) error {
+func revokedText(request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
 	var b strings.Builder
 	for _, r := range resp.GetCertificates() {
 		fmt.Fprintf(&b, "revoked %s: %s\n", r.GetSerial(), certificateText(r))
@@ -143,8 +142,7 @@ func printRevoked(w io.Writer, request *pb.RevokeRequest, resp *pb.RevokeRespons
 			b.WriteString("If the key was stolen, revoke them too: by serial number, or all at once with --user.\n")
 		}
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	return b.String()
 }
 
 // certificateText says in words what the cluster knows of a certificate.

@@ -94,11 +94,9 @@ func readKeyFor(c *cli.Context, text []byte, e *verdict.Evidence) (err error) {
 	if file == "-" || certificate.HasKey(text) {
 		return nil
 	}
-	if e.Key, err = readCertFile(c, beside); err != nil { // the file is optional
-		e.Key = nil
-		return nil //nolint:nilerr // see above
+	if key, err := readCertFile(c, beside); err == nil { // the file is optional
+		e.Key, e.KeyFile = key, beside
 	}
-	e.KeyFile = beside
 	return nil
 }
 
@@ -150,8 +148,10 @@ func queryCluster(s *session.Session, text []byte, e *verdict.Evidence) error {
 
 // verdictReport shows a line for each finding, and the verdict.
 func verdictReport(file string, v *verdict.Verdict) printing.Report {
+	var text strings.Builder
 	rows := [][]string{{"State", "Check", "Details"}}
 	for _, f := range v.Findings {
+		fmt.Fprintf(&text, "%-8s %-11s %s\n", f.State, f.Check, f.Text)
 		rows = append(rows, []string{f.State, f.Check, f.Text})
 	}
 	verdict := fmt.Sprintf("%s is not valid", file)
@@ -159,15 +159,7 @@ func verdictReport(file string, v *verdict.Verdict) printing.Report {
 		verdict = fmt.Sprintf("%s is valid until %s", file, v.Until.Format(time.RFC3339))
 	}
 	return printing.Report{
-		Text: func(w io.Writer) error {
-			for _, row := range rows[1:] {
-				if _, err := fmt.Fprintf(w, "%-8s %-11s %s\n", row[0], row[1], row[2]); err != nil {
-					return err
-				}
-			}
-			_, err := fmt.Fprintln(w, verdict)
-			return err
-		},
+		Text:   printing.Plain(text.String() + verdict + "\n"),
 		Screen: func(w io.Writer) error { return showVerdict(w, v, verdict) },
 		Table:  rows,
 		Value:  v,

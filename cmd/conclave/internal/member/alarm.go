@@ -6,7 +6,6 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 )
@@ -28,19 +27,14 @@ func alarmCommand() *cli.Command {
 
 // alarmAction is a command without arguments that prints alarms.
 func alarmAction(name string, call func(context.Context, *clientv3.Client) (*clientv3.AlarmResponse, error)) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		if c.NArg() != 0 {
-			return exit.Failf(exit.BadArgs, "alarm %s command accepts no arguments", name)
+	return session.WithArgs(0, "alarm "+name+" command accepts no arguments", func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+		resp, err := call(ctx, cl)
+		if err != nil {
+			return err
 		}
-		return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-			resp, err := call(ctx, cl)
-			if err != nil {
-				return err
-			}
-			if name == "list" && s.Tabular() || s.OnScreen() {
-				return s.Print.Report(printing.Listing(printing.Alarms(resp, s.Names(cl)), "No alarms."))
-			}
-			return s.Print.Alarm(resp)
-		})
-	}
+		if name == "list" && s.Tabular() || s.OnScreen() {
+			return s.Print.Report(printing.Listing(printing.Alarms(resp, s.Names(cl)), "No alarms."))
+		}
+		return s.Print.Alarm(resp)
+	})
 }

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -223,10 +224,7 @@ func (m *memberChange) awaitExit(e *pb.Member) {
 }
 
 func nameOrURLs(e *pb.Member) string {
-	if e.GetName() != "" {
-		return e.GetName()
-	}
-	return strings.Join(e.GetPeerURLs(), ",")
+	return cmp.Or(e.GetName(), strings.Join(e.GetPeerURLs(), ","))
 }
 
 // compareMembers returns the surplus voters in descending order of name, and the missing members in

@@ -43,14 +43,14 @@ func endpointCommand() *cli.Command {
 	}
 }
 
-// queryEach queries the endpoints in turn, and passes each response to take. It reports failures on
+// queryEach queries the endpoints in turn, and returns the results of those that respond. It reports failures on
 // standard error, and returns the last one.
-func queryEach[T any](s *session.Session, targets []string, what string, call func(context.Context, *clientv3.Client, string) (T, error), take func(endpoint string, resp T)) (failed error) {
+func queryEach[T any](s *session.Session, targets []string, what string, call func(context.Context, *clientv3.Client, string) (T, error)) (list []T, failed error) {
 	for _, ep := range targets {
 		err := s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
 			resp, err := call(ctx, cl, ep)
 			if err == nil {
-				take(ep, resp)
+				list = append(list, resp)
 			}
 			return err
 		})
@@ -59,5 +59,5 @@ func queryEach[T any](s *session.Session, targets []string, what string, call fu
 			fmt.Fprintf(s.CLI.App.ErrWriter, "Failed to get the %s of endpoint %s (%v)\n", what, ep, cmdline.ErrorText(s.CLI.App, err))
 		}
 	}
-	return failed
+	return list, failed
 }

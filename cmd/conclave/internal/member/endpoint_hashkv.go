@@ -20,11 +20,9 @@ func runEndpointHashKV(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	var list []printing.EndpointHashKV
-	failed := queryEach(s, targets, "hash", func(ctx context.Context, cl *clientv3.Client, ep string) (*clientv3.HashKVResponse, error) {
-		return cl.HashKV(ctx, ep, rev)
-	}, func(ep string, resp *clientv3.HashKVResponse) {
-		list = append(list, printing.EndpointHashKV{Endpoint: ep, HashKV: resp})
+	list, failed := queryEach(s, targets, "hash", func(ctx context.Context, cl *clientv3.Client, ep string) (printing.EndpointHashKV, error) {
+		resp, err := cl.HashKV(ctx, ep, rev)
+		return printing.EndpointHashKV{Endpoint: ep, HashKV: resp}, err
 	})
 	if err := s.Print.EndpointHashKV(list); err != nil {
 		return err

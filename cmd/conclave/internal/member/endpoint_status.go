@@ -18,11 +18,9 @@ func runEndpointStatus(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	var list []printing.EndpointStatus
-	failed := queryEach(s, targets, "status", func(ctx context.Context, cl *clientv3.Client, ep string) (*clientv3.StatusResponse, error) {
-		return cl.Status(ctx, ep)
-	}, func(ep string, resp *clientv3.StatusResponse) {
-		list = append(list, printing.EndpointStatus{Endpoint: ep, Status: resp})
+	list, failed := queryEach(s, targets, "status", func(ctx context.Context, cl *clientv3.Client, ep string) (printing.EndpointStatus, error) {
+		resp, err := cl.Status(ctx, ep)
+		return printing.EndpointStatus{Endpoint: ep, Status: resp}, err
 	})
 	if s.OnScreen() && len(list) > 0 {
 		if cl, err := s.ConnectTo([]string{list[0].Endpoint}); err == nil {

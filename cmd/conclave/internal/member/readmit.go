@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -46,7 +44,7 @@ func runMemberReadmit(c *cli.Context) error {
 			members = initialCluster(list.Members, r.GetAdded(), name)
 		}
 		return s.Print.Report(printing.Report{
-			Text: func(w io.Writer) error { return printReadmitted(w, name, r, members) },
+			Text: printing.Plain(readmittedText(name, r, members)),
 			Table: [][]string{
 				{"Name", "Removed", "Added", "Peer Addrs"},
 				{name, fmt.Sprintf("%x", r.GetRemoved()), fmt.Sprintf("%x", r.GetAdded()), strings.Join(r.GetPeerUrls(), ",")},
@@ -91,16 +89,15 @@ const minIDDigits = 12
 
 const readmitNeedsQuorum = "readmission requires a quorum: start the other members, wait five seconds and retry; only if their disks are also lost, see conclave recover --help"
 
-func printReadmitted(w io.Writer, name string, r *conclavepb.ReadmitResponse, members string) error {
+func readmittedText(name string, r *conclavepb.ReadmitResponse, members string) string {
 	removed := ""
 	if r.GetRemoved() != 0 {
 		removed = fmt.Sprintf("Member %x was removed permanently. ", r.GetRemoved())
 	}
-	_, err := fmt.Fprintf(w, "%s%s may join once as member %x, at %s. Start it with an empty data directory and these flags:\n"+
+	return fmt.Sprintf("%s%s may join once as member %x, at %s. Start it with an empty data directory and these flags:\n"+
 		"  --initial-cluster-state existing --initial-cluster %s\n"+
 		"They replace --discovery and --discovery-token. With --discovery-srv, --discovery-dns or --discovery-exec, omit --initial-cluster.\n",
 		removed, name, r.GetAdded(), strings.Join(r.GetPeerUrls(), ","), members)
-	return err
 }
 
 func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err error) error {
@@ -122,7 +119,7 @@ func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err e
 	for _, m := range list.Members {
 		all = append(all, m.GetName())
 		if m.GetName() == name || strconv.FormatUint(m.GetID(), 16) == name {
-			same = append(same, idAndPeerURLs(m))
+			same = append(same, fmt.Sprintf("%x at %s", m.GetID(), strings.Join(m.GetPeerURLs(), ",")))
 		}
 	}
 	slices.Sort(all)
@@ -134,8 +131,4 @@ func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err e
 			client.StripStatus(err), strings.Join(same, " and "), name)
 	}
 	return fmt.Errorf("%w: %s; a member that still has its data does not need readmission: if its disk is lost, stop the process first", client.StripStatus(err), strings.Join(same, ""))
-}
-
-func idAndPeerURLs(m *pb.Member) string {
-	return fmt.Sprintf("%x at %s", m.GetID(), strings.Join(m.GetPeerURLs(), ","))
 }

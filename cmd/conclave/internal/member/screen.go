@@ -28,7 +28,7 @@ func printMembers(s *session.Session, cl *clientv3.Client, list *clientv3.Member
 	return s.Print.Report(printing.Listing(printing.Members(list.Members, view), "No members."))
 }
 
-// showUpgrade is printUpgrade for a terminal.
+// showUpgrade is upgradeText for a terminal.
 func showUpgrade(w io.Writer, r *conclavepb.UpgradeStatusResponse, summary string) error {
 	t := term.NewTable(term.Column{Name: "name"}, term.Column{Name: "id"}, term.Column{Name: "supported level"})
 	byName := func(a, b *conclavepb.MemberLevel) int { return autopilot.CompareNames(a.GetName(), b.GetName()) }

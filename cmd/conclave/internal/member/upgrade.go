@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/client"
@@ -43,31 +42,26 @@ func upgradeCommand() *cli.Command {
 }
 
 func upgradeAction(name string, call func(context.Context, conclavepb.UpgradeClient) (*conclavepb.UpgradeStatusResponse, error)) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		if c.NArg() > 0 {
-			return exit.Failf(exit.BadArgs, "upgrade %s command accepts no arguments", name)
+	return session.WithArgs(0, "upgrade "+name+" command accepts no arguments", func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+		r, err := call(ctx, conclavepb.NewUpgradeClient(cl.ActiveConnection()))
+		if status.Code(err) == codes.Unimplemented {
+			return errors.New("the member runs version 0.1.0, which does not support this command: upgrade it first, or specify a newer member with --endpoints")
 		}
-		return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-			r, err := call(ctx, conclavepb.NewUpgradeClient(cl.ActiveConnection()))
-			if status.Code(err) == codes.Unimplemented {
-				return errors.New("the member runs version 0.1.0, which does not support this command: upgrade it first, or specify a newer member with --endpoints")
-			}
-			if err != nil {
-				return client.StripStatus(err)
-			}
-			summary := session.Advice(c.App, upgradeSummary(r, name == "finish"))
-			err = s.Print.Report(printing.Report{
-				Text:   func(w io.Writer) error { return printUpgrade(w, r, summary) },
-				Table:  upgradeRows(r),
-				Screen: func(w io.Writer) error { return showUpgrade(w, r, summary) },
-				Value:  printing.Regular(r),
-			})
-			if older := olderMembers(r); err == nil && name == "finish" && len(older) > 0 {
-				return fmt.Errorf("the upgrade is not finished: upgrade %s first", strings.Join(older, ", "))
-			}
-			return err
+		if err != nil {
+			return client.StripStatus(err)
+		}
+		summary := session.Advice(s.CLI.App, upgradeSummary(r, name == "finish"))
+		err = s.Print.Report(printing.Report{
+			Text:   printing.Plain(upgradeText(r, summary)),
+			Table:  upgradeRows(r),
+			Screen: func(w io.Writer) error { return showUpgrade(w, r, summary) },
+			Value:  printing.Regular(r),
 		})
-	}
+		if older := olderMembers(r); err == nil && name == "finish" && len(older) > 0 {
+			return fmt.Errorf("the upgrade is not finished: upgrade %s first", strings.Join(older, ", "))
+		}
+		return err
+	})
 }
 
 // olderMembers returns the members that support a lower feature level than another member does.
@@ -96,14 +90,12 @@ func upgradeRows(r *conclavepb.UpgradeStatusResponse) [][]string {
 	return rows
 }
 
-func printUpgrade(w io.Writer, r *conclavepb.UpgradeStatusResponse, summary string) error {
+func upgradeText(r *conclavepb.UpgradeStatusResponse, summary string) string {
+	var b strings.Builder
 	for _, row := range upgradeRows(r)[1:] {
-		if _, err := fmt.Fprintf(w, "%s, %s, level %s\n", row[0], row[1], row[2]); err != nil {
-			return err
-		}
+		fmt.Fprintf(&b, "%s, %s, level %s\n", row[0], row[1], row[2])
 	}
-	_, err := fmt.Fprintln(w, summary)
-	return err
+	return b.String() + summary + "\n"
 }
 
 // upgradeSummary describes the active feature level and the next step.

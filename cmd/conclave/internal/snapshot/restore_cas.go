@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -51,16 +50,12 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 		fmt.Fprintf(warn, "Warning: revocations newer than the CRL (valid from %s) are undone. So are evictions and secret rotations after\n"+
 			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Start all members, then repeat them.\n", kept.ListSigned.UTC().Format(time.RFC3339))
 	case cfg.Backup == nil: // otherwise printBuilt has said which revocations are kept
-		printUndone(warn)
+		fmt.Fprintln(warn, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates and cluster secrets are valid again.\n"+
+			"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+
+			"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise start all members, then repeat those commands.")
 	}
 	if !kept.Seeded {
 		fmt.Fprintln(warn, "Warning: the peer URLs are not https, so the member needs --cluster-secret-file to use the kept CAs.\n"+
 			"To start it with only a host key or a recovery key, restore with its https peer URLs.")
 	}
-}
-
-func printUndone(w io.Writer) {
-	fmt.Fprintln(w, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates and cluster secrets are valid again.\n"+
-		"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+
-		"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise start all members, then repeat those commands.")
 }
