@@ -159,10 +159,7 @@ func membership(ctx context.Context, h Host) Finding {
 // unreachableMembers finds the members that do not answer. Before there is a cluster, members that
 // were not started yet are not a fault.
 func unreachableMembers(ctx context.Context, h Host) (f Finding) {
-	known, err := h.Peers(ctx)
-	if err != nil {
-		return Finding{Unknown: unasked(ctx, h)}
-	}
+	known, _ := h.Peers(ctx) // withAnswers has checked the error
 	answers := h.Answers(ctx)
 	formed, here := known.Formed, 0
 	for _, a := range answers {
