@@ -66,7 +66,9 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	}
 	watch := watchMemory(ctx, leader.proc.Pid(), joiner.proc.Pid())
 	began := time.Now()
-	r.during, err = w.rate(func() error { return awaitLevel(ctx, leader, joiner) })
+	bounded, cancel := context.WithTimeout(ctx, 20*time.Second+time.Duration(b.state)*3*time.Minute/1024)
+	defer cancel()
+	r.during, err = w.rate(func() error { return awaitLevel(bounded, leader, joiner) })
 	r.level = time.Since(began)
 	peaks := watch.close()
 	r.leader, r.joiner = peaks[0], peaks[1]
