@@ -1,6 +1,9 @@
 package term
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // ShellQuote returns a word in the form in which a POSIX shell reads it unchanged.
 func ShellQuote(word string) string {
@@ -13,11 +16,14 @@ func ShellQuote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// ShellJoin returns words as a command line.
+// ShellJoin returns words as a command line to paste. Control characters do not survive a terminal, so a word
+// with one is written as $'...', which bash, zsh and POSIX.1-2024 define.
 func ShellJoin(words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
-		quoted[i] = ShellQuote(word)
+		if quoted[i] = ShellQuote(word); !IsPrintable(word) {
+			quoted[i] = "$'" + strings.ReplaceAll(fmt.Sprintf(" % x", word), " ", `\x`) + "'"
+		}
 	}
 	return strings.Join(quoted, " ")
 }

@@ -1,6 +1,7 @@
 package edit
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -17,6 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 )
+
+var errChanged = errors.New("the key was not written, because it changed while you were editing; conclave history shows the change")
 
 // IsBinary reports whether a value is not text.
 func IsBinary(value string) bool { return !utf8.ValidString(value) || strings.Contains(value, "\x00") }
@@ -106,6 +109,12 @@ func write(ctx context.Context, opts *client.Options, key string, old *mvccpb.Ke
 	if old != nil {
 		put = clientv3.OpPut(key, value, clientv3.WithIgnoreLease())
 	}
+	// After a restore, another value can have the same revision. Comparing it in the transaction would double the request.
+	if now, err := read(ctx, opts, key); err != nil {
+		return 0, fmt.Errorf("cannot write the key: %w", err)
+	} else if !bytes.Equal(now.GetValue(), old.GetValue()) {
+		return 0, errChanged
+	}
 	err = opts.Do(func(cl *clientv3.Client) error {
 		ctx, cancel := opts.WithTimeout(ctx)
 		defer cancel()
@@ -116,7 +125,7 @@ func write(ctx context.Context, opts *client.Options, key string, old *mvccpb.Ke
 		case err != nil:
 			return fmt.Errorf("cannot write the key: %w", err)
 		case !resp.Succeeded:
-			return errors.New("the key was not written, because it changed while you were editing; conclave history shows the change")
+			return errChanged
 		}
 		revision = resp.Header.Revision
 		return nil

@@ -2,6 +2,7 @@ package edit
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
@@ -49,5 +51,18 @@ func TestKey_lostResponse(t *testing.T) {
 	}
 	if text, _ := os.ReadFile(files[0]); string(text) != "mine\n" {
 		t.Errorf("the file contains %q", text)
+	}
+}
+
+// After a restore, the key can have another value at the revision that the editor opened.
+func TestKey_sameRevisionOtherValue(t *testing.T) {
+	opts := &client.Options{Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), CommandTimeout: time.Minute}
+	revision, err := write(t.Context(), opts, "k", nil, "theirs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened := &mvccpb.KeyValue{ModRevision: revision, Value: []byte("before the restore")}
+	if _, err := write(t.Context(), opts, "k", opened, "mine"); !errors.Is(err, errChanged) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -32,6 +32,8 @@ type Result struct {
 	Revision int64 // that contains all writes; 0 if there were none
 	// Base is the latest revision that is known to contain none of the writes, nor those of an earlier attempt.
 	Base int64
+	// Shared means that others have written between Base and Revision, although perhaps to other keys.
+	Shared bool
 	// Uncertain means that the last transaction may have been applied, although it is not counted.
 	Uncertain bool
 	// Missed is the number of keys that the plan would have written, but that had to be skipped.
@@ -88,6 +90,7 @@ func (w *writer) write(ctx context.Context, step []Change) error {
 		if w.Writes()+w.Already == 0 {
 			w.Base = resp.Header.Revision - 1
 		}
+		w.Shared = w.Shared || resp.Header.Revision > max(w.Base, w.Revision)+1
 		for _, c := range step {
 			w.add(c)
 		}

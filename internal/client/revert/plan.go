@@ -5,8 +5,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"hash"
 	"os"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -92,7 +96,12 @@ type Plan struct {
 	opts    Options
 	file    *os.File       // of events, whose PrevKv has no value
 	alive   map[int64]bool // leases that were looked up
+	sum     hash.Hash      // of the differences at the preview revision
 }
+
+// ID identifies the differences between the preview revision and the target. It stays the same when a plan is
+// resumed. It changes with the target, and if a restore has reused the number of the preview revision.
+func (p *Plan) ID() string { return hex.EncodeToString(p.sum.Sum(nil)[:4]) }
 
 // Plan finds what a revert has to write. It changes nothing.
 func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
@@ -100,7 +109,7 @@ func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
 	if err != nil {
 		return nil, spoolError(err)
 	}
-	p := &Plan{Counts: Counts{Skipped: map[Reason]int64{}}, cluster: c, opts: opts, file: file, alive: map[int64]bool{}}
+	p := &Plan{Counts: Counts{Skipped: map[Reason]int64{}}, cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New()}
 	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind
 		err = p.fill(ctx)
 	}
@@ -189,6 +198,8 @@ func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, now *m
 		p.Kept++
 		return nil
 	}
+	fmt.Fprintln(p.sum, len(c.Key), c.Before.GetModRevision(), len(c.Before.GetValue()), c.After == nil, len(c.After.GetValue()))
+	p.sum.Write(slices.Concat(c.Key, c.Before.GetValue(), c.After.GetValue()))
 	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {
 		return err
 	}

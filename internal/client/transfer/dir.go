@@ -21,12 +21,15 @@ const (
 	staging = escaped + "%incomplete-export"
 )
 
+// gitFiles are not keys. An import skips them, and an export escapes keys with their names.
+var gitFiles = []string{".git", ".gitattributes", ".gitignore", ".gitkeep", ".gitmodules"}
+
 // fileName returns the name for one segment of a key. taken means that a directory has the same segment.
 func fileName(segment string, taken bool) string {
 	if taken {
 		return escaped + url.PathEscape(segment) + "%"
 	}
-	reserved := segment == "" || segment == "." || strings.EqualFold(segment, ".git") || strings.HasPrefix(segment, "..")
+	reserved := segment == "" || segment == "." || slices.Contains(gitFiles, strings.ToLower(segment)) || strings.HasPrefix(segment, "..")
 	if reserved || strings.HasPrefix(segment, escaped) || !term.IsPrintable(segment) {
 		return escaped + url.PathEscape(segment)
 	}
@@ -110,7 +113,7 @@ func (s *Set) walk(root, dir, parent string, linked bool) error {
 	volume := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "..data" && e.Type() == fs.ModeSymlink })
 	for _, e := range entries {
 		name, path, isLink := e.Name(), filepath.Join(dir, e.Name()), e.Type() == fs.ModeSymlink
-		if name == ".git" || volume && strings.HasPrefix(name, "..") {
+		if slices.Contains(gitFiles, name) || volume && strings.HasPrefix(name, "..") {
 			continue
 		}
 		if rest, ok := strings.CutPrefix(name, escaped); ok {

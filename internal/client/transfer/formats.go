@@ -128,6 +128,8 @@ func (s *Set) decodeYAML(text string) error {
 		case err != nil && blankLine.MatchString(text): // YAML refuses a tab on an empty line
 			clear(s.Values)
 			return s.decodeYAML(blankLine.ReplaceAllString(text, ""))
+		case err != nil && strings.Contains(err.Error(), "anchor"): // it quotes the text, which may be a password
+			return errors.New("a value is not a valid YAML alias; quote text that begins with * or &")
 		case err != nil:
 			return err
 		case document.Content[0].Tag == "!!null":

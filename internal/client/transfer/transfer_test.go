@@ -43,7 +43,7 @@ func parse(format, text string) (values, error) {
 
 // pieces have a meaning in a path, a shell or one of the formats.
 var pieces = []string{
-	"a", "A", "b", "/", "/", "/", ".", "..", ".git", ".GIT", "..data", "%", "%%", "%2F", staging, base64Mark, "no", "1.10", "null", "~", "<<",
+	"a", "A", "b", "/", "/", "/", ".", "..", ".git", ".GIT", ".gitkeep", "..data", "%", "%%", "%2F", staging, base64Mark, "no", "1.10", "null", "~", "<<",
 	" ", "\t", "\n", "\n", "\r", "\x00", "\x1b", "\x7f", "\xff", "\u0085", "\u00a0", "\u2028", "\ufeff", "\ufffd", "é", "e\u0301", "“", "😀",
 	"'", `"`, `\`, `\n`, "$", "${a}", "`", "#", " #", ": ", "=", "- ", "---", "...", "|", "!", "&", "*", "{", "[", ";",
 }
@@ -240,6 +240,7 @@ func TestRead_directories(t *testing.T) {
 		"d/a=1 d/fifo":                        "a pipe",
 		"d/a=1 d/%%a=2":                       "duplicate key",
 		"d/a=1 d/%%%incomplete-export/rest=2": "interrupted export",
+		"d/.gitkeep= d/.gitignore=x":          "no keys",
 		"d/.git/config=x":                     "no keys",
 		"d=text":                              "set --format",
 		"other=1":                             "no such file",

@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -28,6 +27,7 @@ import (
 func planFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.Int64Flag{Name: "preview-rev", Usage: "resume or apply an earlier preview: skip keys that changed after this revision (default: the current one)"},
+		&cli.StringFlag{Name: "preview-id", Usage: "with --preview-rev: fail unless the differences are still those of the preview that printed this ID"},
 		decodeFlag(),
 		&cli.IntFlag{Name: "limit", Value: 100, Usage: "maximum number of keys to list, or 0 for all; the default does not apply to -w json"},
 		&cli.BoolFlag{Name: "dry-run", Usage: "only show the preview"},
@@ -42,6 +42,7 @@ type planJob struct {
 	cluster *revert.Cluster
 	verb    string         // the name of the command
 	key     string         // the key or prefix, as an argument of revert
+	id      string         // of the plan
 	resume  func() string  // returns the command that continues from the preview
 	result  session.Fields // for JSON
 	values  bool           // whether the list has diffs
@@ -76,6 +77,10 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 			return err
 		}
 		defer plan.Close()
+		if j.id = plan.ID(); c.IsSet("preview-id") && c.String("preview-id") != j.id {
+			return errors.New("nothing was written, because the differences are not those of the preview: the source has changed, " +
+				"or the cluster was restored. For a new preview, run the original command again")
+		}
 		if plan.Already > 0 {
 			fmt.Fprintf(j.notes, "Already %sed: %s.\n", j.verb, printing.Count(plan.Already, "key"))
 		}
@@ -112,7 +117,7 @@ func (j *planJob) compare(ctx context.Context, target revert.Scan) (plan *revert
 var skipReasons = map[revert.Reason]struct{ text, advice string }{
 	revert.Leased:       {"has or had a lease", "Such keys usually belong to a running process, such as the holder of a lock; see --leased-keys."},
 	revert.LeaseExpired: {"its lease has expired", "With --leased-keys detach, such keys are written without a lease and never expire."},
-	revert.Conflict:     {"changed after the preview", "For a new preview, run the command without --preview-rev."},
+	revert.Conflict:     {"changed after the preview", "For a new preview, run the original command again."},
 	revert.TooLarge:     {"exceeds --max-request-bytes", "Write such keys with conclave put, or raise that flag on the members."},
 }
 
@@ -176,7 +181,10 @@ func (j *planJob) apply(ctx context.Context, plan *revert.Plan) error {
 	case result.Uncertain:
 		fmt.Fprintf(j.notes, "More keys may have been written. To undo the %s and any later changes to these keys, run:\n  %s\n",
 			j.verb, j.revertLine("--to-rev", base))
-	case result.Writes()+result.Already > 0:
+	case result.Shared || result.Already > 0:
+		fmt.Fprintf(j.notes, "To undo the %s, and also what others have written to these keys since revision %s, run:\n  %s\n",
+			j.verb, base, j.revertLine("--to-rev", base, "--preview-rev", last))
+	case result.Writes() > 0:
 		fmt.Fprintf(j.notes, "To undo the %s, run:\n  %s\n", j.verb, j.revertLine("--to-rev", base, "--preview-rev", last))
 	case err != nil:
 		return j.finish(result, fmt.Errorf("the %s failed before its first write: %w", j.verb, err))
@@ -217,7 +225,7 @@ func (j *planJob) commandLine(verb string, flags []string, args ...string) strin
 	if j.Leases != revert.SkipLeased {
 		words = append(words, "--leased-keys", string(j.Leases))
 	}
-	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+	if slices.ContainsFunc(args, func(arg string) bool { return len(arg) > 1 && arg[0] == '-' }) {
 		words = append(words, "--")
 	}
 	return j.Command(append(words, args...)...)

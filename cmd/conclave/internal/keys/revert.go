@@ -131,7 +131,7 @@ func (j *revertJob) preview(ctx context.Context) (*revert.Plan, error) {
 }
 
 func (j *revertJob) resumeCommand() string {
-	flags := []string{"--to-rev", strconv.FormatInt(j.toRev, 10), "--preview-rev", strconv.FormatInt(j.Preview, 10)}
+	flags := []string{"--to-rev", strconv.FormatInt(j.toRev, 10), "--preview-rev", strconv.FormatInt(j.Preview, 10), "--preview-id", j.id}
 	if j.byTime {
 		flags[0], flags[1] = "--to", j.to.UTC().Format(time.RFC3339)
 	}

@@ -114,7 +114,7 @@ func runImport(c *cli.Context) error {
 	}
 	j.KeepOthers, j.values = !c.Bool("prune"), j.values || !c.IsSet("values") && !c.Bool("yes")
 	j.resume = func() string {
-		flags := []string{"--preview-rev", strconv.FormatInt(j.Preview, 10), "--format", from.Format}
+		flags := []string{"--preview-rev", strconv.FormatInt(j.Preview, 10), "--preview-id", j.id, "--format", from.Format}
 		if !j.KeepOthers {
 			flags = append(flags, "--prune")
 		}
