@@ -122,6 +122,9 @@ func runContextShow(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if set := session.SetVariables("discovery-srv", "discovery-dns", "endpoints"); set != nil {
+		session.Warn(c, set[0]+" is set, and takes precedence over the context's endpoints")
+	}
 	identity := session.IdentityOf(c, saved)
 	return reportContext(s, contextInfo{Context: saved, EffectiveUser: identity.User}, func(w io.Writer) error {
 		fmt.Fprintf(w, "name: %s\n", saved.Name)

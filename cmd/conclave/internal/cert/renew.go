@@ -165,7 +165,7 @@ func (r *certRenewal) connect(do func(context.Context, *session.Session, *client
 		return err
 	}
 	if secure := &s.TLS; r.c.String("cert") == "" { // not the context's: its cluster may be another one
-		secure.Cert, secure.Key = r.file, r.key
+		s.UseCertificate(r.file, r.key)
 		if secure.Cacert == "" {
 			secure.Cacert = r.ca()
 		}

@@ -28,6 +28,9 @@ type statusJSON struct {
 func statusReport(s *conclavepb.ClusterStatus, from *connections) printing.Report {
 	var details []*conclavepb.StatusDetail
 	if name := from.Settings.Name; name != "" {
+		if saved, _ := session.SelectedContext(from.CLI); !saved.Overlaps(from.Settings) {
+			name += ", but flags replace its endpoints"
+		}
 		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: name})
 	} else if why := session.UnusedContext(from.CLI.App); why != "" {
 		details = append(details, &conclavepb.StatusDetail{Label: "Context", Text: "none; " + why})

@@ -33,6 +33,9 @@ func (s *Session) ConnectionFlags(anyShell bool) (words []string) {
 	} else if defaultContext(s.CLI) != "" { // a pasted command must not fall back to it
 		flags, anyShell = s.Settings, true
 	}
+	if s.ownCert {
+		flags.Cert, flags.Key = s.TLS.Cert, s.TLS.Key
+	}
 	if flags.User != "" {
 		flags.User = s.Identity.User
 	}

@@ -83,6 +83,14 @@ func (s *Session) identify() {
 	}
 }
 
+// UseCertificate replaces the session's client certificate, also in the commands that messages recommend.
+func (s *Session) UseCertificate(cert, key string) {
+	s.TLS.Cert, s.TLS.Key, s.Settings.Cert, s.Settings.Key, s.ownCert = cert, key, cert, key, true
+	if name, _ := s.Settings.Certificate(); s.Auth == nil {
+		s.Identity = Identity{name, cert}
+	}
+}
+
 // Caller describes the identity with which a command connected, for messages.
 func Caller(app *cli.App) string {
 	if s, ok := app.Metadata[sessionKey].(*Session); ok {
