@@ -3,7 +3,7 @@ import {addRole, addUser, allow, changePassword, forbid, giveRoles, removeRole, 
 import {call} from './api.js';
 import {icon} from './icons.js';
 import {explain, scopes, shell, spanOf, words} from './ranges.js';
-import {badge, command, h, notice, pageHeader, quote, sectionHeader, show, table} from './ui.js';
+import {badge, command, h, notice, pageHeader, quote, sectionHeader, show, table, visible} from './ui.js';
 
 export const id = 'access', title = 'Users and roles';
 export const may = session => !session.auth || session.root;
@@ -61,7 +61,7 @@ export function open(main, params, session) {
     let all = false;
     const search = h('input', {type: 'search', value: at[kind] ?? '', 'aria-label': 'Filter ' + name.toLowerCase(), placeholder: 'Filter', oninput: () => { mark({[kind]: search.value}); fill(); }});
     const fill = () => {
-      const found = items.filter(i => textOf(i).toLowerCase().includes(search.value.toLowerCase())), few = all ? found : found.slice(0, most);
+      const found = items.filter(i => visible(textOf(i)).toLowerCase().includes(search.value.toLowerCase())), few = all ? found : found.slice(0, most);
       show(rows, table(head, few.map(row), items.length === 0 ? 'None yet.' : 'No matches.'),
         few.length < found.length && h('button', {type: 'button', onclick: () => { all = true; fill(); }}, 'Show all ' + found.length));
     };
@@ -86,13 +86,14 @@ function question(access, at, mark) {
     key.hidden = scope.value === 'all';
     mark({who: user.value, do: verb.value === 'read' ? '' : verb.value, scope: scope.value === 'key' ? '' : scope.value, key: key.value});
     if (!user.value || !key.value && !key.hidden) return show(answer);
-    const span = typedRange(scope.value, key.value), line = command('conclave auth explain ' + (verb.value === 'read' ? 'get ' : 'put ') + shell(span) + ' --user ' + quote(user.value));
-    if (!access.users.some(u => u.name === user.value)) return show(answer, notice('warn', 'No such user: ' + user.value + '.'), line);
-    const by = explain(access, user.value, verb.value, span), what = user.value + (by ? ' can ' : ' cannot ') + verb.value + ' ' + words(span, '');
+    const name = access.users.find(u => visible(u.name) === user.value)?.name ?? user.value;
+    const span = typedRange(scope.value, key.value), line = command('conclave auth explain ' + (verb.value === 'read' ? 'get ' : 'put ') + shell(span) + ' --user ' + quote(name));
+    if (!access.users.some(u => u.name === name)) return show(answer, notice('warn', 'No such user: ' + name + '.'), line);
+    const by = explain(access, name, verb.value, span), what = name + (by ? ' can ' : ' cannot ') + verb.value + ' ' + words(span, '');
     show(answer, by ? notice('good', 'Yes. ' + what + ', through role ' + by.join(' and ') + '.') : notice('warn', 'No. ' + what + '.'), line);
   };
   const form = h('form', {class: 'row filters', oninput: decide, onsubmit: e => { e.preventDefault(); decide(); }}, h('span', null, 'Can'), user, verb, scope, key,
-    h('datalist', {id: 'users'}, access.users.slice(0, 1000).map(u => h('option', {value: u.name}))));
+    h('datalist', {id: 'users'}, access.users.slice(0, 1000).map(u => h('option', {value: visible(u.name)}))));
   decide();
   return h('section', {class: 'card', 'aria-label': 'Check access'}, h('h2', null, 'Check access'), form, answer);
 }

@@ -4,11 +4,15 @@ import {heard} from './clock.js';
 
 let token = '';
 
-// Behind `conclave console`, the sign-in page has stored a session, which every request must carry.
-function stored() {
-  try { return JSON.parse(localStorage.getItem('conclave-proxy')) ?? {}; } catch { return {}; }
+// Behind `conclave console`, the sign-in page has stored a session, which every request must carry. If a
+// member has this address now, as through a forwarded port, the stored flags may name another cluster.
+async function stored() {
+  try {
+    const found = JSON.parse(localStorage.getItem('conclave-proxy'));
+    return found && (await fetch('/enter.js', {method: 'HEAD'})).ok ? found : {};
+  } catch { return {}; }
 }
-const {session: proxySession, proxy: proxySettings = null} = stored();
+const {session: proxySession, proxy: proxySettings = null} = await stored();
 
 // proxy is {context, flags, user, certificate_serial} behind `conclave console`, and null on a member.
 export const proxy = proxySettings;
@@ -50,13 +54,24 @@ export async function call(path, body = {}, options = {}) {
   }
 }
 
-async function send(path, body, {signal} = {}) {
+// textUpTo reads a response, and refuses one of more than maxBytes as the member refuses one that is too large for it.
+async function textUpTo(answer, maxBytes) {
+  const reader = answer.body.getReader(), chunks = [];
+  for (let size = 0, read; !(read = await reader.read()).done; chunks.push(read.value)) {
+    if ((size += read.value.length) <= maxBytes) continue;
+    reader.cancel();
+    throw new Refusal(8, 'the response is too large');
+  }
+  return new Blob(chunks).text();
+}
+
+async function send(path, body, {signal, maxBytes} = {}) {
   const headers = {'Content-Type': 'application/json'};
   if (token) headers.Authorization = token;
   if (proxy) headers['Conclave-Session'] = proxySession;
   const answer = await fetch('/v3/' + path, {method: 'POST', headers, body: JSON.stringify(body), signal, credentials: 'same-origin', cache: 'no-store'});
   heard(answer.headers);
-  const text = await answer.text();
+  const text = await (maxBytes ? textUpTo(answer, maxBytes) : answer.text());
   let json;
   try { json = JSON.parse(text); } catch { json = {message: text}; }
   if (!answer.ok) throw new Refusal(json.code, json.message || json.error || answer.statusText, answer.status);

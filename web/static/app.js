@@ -3,11 +3,12 @@ import {call, signOut} from './api.js';
 import {connectionFlags, learn, watchMember} from './alive.js';
 import {icon} from './icons.js';
 import {askAgain, askWho, userMenu, whoAmI} from './signin.js';
-import {h, notice, setConnectionFlags, show} from './ui.js';
+import {h, healthKind, notice, setConnectionFlags, show, statusIcon, withCode} from './ui.js';
 import {viewIcons, views} from './views.js';
 
 const main = h('main', {id: 'main', tabindex: -1}), menu = h('nav', {'aria-label': 'Console'}), who = h('div');
 const clusterLabel = h('div', {class: 'session-cluster'});
+const health = h('a', {href: '#cluster', hidden: true});
 const told = h('div', {id: 'told', 'aria-live': 'polite'}), state = h('div', {id: 'state'}), lost = h('div', {id: 'lost'});
 const session = {
   user: '', root: false, auth: false, cluster: '', id: '', members: [], member: '', known: null,
@@ -16,6 +17,7 @@ const session = {
     if (text !== String(at.params)) history.replaceState(null, '', '#' + at.id + '?' + text); // browsers take long for it
   },
   failed(error) { if (error.name !== 'AbortError') show(told, notice('bad', error.message)); },
+  showHealth,
 };
 let leave = () => {};
 
@@ -48,7 +50,29 @@ function navigate() {
   if (!main.contains(document.activeElement)) main.focus();
 }
 
-const warning = 'anyone who can connect to the client port can read, change and delete all data. ';
+const warning = 'anyone who can connect to the client port can read, change and delete all data. To enable it, run `conclave user add root`, then `conclave auth enable`';
+
+const healthInterval = 5000; // milliseconds
+let healthTime = 0;
+
+// showHealth shows the verdict of conclave status beside every view.
+function showHealth({health: word = 'unknown', headline = 'Cannot get the status of the cluster'} = {}) {
+  healthTime = performance.now();
+  health.hidden = session.auth && !session.user;
+  if (health.title === headline) return;
+  health.title = headline;
+  health.className = 'badge cluster-health ' + healthKind(word);
+  show(health, statusIcon(healthKind(word)), 'Cluster ' + word);
+}
+
+// pollHealth keeps the verdict current while somebody looks, unless the front page does.
+async function pollHealth() {
+  if (!document.hidden && !health.hidden && performance.now() - healthTime > healthInterval) {
+    const options = {prompt: false, signal: AbortSignal.timeout(healthInterval)};
+    showHealth((await call('conclave/overview/show', {}, options).catch(() => ({}))).status);
+  }
+  setTimeout(pollHealth, 1000);
+}
 
 let identifying = false, outageShown = false, outageTimer;
 
@@ -103,7 +127,7 @@ async function enter() {
 // tell says who is signed in, or that nobody has to be.
 function tell() {
   show(who, userMenu(session, enter));
-  show(state, session.auth ? null : notice('bad', h('b', {class: 'bad'}, 'Authentication is disabled: '), warning, 'To enable it, run ', h('code', null, 'conclave user add root'), ', then ', h('code', null, 'conclave auth enable')));
+  show(state, session.auth ? null : notice('bad', h('b', {class: 'bad'}, 'Authentication is disabled: '), withCode(warning)));
 }
 
 // outside is shown to nobody.
@@ -111,6 +135,7 @@ function outside(title = 'Not signed in', why = 'Sign in to view this cluster.',
   leave();
   leave = () => {};
   show(menu);
+  health.hidden = true;
   show(main, h('h1', null, title), h('p', null, why), h('button', {type: 'button', class: 'primary', onclick: enter}, go));
 }
 
@@ -134,18 +159,22 @@ async function reconsider() {
 // know learns whose console this is, and which others there are.
 async function know() {
   try {
-    learn(session, await call('conclave/overview/show'));
+    const overview = await call('conclave/overview/show');
+    learn(session, overview);
+    showHealth(overview.status);
     show(clusterLabel, h('span', {title: 'Cluster'}, icon('database'), h('b', null, session.cluster)));
   } catch (e) {
+    showHealth();
     session.failed(e);
   }
 }
 
 show(document.body, h('a', {class: 'skip', href: '#main', onclick: e => { e.preventDefault(); main.focus(); }}, 'Skip to content'),
-  h('header', {class: 'sidebar'}, h('div', {class: 'brand'}, 'conclave'), menu, h('div', {class: 'session'}, clusterLabel, who)),
+  h('header', {class: 'sidebar'}, h('div', {class: 'brand'}, 'conclave'), health, menu, h('div', {class: 'session'}, clusterLabel, who)),
   h('div', {class: 'content'}, lost, state, told, main));
 addEventListener('popstate', () => { if (!identifying && (!session.auth || session.user)) navigate(); });
 askAgain(back, () => { signOut(); session.user = ''; tell(); outside(); }, reconsider);
 setConnectionFlags(line => connectionFlags(session, line));
 watchMember(lost, session);
+pollHealth();
 enter();

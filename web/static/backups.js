@@ -1,7 +1,7 @@
 // What can be restored from the backups.
 import {call} from './api.js';
 import {now} from './clock.js';
-import {badge, command, h, localCommand, notice, pageHeader, quote, sectionHeader, show, table, when} from './ui.js';
+import {badge, command, h, localCommand, notice, pageHeader, quote, sectionHeader, show, table, when, withCode} from './ui.js';
 
 export const id = 'backups', title = 'Backups';
 
@@ -34,9 +34,9 @@ function assessment({status: {details = []} = {}, findings = []}) {
   const {state, problems = [], note = ''} = findings.find(f => f.check === 'last-snapshot') ?? {};
   const lines = details.filter(d => d.name === 'backup' || d.name === 'backup-lag');
   const kind = line => state === 'failed' ? 'bad' : state === 'ok' && line.state === 'ok' ? 'good' : 'warn';
-  return [lines.map(line => notice(kind(line), line.label + ': ' + line.text)),
-    problems.map(problem => notice('bad', problem)),
-    note.split('\n').filter(text => text && text !== lines[0]?.text).map(text => notice(state === 'unknown' ? 'warn' : 'info', text))];
+  return [lines.map(line => notice(kind(line), line.label + ': ', withCode(line.text))),
+    problems.map(problem => notice('bad', withCode(problem))),
+    note.split('\n').filter(text => text && text !== lines[0]?.text).map(text => notice(state === 'unknown' ? 'warn' : 'info', withCode(text)))];
 }
 
 function draw(overview) {

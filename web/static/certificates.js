@@ -3,7 +3,7 @@ import {call, proxy} from './api.js';
 import {now as clock} from './clock.js';
 import {icon} from './icons.js';
 import {addClient, tokenID} from './jointoken.js';
-import {badge, command, danger, h, notice, pageHeader, sectionHeader, show, table, when} from './ui.js';
+import {badge, command, danger, h, notice, pageHeader, sectionHeader, show, table, visible, when} from './ui.js';
 
 export const id = 'certificates', title = 'Certificates';
 export const may = session => !session.auth || session.root;
@@ -100,7 +100,7 @@ export function open(main, params, session) {
     const state = h('select', {'aria-label': 'State', onchange: () => fill()}, Object.entries(states).map(([v, [text, is]]) => h('option', {value: v, selected: v === (at.state ?? 'current')}, text + ' (' + certificates.filter(is).length + ')')));
     const fill = () => {
       session.mark({...(search.value && {name: search.value}), ...(state.value !== 'current' && {state: state.value})});
-      const text = search.value.toLowerCase(), found = certificates.filter(c => states[state.value][1](c) && [holder(c), c.subject, c.by, c.serial].join(' ').toLowerCase().includes(text));
+      const text = search.value.toLowerCase(), found = certificates.filter(c => states[state.value][1](c) && visible([holder(c), c.subject, c.by, c.serial].join(' ')).toLowerCase().includes(text));
       const late = certificates.filter(due).length;
       show(count, late === 0 ? notice('good', 'No certificates are due for renewal.') :
         notice('warn', late + (late === 1 ? ' certificate has' : ' certificates have') + ' less than a third of the lifetime left and should be renewed.'));

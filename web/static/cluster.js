@@ -4,12 +4,11 @@ import {call} from './api.js';
 import {chart} from './chart.js';
 import {icon} from './icons.js';
 import {memberCards} from './members.js';
-import {bytes, h, number, pageHeader, sectionHeader, show, statusIcon} from './ui.js';
+import {bytes, h, healthKind, number, pageHeader, sectionHeader, show, statusIcon, withCode} from './ui.js';
 
 export const id = 'cluster', title = 'Cluster';
 
 const pollInterval = 900, historyInterval = 5000, timeout = 4000; // milliseconds
-const healthKinds = {healthy: 'good', degraded: 'warn', unavailable: 'bad'};
 
 export function open(main, params, session) {
   const header = h('div', null, pageHeader(title, 'Loading.'));
@@ -25,7 +24,7 @@ export function open(main, params, session) {
     const {status, history, findings = []} = overview;
     const name = session.cluster === session.id ? title : session.cluster;
     update(header, [pageHeader(name, ['Cluster ID ', h('code', null, session.id)])]);
-    if (!status) throw new Error('This member runs an older version, which does not report its status. Run conclave doctor.');
+    if (!status) throw new Error('This member runs an older version, which does not report its status. Run `conclave doctor`.');
     update(health, [healthBanner(status)]);
     update(summary, [summaryCard(status)]);
     update(members, memberCards(overview));
@@ -37,7 +36,7 @@ export function open(main, params, session) {
     }
     const notes = [
       ...session.members.flatMap(m => (m.raft?.troubles ?? []).map(trouble => m.name + ': ' + trouble)),
-      ...findings.filter(f => f.state === 'ok' && f.note).map(f => f.group + ': ' + f.note),
+      ...findings.filter(f => f.state === 'ok' && f.note).flatMap(f => f.note.split('\n').map(line => f.group + ': ' + line)),
     ];
     update(checks, notes.length > 0 ? [checkDetails(notes, checks.firstChild?.open)] : []);
     content.hidden = false;
@@ -51,6 +50,7 @@ export function open(main, params, session) {
         const overview = await call('conclave/overview/show', request, {signal: AbortSignal.any([closed.signal, AbortSignal.timeout(timeout)])});
         if (closed.signal.aborted) return;
         learn(session, overview);
+        session.showHealth(overview.status);
         render(overview);
       }
     } catch (error) {
@@ -58,6 +58,7 @@ export function open(main, params, session) {
       const unreachable = error.name === 'TimeoutError' || error.name === 'TypeError';
       const message = unreachable ? 'The request got no response. The values below may be out of date.' : error.message;
       update(health, [healthBanner({headline: 'Unknown: cannot get the status of the cluster', reasons: [{message}]})]);
+      session.showHealth();
       content.classList.add('stale');
     }
     timer = setTimeout(poll, pollInterval);
@@ -78,11 +79,8 @@ function update(parent, children) {
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
-// withCode formats the `commands` in a message as code.
-const withCode = message => message.split('`').map((part, i) => i % 2 ? h('code', null, part) : part);
-
 function healthBanner({health, headline, reasons = []}) {
-  const kind = healthKinds[health] ?? 'warn';
+  const kind = healthKind(health);
   return h('div', {class: 'health ' + kind}, statusIcon(kind),
     h('div', null, h('h2', null, headline),
       reasons.length === 0 ? h('p', null, 'No problems found.') : h('ul', null, reasons.map(r => h('li', null, withCode(r.message))))));
@@ -124,5 +122,5 @@ function loadCharts({step_seconds: step, points = []}) {
 
 function checkDetails(notes, expanded) {
   return h('details', {class: 'checks', open: expanded},
-    h('summary', null, 'Check details'), h('ul', null, notes.map(note => h('li', null, note))));
+    h('summary', null, 'Check details'), h('ul', null, notes.map(note => h('li', null, withCode(note)))));
 }

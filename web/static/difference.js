@@ -1,5 +1,5 @@
 // Differences of two texts, line by line.
-import {h} from './ui.js';
+import {h, multiline} from './ui.js';
 
 const cells = 4e6; // of the comparison table
 const around = 3; // lines shown around a change
@@ -66,7 +66,7 @@ export function difference(old, now) {
         h(
           sign === '-' ? 'del' : sign === '+' ? 'ins' : 'span',
           {'aria-label': word[sign] && word[sign] + ': ' + text.slice(0, 200)},
-          sign + ' ' + text,
+          multiline(sign + ' ' + text),
         ),
       );
     } else if (i === 0 || near[i - 1]) {

@@ -6,6 +6,7 @@ const ring = circle(12, 12, 9);
 const paths = {
   archive: 'M3 4h18v5H3zM5 9v11h14V9M10 13h4',
   certificate: circle(12, 9, 6) + 'M8.5 14 7.5 21.5l4.5-2.5 4.5 2.5-1-7.5',
+  bars: 'M4 6h16M4 12h10M4 18h5',
   check: 'm5 12.5 4.5 4.5L19 7.5',
   chevron: 'm9 6 6 6-6 6',
   clock: ring + 'M12 7v5l3 2',

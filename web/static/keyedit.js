@@ -5,6 +5,7 @@ import {put} from './changes.js';
 import {difference} from './difference.js';
 import {newKey} from './keydrafts.js';
 import {spell, unspell} from './keyname.js';
+import {revisionAndTime} from './timeline.js';
 import {dialog, h, notice, show} from './ui.js';
 import {valueField} from './valuefield.js';
 import {comparable} from './valueforms.js';
@@ -132,9 +133,9 @@ export function valueEditor(drafts, key, kv) {
       overwriting = true;
       editor.save();
     };
-    const cause = theirs ? `changed this key at revision ${theirs.mod_revision}` : 'deleted this key';
+    const cause = theirs ? ['changed this key at ', revisionAndTime(theirs.mod_revision)] : 'deleted this key';
     editor.report(
-      notice('warn', `Another client ${cause}. Your change was not saved.`),
+      notice('warn', 'Another client ', cause, '. Your change was not saved.'),
       theirs && h('h3', null, 'Changes from their value to yours'),
       theirs && difference(comparable(decode(theirs.value), comparedSize), comparable(mine, comparedSize)),
       h(

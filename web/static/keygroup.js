@@ -3,7 +3,7 @@ import {removeAll} from './changes.js';
 import {spell, word} from './keyname.js';
 import {preview, revert} from './revert.js';
 import {firstOf, oldestRevision} from './time.js';
-import {revisionAt, stamp, timesOf, zone} from './timeline.js';
+import {revisionAndTime, revisionAt, timeOf, zone} from './timeline.js';
 import {countOf, danger, h, notice, number, show} from './ui.js';
 
 const named = 50; // keys that a deletion shows by name
@@ -64,7 +64,9 @@ function confirmRevert(plan, cluster) {
     h(
       'p',
       null,
-      `Reverting to revision ${plan.target} will create ${number(plan.create)}, change ${number(plan.change)}`,
+      `Reverting to revision ${plan.target}`,
+      timeOf(plan.target, ' of '),
+      ` will create ${number(plan.create)}, change ${number(plan.change)}`,
       ` and delete ${keysOf(plan.delete)}:`,
     ),
     h(
@@ -106,8 +108,6 @@ async function revertAll(prefix, target, cluster, link, told) {
 // pastNotice stands above keys as of a revision. link returns the address of another revision, 0 for the current one.
 export function pastNotice(prefix, revision, write, cluster, link) {
   const told = h('span', {role: 'status'});
-  const written = h('span');
-  timesOf([revision]).then(([second]) => show(written, second > 0 && ', written at ' + stamp(second)));
   const onclick = async () => {
     back.disabled = true;
     await revertAll(prefix, revision, cluster, link, told).catch(e => show(told, e.message));
@@ -117,7 +117,7 @@ export function pastNotice(prefix, revision, write, cluster, link) {
   return notice(
     'warn',
     'Viewing keys at revision ' + revision,
-    written,
+    timeOf(revision, ', written at '),
     '. ',
     h('span', {class: 'row'}, h('a', {href: link(0)}, 'Back to the current revision'), write && back, told),
   );
@@ -142,6 +142,8 @@ export function revisionForm(prefix, revision, go) {
       input.value = slide.value;
     },
   });
+  const selected = h('p', {class: 'hint'});
+  const describe = () => show(selected, input.value && input.validity.valid && ['Selected: ', revisionAndTime(input.value), '.']);
   const told = h('p', {class: 'hint', role: 'status'}, 'Finding the oldest revision.');
   Promise.all([oldestRevision(prefix), firstOf(prefix, 0, 1)]).then(
     ([oldest, now]) => {
@@ -150,13 +152,12 @@ export function revisionForm(prefix, revision, go) {
       input.value = slide.value;
       show(
         told,
-        'Available revisions: ' +
-          oldest +
-          ' to ' +
-          now.revision +
-          '.' +
-          (oldest > 1 ? ' Earlier revisions are compacted.' : ''),
+        'Available revisions: ' + oldest,
+        timeOf(oldest, ' of '),
+        ' to ' + now.revision + '.',
+        oldest > 1 && ' Earlier revisions are compacted.',
       );
+      describe();
     },
     e => show(told, e.message),
   );
@@ -179,7 +180,8 @@ export function revisionForm(prefix, revision, go) {
     h('h2', null, 'Keys at an earlier revision'),
     form(
       () => Number(input.value),
-      h('div', {class: 'row'}, slide, input, h('button', {type: 'submit', class: 'primary'}, 'Show')),
+      h('div', {class: 'row', oninput: describe}, slide, input, h('button', {type: 'submit', class: 'primary'}, 'Show')),
+      selected,
       told,
     ),
     form(

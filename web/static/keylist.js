@@ -4,6 +4,7 @@ import {icon} from './icons.js';
 import {after, spell} from './keyname.js';
 import {previewLoader} from './keypreview.js';
 import {children, childOf, counts} from './keytree.js';
+import {revisionAndTime} from './timeline.js';
 import {countOf, h, notice, number, painted, show} from './ui.js';
 
 const first = 40; // rows of the first page
@@ -11,6 +12,7 @@ const page = 200; // rows of other pages
 const most = 3000; // rows of a list
 const calm = 30000; // milliseconds without a watch after too many changes
 const again = 3000; // milliseconds between reads during that time
+const noLonger = 'You no longer have permission to read these keys.';
 
 // keyLink returns the link that opens a key in the panel.
 export function keyLink(place, key, name) {
@@ -40,8 +42,8 @@ export function moveFocus(event) {
 }
 
 // keyList shows what place says: {base, prefix, separator, from, revision, previews, link(params), selected(),
-// open(key), alone(dir), told(state), counted(count), denied()}. alone gets the only directory that there is, and
-// tells whether it descends into it. keyList returns {box, end(), mark()}.
+// open(key), alone(dir), told(state), counted(count), denied(why)}. alone gets the only directory that there is, and
+// tells whether it descends into it. denied gets a reason only if keys were shown before. keyList returns {box, end(), mark()}.
 export function keyList(place) {
   const abort = new AbortController();
   const previews = previewLoader({enabled: place.previews, revision: place.revision, signal: abort.signal});
@@ -72,12 +74,11 @@ export function keyList(place) {
       );
     } else {
       row.preview = previews.add(row.key);
-      row.note = h('span', {class: 'note revision'}, changed(row.kv));
+      row.note = h('span', {class: 'note revision'}, revisionAndTime(row.kv.mod_revision));
       row.item = h('li', null, keyLink(place, row.key, name), row.preview, row.note);
     }
     return row.item;
   }
-  const changed = kv => 'revision ' + kv.mod_revision;
 
   // count writes how many keys are in directories, which takes one call for all.
   async function count(dirs) {
@@ -132,7 +133,7 @@ export function keyList(place) {
       if (row.dir) dirty.add(row);
       else if (e.gone) drop(row);
       else {
-        row.note.textContent = changed(e.kv);
+        show(row.note, revisionAndTime(e.kv.mod_revision));
         previews.update(row.preview, e.kv);
       }
       touched.add(row);
@@ -190,8 +191,8 @@ export function keyList(place) {
 
   function lost(text) {
     end();
-    show(box, notice('bad', text));
-    place.denied();
+    show(box);
+    place.denied(text);
   }
 
   function finish() {
@@ -240,7 +241,7 @@ export function keyList(place) {
       if (dirs.length) await count(dirs);
       if (!ended) seen.observe(foot); // which tells at once whether the end of the list is near
     } catch (e) {
-      if (e.denied) lost('You do not have permission to read these keys.');
+      if (e.denied) lost(at ? noLonger : '');
       else if (q.revision && e.code === 11)
         show(
           foot,
@@ -273,7 +274,7 @@ export function keyList(place) {
       await count(rows.filter(r => r.dir));
       listen();
     } catch (e) {
-      if (e.denied) lost('You no longer have permission to read these keys.');
+      if (e.denied) lost(noLonger);
       else if (e.name !== 'AbortError') waiting = setTimeout(reload, again);
     }
     busy = false;

@@ -8,6 +8,7 @@ import {valueEditor} from './keyedit.js';
 import {spell, toBase64} from './keyname.js';
 import {valueView} from './keyvalue.js';
 import {history} from './time.js';
+import {revisionAndTime} from './timeline.js';
 import {bytes, h, notice, show} from './ui.js';
 
 // openKey shows a key in an element, as of a revision or, for 0, as it is. place has {session, rights,
@@ -50,8 +51,8 @@ export function openKey(into, key, revision, place) {
       kv && [
         fact('Size', bytes(data.length)),
         fact('Version', kv.version),
-        fact('Modified at', 'revision ' + kv.mod_revision),
-        fact('Created at', 'revision ' + kv.create_revision),
+        fact('Modified at', revisionAndTime(kv.mod_revision)),
+        fact('Created at', revisionAndTime(kv.create_revision)),
         kv.lease && leaseFact(kv.lease),
       ],
     );
@@ -178,7 +179,7 @@ export function openKey(into, key, revision, place) {
       else if (e.gone && Number(e.kv.mod_revision) !== own)
         show(
           told,
-          notice('warn', 'The key was deleted at revision ' + e.kv.mod_revision + '. Its value is in the history.'),
+          notice('warn', 'The key was deleted at ', revisionAndTime(e.kv.mod_revision), '. Its value is in the history.'),
         );
       else if (gone && kv) show(told);
       gone = e.gone;
@@ -224,12 +225,7 @@ export function openKey(into, key, revision, place) {
     show(told, notice('bad', text));
   }
 
-  const closeButton = h(
-    'button',
-    {type: 'button', class: 'quiet small', 'aria-label': 'Close', title: 'Close', onclick: place.close},
-    icon('close'),
-  );
-  show(into, h('div', {class: 'key-panel-header'}, title, live, closeButton), facts, actions, told, work);
+  show(into, panelHeader(place.close, title, live), facts, actions, told, work);
   if (!revision && draftsOf(session.user).has(key)) edit();
   else if (place.past) turn(true);
   load();
@@ -243,3 +239,12 @@ export function openKey(into, key, revision, place) {
 }
 
 const fact = (name, ...text) => h('div', null, h('dt', null, name), h('dd', null, text));
+
+// panelHeader is the first line of a panel, with a button that calls close.
+export const panelHeader = (close, ...content) =>
+  h(
+    'div',
+    {class: 'key-panel-header'},
+    content,
+    h('button', {type: 'button', class: 'quiet small', 'aria-label': 'Close', title: 'Close', onclick: close}, icon('close')),
+  );

@@ -1,17 +1,25 @@
 // The key browser: a directory or the results of a search on the left, one key on the right.
 import {icon} from './icons.js';
+import {keyChanges} from './keychanges.js';
 import {draftsOf, newKey} from './keydrafts.js';
 import {newKeyEditor} from './keyedit.js';
 import {eraseAll, pastNotice, revisionForm} from './keygroup.js';
 import {keyList} from './keylist.js';
 import {after, spell, unspell} from './keyname.js';
-import {openKey} from './keypanel.js';
-import {keySearch} from './keysearch.js';
+import {openKey, panelHeader} from './keypanel.js';
+import {keySearch, readableRanges} from './keysearch.js';
+import {keySizes} from './keysizes.js';
 import {rightsOf} from './rights.js';
 import {countOf, h, notice, pageHeader, show} from './ui.js';
 
 export const id = 'keys';
 export const title = 'Keys';
+
+// The reports on all keys of a prefix, which open in the panel.
+const reports = new Map([
+  ['changes', {title: 'Recent changes', icon: 'list', open: keyChanges}],
+  ['sizes', {title: 'Sizes', icon: 'bars', open: keySizes}],
+]);
 
 // baseOf is the directory in which the search for a prefix takes place.
 function baseOf(prefix, separator) {
@@ -19,7 +27,7 @@ function baseOf(prefix, separator) {
   return at < 0 ? '' : prefix.slice(0, at + separator.length);
 }
 
-// The address has: prefix, from (where the list begins), find, key, past=1 (its history), rev, sep, previews=0.
+// The address has: prefix, from (where the list begins), find, key, past=1 (its history), report, rev, sep, previews=0.
 function placeOf(params) {
   const get = name => unspell(params.get(name) ?? '');
   const at = {
@@ -28,6 +36,7 @@ function placeOf(params) {
     find: get('find'),
     key: get('key'),
     past: params.has('past'),
+    report: reports.has(get('report')) ? get('report') : '',
     revision: Number(params.get('rev')) || 0,
     separator: params.has('sep') ? get('sep') : '/',
     previews: params.get('previews') !== '0',
@@ -38,7 +47,7 @@ function placeOf(params) {
 
 function paramsOf(at) {
   const params = {};
-  for (const name of ['prefix', 'from', 'find', 'key']) if (at[name]) params[name] = spell(at[name]);
+  for (const name of ['prefix', 'from', 'find', 'key', 'report']) if (at[name]) params[name] = spell(at[name]);
   if (at.key && at.past) params.past = '1';
   if (at.revision) params.rev = String(at.revision);
   if (at.separator !== '/') params.sep = spell(at.separator);
@@ -59,13 +68,13 @@ const keyInput = (value, props) =>
 
 export function open(main, params, session) {
   const at = placeOf(params);
-  const link = more => '#keys?' + new URLSearchParams(paramsOf({...at, from: '', key: '', past: false, ...more}));
+  const link = more => '#keys?' + new URLSearchParams(paramsOf({...at, from: '', key: '', past: false, report: '', ...more}));
   const rightsKnown = rightsOf(session);
   let rights = null;
   let refused = false;
   let hasKeys = false;
   let ended = false;
-  let descend = !params.has('prefix') && !at.key && !at.find;
+  let descend = !params.has('prefix') && !at.key && !at.find && !at.report;
   let list;
   let typing;
   let leavePanel = () => {};
@@ -78,7 +87,7 @@ export function open(main, params, session) {
   const draftNotice = h('div', {class: 'key-drafts'});
   const past = h('div');
   const listBox = h('div');
-  const panel = h('section', {class: 'card key-panel', 'aria-label': 'Key', hidden: true});
+  const panel = h('section', {class: 'card key-panel', 'aria-label': 'Details', hidden: true});
   const newButton = button([icon('plus'), 'New key'], createKey, 'primary');
   const prefixInput = keyInput(at.prefix, {
     type: 'search',
@@ -108,6 +117,7 @@ export function open(main, params, session) {
     at.separator = unspell(separatorInput.value);
     at.previews = previewsInput.checked;
     at.from = '';
+    if (at.report) showPanel(null); // it is about the previous prefix
     browse();
   }
 
@@ -119,6 +129,7 @@ export function open(main, params, session) {
   function showPanel(content) {
     leavePanel();
     leavePanel = () => {};
+    at.report = '';
     panel.hidden = !content;
     newButton.classList.toggle('primary', !content);
     show(panel, content);
@@ -168,6 +179,19 @@ export function open(main, params, session) {
     mark();
     (form.querySelector('input') ?? form).focus();
     panel.scrollIntoView({block: 'nearest'});
+  }
+
+  function showReport(name) {
+    const report = reports.get(name);
+    const body = h('div');
+    at.key = '';
+    descend = false;
+    showPanel([panelHeader(closePanel, h('h2', {tabindex: -1}, report.title, at.prefix && [' under ', h('code', null, spell(at.prefix))])), body]);
+    at.report = name;
+    leavePanel = report.open(body, {...at, base: baseOf(at.prefix, at.separator), link});
+    showDrafts();
+    mark();
+    panel.querySelector('h2').focus();
   }
 
   function createKey() {
@@ -266,6 +290,7 @@ export function open(main, params, session) {
     const goTo = revision => {
       location.hash = link({revision});
     };
+    const reportButton = name => button([icon(reports.get(name).icon), reports.get(name).title], () => showReport(name));
     show(
       actions,
       !at.revision &&
@@ -274,6 +299,7 @@ export function open(main, params, session) {
         hasKeys &&
         mayWriteAll() &&
         button([icon('trash'), 'Delete these keys'], erase, 'bad'),
+      !at.find && [reportButton('sizes'), !at.revision && reportButton('changes')],
       button([icon('history'), 'Revisions'], () => showForm(revisionForm(at.prefix, at.revision, goTo))),
       !at.revision && rights.any('WRITE') && newButton,
     );
@@ -294,29 +320,32 @@ export function open(main, params, session) {
     }
   }
 
-  // denied offers what the user may read, which may be less than a moment ago.
-  async function denied() {
+  // denied offers what the user may read, which may be less than a moment ago. That is the normal first page of a
+  // user with permissions on some prefixes, and a user with only one goes straight there.
+  async function denied(why) {
     const {box} = list;
     refused = true;
     show(live);
     show(actions);
     show(count);
     rights = await rightsOf(session);
-    if (ended || !rights.readable) return;
+    if (ended || box !== list.box) return;
+    const readable = [...new Map(rights.readable?.map(range => [range.key + ' ' + range.end, range])).values()];
+    const [only] = readable.length === 1 ? readable : [];
+    if (!why && only && only.key !== at.prefix && only.end === after(only.key) && alone(only.key)) return;
+    const expected = rights.readable && (!at.prefix || readableRanges(at.prefix, readable).length > 0);
     const item = ({key, end}) =>
       h(
         'li',
         null,
-        h(
-          'a',
-          {class: 'key', href: link(end ? {prefix: key} : {prefix: key, key})},
-          icon(end ? 'folder' : 'file'),
-          spell(key),
-        ),
+        h('a', {class: 'key', href: link(end ? {prefix: key} : {prefix: key, key})}, icon(end ? 'folder' : 'file'), spell(key)),
       );
-    box.append(
-      h('p', null, rights.readable.length ? 'You can read:' : 'You do not have permission to read any keys.'),
-      h('ul', {class: 'keys'}, rights.readable.map(item)),
+    show(
+      box,
+      (why || !expected) && notice('bad', why || 'You do not have permission to read these keys.'),
+      rights.readable &&
+        h('p', null, readable.length ? 'You can read:' : 'You do not have permission to read any keys. Ask an administrator for a role.'),
+      h('ul', {class: 'keys'}, readable.map(item)),
     );
   }
 
@@ -363,6 +392,7 @@ export function open(main, params, session) {
       show(past, pastNotice(at.prefix, at.revision, mayWriteAll(), session.cluster, revision => link({revision})));
     showActions();
     if (at.key) showKey(at.key, at.past);
+    else if (at.report) showReport(at.report);
     else showDrafts();
   });
   return () => {

@@ -14,7 +14,7 @@ const endOfKeys = '\u0100';
 const rangeEnd = end => (end === '\0' ? endOfKeys : end);
 
 // readableRanges returns the parts of a prefix that the user may read, in order and without overlaps.
-function readableRanges(prefix, permissions) {
+export function readableRanges(prefix, permissions) {
   const end = rangeEnd(after(prefix));
   let position = prefix || '\0';
   if (!permissions) return [{from: position, to: end}];

@@ -168,3 +168,32 @@ export async function counts(dirs, revision = 0, signal) {
   }
   return all.map(r => Number(r?.count ?? 0));
 }
+
+const pageBytes = 8e6;
+
+// weight estimates the size of a key in JSON.
+export const weight = kv => kv.key.length + (kv.value ?? '').length + 100;
+
+// keysAt yields the keys with a prefix, with their values, in order. A read at an earlier revision visits all keys
+// after its first one, so a few long reads are better than many short ones. At revision 0, each read sees the
+// current keys. counted gets the number of keys that are left.
+export async function* keysAt(prefix, revision, {signal, counted} = {}) {
+  const request = {range_end: toBase64(after(prefix)), revision: String(revision)};
+  for (let from = prefix || '\0', limit = 50; ; ) {
+    const options = {signal, maxBytes: limit > 1 && 4 * pageBytes};
+    const page = await call('kv/range', {...request, key: toBase64(from), limit: String(limit)}, options).catch(e => {
+      if (e.code !== 8 || limit === 1) throw e; // ResourceExhausted: these values are larger than the previous ones
+    });
+    if (!page) {
+      limit = Math.ceil(limit / 8);
+      continue;
+    }
+    const {kvs = [], more, count = 0} = page;
+    counted?.(Number(count));
+    for (const kv of kvs) yield {...kv, name: fromBase64(kv.key)};
+    if (!more) return;
+    from = fromBase64(kvs.at(-1).key) + '\0';
+    const average = kvs.reduce((sum, kv) => sum + weight(kv), 0) / kvs.length;
+    limit = Math.round(Math.min(revision ? 20000 : 2000, limit * 20, Math.max(1, pageBytes / average)));
+  }
+}

@@ -1,5 +1,5 @@
 // Shows a value in the forms that fit it. Of a large value, it shows only the first part until asked for more.
-import {bytes, h, show} from './ui.js';
+import {bytes, h, multiline, show} from './ui.js';
 import {formsOf} from './valueforms.js';
 import {colorLines} from './valuesyntax.js';
 
@@ -32,8 +32,8 @@ export function valueView() {
     if (form.spelled) complete = value.length <= size;
     const colored = form.language && text.length <= initialSize;
     const content = colored
-      ? colorLines(text, form.language).map((parts, i) => h('span', null, i > 0 && '\n', parts))
-      : text;
+      ? colorLines(text, form.language, multiline).map((parts, i) => h('span', null, i > 0 && multiline('\n'), parts))
+      : multiline(text);
     const tab = f =>
       h('button', {type: 'button', 'aria-pressed': String(f === form), onclick: () => choose(f)}, f.title);
     show(

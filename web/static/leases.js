@@ -4,7 +4,8 @@ import {after, call, decode, encode, printable} from './api.js';
 import {icon} from './icons.js';
 import {fromBytes} from './keyname.js';
 import {rightsOf} from './rights.js';
-import {badge, countOf, danger, h, notice, pageHeader, sectionHeader, show, table} from './ui.js';
+import {revisionAndTime} from './timeline.js';
+import {badge, countOf, danger, h, notice, pageHeader, sectionHeader, show, table, withCode} from './ui.js';
 
 export const id = 'leases', title = 'Leases';
 
@@ -54,7 +55,7 @@ async function queue(name, signal) {
 }
 
 export function open(main, params, session) {
-  const end = new AbortController(), {signal} = end, clocks = new Map(), held = new Map();
+  const end = new AbortController(), {signal} = end, clocks = new Map();
   const locks = h('section', {class: 'stacked', 'aria-label': 'Locks and elections'}), leases = h('section', {class: 'stacked', 'aria-label': 'Leases'});
   const field = h('input', {type: 'search', value: params.get('name') ?? '', spellcheck: 'false', autocomplete: 'off', 'aria-label': 'Name prefix', placeholder: 'Filter locks by prefix'});
   let shown = page, timer, turn = 0, rights;
@@ -76,15 +77,6 @@ export function open(main, params, session) {
       h('div', {class: value ? 'hint' : null}, 'lease ', h('code', null, hex(k.lease)), lease ? [', ', left(lease), ' left'] : null)];
   };
 
-  // since says how long a holder has held at least: the store keeps revisions and no times, so that only this
-  // page can tell.
-  const since = q => {
-    const at = printable(q.name) + ' ' + q.all[0].since;
-    if (!held.has(at)) held.set(at, performance.now());
-    const seen = (performance.now() - held.get(at)) / 1000;
-    return ['revision ' + q.all[0].since, seen >= 5 ? h('div', {class: 'hint'}, 'at least ' + span(seen)) : null];
-  };
-
   // keysOf are the first keys of a lease.
   const keysOf = l => {
     if (l.hidden) return 'hidden (no read permission)';
@@ -96,9 +88,9 @@ export function open(main, params, session) {
   const showLocks = (queues, byID) => show(locks, sectionHeader('Locks and elections'),
     table(['Name', 'Kind', 'Held by', 'Since', 'Waiting'], queues.map(q => [
       h('span', {class: 'key'}, printable(q.name)), q.all.some(k => k.value.length) ? badge('accent', icon('leader'), 'Election') : badge('neutral', icon('lock'), 'Lock'),
-      who(q.all[0], byID), since(q),
+      who(q.all[0], byID), revisionAndTime(q.all[0].since),
       q.all.length === 1 ? 'none' : h('details', null, h('summary', null, String(q.all.length - 1)), h('ol', null, q.all.slice(1).map(k => h('li', null, who(k, byID))))),
-    ]), field.value ? 'No locks or elections with this prefix.' : ['No lock is held, and no election has a leader. ', h('code', null, 'conclave lock NAME COMMAND'), ' holds a lock while a command runs.']));
+    ]), field.value ? 'No locks or elections with this prefix.' : withCode('No lock is held, and no election has a leader. `conclave lock NAME COMMAND` holds a lock while a command runs.')));
 
   const showLeases = (list, total) => show(leases, sectionHeader('Leases'),
     table(['Lease', 'Remaining TTL', 'Granted TTL', 'Keys', ''], list.map(l => [

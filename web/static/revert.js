@@ -1,29 +1,12 @@
 // Reverts the keys with a prefix to an earlier revision, by the rules of `conclave revert`: the preview is taken at
 // one revision, a key that changes after it is skipped, and keys with leases are left alone.
 import {call} from './api.js';
-import {after, fromBase64, toBase64} from './keyname.js';
+import {keysAt, weight} from './keytree.js';
 
 const named = 50; // keys that a preview or a result lists
 const batchKeys = 50;
 const batchBytes = 500000;
 const together = 8; // transactions at a time
-const pageBytes = 8e6;
-
-const weight = kv => kv.key.length + (kv.value ?? '').length + 100;
-
-// keysAt yields the keys with a prefix at a revision, in order. A read at an earlier revision visits all keys
-// after its first one, so a few long reads are better than many short ones.
-async function* keysAt(prefix, revision) {
-  const request = {range_end: toBase64(after(prefix)), revision: String(revision)};
-  for (let from = prefix || '\0', limit = batchKeys; ; ) {
-    const {kvs = [], more} = await call('kv/range', {...request, key: toBase64(from), limit: String(limit)});
-    for (const kv of kvs) yield {...kv, name: fromBase64(kv.key)};
-    if (!more) return;
-    from = fromBase64(kvs.at(-1).key) + '\0';
-    const average = kvs.reduce((sum, kv) => sum + weight(kv), 0) / kvs.length;
-    limit = Math.round(Math.min(20000, limit * 20, Math.max(1, pageBytes / average)));
-  }
-}
 
 // differences yields {kind, name, old, now} for each key that differs between the target and the base revision.
 async function* differences({prefix, target, base}) {

@@ -4,7 +4,7 @@ import {call, decode, stream} from './api.js';
 import {put} from './changes.js';
 import {difference} from './difference.js';
 import {after, fromBase64, toBase64} from './keyname.js';
-import {stamp, timesOf} from './timeline.js';
+import {timeOf} from './timeline.js';
 import {dialog, h, notice, show} from './ui.js';
 import {comparable} from './valueforms.js';
 
@@ -12,22 +12,22 @@ const listed = 1000; // changes
 const kept = 32e6; // characters of values in memory
 const shown = 200000; // bytes of a value that are compared
 
-// replay gives all changes of a key since the oldest revision that is not compacted, and continues with new
-// ones. heard gets a change; ready the oldest revision, when there is no older change to come.
-function replay(key, from, heard, ready, failed) {
+// replay gives the changes of a range, {key, range_end} in base64, since the revision from or the last compaction, and
+// continues with new ones. heard gets a change and the first revision; ready the latter, when no older change is to come.
+export function replay(range, from, heard, ready, failed) {
   let inner = null;
   const socket = stream(
     'watch',
-    {create_request: {key: toBase64(key), start_revision: String(from)}},
+    {create_request: {...range, start_revision: String(from)}},
     m => {
       if (m.canceled) {
         socket.close();
-        if (m.compact_revision) inner = replay(key, Number(m.compact_revision), heard, ready, failed);
+        if (m.compact_revision) inner = replay(range, Number(m.compact_revision), heard, ready, failed);
         else failed(m.cancel_reason);
         return;
       }
       if (m.created) socket.send({progress_request: {}});
-      for (const e of m.events ?? []) heard(e);
+      for (const e of m.events ?? []) heard(e, from);
       if (!m.created && !m.events) ready(from);
     },
     failed,
@@ -111,14 +111,13 @@ export function history(into, key, panel) {
         show(body, notice('bad', e.message));
       }
     };
-    c.time = h('span');
     c.item = h(
       'li',
       null,
       h(
         'details',
         {ontoggle: open},
-        h('summary', null, 'Revision ' + c.revision + ': ' + what + (c.gone ? '' : ', version ' + c.version), c.time),
+        h('summary', null, 'Revision ' + c.revision + ': ' + what + (c.gone ? '' : ', version ' + c.version), timeOf(c.revision)),
         body,
       ),
     );
@@ -138,13 +137,8 @@ export function history(into, key, panel) {
             oldest +
             (oldest > 1 ? '; earlier revisions are compacted.' : '.'),
     );
-    const added = some.filter(c => !c.item);
     // A change that is not in memory is read at the revision before the next one.
     const items = some.map((c, i) => item(c, some[i - 1] ?? (left ? {revision: c.revision - 1, value: null} : null)));
-    if (added.length)
-      timesOf(added.map(c => c.revision)).then(times =>
-        added.forEach((c, i) => show(c.time, times[i] > 0 && ', ' + stamp(times[i]))),
-      );
     if (!list.firstChild && items.length) items.at(-1).firstChild.open = true;
     for (const i of items) if (!i.isConnected) list.prepend(i); // the others stay as they are, open or not
     while (list.childElementCount > items.length) list.lastChild.remove();
@@ -210,7 +204,7 @@ export function history(into, key, panel) {
     draw();
   };
   show(into, head, list);
-  const socket = replay(key, 1, heard, ready, why => show(head, 'Cannot watch the history: ' + why));
+  const socket = replay({key: toBase64(key)}, 1, heard, ready, why => show(head, 'Cannot watch the history: ' + why));
   return () => {
     clearTimeout(timer);
     socket.close();

@@ -1,6 +1,7 @@
 // The times of revisions, in the browser's time zone.
 import {call} from './api.js';
 import {now} from './clock.js';
+import {h, show} from './ui.js';
 
 const lookup = request => call('conclave/timeline/lookup', request);
 
@@ -10,14 +11,39 @@ export const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const wallClock = ms => new Date(ms - new Date(ms).getTimezoneOffset() * 60000).toISOString().slice(0, 19);
 
 // stamp formats seconds since 1970.
-export const stamp = seconds => wallClock(seconds * 1000).replace('T', ' ') + ' (' + zone + ')';
+const local = seconds => wallClock(seconds * 1000).replace('T', ' ');
+const stamp = seconds => local(seconds) + ' (' + zone + ')';
 
-// timesOf returns when each revision was written, in seconds since 1970. It is 0 where that is not known.
-export const timesOf = revisions =>
-  lookup({revisions: revisions.map(String)}).then(
-    r => r.times.map(Number),
-    () => revisions.map(() => 0),
-  );
+const most = 5000; // revisions in a lookup, and in the cache
+const known = new Map(); // seconds by revision
+const waiting = [];
+
+// timeOf returns an element that says when a revision was written, after the text before. It stays empty if
+// that is not known. Elements that are created together share a request.
+export function timeOf(revision, before = ', ') {
+  const element = h('span');
+  const fill = seconds =>
+    show(element, before, h('time', {datetime: new Date(seconds * 1000).toISOString(), title: zone}, local(seconds)));
+  revision = String(revision);
+  if (known.has(revision)) fill(known.get(revision));
+  else if (waiting.push({revision, fill}) === 1) queueMicrotask(lookUpWaiting);
+  return element;
+}
+
+async function lookUpWaiting() {
+  const batch = waiting.splice(0, most);
+  if (waiting.length) lookUpWaiting();
+  const {times = []} = await lookup({revisions: batch.map(w => w.revision)}).catch(() => ({}));
+  if (known.size > most) known.clear();
+  batch.forEach(({revision, fill}, i) => {
+    if (!(times[i] > 0)) return;
+    known.set(revision, times[i]);
+    fill(times[i]);
+  });
+}
+
+// revisionAndTime names a revision, with its time.
+export const revisionAndTime = revision => ['revision ' + revision, timeOf(revision)];
 
 // secondOf converts the value of an input of type datetime-local. It throws if daylight saving time skips or
 // repeats that time.

@@ -1,7 +1,19 @@
 // Small pieces that every view is made of. All text becomes text nodes: nothing from a key,
-// a value or a name is ever read as markup.
+// a value or a name is ever read as markup. All text enters the page through h and show, which escape
+// the characters that could disguise a name.
 import {now} from './clock.js';
 import {icon} from './icons.js';
+
+const invisible = /[\p{C}\p{Zl}\p{Zp}]/gu;
+const escape = character => Array.from(new TextEncoder().encode(character), byte => '\\x' + byte.toString(16).padStart(2, '0')).join('');
+
+// visible writes control, direction and zero-width characters as the escapes of their bytes, as in keys.
+export const visible = text => text.replace(invisible, escape);
+
+// multiline is a child for a part of a value. It keeps line breaks and tabs, and the joiners in emoji and scripts.
+export const multiline = text => new Text(text.replace(/[^\P{Cc}\n\t]|\p{Bidi_Control}/gu, escape));
+
+const nodes = children => children.flat(Infinity).filter(c => c !== null && c !== undefined && c !== false).map(c => typeof c === 'string' ? visible(c) : c);
 
 // h makes an element. props are attributes, or on<event> functions; true stands for an attribute
 // without a value, and null, undefined and false leave one out. children are nodes, texts, numbers,
@@ -12,15 +24,15 @@ export function h(tag, props, ...children) {
     if (value === null || value === undefined || value === false) continue;
     if (name.startsWith('on')) e.addEventListener(name.slice(2), value);
     else if (name === 'value' || name === 'checked' || name === 'disabled') e[name] = value;
-    else e.setAttribute(name, value === true ? '' : value);
+    else e.setAttribute(name, value === true ? '' : visible(String(value)));
   }
-  e.append(...children.flat(Infinity).filter(c => c !== null && c !== undefined && c !== false));
+  e.append(...nodes(children));
   return e;
 }
 
 // show replaces what is in an element.
 export function show(into, ...children) {
-  into.replaceChildren(...children.flat(Infinity).filter(c => c !== null && c !== undefined && c !== false));
+  into.replaceChildren(...nodes(children));
 }
 
 // table has a head, and a row for each list of cells. A cell is any child that h accepts, and has its head
@@ -58,27 +70,39 @@ export function badge(kind, ...children) {
 // statusIcon returns the icon for a kind of notice.
 export const statusIcon = kind => icon({good: 'success', warn: 'warning', bad: 'error'}[kind] ?? 'info');
 
+// healthKind returns the kind of notice for the health of a cluster.
+export const healthKind = health => ({healthy: 'good', unavailable: 'bad'})[health] ?? 'warn';
+
 // notice is a message: kind is info, good, warn or bad.
 export function notice(kind, ...children) {
   return h('p', {class: 'notice ' + kind, role: kind === 'bad' ? 'alert' : 'status'}, statusIcon(kind), children);
 }
 
-const invisible = /[\p{C}\p{Zl}\p{Zp}]/u;
 let connectionFlags = () => '';
 
 // setConnectionFlags sets the function that returns the flags with which a command reaches this cluster.
 export function setConnectionFlags(flags) { connectionFlags = flags; }
 
+const withFlags = line => line.replace(/^conclave/, name => [name, connectionFlags(line)].filter(Boolean).join(' '));
+
 // command shows conclave commands for this cluster, ready to be copied. They are run one after the other.
 export function command(...lines) {
-  const withFlags = line => line.replace(/^conclave/, name => [name, connectionFlags(line)].filter(Boolean).join(' '));
-  return localCommand(lines.flat().map(withFlags).join(' && '));
+  const needsFiles = location.protocol === 'https:'; // only a member serves https, and it does not know the user's files
+  return [localCommand(lines.flat().map(withFlags).join(' && ')),
+    needsFiles && h('p', {class: 'hint'}, 'For your certificates, add ', h('code', null, '--context NAME'), ' or the certificate flags.')];
 }
+
+// withCode formats the `code` and the "conclave commands" in a message, and points the commands at this cluster.
+// conclave recover works on the files of a stopped member.
+export const withCode = message => message.split(/(`[^`]*`|"conclave [^"]*")/).map((part, i) => {
+  const code = part.slice(1, -1);
+  return i % 2 ? h('code', null, /^conclave (?!recover)/.test(code) ? withFlags(code) : code) : part;
+});
 
 // localCommand shows a command line as it is. One with control characters is never offered: pasted
 // into a terminal, they could run something else.
 export function localCommand(line) {
-  if (invisible.test(line)) return h('p', {class: 'hint'}, 'There is no equivalent command: an argument cannot be written in a shell.');
+  if (visible(line) !== line) return h('p', {class: 'hint'}, 'There is no equivalent command: an argument cannot be written in a shell.');
   const code = h('code', null, line), label = h('span', {'aria-live': 'polite'}, 'Copy');
   const copy = async () => {
     try {
@@ -96,9 +120,8 @@ export function localCommand(line) {
 // quote makes a text one word of a shell. Control characters become escapes, which bash and zsh understand.
 export function quote(text) {
   if (/^[A-Za-z0-9_\/:=.,@%+-]+$/.test(text)) return text;
-  if (!invisible.test(text) || text.includes('\0')) return "'" + text.replaceAll("'", "'\\''") + "'"; // no argument can contain NUL
-  const escape = character => Array.from(new TextEncoder().encode(character), byte => '\\x' + byte.toString(16).padStart(2, '0')).join('');
-  return "$'" + Array.from(text, c => invisible.test(c) || "'\\!".includes(c) ? escape(c) : c).join('') + "'";
+  if (visible(text) === text || text.includes('\0')) return "'" + text.replaceAll("'", "'\\''") + "'"; // no argument can contain NUL
+  return "$'" + visible(text.replace(/['\\!]/g, escape)) + "'";
 }
 
 // dialog asks for something in a window of its own. content gets a function that closes it. It
@@ -115,7 +138,7 @@ export function dialog(title, content) {
 // danger has the cluster's name typed before something that cannot be taken back. It resolves to
 // whether that was done. line is the command that does the same.
 export function danger(title, name, line, ...what) {
-  name ||= 'conclave'; // the member has not told it
+  name = visible(name || 'conclave'); // the member may not have told it
   return dialog(title, close => {
     const typed = h('input', {type: 'text', autofocus: true, autocomplete: 'off', spellcheck: 'false', 'aria-label': 'Cluster name', oninput: () => { go.disabled = typed.value !== name; }});
     const go = h('button', {type: 'submit', class: 'primary bad', disabled: true}, title);

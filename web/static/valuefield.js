@@ -87,7 +87,8 @@ export function valueField(original, onChange) {
     const json = notation === notations.text && (wasJSON || resemblesJSON(text));
     const uncolored = text.length > maxColoredCharacters;
     const errorLine = uncolored || upload ? 0 : error()?.line;
-    const lines = uncolored ? [] : colorLines(text, json ? 'json' : isYAML(text) && 'yaml');
+    const asTyped = part => new Text(part); // escapes would shift the copy against the text area
+    const lines = uncolored ? [] : colorLines(text, json ? 'json' : isYAML(text) && 'yaml', asTyped);
     show(
       colored,
       lines.map((parts, i) => h('div', {class: i + 1 === errorLine && 'invalid'}, parts)),

@@ -10,7 +10,7 @@ const jsonTokens =
 const yamlLine = /^(\s*(?:- +)*)(?:("(?:[^"\\]|\\.)*"|'[^']*'|[^\s#"'{[][^#]*?)(:(?: +|$)))?(.*)$/s;
 const yamlValue = /^("(?:[^"\\]|\\.)*"|'[^']*'|.*?)((?:^| )#.*)?$/s;
 
-const token = (kind, text) => (kind && text ? h('span', {class: 'syntax-' + kind}, text) : text);
+const token = (kind, text) => ({kind, text});
 
 function colorJSON(line) {
   const parts = [];
@@ -43,10 +43,11 @@ function yamlColorer() {
   };
 }
 
-// colorLines returns a list of nodes and strings for each line. The language is 'json', 'yaml', or none.
-export function colorLines(text, language) {
+// colorLines returns a list of nodes for each line. The language is 'json', 'yaml', or none. node makes a text node.
+export function colorLines(text, language, node) {
+  const draw = part => (part.kind && part.text ? h('span', {class: 'syntax-' + part.kind}, node(part.text)) : node(part.text ?? part));
   const color = {json: colorJSON, yaml: yamlColorer()}[language];
-  return text.split('\n').map(line => (color && line.length <= maxColoredLine ? color(line) : [line]));
+  return text.split('\n').map(line => (color && line.length <= maxColoredLine ? color(line) : [line]).map(draw));
 }
 
 // What may come next in JSON: a description, and the next state by the kind of token. After a complete value, the

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"crypto/x509"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -35,6 +36,43 @@ func TestAccess_deletedRoleTellsWhoLosesWhat(t *testing.T) {
 	if left := m.run("role", "list"); strings.Contains(left, "readers") {
 		t.Errorf("the roles are now %s", left)
 	}
+	p.quiet()
+}
+
+// A user without permission on all keys starts at those that are readable, and sees no error.
+func TestAccess_firstPageOfUser(t *testing.T) {
+	a := newAuthority(t)
+	m, _ := a.launchMember()
+	a.issue("alice", &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	m.withReaders()
+	m.set("/config/limit", "10")
+	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/")
+	calm := func(texts ...string) {
+		t.Helper()
+		p.shows(texts...)
+		if eval[bool](p, `document.querySelector('.notice.bad') !== null`) {
+			t.Errorf("the page shows an error:\n%s", p.text())
+		}
+	}
+	visit := func(texts ...string) {
+		t.Helper()
+		p.click("link", "^leases$")
+		calm("locks and elections")
+		p.click("link", "^keys$")
+		calm(texts...)
+	}
+	calm("healthy: 1 of 1")
+	visit("limit", "1 key")
+	p.click("button", "^sizes$")
+	calm("15 B in 1 key", "--context NAME")
+	p.click("button", "^recent changes$")
+	calm("all changes", "created")
+	m.run("role", "grant-permission", "readers", "read", "--prefix", "/services/")
+	visit("you can read:", "/config/", "/services/")
+	eval[string](p, `location.hash = '#keys?prefix=/private/'`)
+	p.shows("you do not have permission to read these keys")
+	m.run("user", "revoke-role", "alice", "readers")
+	visit("ask an administrator")
 	p.quiet()
 }
 

@@ -42,6 +42,27 @@ func TestCluster_noQuorum(t *testing.T) {
 	during.quiet()
 }
 
+// Every page shows the health, and follows it.
+func TestCluster_healthOnEveryPage(t *testing.T) {
+	members := launchMembers(t, 3, "http", nil)
+	for _, m := range members {
+		m.ready()
+	}
+	p := shared(t).open(t, members[0].url+"/console/#keys")
+	for _, view := range []string{"leases", "users and roles", "certificates", "backups", "audit log"} {
+		p.click("link", "^"+view+"$")
+		p.shows("cluster healthy")
+	}
+	members[2].kill()
+	p.shows("cluster degraded")
+	members[1].kill()
+	p.click("link", "^cluster unavailable$")
+	p.shows("writes fail")
+	members[0].kill()
+	p.shows("cluster unknown")
+	p.quiet()
+}
+
 // A new page charts what happened before it was opened.
 func TestCluster_history(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
@@ -59,7 +80,7 @@ func TestCluster_history(t *testing.T) {
 		return err == nil && len(points) > 0 && points[len(points)-1].Writes > 0
 	})
 	p := shared(t).open(t, m.url+"/console/")
-	p.shows("Healthy")
+	p.shows("Healthy: 1 of 1")
 	for _, chart := range []string{"requests per second", "mean latency", "database size"} {
 		if !p.has("image", "^"+chart+`: peak [0.]*[1-9]`) {
 			t.Errorf("the first view has no data for %s", chart)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -27,6 +28,38 @@ func (p *page) paste(dir, within string) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		p.t.Fatalf("%s: %v\n%s", line, err, out)
 	}
+}
+
+// Commands within sentences name the cluster too, also those of the status. What an earlier conclave console
+// has stored for the same address does not count.
+func TestCommands_inSentences(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m.run("member", "add", "m2", "--learner", "--peer-urls", "http://"+testkit.Addr(t))
+	p := shared(t).changed(t, `localStorage.setItem('conclave-proxy', '{"session": "old", "proxy": {"flags": "--context other"}}')`, m.url+"/console/")
+	here := "conclave --endpoints " + m.url
+	p.shows(here+" auth enable", here+" member remove")
+	p.click("link", "^leases$")
+	p.shows(here + " lock NAME")
+	eval[bool](p, `localStorage.clear(), true`)
+	p.quiet()
+}
+
+// Behind conclave console, a command reaches the cluster that a variable had selected, in a shell without it.
+func TestCommands_behindProxy(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m.run("role", "add", "plain")
+	console := testproc.Launch(t, "console", t.TempDir(), append([]string{"env", "CONCLAVE_ENDPOINTS=" + m.url}, conclave(t, "console", "--no-browser")...)...)
+	p := shared(t).open(t, awaitMatch(console, `(http://127\.0\.0\.1:\d+/#\w+)\n`))
+	p.shows(m.url + " auth enable")
+	p.click("link", "^users and roles$")
+	p.click("button", "delete role plain")
+	p.shows("to confirm")
+	p.paste(t.TempDir(), "dialog")
+	if left := m.run("role", "list"); left != "" {
+		t.Errorf("the roles are now %q", left)
+	}
+	eval[bool](p, `localStorage.clear(), true`)
+	p.quiet()
 }
 
 // A copied command reaches the cluster of the page, and names exactly what the page shows.

@@ -9,13 +9,16 @@
 //
 //	signs in by certificate or password; the token is only in memory     TestSignIn_*, TestLogin_endedWhileLooking
 //	offers nothing that the user may not do                              TestRights_lostWhileLooking
+//	greets a user with few permissions without an error                  TestAccess_firstPageOfUser
 //	says in red that authentication is off                               TestCluster_lostMembers
 //	shows a lost member within two seconds, and the other consoles       TestCluster_lostMembers
 //	opens a directory of a million keys within 200 ms                    TestKeys_firstPageOfMany
 //	opens without a quorum, and says that writes fail                    TestCluster_noQuorum
+//	shows the cluster's health on every page                             TestCluster_healthOnEveryPage
 //	charts the load from before the page was opened                      TestCluster_history
 //	creates join tokens, and warns before a lockout                      TestCertificates_*
-//	offers commands that work, without control characters                TestCommands_pasted
+//	offers commands that work, without control characters                TestCommands_*
+//	escapes control and direction characters in names                    TestNames_escaped
 //	has enough contrast, in light and dark                               TestColors_contrast
 //	follows changes, also with a new leader, or when they are too fast   TestKeys_leaderLost, TestKeys_watchFallsBehind
 //	shows text, JSON, YAML, hex and Kubernetes' objects                  TestValues_forms
@@ -26,6 +29,8 @@
 //	refuses invalid JSON, keeps unsaved edits, and edits hex             TestEditor_*
 //	overwrites nobody's change                                           TestKeys_editConflict
 //	shows what changed, and puts an old value back                       TestHistory_putBack
+//	shows times beside revisions, and the recent changes of a prefix     TestKeys_times, TestChanges_*
+//	shows the sizes that conclave tree shows, in bounded memory          TestSizes_*
 //	shows what a deletion takes, and undoes it                           TestKeys_deletionUndone
 //	reverts a prefix to a time                                           TestKeys_revertToTime
 //	tells who holds a lock or leads, and who waits                       TestLeases_revokedHolder

@@ -90,14 +90,8 @@ func TestKeys_deletionUndone(t *testing.T) {
 
 // A revert to a time leaves alone the keys with leases and those that changed after the preview.
 func TestKeys_revertToTime(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
 	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
-	p.until("times to be recorded", func() bool {
-		var r struct {
-			Earliest string `json:"earliest_time"`
-		}
-		return m.post("conclave/timeline/lookup", map[string]any{}, &r) == nil && r.Earliest != ""
-	})
 	for _, key := range []string{"changed", "deleted", "raced", "same"} {
 		m.run("put", "/app/"+key, "old")
 	}
@@ -122,7 +116,7 @@ func TestKeys_revertToTime(t *testing.T) {
 	choose(target)
 	p.shows("viewing keys at revision 5, written at 20")
 	p.click("button", "revert to this revision")
-	p.shows("create 1, change 2 and delete 1 key", "delete /app/created", "because of leases: 1 key")
+	p.shows("revision 5 of 20", "create 1, change 2 and delete 1 key", "delete /app/created", "because of leases: 1 key")
 	m.run("put", "/app/raced", "newest")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revert 4 keys")

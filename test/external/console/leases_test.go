@@ -8,13 +8,14 @@ import (
 )
 
 func TestLeases_revokedHolder(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
 	for _, host := range []string{"host-1", "host-2"} {
 		testproc.Launch(t, host, m.dir, conclave(t, "--endpoints", m.url, "elect", "app/leader", host)...)
 		m.until(host+" to stand", func() bool { return strings.Contains(m.run("get", "--prefix", "app/leader/"), host) })
 	}
 	p := shared(t).open(t, m.url+"/console/#leases")
 	p.shows("app/leader", "election", "host-1")
+	p.shows("revision 2, 20")
 	key := strings.Fields(m.run("get", "--prefix", "app/leader/", "--keys-only", "--sort-by", "CREATE", "--limit", "1"))[0]
 	p.click("button", "revoke lease "+key[strings.LastIndex(key, "/")+1:])
 	p.shows(key, "will lose a lock or leadership")

@@ -72,6 +72,18 @@ func (m *member) ready() *member {
 	return m
 }
 
+// timed waits until the cluster records the times of revisions.
+func (m *member) timed() *member {
+	m.t.Helper()
+	m.until("times to be recorded", func() bool {
+		var r struct {
+			Earliest string `json:"earliest_time"`
+		}
+		return m.post("conclave/timeline/lookup", map[string]any{}, &r) == nil && r.Earliest != ""
+	})
+	return m
+}
+
 // post sends a request to the JSON gateway.
 func (m *member) post(path string, request, answer any) error {
 	body, err := json.Marshal(request)

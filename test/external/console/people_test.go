@@ -70,7 +70,8 @@ func TestViews_named(t *testing.T) {
 	m.run("put", "/config/x", `{"a": 1}`)
 	m.run("lease", "grant", "600")
 	b := shared(t)
-	for _, at := range []string{"cluster", "keys?prefix=/config/&key=/config/x", "keys?prefix=/config/&key=/config/x&past=1", "keys?prefix=/config/&rev=2", "leases", "access", "certificates", "backups", "audit"} {
+	for _, at := range []string{"cluster", "keys?prefix=/config/&key=/config/x", "keys?prefix=/config/&key=/config/x&past=1", "keys?prefix=/config/&rev=2",
+		"keys?report=sizes", "keys?report=changes", "leases", "access", "certificates", "backups", "audit"} {
 		p := b.open(t, m.url+"/console/#"+at)
 		p.until(at+" to be there", func() bool {
 			return p.has("heading", "") && p.has("navigation", "console") && p.has("main", "") && !strings.Contains(p.text(), "Loading")

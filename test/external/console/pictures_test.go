@@ -153,6 +153,7 @@ func TestPictures(t *testing.T) {
 	}
 	if *everyWay {
 		views = append(views, view{"keys", "keys?prefix=/config/shop/&key=/config/shop/limits", "basket"}, view{"keys-all", "keys", "jobs"},
+			view{"sizes", "keys?prefix=/&report=sizes", "sort by"}, view{"changes", "keys?prefix=/config/&report=changes", "all changes"},
 			view{"access", "access?who=alice&key=/config/shop/limits", "operator"}, view{"certificates", "certificates", "alice"},
 			view{"backups", "backups", "restorable to"}, view{"audit", "audit?method=Auth/", "allowed"})
 	}
@@ -171,6 +172,10 @@ func TestPictures(t *testing.T) {
 		p.shows("cancel")
 		p.pictures(name)
 	}
+	m.run("cert", "issue", "--profile", "client", "--cn", "bob", "--out", a.dir)
+	user := launchBrowser(t, a.trusted([]string{m.url}, "bob")).open(t, m.url+"/console/#keys")
+	user.shows("you can read")
+	user.pictures("keys-user")
 	members[2].kill()
 	visit("cluster", "degraded: 2 of 3").pictures("cluster-degraded")
 	members[1].kill()

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -38,6 +39,44 @@ func TestValues_bytes(t *testing.T) {
 	if size := eval[int](p, `document.querySelector('.value pre').textContent.length`); size > 1<<17 {
 		t.Errorf("%d characters of a large value are shown at once", size)
 	}
+	p.quiet()
+}
+
+// No view has a control or direction character of a name, in its text or in a label. Values keep their lines.
+func TestNames_escaped(t *testing.T) {
+	const name, shown = "\u202etoor\x1b\n\u200b", `\xe2\x80\xaetoor\x1b\x0a\xe2\x80\x8b`
+	m := launchMembers(t, 1, "http", func(int) []string {
+		return []string{"--initial-cluster-token", "\u202epohs", "--audit-log", filepath.Join(t.TempDir(), "audit.log")}
+	})[0].ready()
+	m.run("user", "add", name, "--no-password")
+	m.run("role", "add", name)
+	m.run("user", "grant-role", name, name)
+	m.set("json", "{\"a\": \"\u202eb\"}")
+	m.set("tabs", "a:\n\tb\n")
+	p := shared(t).open(t, m.url+"/console/#cluster")
+	check := func(texts ...string) {
+		t.Helper()
+		p.shows(texts...)
+		if raw := eval[[]string](p, `document.body.outerHTML.match(/.{0,40}[\u202e\u200b\x1b]/g) ?? []`); len(raw) > 0 {
+			t.Errorf("not escaped: %q", raw)
+		}
+	}
+	check(`\xe2\x80\xaepohs`, "members")
+	p.click("link", "^audit log$")
+	check(shown, "Auth/RoleAdd")
+	eval[string](p, `location.hash = '#keys?key=json'`)
+	check(`"a": "\xe2\x80\xaeb"`)
+	eval[string](p, `location.hash = '#keys?key=tabs'`)
+	check("a:\n\tb")
+	p.click("link", "^users and roles$")
+	p.fill("combobox", "^user$", shown)
+	p.fill("textbox", "^key$", "k")
+	check(shown + " cannot read k")
+	p.click("button", "^delete role")
+	check("Delete role " + shown)
+	p.fill("textbox", "cluster name", `\xe2\x80\xaepohs`)
+	p.on("button", "^delete role", `function() { if (this.type !== 'submit' || this.disabled) return false; this.click(); return true; }`)
+	check("Deleted role " + shown)
 	p.quiet()
 }
 

@@ -1,0 +1,108 @@
+package console_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// lists waits until the elements that match a selector have a text, with single spaces between all words.
+func (p *page) lists(selector, want string) {
+	p.t.Helper()
+	p.until(selector+" to be "+want, func() bool {
+		texts := eval[[]string](p, `[...document.querySelectorAll('`+selector+`')].map(e => e.innerText)`)
+		return strings.Join(strings.Fields(strings.Join(texts, " ")), " ") == want
+	})
+}
+
+func TestKeys_times(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
+	m.set("/app/a", "1")
+	var r struct{ Times []string }
+	if err := m.post("conclave/timeline/lookup", map[string]any{"revisions": []int{2}}, &r); err != nil {
+		t.Fatal(err)
+	}
+	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
+	written := eval[string](p, `new Date(`+r.Times[0]+`000).toLocaleString('sv')`)
+	p.lists(".keys .revision", "revision 2, "+written)
+	m.set("/app/a", "2")
+	p.shows("revision 3, 20")
+	p.click("link", "^a$")
+	p.shows("Created at\nrevision 2, "+written, "Modified at\nrevision 3, 20")
+	p.click("button", "^history$")
+	p.shows("Revision 2: created, version 1, " + written)
+	p.click("button", "^revisions$")
+	p.shows("Selected: revision 3, 20")
+	p.quiet()
+}
+
+// The changes of a quiet prefix are found behind those of others, back to the compaction, and new ones are added.
+func TestChanges_ofPrefix(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready().timed()
+	m.set("/app/compacted", "1")
+	m.set("/app/a", "1")
+	m.set("/app/a", "2")
+	for range 110 {
+		m.set("/other", "1")
+	}
+	m.run("del", "/app/a")
+	m.run("compaction", "3")
+	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
+	p.click("button", "^recent changes$")
+	const rows = ".key-changes :is(.badge, a)"
+	p.lists(rows, "deleted a changed a created a")
+	p.shows("all changes since revision 3", "earlier revisions are compacted", "revision 115, 20")
+	m.set("/app/dir/b", "1")
+	p.lists(rows, "created dir/b deleted a changed a created a")
+	p.click("link", "^dir/b$")
+	p.shows("Revision 116: created")
+
+	eval[string](p, `location.hash = '#keys?prefix=/other&report=changes'`)
+	p.shows("the newest 100 changes", "revision 114,", "revision 15,")
+	if n := eval[int](p, `document.querySelectorAll('.key-changes li').length`); n != 100 {
+		t.Errorf("%d changes are listed", n)
+	}
+	p.quiet()
+}
+
+func TestSizes_perLevel(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m.set("/app/big/x", "overwritten")
+	m.set("/app/big/x", strings.Repeat("x", 12_490))
+	m.set("/app/a", "")
+	m.put(3, func(i int) (string, string) { return fmt.Sprint("/app/many/é", i), "12345"[:i+1] })
+	m.set("/other", "1")
+	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
+	p.click("button", "^sizes$")
+	const rows = ".key-sizes td"
+	p.lists(rows, "big/ 1 12 kB many/ 3 45 B a 1 6 B")
+	p.shows("13 kB in 5 keys")
+	p.click("button", "^keys$")
+	p.lists(rows, "many/ 3 45 B a 1 6 B big/ 1 12 kB")
+	p.click("button", "^name$")
+	p.lists(rows, "a 1 6 B big/ 1 12 kB many/ 3 45 B")
+	eval[bool](p, `document.querySelector('.key-sizes tr:last-child a').click(), true`)
+	p.lists(rows, "é2 1 16 B é1 1 15 B é0 1 14 B")
+	p.quiet()
+}
+
+// Of many entries, the largest is kept. A page of unexpectedly large values is not read to its end.
+func TestSizes_bounded(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m.put(2500, func(i int) (string, string) { return fmt.Sprintf("/flat/%04d", i), "" })
+	m.set("/flat/0500", "largest")
+	p := shared(t).open(t, m.url+"/console/#keys?prefix=/flat/&report=sizes&previews=0")
+	p.shows("25 kB in 2,500 keys", "the first 100 of 2,500 entries")
+	p.lists(".key-sizes tbody tr:first-child", "0500 1 17 B")
+	p.quiet()
+
+	// The second page, of 1,000 keys, is replaced by an endless response.
+	p = shared(t).changed(t, `const send = fetch; fetch = (url, request) => request.body?.includes('"limit":"1000"') && !window.endless ?
+		window.endless = new Response(new ReadableStream({pull: out => out.enqueue(new Uint8Array(1 << 20))})) : send(url, request)`,
+		m.url+"/console/#keys?prefix=/flat/&report=sizes&previews=0")
+	p.shows("25 kB in 2,500 keys")
+	if !eval[bool](p, `Boolean(window.endless)`) {
+		t.Error("the endless response was not requested")
+	}
+	p.quiet()
+}
