@@ -73,7 +73,7 @@ async function send(path, body, {signal, maxBytes} = {}) {
   heard(answer.headers);
   const text = await (maxBytes ? textUpTo(answer, maxBytes) : answer.text());
   let json;
-  try { json = JSON.parse(text); } catch { json = {message: text}; }
+  try { json = JSON.parse(text); } catch { json = {message: text.trim()}; }
   if (!answer.ok) throw new Refusal(json.code, json.message || json.error || answer.statusText, answer.status);
   return json;
 }

@@ -14,12 +14,14 @@ const orders = {
   Size: (a, b) => b.size - a.size || byName(a, b),
 };
 
+const whole = new Intl.NumberFormat('en', {maximumFractionDigits: 0, roundingMode: 'halfEven', useGrouping: false});
+
 // size formats bytes in the decimal units of conclave tree.
 function size(n) {
   const power = Math.max(0, Math.floor(Math.log10(n) / 3));
   const value = Math.round((n / 1000 ** power) * 10) / 10;
-  const text = value.toFixed(power && value < 10 ? 1 : 0) + ' ' + ['B', 'kB', 'MB', 'GB', 'TB'][power];
-  return h('span', {title: countOf(n, 'byte')}, text);
+  const text = power && value < 10 ? value.toFixed(1) : whole.format(value);
+  return h('span', {title: countOf(n, 'byte')}, text + ' ' + ['B', 'kB', 'MB', 'GB', 'TB'][power]);
 }
 
 // keySizes shows the sizes in an element. place has {base, prefix, separator, revision, link(params)}. It returns
@@ -36,7 +38,8 @@ export function keySizes(into, place) {
 
   // Keys arrive in order, so only the last child can still grow. The others are kept if any order lists them.
   function add({name, value = ''}) {
-    const {key, dir} = childOf(name, null, place.base, place.separator);
+    const start = name.slice(0, place.prefix.length + 1); // the first level of /a/b is /a/, not /
+    const {key, dir} = childOf(name, null, start, place.separator);
     if (rows.at(-1)?.key !== key) {
       if (rows.length >= 20 * listed) rows = [...new Set(Object.keys(orders).flatMap(first))];
       rows.push({key, dir, keys: 0, size: 0});

@@ -83,6 +83,9 @@ func TestSizes_perLevel(t *testing.T) {
 	p.lists(rows, "a 1 6 B big/ 1 12 kB many/ 3 45 B")
 	eval[bool](p, `document.querySelector('.key-sizes tr:last-child a').click(), true`)
 	p.lists(rows, "é2 1 16 B é1 1 15 B é0 1 14 B")
+
+	eval[string](p, `location.hash = '#keys?report=sizes'`)
+	p.lists(rows, "/app/ 5 13 kB /other 1 7 B")
 	p.quiet()
 }
 
