@@ -93,10 +93,10 @@ export function command(...lines) {
 }
 
 // withCode formats the `code` and the "conclave commands" in a message, and points the commands at this cluster.
-// conclave recover works on the files of a stopped member.
+// Two commands work on files instead.
 export const withCode = message => message.split(/(`[^`]*`|"conclave [^"]*")/).map((part, i) => {
   const code = part.slice(1, -1);
-  return i % 2 ? h('code', null, /^conclave (?!recover)/.test(code) ? withFlags(code) : code) : part;
+  return i % 2 ? h('code', null, /^conclave (?!recover|snapshot list)/.test(code) ? withFlags(code) : code) : part;
 });
 
 // localCommand shows a command line as it is. One with control characters is never offered: pasted

@@ -14,11 +14,13 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/web"
@@ -39,12 +41,14 @@ const (
 	codeUnavailable        = 14
 )
 
+var selectsCluster = regexp.MustCompile(`--(endpoints|discovery-srv|discovery-dns)[ =]`)
+
 // Options configure a Proxy.
 type Options struct {
 	Cluster client.Options
 	Port    int // on 127.0.0.1; 0 selects a free one
 	// Context and Flags tell the page how to reach the same cluster from a shell. Flags are quoted for
-	// a shell, and contain no secret.
+	// a shell, and contain no secret. If they select no cluster, Start adds the endpoints.
 	Context, Flags string
 }
 
@@ -69,6 +73,9 @@ func Start(ctx context.Context, o Options) (*Proxy, error) {
 	members, err := newMembers(o.Cluster)
 	if err != nil {
 		return nil, err
+	}
+	if o.Context == "" && !selectsCluster.MatchString(o.Flags) { // another shell may have another default
+		o.Flags = strings.TrimSpace("--endpoints " + term.ShellQuote(strings.Join(o.Cluster.Endpoints, ",")) + " " + o.Flags)
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(o.Port)))
 	if err != nil {

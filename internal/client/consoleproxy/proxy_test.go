@@ -105,6 +105,27 @@ func TestProxy_access(t *testing.T) {
 	}
 }
 
+func TestProxy_flagsSelectTheCluster(t *testing.T) {
+	for _, c := range []struct{ context, flags, want string }{
+		{"", "", "--endpoints 127.0.0.1:1"},
+		{"", "--user alice", "--endpoints 127.0.0.1:1 --user alice"},
+		{"", "--endpoints=localhost:1", "--endpoints=localhost:1"},
+		{"", "--discovery-srv example.com", "--discovery-srv example.com"},
+		{"prod", "--context prod", "--context prod"},
+	} {
+		p, err := Start(t.Context(), Options{Cluster: client.Options{Endpoints: []string{"127.0.0.1:1"}}, Context: c.context, Flags: c.flags})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, text := post(t, p, "/session", "Conclave-Token", p.token); !strings.Contains(text, `"flags":"`+c.want+`"`) {
+			t.Errorf("%+v: %s", c, text)
+		}
+		if err := p.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestProxy_failsOverWithoutRepeating(t *testing.T) {
 	var served atomic.Int64
 	down := member(t, nil)
