@@ -4,7 +4,7 @@ import {call} from './api.js';
 import {now} from './clock.js';
 import {rangeOf, scopes, spanOf, words} from './ranges.js';
 import {unspell} from './keyname.js';
-import {badge, emptyState, h, multiline, notice, pageHeader, show, when} from './ui.js';
+import {badge, emptyState, h, multiline, notice, pageHeader, show, visible, when} from './ui.js';
 
 export const id = 'audit', title = 'Audit log';
 export const may = session => !session.auth || session.root;
@@ -33,7 +33,7 @@ function row(line) {
     [h('b', null, r.user || 'anonymous'), h('div', {class: 'hint'}, [r.proof !== 'none' && r.proof, r.remote].filter(Boolean).join(', '))],
     (r.rpc ?? '').replace(/^\/.*\.(?=\w+\/)/, ''), about(r),
     r.decision === 'allowed' ? badge('good', 'Allowed') : [r.decision === 'denied' ? badge('bad', 'Denied') : badge('warn', 'Failed'), h('div', {class: 'hint'}, r.error ?? r.code)]];
-  const full = h('tr', {hidden: true}, h('td', {colspan: 5}, h('pre', null, multiline(JSON.stringify(r, null, 2)))));
+  const full = h('tr', {hidden: true}, h('td', {colspan: 5}, h('pre', null, multiline(JSON.stringify(r, null, 2).split('\n').map(visible).join('\n')))));
   const more = h('button', {type: 'button', class: 'quiet small', 'aria-expanded': 'false', 'aria-label': 'Show full record ' + r.seq, onclick: () => {
     full.hidden = !full.hidden;
     more.setAttribute('aria-expanded', String(!full.hidden));

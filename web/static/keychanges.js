@@ -52,7 +52,7 @@ export function keyChanges(into, place) {
   function add(changes, oldest) {
     list.prepend(...changes.slice(-listed).map(item).reverse());
     while (list.childElementCount > listed) list.lastChild.remove();
-    const since = oldest > 1 ? [' since ', revisionAndTime(oldest), '; earlier revisions are compacted.'] : '.';
+    const since = oldest > 1 ? [' since ', revisionAndTime(oldest), '; earlier revisions are compacted.'] : ' since revision 1.';
     const text = list.childElementCount === listed ? `The newest ${listed} changes.` : [list.firstChild ? 'All changes' : 'No changes', since];
     show(head, h('p', {class: 'hint'}, text));
   }

@@ -8,7 +8,7 @@ import {valueEditor} from './keyedit.js';
 import {spell, toBase64} from './keyname.js';
 import {valueView} from './keyvalue.js';
 import {history} from './time.js';
-import {revisionAndTime} from './timeline.js';
+import {revisionAndTime, timeOf} from './timeline.js';
 import {bytes, h, notice, show} from './ui.js';
 
 // openKey shows a key in an element, as of a revision or, for 0, as it is. place has {session, rights,
@@ -51,8 +51,8 @@ export function openKey(into, key, revision, place) {
       kv && [
         fact('Size', bytes(data.length)),
         fact('Version', kv.version),
-        fact('Modified at', revisionAndTime(kv.mod_revision)),
-        fact('Created at', revisionAndTime(kv.create_revision)),
+        fact('Modified at', 'revision ' + kv.mod_revision, timeOf(kv.mod_revision, '')),
+        fact('Created at', 'revision ' + kv.create_revision, timeOf(kv.create_revision, '')),
         kv.lease && leaseFact(kv.lease),
       ],
     );

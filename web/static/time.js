@@ -117,7 +117,7 @@ export function history(into, key, panel) {
       h(
         'details',
         {ontoggle: open},
-        h('summary', null, 'Revision ' + c.revision + ': ' + what + (c.gone ? '' : ', version ' + c.version), timeOf(c.revision)),
+        h('summary', null, 'Revision ' + c.revision + ': ' + what + (c.gone ? '' : ', version ' + c.version), timeOf(c.revision, ' ')),
         body,
       ),
     );

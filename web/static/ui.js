@@ -89,7 +89,7 @@ const withFlags = line => line.replace(/^conclave/, name => [name, connectionFla
 export function command(...lines) {
   const needsFiles = location.protocol === 'https:'; // only a member serves https, and it does not know the user's files
   return [localCommand(lines.flat().map(withFlags).join(' && ')),
-    needsFiles && h('p', {class: 'hint'}, 'For your certificates, add ', h('code', null, '--context NAME'), ' or the certificate flags.')];
+    needsFiles && h('p', {class: 'hint'}, 'To connect with your certificate, add ', h('code', null, '--context NAME'), ' or the certificate flags.')];
 }
 
 // withCode formats the `code` and the "conclave commands" in a message, and points the commands at this cluster.
