@@ -86,6 +86,11 @@ func TestSizes_perLevel(t *testing.T) {
 
 	eval[string](p, `location.hash = '#keys?report=sizes'`)
 	p.lists(rows, "/app/ 5 13 kB /other 1 7 B")
+	shown := eval[string](p, `[...document.querySelectorAll('.key-sizes tbody tr')].map(({cells: [name, keys, size]}) =>
+		[size.firstChild.title.replace(/\D/g, ''), keys.innerText, name.innerText].join(', ')).join('\n')`)
+	if printed := m.run("tree", "--sort-by", "size"); !strings.HasPrefix(printed, shown) {
+		t.Errorf("the page shows\n%s\nbut conclave tree prints\n%s", shown, printed)
+	}
 	p.quiet()
 }
 
