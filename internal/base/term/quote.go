@@ -2,6 +2,7 @@ package term
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -16,13 +17,18 @@ func ShellQuote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
+// notPlain matches what needs an escape within $'...', and the hexadecimal digits that could extend that escape.
+var notPlain = regexp.MustCompile(`[^ -&(-[\]-~][0-9a-fA-F]*`)
+
 // ShellJoin returns words as a command line to paste. Control characters do not survive a terminal, so a word
 // with one is written as $'...', which bash, zsh and POSIX.1-2024 define.
 func ShellJoin(words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
 		if quoted[i] = ShellQuote(word); !IsPrintable(word) {
-			quoted[i] = "$'" + strings.ReplaceAll(fmt.Sprintf(" % x", word), " ", `\x`) + "'"
+			quoted[i] = "$'" + notPlain.ReplaceAllStringFunc(word, func(s string) string {
+				return strings.ReplaceAll(fmt.Sprintf(" % x", s), " ", `\x`)
+			}) + "'"
 		}
 	}
 	return strings.Join(quoted, " ")

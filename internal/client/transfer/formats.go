@@ -65,7 +65,7 @@ func scalar(n *yaml.Node) (string, error) {
 		data, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(n.Value, " ", ""))
 		return string(data), err
 	case !strings.HasPrefix(n.ShortTag(), "!!"):
-		return "", errors.New("YAML tags are not supported; quote text that begins with !")
+		return "", errors.New("tags are not supported; quote text that begins with an exclamation mark")
 	case pasted && n.Style == 0:
 		return "", errors.New(textfile.Advice(odd))
 	}

@@ -78,8 +78,8 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 		}
 		defer plan.Close()
 		if j.id = plan.ID(); c.IsSet("preview-id") && c.String("preview-id") != j.id {
-			return errors.New("nothing was written, because the differences are not those of the preview: the source has changed, " +
-				"or the cluster was restored. For a new preview, run the original command again")
+			return errors.New("nothing was written, because the differences are not those of the preview: the cluster was restored, " +
+				"or the files of an import have changed. For a new preview, run the original command again")
 		}
 		if plan.Already > 0 {
 			fmt.Fprintf(j.notes, "Already %sed: %s.\n", j.verb, printing.Count(plan.Already, "key"))
@@ -177,15 +177,15 @@ func (j *planJob) apply(ctx context.Context, plan *revert.Plan) error {
 	if ctx.Err() != nil && err != nil {
 		err = errors.New("interrupted")
 	}
-	switch base, last := strconv.FormatInt(result.Base, 10), strconv.FormatInt(max(result.Revision, j.Current), 10); {
+	switch base := strconv.FormatInt(result.Base, 10); {
 	case result.Uncertain:
 		fmt.Fprintf(j.notes, "More keys may have been written. To undo the %s and any later changes to these keys, run:\n  %s\n",
 			j.verb, j.revertLine("--to-rev", base))
 	case result.Shared || result.Already > 0:
-		fmt.Fprintf(j.notes, "To undo the %s, and also what others have written to these keys since revision %s, run:\n  %s\n",
-			j.verb, base, j.revertLine("--to-rev", base, "--preview-rev", last))
+		fmt.Fprintf(j.notes, "To undo the %s, and also what others have written to this prefix since revision %s, run:\n  %s\n",
+			j.verb, base, j.undoLine(ctx, result))
 	case result.Writes() > 0:
-		fmt.Fprintf(j.notes, "To undo the %s, run:\n  %s\n", j.verb, j.revertLine("--to-rev", base, "--preview-rev", last))
+		fmt.Fprintf(j.notes, "To undo the %s, run:\n  %s\n", j.verb, j.undoLine(ctx, result))
 	case err != nil:
 		return j.finish(result, fmt.Errorf("the %s failed before its first write: %w", j.verb, err))
 	}
@@ -209,6 +209,21 @@ func (j *planJob) finish(r revert.Result, failure error) error {
 		"created": r.Created, "changed": r.Changed, "deleted": r.Deleted, "already_" + j.verb + "ed": r.Already, "skipped_keys": r.Skipped,
 	})
 	return cmp.Or(failure, session.PrintResult(j.CLI, "", j.result))
+}
+
+// undoLine returns the command that undoes a result. It previews that command for its ID, unless ctx has ended.
+func (j *planJob) undoLine(ctx context.Context, r revert.Result) string {
+	last := max(r.Revision, j.Current)
+	flags := []string{"--to-rev", strconv.FormatInt(r.Base, 10), "--preview-rev", strconv.FormatInt(last, 10)}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	undo := revert.Options{Keys: j.Keys, Target: j.cluster.Scan(ctx, j.Keys, r.Base), Preview: last, Leases: revert.SkipLeased}
+	undo.Report = func(revert.Change) error { return nil }
+	if plan, err := j.cluster.Plan(ctx, undo); err == nil {
+		plan.Close()
+		flags = append(flags, "--preview-id", plan.ID())
+	}
+	return j.revertLine(flags...)
 }
 
 // revertLine returns the command line that reverts the same keys.
