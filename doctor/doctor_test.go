@@ -42,7 +42,7 @@ func TestRun_membersFaults(t *testing.T) {
 		{"none", func(all []Member) []Member { return all }, "", nil},
 		{"full disk", func(all []Member) []Member { all[1].Raft.Disk.FreeBytes = 3 << 20; return all }, "member-disks", []string{"m2", "3 MiB free", "free space"}},
 		{"disk that hangs", func(all []Member) []Member { all[1].Raft.Disk.StuckSeconds = 4; return all }, "member-disks", []string{"m2", "4.0 s"}},
-		{"quota used up", func(all []Member) []Member { all[2].Raft.Alarms = []string{"NOSPACE of member 3"}; return all }, "member-disks", []string{"conclave defrag", "conclave alarm disarm"}},
+		{"quota used up", func(all []Member) []Member { all[2].Raft.Alarms = []string{"NOSPACE of member 3"}; return all }, "member-disks", []string{"conclave compaction", "conclave alarm disarm"}},
 		{"many keys", func(all []Member) []Member {
 			all[1].Raft.Memory = &conclavepb.RaftMemory{Keys: 5_000_000, LimitBytes: 2 << 30}
 			return all

@@ -160,7 +160,8 @@ func memberDisks(all []Member) (f Finding) {
 	}
 	for _, alarm := range newest(all).GetAlarms() {
 		if strings.HasPrefix(alarm, "NOSPACE") {
-			f.add("alarm %s: \"conclave tree\" shows what uses the space; run \"conclave compaction REVISION\" and \"conclave defrag --cluster\", or raise --quota-backend-bytes, then \"conclave alarm disarm\"", alarm)
+			f.add("alarm %s: \"conclave tree\" shows what uses the space; discard history with \"conclave compaction REVISION\", or raise --quota-backend-bytes; "+
+				"if the alarm has not cleared a minute later, run \"conclave alarm disarm\"", alarm)
 			continue
 		}
 		f.add("alarm %s: %s (docs/damage.md)", alarm, corruptAdvice(alarm, newest(all)))
