@@ -277,7 +277,7 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 	}{
 		{func() {}, "conclave member readmit m3"},
 		{func() { restore(t, lost, file, 1000) }, `"conclave member add m3 --peer-urls=` + lost.PeerURL + `", then start it with an empty data directory`},
-		{func() { restore(t, lost, file, 0) }, `"conclave member readmit NAME" with its name on the cluster, and start it with an empty data directory`},
+		{func() { restore(t, lost, file, 0) }, `run "conclave member readmit `}, // the peers or the leader may refuse it first
 	} {
 		if err := os.RemoveAll(lost.Dir); err != nil {
 			t.Fatal(err)
