@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -134,10 +133,6 @@ func steadyCost(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float
 
 func installCost(ctx context.Context, b *bench, system string) ([]float64, error) {
 	r, err := b.installOnce(ctx, system)
-	if system == etcdSystem && errors.Is(err, context.DeadlineExceeded) { // its new member sometimes never becomes ready
-		fmt.Printf("repeating a round of etcd: %v\n", err)
-		r, err = b.installOnce(ctx, system)
-	}
 	return []float64{r.level.Seconds(), r.during / max(r.before, 1), r.leader.private, r.joiner.private}, err
 }
 
