@@ -129,13 +129,13 @@ func (l *leaseTalk) play() []string {
 	}
 	l.renew(7)
 	l.left("one revoked", 7)
-	// The four shortest ones and this one end by themselves.
-	all := l.count()
+	// This one and those with a TTL of up to 3 s expire. Some may have done so already.
+	const lasting = 4
 	short := l.grant(0, 2)
 	l.put("e", short)
 	testkit.UntilNoError(l.t, time.Minute, "leases to end", func() error {
-		if n := l.count(); n > all-6 {
-			return fmt.Errorf("%d leases of %d", n, all)
+		if n := l.count(); n > lasting {
+			return fmt.Errorf("%d leases", n)
 		}
 		return nil
 	})
