@@ -30,8 +30,8 @@ var readOnlyMethods = map[string]bool{
 	conclavepb.Shares_ListLimits_FullMethodName: true, conclavepb.Shares_Usage_FullMethodName: true,
 	conclavepb.Follow_Status_FullMethodName: true, conclavepb.Follow_Keys_FullMethodName: true,
 	conclavepb.PKI_List_FullMethodName: true, conclavepb.PKI_RevocationList_FullMethodName: true, conclavepb.PKI_Verify_FullMethodName: true,
-	conclavepb.PKI_ListJoinTokens_FullMethodName: true,
-	conclavepb.Access_Check_FullMethodName:       true, conclavepb.Access_List_FullMethodName: true, conclavepb.Access_Watches_FullMethodName: true, conclavepb.PKI_Trust_FullMethodName: true,
+	conclavepb.PKI_ListJoinTokens_FullMethodName: true, conclavepb.PKI_ListLoginRules_FullMethodName: true, conclavepb.PKI_ExplainLogin_FullMethodName: true,
+	conclavepb.Access_Check_FullMethodName: true, conclavepb.Access_List_FullMethodName: true, conclavepb.Access_Watches_FullMethodName: true, conclavepb.PKI_Trust_FullMethodName: true,
 	grpc_health_v1.Health_Check_FullMethodName: true, grpc_health_v1.Health_Watch_FullMethodName: true, grpc_health_v1.Health_List_FullMethodName: true,
 }
 
@@ -119,6 +119,10 @@ func targetOf(req any) audit.Target {
 		return audit.Target{Facts: facts("serial", revokedSerial(r), "cn", r.GetUser(), "member", hexOrNone(r.GetMember()))}
 	case *conclavepb.CreateJoinTokenRequest:
 		return audit.Target{Facts: facts("cn", r.GetUser(), "name", r.GetMember(), "peer_urls", r.GetPeerUrls())}
+	case *conclavepb.SetLoginRuleRequest:
+		rule := r.GetRule()
+		return audit.Target{Facts: facts("name", rule.GetName(), "cn", rule.GetUser(), "issuer", rule.GetIssuer(), "audience", rule.GetAudience(),
+			"claims", rule.ClaimList(), "key_url", rule.GetKeyUrl(), "allow_root", rule.GetAllowRoot())}
 	case *conclavepb.RevokeJoinTokenRequest:
 		return audit.Target{Facts: facts("id", hex.EncodeToString(r.GetId()))}
 	}

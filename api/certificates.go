@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -57,6 +59,8 @@ func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*
 }
 
 var errCallerRevoked = status.Error(codes.Unauthenticated, "the client certificate of this request was revoked")
+
+var errLoginIssues = fmt.Errorf("%w: a certificate that was issued for an OIDC token cannot request certificates or create join tokens", ErrCertificateRequest)
 
 // callerRevoked reports whether the caller's certificate was revoked. Its connection stays open for up
 // to a second after that, which must not be enough to obtain another credential.
@@ -141,7 +145,14 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 	if c.callerRevoked(ctx) {
 		return nil, errCallerRevoked
 	}
+	issues := method == conclavepb.PKI_Issue_FullMethodName || method == conclavepb.PKI_CreateJoinToken_FullMethodName
+	if chain := callerChain(ctx); issues && len(chain) > 0 && certificate.IsLogin(chain[0]) {
+		return nil, issuerError(errLoginIssues)
+	}
 	resp, err := call(ctx, r)
+	if _, ofRule := any(resp).(*conclavepb.LoginRuleResponse); ofRule && errors.Is(err, ledger.ErrRejected) { // no certificate was requested
+		return nil, status.Error(codes.InvalidArgument, strings.TrimPrefix(err.Error(), ledger.ErrRejected.Error()+": "))
+	}
 	if err != nil {
 		return nil, issuerError(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // authenticator authenticates the caller of a call: by its token, or else by the certificate of
@@ -73,10 +74,15 @@ func (i authenticator) authenticateCall(ctx context.Context, method string) (con
 }
 
 // needsLogin reports whether authentication is the only access control for a caller: it has connected to a
-// console port, or without a certificate where that is optional.
+// console port, without a certificate where that is optional, or with a certificate for an OIDC token.
 func (i authenticator) needsLogin(ctx context.Context) bool {
-	c := jsongateway.CallerOf(ctx)
-	return c != nil && c.UserRequired || i.certificateOptional && len(callerChain(ctx)) == 0
+	if c := jsongateway.CallerOf(ctx); c != nil && c.UserRequired {
+		return true
+	}
+	if chain := callerChain(ctx); len(chain) > 0 {
+		return certificate.IsLogin(chain[0])
+	}
+	return i.certificateOptional
 }
 
 // requireUser refuses such a caller unless authentication is on and has identified it.
@@ -110,6 +116,9 @@ func (i authenticator) authenticate(ctx context.Context) (context.Context, error
 	id, err := i.identity(ctx)
 	if err != nil || id == nil {
 		return ctx, err
+	}
+	if i.needsLogin(ctx) {
+		ctx = auth.WithUserRequired(ctx)
 	}
 	return auth.NewContext(ctx, id), nil
 }

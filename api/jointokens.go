@@ -20,3 +20,19 @@ func (c *certificates) ListJoinTokens(ctx context.Context, r *conclavepb.ListJoi
 func (c *certificates) RevokeJoinToken(ctx context.Context, r *conclavepb.RevokeJoinTokenRequest) (*conclavepb.RevokeJoinTokenResponse, error) {
 	return callIssuer(ctx, c, conclavepb.PKI_RevokeJoinToken_FullMethodName, r, c.issuer.RevokeJoinToken)
 }
+
+func (c *certificates) SetLoginRule(ctx context.Context, r *conclavepb.SetLoginRuleRequest) (*conclavepb.LoginRuleResponse, error) {
+	return callIssuer(ctx, c, conclavepb.PKI_SetLoginRule_FullMethodName, r, c.issuer.SetLoginRule)
+}
+
+func (c *certificates) RemoveLoginRule(ctx context.Context, r *conclavepb.RemoveLoginRuleRequest) (*conclavepb.LoginRuleResponse, error) {
+	return callIssuer(ctx, c, conclavepb.PKI_RemoveLoginRule_FullMethodName, r, c.issuer.RemoveLoginRule)
+}
+
+func (c *certificates) ListLoginRules(ctx context.Context, r *conclavepb.ListLoginRulesRequest) (*conclavepb.ListLoginRulesResponse, error) {
+	return callIssuer(ctx, c, conclavepb.PKI_ListLoginRules_FullMethodName, r, c.issuer.ListLoginRules)
+}
+
+func (c *certificates) ExplainLogin(ctx context.Context, r *conclavepb.ExplainLoginRequest) (*conclavepb.LoginResult, error) {
+	return callIssuer(ctx, c, conclavepb.PKI_ExplainLogin_FullMethodName, r, c.issuer.ExplainLogin)
+}

@@ -18,6 +18,7 @@ const (
 	JWT         Proof = "jwt"         // a signed token
 	Certificate Proof = "certificate" // the name in a client certificate
 	JoinToken   Proof = "join-token"  // a request signed with the token's key
+	IDToken     Proof = "id-token"    // an OIDC token that a login rule accepts
 )
 
 // Decision is the outcome of a request.

@@ -47,6 +47,17 @@ func IsMember(ctx context.Context) bool {
 	return ctx.Value(memberInContext{}) != nil
 }
 
+type userRequiredInContext struct{}
+
+// WithUserRequired returns ctx for a caller who has no access while authentication is disabled. It may be
+// disabled between the arrival of a request and its authorization.
+func WithUserRequired(ctx context.Context) context.Context {
+	return context.WithValue(ctx, userRequiredInContext{}, true)
+}
+
+// UserRequired reports whether ctx comes from WithUserRequired.
+func UserRequired(ctx context.Context) bool { return ctx.Value(userRequiredInContext{}) != nil }
+
 type sourceInContext struct{}
 
 // WithSource returns ctx with the source of a request. Any string that tells sources of logins apart will do.

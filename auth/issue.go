@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -112,4 +113,16 @@ func (v *View) mayIssueFor(user, by *User) bool {
 	return user == by || !slices.ContainsFunc(user.privileges, func(right string) bool {
 		return !slices.Contains(by.privileges, right) || IsIssue(right)
 	})
+}
+
+// CheckLoginRule returns an error unless the user of a login rule exists, and has the role root only if the
+// rule allows it. Such a user could create access that outlasts the rule.
+func (v *View) CheckLoginRule(r *conclavepb.LoginRule) error {
+	switch u := v.users[r.GetUser()]; {
+	case u == nil:
+		return fmt.Errorf("user %q does not exist", r.GetUser())
+	case u.root && !r.GetAllowRoot():
+		return fmt.Errorf("user %q has the role root, so a caller could create lasting access; use another user, or set allow-root on the rule", u.name)
+	}
+	return nil
 }

@@ -128,6 +128,11 @@ var rules = map[string]rule{
 	conclavepb.PKI_CreateJoinToken_FullMethodName: {who: administrator},
 	conclavepb.PKI_ListJoinTokens_FullMethodName:  {who: administrator},
 	conclavepb.PKI_RevokeJoinToken_FullMethodName: {who: administrator},
+	// And for login rules.
+	conclavepb.PKI_SetLoginRule_FullMethodName:    {who: administrator},
+	conclavepb.PKI_RemoveLoginRule_FullMethodName: {who: administrator},
+	conclavepb.PKI_ListLoginRules_FullMethodName:  {who: administrator},
+	conclavepb.PKI_ExplainLogin_FullMethodName:    {who: administrator},
 
 	conclavepb.PKI_Trust_FullMethodName:          {who: administrator},
 	conclavepb.PKI_RotateCA_FullMethodName:       {who: administrator},

@@ -8,14 +8,16 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/oidc"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// issuer is the certificate service, with a check of the quorum before an eviction.
+// issuer is the certificate service, with the login rules and a check of the quorum before an eviction.
 type issuer struct {
 	*pki.Issuer
+	*oidc.Service
 	checkEviction func(*conclavepb.EvictRequest) error
 	hostName      func(member uint64) string
 }

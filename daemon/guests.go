@@ -40,6 +40,7 @@ func (sec *security) newJoins() *pki.Joins {
 			return sec.mesh.Call(ctx, member, kindJoin, request)
 		},
 		Record: sec.recordJoin,
+		Login:  sec.logins.Login,
 	})
 }
 
@@ -83,7 +84,7 @@ func (sec *security) checkCandidate(state *tls.ConnectionState, hostKey string) 
 	return errors.New("it has presented neither the cluster secret nor a trusted peer certificate")
 }
 
-// recordJoin records the use of a join token in the audit log, like a client's request. It refuses all tokens
+// recordJoin records the use of a join token or an OIDC token in the audit log, like a client's request. It refuses all tokens
 // until this member serves clients, because the log may not be open before that.
 func (sec *security) recordJoin(ctx context.Context, remote net.Addr, req *conclavepb.JoinRequest, answer func() *conclavepb.JoinResponse) *conclavepb.JoinResponse {
 	if !sec.isReady() {
@@ -93,6 +94,9 @@ func (sec *security) recordJoin(ctx context.Context, remote net.Addr, req *concl
 		Time: time.Now(), Proof: audit.NoProof, AuthOff: !sec.member.View().Auth.Enabled(), Remote: remote, Method: pki.JoinProtocol,
 		Target: audit.Target{Facts: []audit.Fact{{Name: "id", Value: fmt.Sprintf("%x", req.GetToken())}}},
 	}
+	if req.GetIdToken() != "" {
+		r.Facts = nil
+	}
 	if sec.audit.Records(audit.Writes) {
 		if err := sec.audit.Admit(ctx, &r); err != nil {
 			return &conclavepb.JoinResponse{Refusal: err.Error(), Elsewhere: true}
@@ -100,7 +104,14 @@ func (sec *security) recordJoin(ctx context.Context, remote net.Addr, req *concl
 	}
 	resp := answer()
 	level := audit.Writes
+	login := resp.GetLogin()
+	if login != nil {
+		r.Facts = []audit.Fact{{Name: "claims", Value: login.GetClaims()}, {Name: "verified", Value: login.GetVerified()}}
+	}
 	switch {
+	case resp.GetRefusal() == "" && login != nil:
+		r.User, r.Proof, r.Decision, r.Code = login.GetUser(), audit.IDToken, audit.Allowed, "OK"
+		r.Facts = append(r.Facts, audit.Fact{Name: "rule", Value: login.GetRule()}, audit.Fact{Name: "serial", Value: resp.GetIssued().GetSerial()})
 	case resp.GetRefusal() == "":
 		r.Proof, r.Decision, r.Code = audit.JoinToken, audit.Allowed, "OK"
 		t := sec.member.View().Ledger.Token(req.GetToken())

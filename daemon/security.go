@@ -13,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/oidc"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -22,11 +23,12 @@ import (
 // security holds the TLS settings of the peer and client ports, and the services of the built-in CA.
 type security struct {
 	*attempt
-	settings pki.Settings // nil: plaintext
-	sni      *tls.Config  // has the certificate of --sni-cert-file; nil: there is none
-	renewer  *pki.Renewer // nil without the built-in CA
-	renewing bool         // the renewer is running
-	joins    *pki.Joins   // nil without the built-in CA
+	settings pki.Settings  // nil: plaintext
+	sni      *tls.Config   // has the certificate of --sni-cert-file; nil: there is none
+	renewer  *pki.Renewer  // nil without the built-in CA
+	renewing bool          // the renewer is running
+	joins    *pki.Joins    // nil without the built-in CA
+	logins   *oidc.Service // the same
 }
 
 // loadCertificates builds the TLS settings of both ports. It uses the built-in CA if there is a cluster
@@ -81,6 +83,11 @@ func (sec *security) useBuiltInCA() error {
 		return err
 	}
 	sec.settings, sec.renewer = renewer, renewer
+	c := sec.host.Config
+	sec.logins = oidc.New(oidc.Options{
+		Cluster: pkiCluster{sec.attempt}, Issue: renewer.Issuer().IssueFor,
+		Credentials: oidc.Credentials{URL: c.LoginKeyURL, TokenFile: c.LoginKeyTokenFile, CAFile: c.LoginKeyCAFile},
+	})
 	sec.joins = sec.newJoins()
 	return nil
 }
@@ -135,7 +142,7 @@ func (sec *security) awaitCertificate(ctx context.Context) error {
 	}
 }
 
-// pkiCluster gives package pki access to the running member.
+// pkiCluster gives packages pki and oidc access to the running member.
 type pkiCluster struct{ *attempt }
 
 func (c pkiCluster) Ledger() *ledger.View     { return c.member.View().Ledger }
@@ -151,6 +158,14 @@ func (c pkiCluster) Capable() bool { return c.member.TrustCapable() }
 
 func (c pkiCluster) ProposeTrust(ctx context.Context, cmd []byte) error {
 	return c.member.ProposeTrust(ctx, cmd)
+}
+
+func (c pkiCluster) CheckLoginRule(r *conclavepb.LoginRule) error {
+	return oidc.CheckUser(c.member.View().Auth, r)
+}
+
+func (c pkiCluster) ChangeLoginRule(ctx context.Context, r *conclavepb.LoginRuleChange) error {
+	return c.member.ChangeLoginRule(ctx, r)
 }
 
 // peerClient returns the TLS settings for dialing peers, or nil for plaintext.
@@ -191,7 +206,7 @@ func (sec *security) certificates() conclavepb.PKIServer {
 	if sec.renewer == nil {
 		return nil
 	}
-	return issuer{sec.renewer.Issuer(), sec.checkEviction, sec.hostName}
+	return issuer{sec.renewer.Issuer(), sec.logins, sec.checkEviction, sec.hostName}
 }
 
 // peerPortTLS returns the TLS settings of the peer port. The port uses TLS if any of its URLs
@@ -215,7 +230,7 @@ func (sec *security) certificateUser() func(*x509.Certificate) string {
 	}
 	return func(cert *x509.Certificate) string {
 		if !sec.renewer.Names(cert) {
-			return "" // the certificate was issued to an earlier user with this name
+			return "" // it was issued to an earlier user with this name, or its login rule no longer applies
 		}
 		return user(cert)
 	}

@@ -59,8 +59,11 @@ func (m *Member) byRoot(ctx context.Context) bool {
 
 // authorize returns an error if the caller in ctx is not authorized for a request according to v.
 func authorize(ctx context.Context, v *fsm.View, method string, req any) error {
-	if !v.Auth.Enabled() || auth.IsMember(ctx) {
+	switch enabled := v.Auth.Enabled(); {
+	case !enabled && !auth.UserRequired(ctx), auth.IsMember(ctx):
 		return nil
+	case !enabled:
+		return auth.ErrUserEmpty
 	}
 	return auth.Authorize(v.Auth, auth.FromContext(ctx), method, req, v.KV)
 }
@@ -95,12 +98,13 @@ var methods = map[fsm.Kind]string{
 	fsm.KindRoleRevokeRight:      conclavepb.Access_RevokeRight_FullMethodName,
 	fsm.KindLimitSet:             conclavepb.Shares_SetLimit_FullMethodName,
 	fsm.KindLimitRemove:          conclavepb.Shares_RemoveLimit_FullMethodName,
+	fsm.KindLoginRule:            conclavepb.PKI_SetLoginRule_FullMethodName,
 }
 
 // authorizeWrite refuses a write that would be refused when it is applied, so that callers
 // without permissions cannot fill the log. The final decision is made when the request is applied.
 func (m *Member) authorizeWrite(ctx context.Context, kind fsm.Kind, msg proto.Message) error {
-	if !m.View().Auth.Enabled() {
+	if !m.View().Auth.Enabled() && !auth.UserRequired(ctx) {
 		return nil
 	}
 	return m.Authorize(ctx, methods[kind], msg)
@@ -287,4 +291,11 @@ func (m *Member) SetLimit(ctx context.Context, r *conclavepb.Limit) (*conclavepb
 func (m *Member) RemoveLimit(ctx context.Context, r *conclavepb.RemoveLimitRequest) (*conclavepb.RemoveLimitResponse, error) {
 	_, err := m.changeAuth(ctx, fsm.KindLimitRemove, r)
 	return &conclavepb.RemoveLimitResponse{}, err
+}
+
+// ChangeLoginRule sets a login rule that has passed its Check, or removes one. Errors: ErrNotCapable below
+// feature level 7, ledger.ErrRejected.
+func (m *Member) ChangeLoginRule(ctx context.Context, r *conclavepb.LoginRuleChange) error {
+	_, err := m.changeAuth(ctx, fsm.KindLoginRule, r)
+	return err
 }

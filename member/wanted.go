@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -49,6 +50,8 @@ func kindOf(request proto.Message) fsm.Kind {
 		return fsm.KindLimitSet
 	case *conclavepb.RemoveLimitRequest:
 		return fsm.KindLimitRemove
+	case *conclavepb.LoginRuleChange:
+		return fsm.KindLoginRule
 	}
 	panic(fmt.Sprintf("member: unexpected step type %T", request))
 }
@@ -56,19 +59,23 @@ func kindOf(request proto.Message) fsm.Kind {
 // plan hashes the passwords of a spec, and returns its steps. An unchanged password keeps its hash, so that
 // the user's tokens stay valid.
 func (m *Member) plan(ctx context.Context, want *wanted.State, prune bool) ([]wanted.Step, error) {
-	now, hashed := m.View().Auth, *want
+	view, hashed := m.View(), *want
 	hashed.Users = slices.Clone(want.Users)
 	for i, u := range want.Users {
 		if u.Password == "" {
 			continue
 		}
-		hash, err := m.hashUnlessSame(ctx, now.User(u.Name), u.Password)
+		hash, err := m.hashUnlessSame(ctx, view.Auth.User(u.Name), u.Password)
 		if err != nil {
 			return nil, fmt.Errorf("user %q: %w", u.Name, err)
 		}
 		hashed.Users[i].Hash = string(hash)
 	}
-	return wanted.Plan(now, &hashed, prune)
+	steps, err := wanted.Plan(view.Auth, &hashed, prune)
+	if err != nil {
+		return nil, err
+	}
+	return wanted.WithLoginRules(steps, view.Ledger.LoginRules(), want, prune, time.Now().Unix()), nil
 }
 
 func (m *Member) hashUnlessSame(ctx context.Context, u *auth.User, password string) ([]byte, error) {

@@ -9,7 +9,7 @@
 //   - Settings are the TLS settings of a member. A Renewer implements them, and so does filetls.TLS
 //     for the operator's own certificates.
 //   - JoinToken lets its holder get one certificate without the secret. JoinRequest requests it, and
-//     Joins answers.
+//     Joins answers. Joins also receives OIDC tokens, which its caller verifies.
 //
 // The CAs come in generations. The newest one signs, and certificates of earlier ones are valid until those
 // are retired. The private keys are in the ledger, encrypted by package vault. After an eviction, the private

@@ -25,7 +25,7 @@ func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error
 			c.Seen = max(c.Seen, i.r.seen.at(serial.Bytes()))
 		}
 	}
-	return &pb.ListResponse{Certificates: list}, nil
+	return &pb.ListResponse{Certificates: list, LoginRules: (*box).Ledger().LoginRuleStatus(now.Unix())}, nil
 }
 
 // records returns the certificates of the ledger, ordered by expiry and serial number. They include
@@ -42,7 +42,7 @@ func records(view *ledger.View) []*pb.CertificateRecord {
 			Member: i.GetMember(), Revoked: r.GetAt(), Nameless: r.GetNameless(),
 			Generation: i.GetGeneration(), By: i.GetBy(), Issued: i.GetAt(), Seen: i.GetSeen(),
 			Watched:  i.GetAt() != 0 && i.GetProfile() == string(certificate.ProfileClient),
-			Rejected: rejected(view, i),
+			Rejected: rejected(view, i), LoginRule: i.GetLogin().GetRule(),
 		}
 		var offline bool
 		if c.IssuedOn, offline = ledger.HostOf(i); offline {

@@ -59,7 +59,7 @@ func (i *Issuer) IssueFor(ctx context.Context, by ledger.Caller, req *pb.IssueRe
 		return nil, fmt.Errorf("%w: --lifetime of %d seconds: use 1 to %d", certificate.ErrRequest, s, int64(maxClientLifetime/time.Second))
 	}
 	return i.signAndRecord(ctx, certificate.Request{
-		Profile: profile, CN: req.GetCn(), Hosts: req.GetHosts(), CSR: req.GetCsr(),
+		Profile: profile, CN: req.GetCn(), Login: by.Rule != nil, Hosts: req.GetHosts(), CSR: req.GetCsr(),
 		Lifetime: time.Duration(req.GetLifetimeSeconds()) * time.Second, Now: i.r.o.Now(),
 	}, by)
 }
@@ -133,6 +133,9 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 // quotas.
 func recordCommand(c TrustCluster, i *pb.Issued, by ledger.Caller, now int64) ([]byte, error) {
 	switch {
+	case by.Rule != nil:
+		i.Login = by.Login
+		return ledger.RecordLogin(i, by.Rule, now)
 	case c.Capable():
 		return ledger.RecordWithin([]*pb.Issued{i}, by.Within, maxPerCaller, now)
 	case len(by.Within) > 0: // the privilege is never valid without its quota

@@ -16,26 +16,30 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/joinwire"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 const (
-	// maxJoins bounds the holders of join tokens that a member answers at a time.
+	// maxJoins bounds the requests that a member answers at a time, for join tokens and for logins each.
 	maxJoins = 16
-	// tokenTimeout is how long a member waits for an unknown token to be replicated to it: another member
-	// may have just created it.
-	tokenTimeout = 500 * time.Millisecond
+	// queueTimeout is how long a login waits for its turn.
+	queueTimeout = 2 * time.Second
+	// replicationTimeout is how long a member waits for an unknown token or certificate to be replicated
+	// to it: another member may have just created it.
+	replicationTimeout = 500 * time.Millisecond
 )
 
 // Joins issues certificates to holders of join tokens.
 type Joins struct {
-	r    *Renewer
-	o    JoinsOptions
-	log  zerolog.Logger
-	busy chan struct{} // has an element for each connection
-	own  atomic.Pointer[joinOwn]
+	r      *Renewer
+	o      JoinsOptions
+	log    zerolog.Logger
+	busy   chan struct{} // has an element for each request with a join token
+	logins chan struct{} // the same for OIDC tokens, so that a flood of those cannot keep members from joining
+	own    atomic.Pointer[joinOwn]
 }
 
 // joinOwn is a certificate of the newest client CA that is shown only to holders of tokens.
@@ -53,12 +57,14 @@ type JoinsOptions struct {
 	Ask func(ctx context.Context, member uint64, request []byte) ([]byte, error)
 	// Record calls answer and writes a record of it to the audit log. It may refuse to call answer.
 	Record func(ctx context.Context, remote net.Addr, req *pb.JoinRequest, answer func() *pb.JoinResponse) *pb.JoinResponse
+	// Login answers a request with an OIDC token. If it is nil, such requests are refused.
+	Login func(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse
 }
 
 // Joins returns the service of join tokens on this member's CAs.
 func (r *Renewer) Joins(o JoinsOptions) *Joins {
 	log := r.o.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}) // the callers are not authenticated
-	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins)}
+	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins), logins: make(chan struct{}, maxJoins)}
 }
 
 // TLS returns the settings of a connection for JoinProtocol. The member presents its server certificate
@@ -80,7 +86,7 @@ func (j *Joins) TLS() (*tls.Config, error) {
 		by = ring.roots
 	}
 	shown := cred.tls
-	shown.Certificate = [][]byte{shown.Certificate[0], by.clientCA.Raw}
+	shown.Certificate = append([][]byte{shown.Certificate[0], by.clientCA.Raw}, rawOf(by.issuers)...)
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{JoinProtocol}, SessionTicketsDisabled: true,
 		Time: j.r.o.Now, Certificates: []tls.Certificate{shown},
@@ -104,20 +110,24 @@ func (j *Joins) newest(ring *keyring) (*credential, error) {
 // members is true on the peer port, and false on the client port.
 func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 	defer conn.Close() //nolint:errcheck // the exchange is over
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	ctx, cancel := context.WithTimeout(ctx, joinwire.Timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	_ = conn.SetDeadline(time.Now().Add(joinTimeout))
+	_ = conn.SetDeadline(time.Now().Add(joinwire.Timeout))
+	req := new(pb.JoinRequest)
+	if err := joinwire.Read(conn, maxJoinRequest, req); err != nil {
+		return // a malformed request gets no response
+	}
+	if len(req.GetCheck()) > 0 || req.GetIdToken() != "" {
+		_ = joinwire.Write(conn, j.serveLogin(ctx, conn.RemoteAddr(), req, members))
+		return
+	}
 	select {
 	case j.busy <- struct{}{}:
 		defer func() { <-j.busy }()
 	default:
-		_ = writeJoin(conn, elsewhere("the member is busy with %d other join requests", maxJoins))
+		_ = joinwire.Write(conn, elsewhere("the member is busy with %d other join requests", maxJoins))
 		return
-	}
-	req := new(pb.JoinRequest)
-	if err := readJoin(conn, maxJoinRequest, req); err != nil {
-		return // a malformed request gets no response
 	}
 	resp := j.o.Record(ctx, conn.RemoteAddr(), req, func() *pb.JoinResponse { return j.forward(ctx, req, members) })
 	level := zerolog.InfoLevel
@@ -126,7 +136,7 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 	}
 	j.log.WithLevel(level).Str("token", hex.EncodeToString(req.GetToken()[:min(len(req.GetToken()), 8)])).Str("refusal", resp.GetRefusal()).
 		Stringer("remote-addr", conn.RemoteAddr()).Msg("handled a join request")
-	_ = writeJoin(conn, resp)
+	_ = joinwire.Write(conn, resp)
 }
 
 // forward sends a request to the leader. If the leader cannot issue the certificate, this member
@@ -203,6 +213,9 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	if ring.cas == nil || box == nil {
 		return elsewhere("member %x cannot sign certificates yet", j.r.o.Member)
 	}
+	if req.GetIdToken() != "" && j.o.Login != nil {
+		return j.o.Login(ctx, req)
+	}
 	if req.GetTrustDomain() != j.r.trustDomain {
 		return deny("the token belongs to trust domain %.70q, but this cluster is %s", req.GetTrustDomain(), j.r.trustDomain)
 	}
@@ -271,19 +284,18 @@ func useOf(req *pb.JoinRequest) (*pb.JoinTokenUse, error) {
 
 // token returns the token if it may be used in this way.
 func (j *Joins) token(ctx context.Context, c TrustCluster, use *pb.JoinTokenUse, now time.Time) (*pb.JoinToken, error) {
-	until := time.After(tokenTimeout)
-	for {
-		changed := c.Changed()
-		t, err := c.Ledger().UsableToken(use, now.Unix())
-		if !errors.Is(err, ledger.ErrTokenUnknown) {
-			return t, err
-		}
+	awaitReplication(ctx, c, func(v *ledger.View) bool { return v.Token(use.GetId()) != nil })
+	return c.Ledger().UsableToken(use, now.Unix())
+}
+
+// awaitReplication waits up to replicationTimeout until the ledger has something.
+func awaitReplication(ctx context.Context, c Cluster, has func(*ledger.View) bool) {
+	ctx, cancel := context.WithTimeout(ctx, replicationTimeout)
+	defer cancel()
+	for changed := c.Changed(); !has(c.Ledger()) && ctx.Err() == nil; changed = c.Changed() {
 		select {
 		case <-changed:
-		case <-until:
-			return nil, err
 		case <-ctx.Done():
-			return nil, err
 		}
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/joinwire"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
@@ -88,40 +88,11 @@ func (a JoinRequest) request(key crypto.Signer) (*pb.JoinRequest, error) {
 
 // requestFrom asks one member, which must prove that it belongs to the token's cluster.
 func (a JoinRequest) requestFrom(ctx context.Context, to string, req *pb.JoinRequest) (*pb.JoinResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
-	defer cancel()
-	u, err := url.Parse(to)
-	if err != nil || u.Scheme != "https" && u.Scheme != "unixs" {
-		return nil, errors.New("join tokens require an https URL")
-	}
-	network, addr := "tcp", u.Host
-	if u.Scheme == "unixs" {
-		network, addr = "unix", u.Host+u.Path
-	}
-	raw, err := a.Dial(ctx, network, addr)
-	if err != nil {
-		return nil, err
-	}
-	defer raw.Close() //nolint:errcheck // the exchange is over
-	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })()
-	conn := tls.Client(raw, &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: []string{JoinProtocol}, ServerName: u.Hostname(), Time: a.Now,
-		// Names of hosts do not identify members, and the CA is known by its key alone.
-		InsecureSkipVerify: true,
-		VerifyConnection:   a.verify,
-	})
-	if err := conn.HandshakeContext(ctx); err != nil {
-		if strings.Contains(err.Error(), "no application protocol") {
-			err = errors.New("the member does not support join tokens: specify another URL, or upgrade that member")
-		}
-		return nil, certificate.Explain(err, a.Token.trustDomain, a.Now())
-	}
-	if err := writeJoin(conn, req); err != nil {
-		return nil, err
-	}
 	resp := new(pb.JoinResponse)
-	if err := readJoin(conn, maxJoinResponse, resp); err != nil {
-		return nil, fmt.Errorf("no response: %w", err)
+	// Names of hosts do not identify members, and the CA is known by its key alone.
+	config := &tls.Config{Time: a.Now, InsecureSkipVerify: true, VerifyConnection: a.verify}
+	if err := joinwire.Exchange(ctx, a.Dial, to, config, req, resp); err != nil {
+		return nil, certificate.Explain(err, a.Token.trustDomain, a.Now())
 	}
 	return resp, nil
 }

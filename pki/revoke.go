@@ -42,6 +42,11 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 	if what.GetCertificate() != nil {
 		resp.StillValid = i.r.sameHolder(after, req, what.GetCertificate().GetSerial())
 	}
+	for _, rule := range after.LoginRules() {
+		if rule.GetUser() == what.GetUser() || rule.GetName() == before.Record(what.GetCertificate().GetSerial()).GetLogin().GetRule() {
+			resp.LoginRules = append(resp.LoginRules, rule.GetName())
+		}
+	}
 	return resp, nil
 }
 

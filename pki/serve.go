@@ -123,5 +123,8 @@ func (r *Renewer) verifyClient(cs tls.ConnectionState) error {
 		!bytes.Equal(leaf.AuthorityKeyId, cs.VerifiedChains[0][1].SubjectKeyId): // the authority key ID is forged
 		return certificate.ForeignError(leaf, r.trustDomain)
 	}
+	if n.Login {
+		r.awaitRecord(leaf)
+	}
 	return r.revoked(leaf)
 }

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -14,6 +15,9 @@ import (
 
 // status returns the status of a certificate of the cluster's CAs, according to this member's ledger.
 func (r *Renewer) status(cert *x509.Certificate) ledger.Status {
+	if r.checkLogin(cert) != nil {
+		return ledger.Revoked
+	}
 	if r.cluster.Load() == nil {
 		return ledger.Valid
 	}
@@ -68,7 +72,7 @@ func (r *Renewer) revoked(cert *x509.Certificate) error {
 	}
 	n, _ := certificate.NameOf(cert) // the zero Name matches no member
 	view := r.view()
-	if err := r.checkGeneration(view, cert, n); err != nil {
+	if err := cmp.Or(r.checkLogin(cert), r.checkGeneration(view, cert, n)); err != nil {
 		return err
 	}
 	if view.Revoked()[string(cert.SerialNumber.Bytes())] == nil {

@@ -103,6 +103,10 @@ func (p *parser) file(n *yaml.Node) error {
 			p.state.HasLimits = true
 			return list(n, "limits", p.limit)
 		}},
+		field{"login-rules", func(n *yaml.Node) error {
+			p.state.HasLoginRules = true
+			return list(n, "login-rules", p.loginRule)
+		}},
 	)
 	if err != nil {
 		return err
@@ -114,6 +118,9 @@ func (p *parser) file(n *yaml.Node) error {
 		if _, ok := p.names["role "+need.role]; !ok && need.role != root {
 			return fault(need.at, "role %q is not defined under roles", need.role)
 		}
+	}
+	if err := p.checkLoginUsers(); err != nil {
+		return err
 	}
 	if p.state.Authentication && !slices.ContainsFunc(p.state.Users, func(u User) bool { return u.Name == root && slices.Contains(u.Roles, root) }) {
 		return errors.New("authentication: on requires a user root with the role root")

@@ -21,6 +21,9 @@ type State struct {
 	// Limits are the rate limits. If the file has no such section, the existing limits stay, even with prune.
 	Limits    []*conclavepb.Limit
 	HasLimits bool
+	// LoginRules stay too if the file has no such section.
+	LoginRules    []*conclavepb.LoginRule
+	HasLoginRules bool
 }
 
 // User is one user that should exist.

@@ -34,7 +34,7 @@ var groups = []struct{ title, commands string }{
 	{"Diagnostics", "status doctor debug check recover"},
 	{"Backups", "import export history revert snapshot make-mirror follow"},
 	{"Users", "user role auth apply limits top audit"},
-	{"Certificates", "cert join-token cluster-secret host-key recovery-key"},
+	{"Certificates", "cert join-token login-rule cluster-secret host-key recovery-key"},
 	{"Installation", "dev discovery dns upgrade downgrade completion version"},
 }
 

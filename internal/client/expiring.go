@@ -36,7 +36,7 @@ func NewExpiringCerts(own clientv3.SecureConfig) *ExpiringCerts {
 	if err != nil {
 		return e // Config reports it
 	}
-	if cert, err := certificate.FirstCertificate(text); err == nil && certificate.ExpiresSoon(cert, e.now) {
+	if cert, err := certificate.FirstCertificate(text); err == nil && !certificate.IsLogin(cert) && certificate.ExpiresSoon(cert, e.now) {
 		e.add("", "the client certificate %s expires at %s: run conclave cert renew %s", own.Cert, expiry(cert), term.ShellQuote(own.Cert))
 	}
 	return e

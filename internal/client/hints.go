@@ -187,7 +187,12 @@ func (h hints) rejected(err error) *cause {
 // tell.
 func certProblem(secure clientv3.SecureConfig) string {
 	text, _ := os.ReadFile(secure.Cert) // Config has read it already
-	if cert, err := certificate.FirstCertificate(text); err == nil && time.Now().After(cert.NotAfter) {
+	switch cert, err := certificate.FirstCertificate(text); {
+	case err != nil:
+	case certificate.IsLogin(cert):
+		return "is from a login, and has expired or was revoked, or authentication is disabled: log in again with conclave cert request, " +
+			"or with conclave cert renew if the context has a token command"
+	case time.Now().After(cert.NotAfter):
 		return "expired at " + expiry(cert) + ": issue a new one"
 	}
 	return "was rejected: it may be revoked, signed by another CA, or not valid for client authentication"

@@ -27,6 +27,7 @@ type Name struct {
 	TrustDomain string
 	Member      uint64 // 0 for a user
 	User        string // "" for a member
+	Login       bool   // the user's certificate was issued for an OIDC token
 }
 
 // IsTrustDomain reports whether s can be the id of a trust domain.
@@ -35,16 +36,29 @@ func IsTrustDomain(s string) bool { return trustDomainShape.MatchString(s) }
 var trustDomainShape = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{0,62}$`)
 
 // URI returns the name as certificates contain it:
-// conclave://<trust-domain>/member/<id as %016x> or .../user/<name>.
+// conclave://<trust-domain>/member/<id as %016x>, .../user/<name> or .../login/<name>.
 func (n Name) URI() *url.URL {
-	u := &url.URL{Scheme: uriScheme, Host: n.TrustDomain, Path: "/user/" + n.User}
+	kind := "/user/"
+	if n.Login {
+		kind = loginPath
+	}
+	u := &url.URL{Scheme: uriScheme, Host: n.TrustDomain, Path: kind + n.User}
 	if n.Member != 0 {
 		u.Path = fmt.Sprintf("/member/%016x", n.Member)
 	} else {
 		// Escaped whole: a name with a slash or semicolon stays one segment.
-		u.RawPath = "/user/" + url.PathEscape(n.User)
+		u.RawPath = kind + url.PathEscape(n.User)
 	}
 	return u
+}
+
+// loginPath marks the certificates from logins. The mark is in the certificate, so that its restrictions also
+// hold in a restored cluster that has no record of it. Versions without logins reject such a name.
+const loginPath = "/login/"
+
+// IsLogin reports whether a certificate was issued for an OIDC token. It is cheap enough for every request.
+func IsLogin(cert *x509.Certificate) bool {
+	return len(cert.URIs) == 1 && cert.URIs[0].Scheme == uriScheme && strings.HasPrefix(cert.URIs[0].Path, loginPath)
 }
 
 // String returns the name for messages.
@@ -89,6 +103,8 @@ func parseName(u *url.URL) (Name, error) {
 		n.Member = id
 	} else if user, ok := strings.CutPrefix(u.Path, "/user/"); ok && CheckUser(user) == nil {
 		n.User = user
+	} else if user, ok := strings.CutPrefix(u.Path, loginPath); ok && CheckUser(user) == nil {
+		n.User, n.Login = user, true
 	}
 	// Only one spelling is valid, so that different names never look alike.
 	if (n.Member == 0 && n.User == "") || n.URI().String() != u.String() {

@@ -20,6 +20,8 @@ func Renewal(cert *x509.Certificate) (Request, error) {
 	switch {
 	case cert.IsCA:
 		return r, wording.Refuse(ErrRequest, "%q is a CA certificate", cert.Subject.CommonName)
+	case IsLogin(cert):
+		return r, wording.Refuse(ErrRequest, "this certificate was issued for an OIDC token and cannot be renewed: log in again with conclave cert request")
 	case server && client:
 		r.Profile = ProfilePeer
 	case server:

@@ -28,6 +28,8 @@ type Request struct {
 	CN string
 	// Member is the member a peer or server certificate names, 0 for none.
 	Member uint64
+	// Login marks a client certificate as issued for an OIDC token.
+	Login bool
 	// Hosts are the DNS names and addresses of a peer or server.
 	Hosts []string
 	// CSR is a PKCS#10 request, DER or PEM, that proves possession of the key.
@@ -84,7 +86,7 @@ func (a *Authority) planName(req Request, p *plan) error {
 		if len(p.hosts) > 0 || req.Member != 0 {
 			return errors.New("--hosts: a client certificate names a user and no hosts; use --profile server or peer")
 		}
-		n.User = req.CN
+		n.User, n.Login = req.CN, req.Login
 		if err := CheckUser(req.CN); err != nil {
 			return err
 		}

@@ -1,6 +1,6 @@
 // Package ledger is the replicated state of the PKI: the CAs with their sealed private
-// keys, the certificates of members, the inventory of issued certificates, revocations and
-// join tokens.
+// keys, the certificates of members, the inventory of issued certificates, revocations,
+// join tokens and login rules.
 //
 // It works as the other replicated stores do. Open loads it from its buckets. Apply executes one
 // committed command, on a copy of what the command changes. Freeze ends the batch, and returns an

@@ -34,7 +34,7 @@ const HostKeyLevel = 7
 func (l *Ledger) SetLevel(level uint32) { l.level = level }
 
 // owned says which maps of a draft are copies already, and may be changed.
-type owned struct{ members, issued, revoked, noted, tokens bool }
+type owned struct{ members, issued, revoked, noted, tokens, rules bool }
 
 // View returns the state as of the last Freeze.
 func (l *Ledger) View() *View { return l.view }
@@ -151,6 +151,10 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 		return false, err
 	}
 	dropped := l.dropExpired(now)
+	if r.GetLoginRule() != nil {
+		added, err := l.recordLogin(r, now)
+		return dropped || added, err
+	}
 	if have := len(l.current().issued); have+len(list) > maxIssued {
 		// Dropped records stay dropped: every member has dropped the same.
 		return dropped, reject("inventory is full with %d certificates; wait until some have expired", have)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
 
 	"go.etcd.io/bbolt"
 
@@ -76,17 +77,21 @@ func (v *View) succeeds(old *View, now int64) error {
 		return older("a change of the CAs or their keys")
 	}
 	for _, i := range old.Issued() {
-		if i.GetNotAfter() > now && v.Record(i.GetSerial()) == nil {
+		if i.GetNotAfter() > now && i.GetLogin() == nil && v.Record(i.GetSerial()) == nil {
 			return older("certificate %x", i.GetSerial())
 		}
 	}
 	for _, r := range old.revoked {
-		if r.GetNotAfter() > now && v.Status(r.GetSerial(), "") < old.Status(r.GetSerial(), "") {
+		replacedLogin := old.Record(r.GetSerial()).GetLogin() != nil && v.Record(r.GetSerial()) == nil
+		if r.GetNotAfter() > now && !replacedLogin && v.Status(r.GetSerial(), "") < old.Status(r.GetSerial(), "") {
 			return older("the revocation of certificate %x", r.GetSerial())
 		}
 	}
 	for user, n := range old.noted {
 		if v.noted[user].GetNumber() < n.GetNumber() {
+			if what, other := strings.CutPrefix(user, separator); other {
+				return older("the revocation of %s", what)
+			}
 			return older("the revocation of user %q", user)
 		}
 	}
@@ -94,6 +99,7 @@ func (v *View) succeeds(old *View, now int64) error {
 }
 
 // AddRevoked revokes certificates in a state file that is being restored. It never weakens a revocation.
+// It also removes the login rules, because a list of certificates cannot say which rules were removed.
 func AddRevoked(tx *bbolt.Tx, list []*pb.Revoked) error {
 	l, err := Open(tx)
 	if err != nil {
@@ -104,6 +110,10 @@ func AddRevoked(tx *bbolt.Tx, list []*pb.Revoked) error {
 			return err
 		}
 		l.markRevoked(r.GetSerial(), r.GetNotAfter(), r.GetAt(), r.GetNameless())
+	}
+	for _, r := range l.current().LoginRules() {
+		l.putRule(r.GetName(), nil)
+		l.revokeLogins(r.GetName(), 0)
 	}
 	_, changes := l.Freeze()
 	return changes.Write(tx)

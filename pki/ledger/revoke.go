@@ -74,10 +74,16 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 }
 
 // DeleteUser marks the certificates of a deleted user as UserDeleted, so that they do not authenticate a
-// later user of the same name. It changes nothing if the cluster has no CAs.
+// later user of the same name, and removes the user's login rules.
 func (l *Ledger) DeleteUser(user string) (changed bool) {
+	for _, r := range l.current().LoginRules() {
+		if r.GetUser() == user {
+			l.putRule(r.GetName(), nil)
+			changed = true
+		}
+	}
 	if len(l.current().trust.GetGenerations()) == 0 {
-		return false
+		return changed
 	}
 	for serial, i := range l.current().issued {
 		if isOf(i, user) {

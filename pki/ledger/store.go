@@ -28,6 +28,8 @@ var (
 	bucketNoted   = []byte("conclave_pki_noted")   // user: NotedOnly
 	bucketTokens  = []byte("conclave_pki_tokens")  // id: JoinToken
 	bucketTrust   = []byte("conclave_pki_trust")   // "vault": Vault, "admission": Admission
+	// From feature level 7 on.
+	bucketRules = []byte("conclave_pki_login_rules") // name: LoginRule
 )
 
 var buckets = [][]byte{bucketGenerations, bucketMembers, bucketIssued}
@@ -125,6 +127,7 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 		revoked:  make(map[string]*pb.Revoked),
 		noted:    make(map[string]*pb.NotedOnly),
 		tokens:   make(map[string]*pb.JoinToken),
+		rules:    make(map[string]*pb.LoginRule),
 		earliest: math.MaxInt64,
 	}
 	err := cmp.Or(
@@ -154,6 +157,10 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 		load(tx, bucketTokens, func(k []byte, t *pb.JoinToken) bool {
 			v.tokens[string(k)] = t
 			return bytes.Equal(k, t.GetId())
+		}),
+		load(tx, bucketRules, func(k []byte, r *pb.LoginRule) bool {
+			v.rules[string(k)] = r
+			return string(k) == r.GetName()
 		}),
 	)
 	if err != nil {
@@ -208,6 +215,7 @@ type Changes struct {
 	revoked     map[string]*pb.Revoked   // the same
 	noted       map[string]*pb.NotedOnly // by user; nil: dropped
 	tokens      map[string]*pb.JoinToken // by id; nil: dropped
+	rules       map[string]*pb.LoginRule // by name; nil: removed
 	trust       map[string]proto.Message // of bucketTrust
 }
 
@@ -219,6 +227,7 @@ func newChanges() *Changes {
 		revoked:     make(map[string]*pb.Revoked),
 		noted:       make(map[string]*pb.NotedOnly),
 		tokens:      make(map[string]*pb.JoinToken),
+		rules:       make(map[string]*pb.LoginRule),
 		trust:       make(map[string]proto.Message),
 	}
 }
@@ -249,6 +258,7 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 		writeAll(tx, bucketRevoked, c.revoked),
 		writeAll(tx, bucketNoted, c.noted),
 		writeAll(tx, bucketTokens, c.tokens),
+		writeAll(tx, bucketRules, c.rules),
 	)
 }
 

@@ -24,6 +24,7 @@ type View struct {
 	revoked  map[string]*pb.Revoked   // by serial
 	noted    map[string]*pb.NotedOnly // by user
 	tokens   map[string]*pb.JoinToken // by id
+	rules    map[string]*pb.LoginRule // by name
 	earliest int64                    // no recorded certificate expires before this
 }
 
@@ -118,6 +119,9 @@ func (v *View) Digest() [sha256.Size]byte {
 		}
 		for _, t := range v.Tokens() {
 			hashMessage(h, t)
+		}
+		for _, r := range v.LoginRules() {
+			hashMessage(h, r)
 		}
 	}
 	return [sha256.Size]byte(h.Sum(nil))

@@ -1,11 +1,14 @@
 package fsm
 
 import (
+	"fmt"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 // authorize returns an error if the caller is not authorized for a request. It uses the state
@@ -57,6 +60,8 @@ var authOps = map[Kind]func(*Machine, uint64, *request) Result{
 
 	KindLimitSet:    authOp[conclavepb.Limit, conclavepb.SetLimitResponse](conclavepb.Shares_SetLimit_FullMethodName, (*auth.Store).SetLimit),
 	KindLimitRemove: authOp[conclavepb.RemoveLimitRequest, conclavepb.RemoveLimitResponse](conclavepb.Shares_RemoveLimit_FullMethodName, (*auth.Store).RemoveLimit),
+
+	KindLoginRule: changeLoginRule,
 }
 
 // authOp returns the function that applies one kind of change.
@@ -91,6 +96,22 @@ func deleteUser(m *Machine, index uint64, req *request) Result {
 		return err
 	}
 	return authOp[pb.AuthUserDeleteRequest, pb.AuthUserDeleteResponse](pb.Auth_UserDelete_FullMethodName, remove)(m, index, req)
+}
+
+// changeLoginRule sets or removes a login rule. The rules are in the certificate ledger, so that one change
+// also revokes their certificates, and a restore that keeps revocations keeps removals too.
+func changeLoginRule(m *Machine, index uint64, req *request) Result {
+	change := func(s *auth.Store, r *conclavepb.LoginRuleChange) error {
+		if r.GetSet() != nil {
+			if err := s.Current().CheckLoginRule(r.GetSet()); err != nil {
+				return fmt.Errorf("%w: %w", ledger.ErrRejected, err)
+			}
+		}
+		m.changed.other += len(req.body)
+		m.ledger.SetLevel(m.level)
+		return m.ledger.ChangeLoginRule(r)
+	}
+	return authOp[conclavepb.LoginRuleChange, conclavepb.LoginRuleResponse](conclavepb.PKI_SetLoginRule_FullMethodName, change)(m, index, req)
 }
 
 // applyToken stores a new token, or renews existing ones.

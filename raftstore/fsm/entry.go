@@ -76,6 +76,8 @@ const (
 	// Limits on what callers may ask, from level 4 on.
 	KindLimitSet    Kind = 47
 	KindLimitRemove Kind = 48
+	// KindLoginRule sets or removes a login rule, from level 7 on.
+	KindLoginRule Kind = 49
 )
 
 // format is the version of the log entries. An entry of another version stops the process that

@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 // NewestLevel is the highest feature level that this program understands. Each version that adds a
@@ -42,6 +43,8 @@ func LevelOf(kind Kind) uint32 {
 		return ChecksumLevel
 	case KindCopy:
 		return copiesLevel
+	case KindLoginRule:
+		return ledger.LoginLevel
 	case KindBranch:
 		return branchLevel
 	}

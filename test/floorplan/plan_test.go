@@ -71,7 +71,8 @@ var doors = []door{
 		"cmd parses the configuration file, members the users file, and import its source; Kubernetes objects are shown as YAML"},
 	{"golang.org/x/sys", []string{"internal/base/durable", "raftstore", "internal/storage/boltfile", "raftstore/wal", "internal/host/config", "internal/host/probe", "bench/...", "internal/base/term"},
 		"system calls stay where files, sockets and processes are"},
-	{"github.com/golang-jwt/jwt/v5", []string{"auth/token"}, "signed tokens are proofs of identity"},
+	{"github.com/golang-jwt/jwt/v5", []string{"auth/token", "internal/server/oidc", "test/testissuer"}, "signed tokens are proofs of identity"},
+	{"github.com/go-jose/go-jose/v4", []string{"internal/server/oidc", "test/testissuer"}, "key sets are parsed where OIDC tokens are verified"},
 	{"golang.org/x/crypto", []string{"auth/token", "pki"}, "hashing passwords and encrypting keys happen before the log"},
 	{"golang.org/x/crypto/acme", []string{"pki/acme"}, "ACME is spoken in one place"},
 	{"filippo.io/age", []string{"backup", "pki/vault"}, "backups are encrypted and opened in one place, the keys of the CAs in another"},
@@ -105,14 +106,14 @@ const (
 // lines. The numbers are meant to fall. If you raise one, say in the commit message why the new code
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
-	"api":           6600,
+	"api":           6700,
 	"bench":         9200,
-	"daemon":        5500,
+	"daemon":        5600,
 	"kv":            9300,
-	"member":        6000,
+	"member":        6100,
 	"pki":           5600,
 	"raftstore":     9600,
-	"raftstore/fsm": 7700,
+	"raftstore/fsm": 7800,
 }
 
 // pins are versions that must not move by themselves, with the reason.

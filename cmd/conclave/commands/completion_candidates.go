@@ -192,6 +192,7 @@ var lookups = []struct {
 	{regexp.MustCompile(`^--member-id$`), lookupMembers},
 	{regexp.MustCompile(`^(leaseID|--lease)$`), lookupLeases},
 	{regexp.MustCompile(`^token ID$`), lookupTokens},
+	{regexp.MustCompile(`^rule name$`), lookupLoginRules},
 }
 
 // names lists the existing names for a flag or an argument. It returns false if that takes none.

@@ -33,6 +33,7 @@ func queryCluster(ctx context.Context, typed typedLine, query lookup) []candidat
 	}
 	answer := make(chan []candidate, 1)
 	line.Words[len(line.Words)-1].Action = func(c *cli.Context) error {
+		session.KeepCertificate(c) // a token command may open a browser
 		return session.WithClient(c, func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
 			found, err := query(ctx, cl, typed.current)
 			if err == nil {
@@ -88,6 +89,14 @@ func lookupTokens(ctx context.Context, cl *clientv3.Client, _ string) (out []can
 	resp, err := conclavepb.NewPKIClient(cl.ActiveConnection()).ListJoinTokens(ctx, &conclavepb.ListJoinTokensRequest{}, client.WaitForReady)
 	for _, t := range resp.GetTokens() {
 		out = append(out, candidate{fmt.Sprintf("%x", t.GetId()), t.GetUser() + t.GetName()})
+	}
+	return out, err
+}
+
+func lookupLoginRules(ctx context.Context, cl *clientv3.Client, _ string) (out []candidate, err error) {
+	resp, err := conclavepb.NewPKIClient(cl.ActiveConnection()).ListLoginRules(ctx, &conclavepb.ListLoginRulesRequest{}, client.WaitForReady)
+	for _, r := range resp.GetLoginRules() {
+		out = append(out, candidate{r.GetRule().GetName(), r.GetRule().GetUser()})
 	}
 	return out, err
 }

@@ -134,6 +134,9 @@ func runContextShow(c *cli.Context) error {
 		if name, notAfter := saved.Certificate(); !notAfter.IsZero() {
 			fmt.Fprint(w, term.Sprintf(w, "certificate: user %s, not after %s\n", name, notAfter.UTC().Format(time.RFC3339)))
 		}
+		if saved.IDTokenCommand != "" {
+			fmt.Fprint(w, term.Sprintf(w, "id-token-command: %s\n", saved.IDTokenCommand))
+		}
 		_, err := fmt.Fprintf(w, "acts as: %s\n", identity)
 		return err
 	})

@@ -81,7 +81,8 @@ var unusedFlags = []unused{
 	{commands: []string{"cert ca init", "cert ca import", "discovery serve"}, flags: connectionFlags(passphraseFlag), why: offlineCommand},
 	{commands: []string{"recover"}, flags: connectionFlags(passphraseFlag), why: `recover uses only its own flags, which follow the word "recover"`},
 	{commands: []string{"dev"}, flags: connectionFlags("debug"), why: "dev starts its own cluster"},
-	{commands: []string{"cert request"}, flags: connectionFlags("endpoints", "discovery-srv-server"), why: "the join token identifies both sides"},
+	{commands: []string{"cert request"}, when: not(with("id-token-file", "id-token-command")), flags: connectionFlags("endpoints", "discovery-srv-server"), why: "the join token identifies both sides"},
+	{commands: []string{"cert request"}, flags: session.CredentialFlags, why: "the OIDC token identifies the caller"},
 	{commands: []string{"cert issue", "cert renew"}, when: with("data-dir", "ca-dir"), flags: connectionFlags(append(locationFlags(), passphraseFlag)...), why: offlineSigner},
 	{
 		commands: []string{"cert issue", "cert renew"}, when: func(c *cli.Context) bool { return with("data-dir", "ca-dir")(c) && !c.IsSet("save-context") },
@@ -103,6 +104,7 @@ var unusedFlags = []unused{
 	{commands: []string{
 		"follow", "register", "recover", "auth explain", "snapshot keygen", "check rollout", "dns zone",
 		"cert issue", "cert renew", "cert request", "cert crl", "cert ca init", "cert ca import", "cluster-secret new", "cluster-secret rotate", "host-key new",
+		"login-rule set", "login-rule remove",
 	}, when: func(c *cli.Context) bool { return otherFormat(c) && !isJSON(c) }, flags: []string{"write-out"}, why: "this command supports only simple and json"},
 	{commands: []string{"dns zone"}, when: func(c *cli.Context) bool { return isJSON(c) && c.IsSet("output") }, flags: []string{"write-out"}, why: "--output takes precedence"},
 	{commands: []string{

@@ -110,6 +110,8 @@ func regularField(f field, parent string) (field, bool) {
 	var at time.Time
 	var token []byte
 	switch {
+	case parent == "claims": // the names are a user's
+		return f, false
 	case isNumber && idFields[name] != "":
 		return field{idFields[name], quote(ID(number))}, number != 0
 	case isNumber && timeFields[name] != "":

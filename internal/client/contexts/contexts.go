@@ -36,6 +36,9 @@ type Context struct {
 	KeyPassphraseFile string `json:"key_passphrase_file,omitempty"`
 	User              string `json:"user,omitempty"`
 
+	// IDTokenCommand prints an OIDC token, with which commands replace Cert when it has expired.
+	IDTokenCommand string `json:"id_token_command,omitempty"`
+
 	// DevDir is the directory of the development cluster that registered the context, if one did.
 	DevDir string `json:"dev_dir,omitempty"`
 }

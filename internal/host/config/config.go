@@ -140,6 +140,9 @@ type Config struct {
 	// ClientCertUser says which field of a client's certificate names the user: cn, uri or dns.
 	// Empty means cn.
 	ClientCertUser string
+	// LoginKeyURL is a key set that requires a bearer token, which is in LoginKeyTokenFile. The CAs in
+	// LoginKeyCAFile verify its server.
+	LoginKeyURL, LoginKeyTokenFile, LoginKeyCAFile string
 	// CipherSuites are the names of the TLS 1.2 suites to offer. Empty: Go's choice.
 	CipherSuites []string
 	// TLSMinVersion and TLSMaxVersion are "", "TLS1.2" or "TLS1.3".

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
@@ -136,6 +137,17 @@ func (c Config) validateTLSVersions() error {
 		return errors.New("--cipher-suites has no ECDSA suite, so with --tls-max-version TLS1.2 no client could use this member's ECDSA certificate: add TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256")
 	}
 	return nil
+}
+
+func (c Config) validateLoginKeys() error {
+	settings := []string{c.LoginKeyURL, c.LoginKeyTokenFile, c.LoginKeyCAFile}
+	switch {
+	case cmp.Or(settings...) == "":
+		return nil
+	case slices.Contains(settings, ""):
+		return errors.New("--login-key-url, --login-key-token-file and --login-key-ca-file require each other")
+	}
+	return conclavepb.CheckIssuerURL("--login-key-url", c.LoginKeyURL)
 }
 
 func (c Config) validateSNI() error {

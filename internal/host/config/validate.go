@@ -175,7 +175,7 @@ func (c Config) validateTLS() error {
 		return fmt.Errorf("--client-cert-user %q: use cn, uri or dns", c.ClientCertUser)
 	}
 	return cmp.Or(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateChallengePort(), c.validateCertificates(), c.validateTLSVersions(),
-		c.validateSchemes(), c.validateSNI(), c.validateVerification())
+		c.validateSchemes(), c.validateSNI(), c.validateLoginKeys(), c.validateVerification())
 }
 
 // validateCertificates checks the operator's certificate files, or that there are none beside a cluster secret.

@@ -309,7 +309,9 @@ type RecordIssued struct {
 	// had issued before.
 	Within []*Quota `protobuf:"bytes,2,rep,name=within,proto3" json:"within,omitempty"`
 	// How many the same may have in all; 0 for any number.
-	Most          uint32 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`
+	Most uint32 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`
+	// From feature level 7 on, for a login: the rule as it was when the token was verified.
+	LoginRule     *LoginRule `protobuf:"bytes,4,opt,name=login_rule,json=loginRule,proto3" json:"login_rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +365,13 @@ func (x *RecordIssued) GetMost() uint32 {
 		return x.Most
 	}
 	return 0
+}
+
+func (x *RecordIssued) GetLoginRule() *LoginRule {
+	if x != nil {
+		return x.LoginRule
+	}
+	return nil
 }
 
 // Quota is how many certificates of some names somebody may have at a time.
@@ -1621,7 +1630,9 @@ type Issued struct {
 	At   int64 `protobuf:"varint,9,opt,name=at,proto3" json:"at,omitempty"`
 	Seen int64 `protobuf:"varint,10,opt,name=seen,proto3" json:"seen,omitempty"`
 	// From feature level 5 on.
-	Origin        *Origin `protobuf:"bytes,11,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin *Origin `protobuf:"bytes,11,opt,name=origin,proto3" json:"origin,omitempty"`
+	// From feature level 7 on, if it was issued for an OIDC token.
+	Login         *Login `protobuf:"bytes,12,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1733,6 +1744,262 @@ func (x *Issued) GetOrigin() *Origin {
 	return nil
 }
 
+func (x *Issued) GetLogin() *Login {
+	if x != nil {
+		return x.Login
+	}
+	return nil
+}
+
+// Login says under which rule a certificate was issued, and to whom.
+type Login struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rule  string                 `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The SHA-256 of the claims that are the same in all tokens of one pod, job or person.
+	Caller []byte `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
+	// Higher than that of all earlier logins in the inventory.
+	Number        uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Login) Reset() {
+	*x = Login{}
+	mi := &file_pki_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Login) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Login) ProtoMessage() {}
+
+func (x *Login) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Login.ProtoReflect.Descriptor instead.
+func (*Login) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Login) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *Login) GetCaller() []byte {
+	if x != nil {
+		return x.Caller
+	}
+	return nil
+}
+
+func (x *Login) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+// LoginRule lets the holders of certain OIDC tokens obtain certificates of a user.
+type LoginRule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The token's iss, and one of its aud.
+	Issuer   string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Audience string `protobuf:"bytes,3,opt,name=audience,proto3" json:"audience,omitempty"`
+	// The exact values of other claims; at least one.
+	Claims map[string]string `protobuf:"bytes,4,rep,name=claims,proto3" json:"claims,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	User   string            `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	// Of the certificates.
+	LifetimeSeconds int64 `protobuf:"varint,6,opt,name=lifetime_seconds,json=lifetimeSeconds,proto3" json:"lifetime_seconds,omitempty"`
+	// How many of the certificates may be valid at a time.
+	MaxCertificates uint32 `protobuf:"varint,7,opt,name=max_certificates,json=maxCertificates,proto3" json:"max_certificates,omitempty"`
+	// The user may have the role root.
+	AllowRoot bool `protobuf:"varint,8,opt,name=allow_root,json=allowRoot,proto3" json:"allow_root,omitempty"`
+	// The issuer's key set; empty: the one that its discovery document names.
+	KeyUrl string `protobuf:"bytes,9,opt,name=key_url,json=keyUrl,proto3" json:"key_url,omitempty"`
+	// The CAs that verify the issuer's server, in PEM; empty: those of the member's host.
+	Ca            string `protobuf:"bytes,10,opt,name=ca,proto3" json:"ca,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoginRule) Reset() {
+	*x = LoginRule{}
+	mi := &file_pki_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoginRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoginRule) ProtoMessage() {}
+
+func (x *LoginRule) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoginRule.ProtoReflect.Descriptor instead.
+func (*LoginRule) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *LoginRule) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LoginRule) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *LoginRule) GetAudience() string {
+	if x != nil {
+		return x.Audience
+	}
+	return ""
+}
+
+func (x *LoginRule) GetClaims() map[string]string {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+func (x *LoginRule) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *LoginRule) GetLifetimeSeconds() int64 {
+	if x != nil {
+		return x.LifetimeSeconds
+	}
+	return 0
+}
+
+func (x *LoginRule) GetMaxCertificates() uint32 {
+	if x != nil {
+		return x.MaxCertificates
+	}
+	return 0
+}
+
+func (x *LoginRule) GetAllowRoot() bool {
+	if x != nil {
+		return x.AllowRoot
+	}
+	return false
+}
+
+func (x *LoginRule) GetKeyUrl() string {
+	if x != nil {
+		return x.KeyUrl
+	}
+	return ""
+}
+
+func (x *LoginRule) GetCa() string {
+	if x != nil {
+		return x.Ca
+	}
+	return ""
+}
+
+// LoginRuleChange is a request in the log, from feature level 7 on. It sets a rule, or else removes one.
+type LoginRuleChange struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Set    *LoginRule             `protobuf:"bytes,1,opt,name=set,proto3" json:"set,omitempty"`
+	Remove string                 `protobuf:"bytes,2,opt,name=remove,proto3" json:"remove,omitempty"`
+	// The proposer's clock, in seconds since 1970.
+	Now           int64 `protobuf:"varint,3,opt,name=now,proto3" json:"now,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoginRuleChange) Reset() {
+	*x = LoginRuleChange{}
+	mi := &file_pki_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoginRuleChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoginRuleChange) ProtoMessage() {}
+
+func (x *LoginRuleChange) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoginRuleChange.ProtoReflect.Descriptor instead.
+func (*LoginRuleChange) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *LoginRuleChange) GetSet() *LoginRule {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *LoginRuleChange) GetRemove() string {
+	if x != nil {
+		return x.Remove
+	}
+	return ""
+}
+
+func (x *LoginRuleChange) GetNow() int64 {
+	if x != nil {
+		return x.Now
+	}
+	return 0
+}
+
 // Revoked is a revoked certificate, kept until well after it expires.
 type Revoked struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1748,7 +2015,7 @@ type Revoked struct {
 
 func (x *Revoked) Reset() {
 	*x = Revoked{}
-	mi := &file_pki_proto_msgTypes[22]
+	mi := &file_pki_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +2027,7 @@ func (x *Revoked) String() string {
 func (*Revoked) ProtoMessage() {}
 
 func (x *Revoked) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[22]
+	mi := &file_pki_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +2040,7 @@ func (x *Revoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoked.ProtoReflect.Descriptor instead.
 func (*Revoked) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{22}
+	return file_pki_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Revoked) GetSerial() []byte {
@@ -1820,7 +2087,7 @@ type NotedOnly struct {
 
 func (x *NotedOnly) Reset() {
 	*x = NotedOnly{}
-	mi := &file_pki_proto_msgTypes[23]
+	mi := &file_pki_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +2099,7 @@ func (x *NotedOnly) String() string {
 func (*NotedOnly) ProtoMessage() {}
 
 func (x *NotedOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[23]
+	mi := &file_pki_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +2112,7 @@ func (x *NotedOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotedOnly.ProtoReflect.Descriptor instead.
 func (*NotedOnly) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{23}
+	return file_pki_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NotedOnly) GetUser() string {
@@ -1899,7 +2166,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_pki_proto_msgTypes[24]
+	mi := &file_pki_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2178,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[24]
+	mi := &file_pki_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2191,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{24}
+	return file_pki_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JoinToken) GetId() []byte {
@@ -2032,7 +2299,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_pki_proto_msgTypes[25]
+	mi := &file_pki_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2311,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[25]
+	mi := &file_pki_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2324,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{25}
+	return file_pki_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Trust) GetGenerations() []*Generation {
@@ -2097,7 +2364,7 @@ type Mirror struct {
 
 func (x *Mirror) Reset() {
 	*x = Mirror{}
-	mi := &file_pki_proto_msgTypes[26]
+	mi := &file_pki_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2376,7 @@ func (x *Mirror) String() string {
 func (*Mirror) ProtoMessage() {}
 
 func (x *Mirror) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[26]
+	mi := &file_pki_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2389,7 @@ func (x *Mirror) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mirror.ProtoReflect.Descriptor instead.
 func (*Mirror) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{26}
+	return file_pki_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Mirror) GetFormat() uint64 {
@@ -2172,7 +2439,7 @@ type IssueRequest struct {
 
 func (x *IssueRequest) Reset() {
 	*x = IssueRequest{}
-	mi := &file_pki_proto_msgTypes[27]
+	mi := &file_pki_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2451,7 @@ func (x *IssueRequest) String() string {
 func (*IssueRequest) ProtoMessage() {}
 
 func (x *IssueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[27]
+	mi := &file_pki_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2464,7 @@ func (x *IssueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueRequest.ProtoReflect.Descriptor instead.
 func (*IssueRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{27}
+	return file_pki_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *IssueRequest) GetProfile() string {
@@ -2251,7 +2518,7 @@ type IssueResponse struct {
 
 func (x *IssueResponse) Reset() {
 	*x = IssueResponse{}
-	mi := &file_pki_proto_msgTypes[28]
+	mi := &file_pki_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2263,7 +2530,7 @@ func (x *IssueResponse) String() string {
 func (*IssueResponse) ProtoMessage() {}
 
 func (x *IssueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[28]
+	mi := &file_pki_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2276,7 +2543,7 @@ func (x *IssueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueResponse.ProtoReflect.Descriptor instead.
 func (*IssueResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{28}
+	return file_pki_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *IssueResponse) GetCertificatePem() []byte {
@@ -2331,7 +2598,7 @@ type RevokeRequest struct {
 
 func (x *RevokeRequest) Reset() {
 	*x = RevokeRequest{}
-	mi := &file_pki_proto_msgTypes[29]
+	mi := &file_pki_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2610,7 @@ func (x *RevokeRequest) String() string {
 func (*RevokeRequest) ProtoMessage() {}
 
 func (x *RevokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[29]
+	mi := &file_pki_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2623,7 @@ func (x *RevokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRequest.ProtoReflect.Descriptor instead.
 func (*RevokeRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{29}
+	return file_pki_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RevokeRequest) GetSerial() string {
@@ -2395,14 +2662,16 @@ type RevokeResponse struct {
 	StillValid []*CertificateRecord `protobuf:"bytes,2,rep,name=still_valid,json=stillValid,proto3" json:"still_valid,omitempty"`
 	// After a request for a user: the member knows no certificate, join token, connection or
 	// user of that name. The revocation was recorded nevertheless.
-	Unmatched     bool `protobuf:"varint,3,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	Unmatched bool `protobuf:"varint,3,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	// The login rules under which the holder can obtain a new certificate.
+	LoginRules    []string `protobuf:"bytes,4,rep,name=login_rules,json=loginRules,proto3" json:"login_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_pki_proto_msgTypes[30]
+	mi := &file_pki_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2683,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[30]
+	mi := &file_pki_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2696,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{30}
+	return file_pki_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RevokeResponse) GetCertificates() []*CertificateRecord {
@@ -2451,6 +2720,13 @@ func (x *RevokeResponse) GetUnmatched() bool {
 	return false
 }
 
+func (x *RevokeResponse) GetLoginRules() []string {
+	if x != nil {
+		return x.LoginRules
+	}
+	return nil
+}
+
 type ListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2459,7 +2735,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_pki_proto_msgTypes[31]
+	mi := &file_pki_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2747,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[31]
+	mi := &file_pki_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,20 +2760,21 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{31}
+	return file_pki_proto_rawDescGZIP(), []int{34}
 }
 
 type ListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By end, the next one first.
 	Certificates  []*CertificateRecord `protobuf:"bytes,1,rep,name=certificates,proto3" json:"certificates,omitempty"`
+	LoginRules    []*LoginRuleStatus   `protobuf:"bytes,2,rep,name=login_rules,json=loginRules,proto3" json:"login_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_pki_proto_msgTypes[32]
+	mi := &file_pki_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2509,7 +2786,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[32]
+	mi := &file_pki_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,12 +2799,19 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{32}
+	return file_pki_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListResponse) GetCertificates() []*CertificateRecord {
 	if x != nil {
 		return x.Certificates
+	}
+	return nil
+}
+
+func (x *ListResponse) GetLoginRules() []*LoginRuleStatus {
+	if x != nil {
+		return x.LoginRules
 	}
 	return nil
 }
@@ -2563,14 +2847,16 @@ type CertificateRecord struct {
 	// The serial number of the certificate with which it was requested, in lower-case hex.
 	RequestedWith string `protobuf:"bytes,14,opt,name=requested_with,json=requestedWith,proto3" json:"requested_with,omitempty"`
 	// Why the members reject it although it is not revoked: ca-retired or eviction.
-	Rejected      string `protobuf:"bytes,15,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	Rejected string `protobuf:"bytes,15,opt,name=rejected,proto3" json:"rejected,omitempty"`
+	// The login rule under which it was issued; empty for none.
+	LoginRule     string `protobuf:"bytes,16,opt,name=login_rule,json=loginRule,proto3" json:"login_rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CertificateRecord) Reset() {
 	*x = CertificateRecord{}
-	mi := &file_pki_proto_msgTypes[33]
+	mi := &file_pki_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2868,7 @@ func (x *CertificateRecord) String() string {
 func (*CertificateRecord) ProtoMessage() {}
 
 func (x *CertificateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[33]
+	mi := &file_pki_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2881,7 @@ func (x *CertificateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateRecord.ProtoReflect.Descriptor instead.
 func (*CertificateRecord) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{33}
+	return file_pki_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CertificateRecord) GetSerial() string {
@@ -2703,6 +2989,13 @@ func (x *CertificateRecord) GetRejected() string {
 	return ""
 }
 
+func (x *CertificateRecord) GetLoginRule() string {
+	if x != nil {
+		return x.LoginRule
+	}
+	return ""
+}
+
 type RevocationListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2711,7 +3004,7 @@ type RevocationListRequest struct {
 
 func (x *RevocationListRequest) Reset() {
 	*x = RevocationListRequest{}
-	mi := &file_pki_proto_msgTypes[34]
+	mi := &file_pki_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +3016,7 @@ func (x *RevocationListRequest) String() string {
 func (*RevocationListRequest) ProtoMessage() {}
 
 func (x *RevocationListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[34]
+	mi := &file_pki_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +3029,7 @@ func (x *RevocationListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationListRequest.ProtoReflect.Descriptor instead.
 func (*RevocationListRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{34}
+	return file_pki_proto_rawDescGZIP(), []int{37}
 }
 
 type RevocationListResponse struct {
@@ -2751,7 +3044,7 @@ type RevocationListResponse struct {
 
 func (x *RevocationListResponse) Reset() {
 	*x = RevocationListResponse{}
-	mi := &file_pki_proto_msgTypes[35]
+	mi := &file_pki_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +3056,7 @@ func (x *RevocationListResponse) String() string {
 func (*RevocationListResponse) ProtoMessage() {}
 
 func (x *RevocationListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[35]
+	mi := &file_pki_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +3069,7 @@ func (x *RevocationListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationListResponse.ProtoReflect.Descriptor instead.
 func (*RevocationListResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{35}
+	return file_pki_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RevocationListResponse) GetCrlPem() []byte {
@@ -2814,7 +3107,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_pki_proto_msgTypes[36]
+	mi := &file_pki_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +3119,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[36]
+	mi := &file_pki_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +3132,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{36}
+	return file_pki_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateJoinTokenRequest) GetKey() []byte {
@@ -2906,7 +3199,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_pki_proto_msgTypes[37]
+	mi := &file_pki_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3211,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[37]
+	mi := &file_pki_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3224,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{37}
+	return file_pki_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateJoinTokenResponse) GetToken() *JoinToken {
@@ -2970,7 +3263,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_pki_proto_msgTypes[38]
+	mi := &file_pki_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3275,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[38]
+	mi := &file_pki_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3288,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{38}
+	return file_pki_proto_rawDescGZIP(), []int{41}
 }
 
 type ListJoinTokensResponse struct {
@@ -3008,7 +3301,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_pki_proto_msgTypes[39]
+	mi := &file_pki_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3020,7 +3313,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[39]
+	mi := &file_pki_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3033,7 +3326,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{39}
+	return file_pki_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListJoinTokensResponse) GetTokens() []*JoinToken {
@@ -3052,7 +3345,7 @@ type RevokeJoinTokenRequest struct {
 
 func (x *RevokeJoinTokenRequest) Reset() {
 	*x = RevokeJoinTokenRequest{}
-	mi := &file_pki_proto_msgTypes[40]
+	mi := &file_pki_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3064,7 +3357,7 @@ func (x *RevokeJoinTokenRequest) String() string {
 func (*RevokeJoinTokenRequest) ProtoMessage() {}
 
 func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[40]
+	mi := &file_pki_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3077,7 +3370,7 @@ func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{40}
+	return file_pki_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RevokeJoinTokenRequest) GetId() []byte {
@@ -3096,7 +3389,7 @@ type RevokeJoinTokenResponse struct {
 
 func (x *RevokeJoinTokenResponse) Reset() {
 	*x = RevokeJoinTokenResponse{}
-	mi := &file_pki_proto_msgTypes[41]
+	mi := &file_pki_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3401,7 @@ func (x *RevokeJoinTokenResponse) String() string {
 func (*RevokeJoinTokenResponse) ProtoMessage() {}
 
 func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[41]
+	mi := &file_pki_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3414,7 @@ func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{41}
+	return file_pki_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RevokeJoinTokenResponse) GetToken() *JoinToken {
@@ -3131,7 +3424,399 @@ func (x *RevokeJoinTokenResponse) GetToken() *JoinToken {
 	return nil
 }
 
-// JoinRequest is sent by the holder of a join token, as the first and only message of a
+type SetLoginRuleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A lifetime or limit of 0 selects the default.
+	Rule          *LoginRule `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLoginRuleRequest) Reset() {
+	*x = SetLoginRuleRequest{}
+	mi := &file_pki_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLoginRuleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLoginRuleRequest) ProtoMessage() {}
+
+func (x *SetLoginRuleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLoginRuleRequest.ProtoReflect.Descriptor instead.
+func (*SetLoginRuleRequest) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *SetLoginRuleRequest) GetRule() *LoginRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+type RemoveLoginRuleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveLoginRuleRequest) Reset() {
+	*x = RemoveLoginRuleRequest{}
+	mi := &file_pki_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveLoginRuleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveLoginRuleRequest) ProtoMessage() {}
+
+func (x *RemoveLoginRuleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveLoginRuleRequest.ProtoReflect.Descriptor instead.
+func (*RemoveLoginRuleRequest) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *RemoveLoginRuleRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type LoginRuleResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many valid certificates the request revoked.
+	RevokedCertificates uint32 `protobuf:"varint,1,opt,name=revoked_certificates,json=revokedCertificates,proto3" json:"revoked_certificates,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *LoginRuleResponse) Reset() {
+	*x = LoginRuleResponse{}
+	mi := &file_pki_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoginRuleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoginRuleResponse) ProtoMessage() {}
+
+func (x *LoginRuleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoginRuleResponse.ProtoReflect.Descriptor instead.
+func (*LoginRuleResponse) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *LoginRuleResponse) GetRevokedCertificates() uint32 {
+	if x != nil {
+		return x.RevokedCertificates
+	}
+	return 0
+}
+
+type ListLoginRulesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLoginRulesRequest) Reset() {
+	*x = ListLoginRulesRequest{}
+	mi := &file_pki_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLoginRulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLoginRulesRequest) ProtoMessage() {}
+
+func (x *ListLoginRulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLoginRulesRequest.ProtoReflect.Descriptor instead.
+func (*ListLoginRulesRequest) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{48}
+}
+
+type ListLoginRulesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By name.
+	LoginRules    []*LoginRuleStatus `protobuf:"bytes,1,rep,name=login_rules,json=loginRules,proto3" json:"login_rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLoginRulesResponse) Reset() {
+	*x = ListLoginRulesResponse{}
+	mi := &file_pki_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLoginRulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLoginRulesResponse) ProtoMessage() {}
+
+func (x *ListLoginRulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLoginRulesResponse.ProtoReflect.Descriptor instead.
+func (*ListLoginRulesResponse) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *ListLoginRulesResponse) GetLoginRules() []*LoginRuleStatus {
+	if x != nil {
+		return x.LoginRules
+	}
+	return nil
+}
+
+type LoginRuleStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rule  *LoginRule             `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// How many of its certificates have neither expired nor been revoked.
+	Certificates  uint32 `protobuf:"varint,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoginRuleStatus) Reset() {
+	*x = LoginRuleStatus{}
+	mi := &file_pki_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoginRuleStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoginRuleStatus) ProtoMessage() {}
+
+func (x *LoginRuleStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoginRuleStatus.ProtoReflect.Descriptor instead.
+func (*LoginRuleStatus) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *LoginRuleStatus) GetRule() *LoginRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+func (x *LoginRuleStatus) GetCertificates() uint32 {
+	if x != nil {
+		return x.Certificates
+	}
+	return 0
+}
+
+type ExplainLoginRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	IdToken       string                 `protobuf:"bytes,1,opt,name=id_token,json=idToken,proto3" json:"id_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplainLoginRequest) Reset() {
+	*x = ExplainLoginRequest{}
+	mi := &file_pki_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainLoginRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainLoginRequest) ProtoMessage() {}
+
+func (x *ExplainLoginRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainLoginRequest.ProtoReflect.Descriptor instead.
+func (*ExplainLoginRequest) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *ExplainLoginRequest) GetIdToken() string {
+	if x != nil {
+		return x.IdToken
+	}
+	return ""
+}
+
+// LoginResult is the decision about an OIDC token. Only administrators and the audit log get it.
+type LoginResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The rule that accepts the token, and its user; empty if the token is refused.
+	Rule string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// Why it is refused. Rules whose claims match come first.
+	Reasons []string `protobuf:"bytes,3,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	// The claims that identify the caller, as name=value. They may be forged unless verified is set.
+	Claims        []string `protobuf:"bytes,4,rep,name=claims,proto3" json:"claims,omitempty"`
+	Verified      bool     `protobuf:"varint,5,opt,name=verified,proto3" json:"verified,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoginResult) Reset() {
+	*x = LoginResult{}
+	mi := &file_pki_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoginResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoginResult) ProtoMessage() {}
+
+func (x *LoginResult) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoginResult.ProtoReflect.Descriptor instead.
+func (*LoginResult) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *LoginResult) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *LoginResult) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *LoginResult) GetReasons() []string {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
+func (x *LoginResult) GetClaims() []string {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+func (x *LoginResult) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
+}
+
+// JoinRequest is sent by the holder of a join token or an OIDC token, as the first and only message of a
 // connection. It and the answer follow their length, 4 bytes big-endian.
 type JoinRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -3144,14 +3829,18 @@ type JoinRequest struct {
 	// The client's clock, in seconds since 1970.
 	Now int64 `protobuf:"varint,5,opt,name=now,proto3" json:"now,omitempty"`
 	// Whether the token is for a member, which asks a peer port.
-	Member        bool `protobuf:"varint,6,opt,name=member,proto3" json:"member,omitempty"`
+	Member bool `protobuf:"varint,6,opt,name=member,proto3" json:"member,omitempty"`
+	// A login has only this and csr.
+	IdToken string `protobuf:"bytes,7,opt,name=id_token,json=idToken,proto3" json:"id_token,omitempty"`
+	// Instead of any other field: the certificate from an earlier login, DER. The response has only current.
+	Check         []byte `protobuf:"bytes,8,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_pki_proto_msgTypes[42]
+	mi := &file_pki_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3163,7 +3852,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[42]
+	mi := &file_pki_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3176,7 +3865,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{42}
+	return file_pki_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *JoinRequest) GetToken() []byte {
@@ -3221,6 +3910,20 @@ func (x *JoinRequest) GetMember() bool {
 	return false
 }
 
+func (x *JoinRequest) GetIdToken() string {
+	if x != nil {
+		return x.IdToken
+	}
+	return ""
+}
+
+func (x *JoinRequest) GetCheck() []byte {
+	if x != nil {
+		return x.Check
+	}
+	return nil
+}
+
 type JoinResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Why there is no certificate, one line.
@@ -3239,14 +3942,18 @@ type JoinResponse struct {
 	PeerUrls []string        `protobuf:"bytes,9,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
 	Cluster  *ClusterMembers `protobuf:"bytes,10,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// Of the token, where a member keeps the answer until it has started.
-	Token         []byte `protobuf:"bytes,11,opt,name=token,proto3" json:"token,omitempty"`
+	Token []byte `protobuf:"bytes,11,opt,name=token,proto3" json:"token,omitempty"`
+	// For a login. The client gets an empty one.
+	Login *LoginResult `protobuf:"bytes,12,opt,name=login,proto3" json:"login,omitempty"`
+	// For a check: the member accepts the certificate, and the newest CA signed it.
+	Current       bool `protobuf:"varint,13,opt,name=current,proto3" json:"current,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_pki_proto_msgTypes[43]
+	mi := &file_pki_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3965,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[43]
+	mi := &file_pki_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3978,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{43}
+	return file_pki_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *JoinResponse) GetRefusal() string {
@@ -3351,6 +4058,20 @@ func (x *JoinResponse) GetToken() []byte {
 	return nil
 }
 
+func (x *JoinResponse) GetLogin() *LoginResult {
+	if x != nil {
+		return x.Login
+	}
+	return nil
+}
+
+func (x *JoinResponse) GetCurrent() bool {
+	if x != nil {
+		return x.Current
+	}
+	return false
+}
+
 // ClusterMembers are the members of a running cluster.
 type ClusterMembers struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -3365,7 +4086,7 @@ type ClusterMembers struct {
 
 func (x *ClusterMembers) Reset() {
 	*x = ClusterMembers{}
-	mi := &file_pki_proto_msgTypes[44]
+	mi := &file_pki_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +4098,7 @@ func (x *ClusterMembers) String() string {
 func (*ClusterMembers) ProtoMessage() {}
 
 func (x *ClusterMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[44]
+	mi := &file_pki_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +4111,7 @@ func (x *ClusterMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterMembers.ProtoReflect.Descriptor instead.
 func (*ClusterMembers) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{44}
+	return file_pki_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ClusterMembers) GetClusterId() uint64 {
@@ -3434,7 +4155,7 @@ type ClusterMember struct {
 
 func (x *ClusterMember) Reset() {
 	*x = ClusterMember{}
-	mi := &file_pki_proto_msgTypes[45]
+	mi := &file_pki_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3446,7 +4167,7 @@ func (x *ClusterMember) String() string {
 func (*ClusterMember) ProtoMessage() {}
 
 func (x *ClusterMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[45]
+	mi := &file_pki_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3459,7 +4180,7 @@ func (x *ClusterMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterMember.ProtoReflect.Descriptor instead.
 func (*ClusterMember) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{45}
+	return file_pki_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ClusterMember) GetId() uint64 {
@@ -3500,7 +4221,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_pki_proto_msgTypes[46]
+	mi := &file_pki_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3512,7 +4233,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[46]
+	mi := &file_pki_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3525,7 +4246,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{46}
+	return file_pki_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *VerifyRequest) GetCertificate() []byte {
@@ -3559,7 +4280,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_pki_proto_msgTypes[47]
+	mi := &file_pki_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3571,7 +4292,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[47]
+	mi := &file_pki_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3584,7 +4305,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{47}
+	return file_pki_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *VerifyResponse) GetNow() int64 {
@@ -3666,7 +4387,7 @@ type RunningCA struct {
 
 func (x *RunningCA) Reset() {
 	*x = RunningCA{}
-	mi := &file_pki_proto_msgTypes[48]
+	mi := &file_pki_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3678,7 +4399,7 @@ func (x *RunningCA) String() string {
 func (*RunningCA) ProtoMessage() {}
 
 func (x *RunningCA) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[48]
+	mi := &file_pki_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3691,7 +4412,7 @@ func (x *RunningCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningCA.ProtoReflect.Descriptor instead.
 func (*RunningCA) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{48}
+	return file_pki_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RunningCA) GetCertificate() []byte {
@@ -3730,7 +4451,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_pki_proto_msgTypes[49]
+	mi := &file_pki_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +4463,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[49]
+	mi := &file_pki_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3755,7 +4476,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{49}
+	return file_pki_proto_rawDescGZIP(), []int{60}
 }
 
 type TrustResponse struct {
@@ -3775,7 +4496,7 @@ type TrustResponse struct {
 
 func (x *TrustResponse) Reset() {
 	*x = TrustResponse{}
-	mi := &file_pki_proto_msgTypes[50]
+	mi := &file_pki_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +4508,7 @@ func (x *TrustResponse) String() string {
 func (*TrustResponse) ProtoMessage() {}
 
 func (x *TrustResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[50]
+	mi := &file_pki_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +4521,7 @@ func (x *TrustResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustResponse.ProtoReflect.Descriptor instead.
 func (*TrustResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{50}
+	return file_pki_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *TrustResponse) GetCas() []*CAStatus {
@@ -3860,7 +4581,7 @@ type CAStatus struct {
 
 func (x *CAStatus) Reset() {
 	*x = CAStatus{}
-	mi := &file_pki_proto_msgTypes[51]
+	mi := &file_pki_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +4593,7 @@ func (x *CAStatus) String() string {
 func (*CAStatus) ProtoMessage() {}
 
 func (x *CAStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[51]
+	mi := &file_pki_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +4606,7 @@ func (x *CAStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAStatus.ProtoReflect.Descriptor instead.
 func (*CAStatus) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{51}
+	return file_pki_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CAStatus) GetGeneration() uint64 {
@@ -3951,7 +4672,7 @@ type MemberTrust struct {
 
 func (x *MemberTrust) Reset() {
 	*x = MemberTrust{}
-	mi := &file_pki_proto_msgTypes[52]
+	mi := &file_pki_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4684,7 @@ func (x *MemberTrust) String() string {
 func (*MemberTrust) ProtoMessage() {}
 
 func (x *MemberTrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[52]
+	mi := &file_pki_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4697,7 @@ func (x *MemberTrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberTrust.ProtoReflect.Descriptor instead.
 func (*MemberTrust) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{52}
+	return file_pki_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MemberTrust) GetId() uint64 {
@@ -4010,7 +4731,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_pki_proto_msgTypes[53]
+	mi := &file_pki_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4022,7 +4743,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[53]
+	mi := &file_pki_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4035,7 +4756,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{53}
+	return file_pki_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RotateCARequest) GetClientCa() *OwnCA {
@@ -4059,7 +4780,7 @@ type OwnCA struct {
 
 func (x *OwnCA) Reset() {
 	*x = OwnCA{}
-	mi := &file_pki_proto_msgTypes[54]
+	mi := &file_pki_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4792,7 @@ func (x *OwnCA) String() string {
 func (*OwnCA) ProtoMessage() {}
 
 func (x *OwnCA) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[54]
+	mi := &file_pki_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4805,7 @@ func (x *OwnCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnCA.ProtoReflect.Descriptor instead.
 func (*OwnCA) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{54}
+	return file_pki_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *OwnCA) GetCertificate() []byte {
@@ -4118,7 +4839,7 @@ type RetireCARequest struct {
 
 func (x *RetireCARequest) Reset() {
 	*x = RetireCARequest{}
-	mi := &file_pki_proto_msgTypes[55]
+	mi := &file_pki_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4130,7 +4851,7 @@ func (x *RetireCARequest) String() string {
 func (*RetireCARequest) ProtoMessage() {}
 
 func (x *RetireCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[55]
+	mi := &file_pki_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4143,7 +4864,7 @@ func (x *RetireCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireCARequest.ProtoReflect.Descriptor instead.
 func (*RetireCARequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{55}
+	return file_pki_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RetireCARequest) GetConfirmed() bool {
@@ -4164,7 +4885,7 @@ type RetireCAResponse struct {
 
 func (x *RetireCAResponse) Reset() {
 	*x = RetireCAResponse{}
-	mi := &file_pki_proto_msgTypes[56]
+	mi := &file_pki_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4897,7 @@ func (x *RetireCAResponse) String() string {
 func (*RetireCAResponse) ProtoMessage() {}
 
 func (x *RetireCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[56]
+	mi := &file_pki_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4189,7 +4910,7 @@ func (x *RetireCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireCAResponse.ProtoReflect.Descriptor instead.
 func (*RetireCAResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{56}
+	return file_pki_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RetireCAResponse) GetTrust() *TrustResponse {
@@ -4214,7 +4935,7 @@ type RotateSecretRequest struct {
 
 func (x *RotateSecretRequest) Reset() {
 	*x = RotateSecretRequest{}
-	mi := &file_pki_proto_msgTypes[57]
+	mi := &file_pki_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4947,7 @@ func (x *RotateSecretRequest) String() string {
 func (*RotateSecretRequest) ProtoMessage() {}
 
 func (x *RotateSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[57]
+	mi := &file_pki_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4960,7 @@ func (x *RotateSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretRequest.ProtoReflect.Descriptor instead.
 func (*RotateSecretRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{57}
+	return file_pki_proto_rawDescGZIP(), []int{68}
 }
 
 type RotateSecretResponse struct {
@@ -4254,7 +4975,7 @@ type RotateSecretResponse struct {
 
 func (x *RotateSecretResponse) Reset() {
 	*x = RotateSecretResponse{}
-	mi := &file_pki_proto_msgTypes[58]
+	mi := &file_pki_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4987,7 @@ func (x *RotateSecretResponse) String() string {
 func (*RotateSecretResponse) ProtoMessage() {}
 
 func (x *RotateSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[58]
+	mi := &file_pki_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +5000,7 @@ func (x *RotateSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretResponse.ProtoReflect.Descriptor instead.
 func (*RotateSecretResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{58}
+	return file_pki_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RotateSecretResponse) GetSecret() []byte {
@@ -4304,7 +5025,7 @@ type ForgetSecretRequest struct {
 
 func (x *ForgetSecretRequest) Reset() {
 	*x = ForgetSecretRequest{}
-	mi := &file_pki_proto_msgTypes[59]
+	mi := &file_pki_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +5037,7 @@ func (x *ForgetSecretRequest) String() string {
 func (*ForgetSecretRequest) ProtoMessage() {}
 
 func (x *ForgetSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[59]
+	mi := &file_pki_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +5050,7 @@ func (x *ForgetSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetSecretRequest.ProtoReflect.Descriptor instead.
 func (*ForgetSecretRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{59}
+	return file_pki_proto_rawDescGZIP(), []int{70}
 }
 
 type SetRecoveryKeyRequest struct {
@@ -4342,7 +5063,7 @@ type SetRecoveryKeyRequest struct {
 
 func (x *SetRecoveryKeyRequest) Reset() {
 	*x = SetRecoveryKeyRequest{}
-	mi := &file_pki_proto_msgTypes[60]
+	mi := &file_pki_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4354,7 +5075,7 @@ func (x *SetRecoveryKeyRequest) String() string {
 func (*SetRecoveryKeyRequest) ProtoMessage() {}
 
 func (x *SetRecoveryKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[60]
+	mi := &file_pki_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4367,7 +5088,7 @@ func (x *SetRecoveryKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRecoveryKeyRequest.ProtoReflect.Descriptor instead.
 func (*SetRecoveryKeyRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{60}
+	return file_pki_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetRecoveryKeyRequest) GetRecipient() string {
@@ -4397,7 +5118,7 @@ type EvictRequest struct {
 
 func (x *EvictRequest) Reset() {
 	*x = EvictRequest{}
-	mi := &file_pki_proto_msgTypes[61]
+	mi := &file_pki_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4409,7 +5130,7 @@ func (x *EvictRequest) String() string {
 func (*EvictRequest) ProtoMessage() {}
 
 func (x *EvictRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[61]
+	mi := &file_pki_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4422,7 +5143,7 @@ func (x *EvictRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictRequest.ProtoReflect.Descriptor instead.
 func (*EvictRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{61}
+	return file_pki_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *EvictRequest) GetMember() uint64 {
@@ -4490,7 +5211,7 @@ type EvictResponse struct {
 
 func (x *EvictResponse) Reset() {
 	*x = EvictResponse{}
-	mi := &file_pki_proto_msgTypes[62]
+	mi := &file_pki_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +5223,7 @@ func (x *EvictResponse) String() string {
 func (*EvictResponse) ProtoMessage() {}
 
 func (x *EvictResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[62]
+	mi := &file_pki_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +5236,7 @@ func (x *EvictResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictResponse.ProtoReflect.Descriptor instead.
 func (*EvictResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{62}
+	return file_pki_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *EvictResponse) GetEnded() []*CertificateRecord {
@@ -4589,11 +5310,13 @@ const file_pki_proto_rawDesc = "" +
 	"generation\"z\n" +
 	"\rCertifyMember\x128\n" +
 	"\x06member\x18\x01 \x01(\v2 .conclave.pki.v1.CertifiedMemberR\x06member\x12/\n" +
-	"\x06issued\x18\x02 \x03(\v2\x17.conclave.pki.v1.IssuedR\x06issued\"\x83\x01\n" +
+	"\x06issued\x18\x02 \x03(\v2\x17.conclave.pki.v1.IssuedR\x06issued\"\xbe\x01\n" +
 	"\fRecordIssued\x12/\n" +
 	"\x06issued\x18\x01 \x03(\v2\x17.conclave.pki.v1.IssuedR\x06issued\x12.\n" +
 	"\x06within\x18\x02 \x03(\v2\x16.conclave.pki.v1.QuotaR\x06within\x12\x12\n" +
-	"\x04most\x18\x03 \x01(\rR\x04most\"I\n" +
+	"\x04most\x18\x03 \x01(\rR\x04most\x129\n" +
+	"\n" +
+	"login_rule\x18\x04 \x01(\v2\x1a.conclave.pki.v1.LoginRuleR\tloginRule\"I\n" +
 	"\x05Quota\x12\x18\n" +
 	"\aprofile\x18\x01 \x01(\tR\aprofile\x12\x14\n" +
 	"\x05names\x18\x02 \x01(\tR\x05names\x12\x10\n" +
@@ -4688,7 +5411,7 @@ const file_pki_proto_rawDesc = "" +
 	"\x06serial\x18\x03 \x01(\fR\x06serial\x12\x1b\n" +
 	"\tnot_after\x18\x04 \x01(\x03R\bnotAfter\x12\x19\n" +
 	"\bhost_key\x18\x05 \x01(\tR\ahostKey\x12\x18\n" +
-	"\aevicted\x18\x06 \x01(\bR\aevicted\"\xa6\x02\n" +
+	"\aevicted\x18\x06 \x01(\bR\aevicted\"\xd4\x02\n" +
 	"\x06Issued\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\fR\x06serial\x12\x18\n" +
 	"\aprofile\x18\x02 \x01(\tR\aprofile\x12\x18\n" +
@@ -4703,7 +5426,32 @@ const file_pki_proto_rawDesc = "" +
 	"\x02at\x18\t \x01(\x03R\x02at\x12\x12\n" +
 	"\x04seen\x18\n" +
 	" \x01(\x03R\x04seen\x12/\n" +
-	"\x06origin\x18\v \x01(\v2\x17.conclave.pki.v1.OriginR\x06origin\"j\n" +
+	"\x06origin\x18\v \x01(\v2\x17.conclave.pki.v1.OriginR\x06origin\x12,\n" +
+	"\x05login\x18\f \x01(\v2\x16.conclave.pki.v1.LoginR\x05login\"K\n" +
+	"\x05Login\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x16\n" +
+	"\x06caller\x18\x02 \x01(\fR\x06caller\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\"\x80\x03\n" +
+	"\tLoginRule\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12\x1a\n" +
+	"\baudience\x18\x03 \x01(\tR\baudience\x12>\n" +
+	"\x06claims\x18\x04 \x03(\v2&.conclave.pki.v1.LoginRule.ClaimsEntryR\x06claims\x12\x12\n" +
+	"\x04user\x18\x05 \x01(\tR\x04user\x12)\n" +
+	"\x10lifetime_seconds\x18\x06 \x01(\x03R\x0flifetimeSeconds\x12)\n" +
+	"\x10max_certificates\x18\a \x01(\rR\x0fmaxCertificates\x12\x1d\n" +
+	"\n" +
+	"allow_root\x18\b \x01(\bR\tallowRoot\x12\x17\n" +
+	"\akey_url\x18\t \x01(\tR\x06keyUrl\x12\x0e\n" +
+	"\x02ca\x18\n" +
+	" \x01(\tR\x02ca\x1a9\n" +
+	"\vClaimsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +
+	"\x0fLoginRuleChange\x12,\n" +
+	"\x03set\x18\x01 \x01(\v2\x1a.conclave.pki.v1.LoginRuleR\x03set\x12\x16\n" +
+	"\x06remove\x18\x02 \x01(\tR\x06remove\x12\x10\n" +
+	"\x03now\x18\x03 \x01(\x03R\x03now\"j\n" +
 	"\aRevoked\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\fR\x06serial\x12\x1b\n" +
 	"\tnot_after\x18\x02 \x01(\x03R\bnotAfter\x12\x0e\n" +
@@ -4755,15 +5503,19 @@ const file_pki_proto_rawDesc = "" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
 	"\x06member\x18\x03 \x01(\x04R\x06member\x12 \n" +
-	"\vcertificate\x18\x04 \x01(\fR\vcertificate\"\xbb\x01\n" +
+	"\vcertificate\x18\x04 \x01(\fR\vcertificate\"\xdc\x01\n" +
 	"\x0eRevokeResponse\x12F\n" +
 	"\fcertificates\x18\x01 \x03(\v2\".conclave.pki.v1.CertificateRecordR\fcertificates\x12C\n" +
 	"\vstill_valid\x18\x02 \x03(\v2\".conclave.pki.v1.CertificateRecordR\n" +
 	"stillValid\x12\x1c\n" +
-	"\tunmatched\x18\x03 \x01(\bR\tunmatched\"\r\n" +
-	"\vListRequest\"V\n" +
+	"\tunmatched\x18\x03 \x01(\bR\tunmatched\x12\x1f\n" +
+	"\vlogin_rules\x18\x04 \x03(\tR\n" +
+	"loginRules\"\r\n" +
+	"\vListRequest\"\x99\x01\n" +
 	"\fListResponse\x12F\n" +
-	"\fcertificates\x18\x01 \x03(\v2\".conclave.pki.v1.CertificateRecordR\fcertificates\"\xb7\x03\n" +
+	"\fcertificates\x18\x01 \x03(\v2\".conclave.pki.v1.CertificateRecordR\fcertificates\x12A\n" +
+	"\vlogin_rules\x18\x02 \x03(\v2 .conclave.pki.v1.LoginRuleStatusR\n" +
+	"loginRules\"\xd6\x03\n" +
 	"\x11CertificateRecord\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
 	"\aprofile\x18\x02 \x01(\tR\aprofile\x12\x18\n" +
@@ -4782,7 +5534,9 @@ const file_pki_proto_rawDesc = "" +
 	"\awatched\x18\f \x01(\bR\awatched\x122\n" +
 	"\tissued_on\x18\r \x01(\v2\x15.conclave.pki.v1.HostR\bissuedOn\x12%\n" +
 	"\x0erequested_with\x18\x0e \x01(\tR\rrequestedWith\x12\x1a\n" +
-	"\brejected\x18\x0f \x01(\tR\brejected\"\x17\n" +
+	"\brejected\x18\x0f \x01(\tR\brejected\x12\x1d\n" +
+	"\n" +
+	"login_rule\x18\x10 \x01(\tR\tloginRule\"\x17\n" +
 	"\x15RevocationListRequest\"R\n" +
 	"\x16RevocationListResponse\x12\x17\n" +
 	"\acrl_pem\x18\x01 \x01(\fR\x06crlPem\x12\x1f\n" +
@@ -4807,14 +5561,37 @@ const file_pki_proto_rawDesc = "" +
 	"\x16RevokeJoinTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\"K\n" +
 	"\x17RevokeJoinTokenResponse\x120\n" +
-	"\x05token\x18\x01 \x01(\v2\x1a.conclave.pki.v1.JoinTokenR\x05token\"\xa0\x01\n" +
+	"\x05token\x18\x01 \x01(\v2\x1a.conclave.pki.v1.JoinTokenR\x05token\"E\n" +
+	"\x13SetLoginRuleRequest\x12.\n" +
+	"\x04rule\x18\x01 \x01(\v2\x1a.conclave.pki.v1.LoginRuleR\x04rule\",\n" +
+	"\x16RemoveLoginRuleRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"F\n" +
+	"\x11LoginRuleResponse\x121\n" +
+	"\x14revoked_certificates\x18\x01 \x01(\rR\x13revokedCertificates\"\x17\n" +
+	"\x15ListLoginRulesRequest\"[\n" +
+	"\x16ListLoginRulesResponse\x12A\n" +
+	"\vlogin_rules\x18\x01 \x03(\v2 .conclave.pki.v1.LoginRuleStatusR\n" +
+	"loginRules\"e\n" +
+	"\x0fLoginRuleStatus\x12.\n" +
+	"\x04rule\x18\x01 \x01(\v2\x1a.conclave.pki.v1.LoginRuleR\x04rule\x12\"\n" +
+	"\fcertificates\x18\x02 \x01(\rR\fcertificates\"0\n" +
+	"\x13ExplainLoginRequest\x12\x19\n" +
+	"\bid_token\x18\x01 \x01(\tR\aidToken\"\x83\x01\n" +
+	"\vLoginResult\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
+	"\areasons\x18\x03 \x03(\tR\areasons\x12\x16\n" +
+	"\x06claims\x18\x04 \x03(\tR\x06claims\x12\x1a\n" +
+	"\bverified\x18\x05 \x01(\bR\bverified\"\xd1\x01\n" +
 	"\vJoinRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\fR\x05token\x12!\n" +
 	"\ftrust_domain\x18\x02 \x01(\tR\vtrustDomain\x12\x10\n" +
 	"\x03csr\x18\x03 \x01(\fR\x03csr\x12\x1c\n" +
 	"\tsignature\x18\x04 \x01(\fR\tsignature\x12\x10\n" +
 	"\x03now\x18\x05 \x01(\x03R\x03now\x12\x16\n" +
-	"\x06member\x18\x06 \x01(\bR\x06member\"\x98\x03\n" +
+	"\x06member\x18\x06 \x01(\bR\x06member\x12\x19\n" +
+	"\bid_token\x18\a \x01(\tR\aidToken\x12\x14\n" +
+	"\x05check\x18\b \x01(\fR\x05check\"\xe6\x03\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\arefusal\x18\x01 \x01(\tR\arefusal\x12\x1c\n" +
 	"\telsewhere\x18\x02 \x01(\bR\telsewhere\x126\n" +
@@ -4827,7 +5604,9 @@ const file_pki_proto_rawDesc = "" +
 	"\tpeer_urls\x18\t \x03(\tR\bpeerUrls\x129\n" +
 	"\acluster\x18\n" +
 	" \x01(\v2\x1f.conclave.pki.v1.ClusterMembersR\acluster\x12\x14\n" +
-	"\x05token\x18\v \x01(\fR\x05token\"\xb3\x01\n" +
+	"\x05token\x18\v \x01(\fR\x05token\x122\n" +
+	"\x05login\x18\f \x01(\v2\x1c.conclave.pki.v1.LoginResultR\x05login\x12\x18\n" +
+	"\acurrent\x18\r \x01(\bR\acurrent\"\xb3\x01\n" +
 	"\x0eClusterMembers\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x128\n" +
@@ -4917,7 +5696,7 @@ const file_pki_proto_rawDesc = "" +
 	"\arevoked\x18\x04 \x03(\v2\".conclave.pki.v1.CertificateRecordR\arevoked\x12\x10\n" +
 	"\x03own\x18\x05 \x01(\tR\x03own\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12'\n" +
-	"\x0falready_evicted\x18\a \x01(\bR\x0ealreadyEvicted2\xa9\r\n" +
+	"\x0falready_evicted\x18\a \x01(\bR\x0ealreadyEvicted2\xc9\x11\n" +
 	"\x03PKI\x12r\n" +
 	"\x05Issue\x12\x1d.conclave.pki.v1.IssueRequest\x1a\x1e.conclave.pki.v1.IssueResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/certificates/issue\x12v\n" +
 	"\x06Revoke\x12\x1e.conclave.pki.v1.RevokeRequest\x1a\x1f.conclave.pki.v1.RevokeResponse\"+\x82\xd3\xe4\x93\x02%:\x01*\" /v3/conclave/certificates/revoke\x12n\n" +
@@ -4925,7 +5704,11 @@ const file_pki_proto_rawDesc = "" +
 	"\x0eRevocationList\x12&.conclave.pki.v1.RevocationListRequest\x1a'.conclave.pki.v1.RevocationListResponse\"4\x82\xd3\xe4\x93\x02.:\x01*\")/v3/conclave/certificates/revocation-list\x12\x90\x01\n" +
 	"\x0fCreateJoinToken\x12'.conclave.pki.v1.CreateJoinTokenRequest\x1a(.conclave.pki.v1.CreateJoinTokenResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/join-tokens/create\x12\x8b\x01\n" +
 	"\x0eListJoinTokens\x12&.conclave.pki.v1.ListJoinTokensRequest\x1a'.conclave.pki.v1.ListJoinTokensResponse\"(\x82\xd3\xe4\x93\x02\":\x01*\"\x1d/v3/conclave/join-tokens/list\x12\x90\x01\n" +
-	"\x0fRevokeJoinToken\x12'.conclave.pki.v1.RevokeJoinTokenRequest\x1a(.conclave.pki.v1.RevokeJoinTokenResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/join-tokens/revoke\x12v\n" +
+	"\x0fRevokeJoinToken\x12'.conclave.pki.v1.RevokeJoinTokenRequest\x1a(.conclave.pki.v1.RevokeJoinTokenResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/join-tokens/revoke\x12\x81\x01\n" +
+	"\fSetLoginRule\x12$.conclave.pki.v1.SetLoginRuleRequest\x1a\".conclave.pki.v1.LoginRuleResponse\"'\x82\xd3\xe4\x93\x02!:\x01*\"\x1c/v3/conclave/login-rules/set\x12\x8a\x01\n" +
+	"\x0fRemoveLoginRule\x12'.conclave.pki.v1.RemoveLoginRuleRequest\x1a\".conclave.pki.v1.LoginRuleResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/login-rules/remove\x12\x8b\x01\n" +
+	"\x0eListLoginRules\x12&.conclave.pki.v1.ListLoginRulesRequest\x1a'.conclave.pki.v1.ListLoginRulesResponse\"(\x82\xd3\xe4\x93\x02\":\x01*\"\x1d/v3/conclave/login-rules/list\x12\x7f\n" +
+	"\fExplainLogin\x12$.conclave.pki.v1.ExplainLoginRequest\x1a\x1c.conclave.pki.v1.LoginResult\"+\x82\xd3\xe4\x93\x02%:\x01*\" /v3/conclave/login-rules/explain\x12v\n" +
 	"\x06Verify\x12\x1e.conclave.pki.v1.VerifyRequest\x1a\x1f.conclave.pki.v1.VerifyResponse\"+\x82\xd3\xe4\x93\x02%:\x01*\" /v3/conclave/certificates/verify\x12i\n" +
 	"\x05Trust\x12\x1d.conclave.pki.v1.TrustRequest\x1a\x1e.conclave.pki.v1.TrustResponse\"!\x82\xd3\xe4\x93\x02\x1b:\x01*\"\x16/v3/conclave/ca/status\x12L\n" +
 	"\bRotateCA\x12 .conclave.pki.v1.RotateCARequest\x1a\x1e.conclave.pki.v1.TrustResponse\x12r\n" +
@@ -4947,7 +5730,7 @@ func file_pki_proto_rawDescGZIP() []byte {
 	return file_pki_proto_rawDescData
 }
 
-var file_pki_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_pki_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
 var file_pki_proto_goTypes = []any{
 	(*LedgerCommand)(nil),           // 0: conclave.pki.v1.LedgerCommand
 	(*CreateGeneration)(nil),        // 1: conclave.pki.v1.CreateGeneration
@@ -4971,47 +5754,59 @@ var file_pki_proto_goTypes = []any{
 	(*Generation)(nil),              // 19: conclave.pki.v1.Generation
 	(*CertifiedMember)(nil),         // 20: conclave.pki.v1.CertifiedMember
 	(*Issued)(nil),                  // 21: conclave.pki.v1.Issued
-	(*Revoked)(nil),                 // 22: conclave.pki.v1.Revoked
-	(*NotedOnly)(nil),               // 23: conclave.pki.v1.NotedOnly
-	(*JoinToken)(nil),               // 24: conclave.pki.v1.JoinToken
-	(*Trust)(nil),                   // 25: conclave.pki.v1.Trust
-	(*Mirror)(nil),                  // 26: conclave.pki.v1.Mirror
-	(*IssueRequest)(nil),            // 27: conclave.pki.v1.IssueRequest
-	(*IssueResponse)(nil),           // 28: conclave.pki.v1.IssueResponse
-	(*RevokeRequest)(nil),           // 29: conclave.pki.v1.RevokeRequest
-	(*RevokeResponse)(nil),          // 30: conclave.pki.v1.RevokeResponse
-	(*ListRequest)(nil),             // 31: conclave.pki.v1.ListRequest
-	(*ListResponse)(nil),            // 32: conclave.pki.v1.ListResponse
-	(*CertificateRecord)(nil),       // 33: conclave.pki.v1.CertificateRecord
-	(*RevocationListRequest)(nil),   // 34: conclave.pki.v1.RevocationListRequest
-	(*RevocationListResponse)(nil),  // 35: conclave.pki.v1.RevocationListResponse
-	(*CreateJoinTokenRequest)(nil),  // 36: conclave.pki.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil), // 37: conclave.pki.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),   // 38: conclave.pki.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),  // 39: conclave.pki.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenRequest)(nil),  // 40: conclave.pki.v1.RevokeJoinTokenRequest
-	(*RevokeJoinTokenResponse)(nil), // 41: conclave.pki.v1.RevokeJoinTokenResponse
-	(*JoinRequest)(nil),             // 42: conclave.pki.v1.JoinRequest
-	(*JoinResponse)(nil),            // 43: conclave.pki.v1.JoinResponse
-	(*ClusterMembers)(nil),          // 44: conclave.pki.v1.ClusterMembers
-	(*ClusterMember)(nil),           // 45: conclave.pki.v1.ClusterMember
-	(*VerifyRequest)(nil),           // 46: conclave.pki.v1.VerifyRequest
-	(*VerifyResponse)(nil),          // 47: conclave.pki.v1.VerifyResponse
-	(*RunningCA)(nil),               // 48: conclave.pki.v1.RunningCA
-	(*TrustRequest)(nil),            // 49: conclave.pki.v1.TrustRequest
-	(*TrustResponse)(nil),           // 50: conclave.pki.v1.TrustResponse
-	(*CAStatus)(nil),                // 51: conclave.pki.v1.CAStatus
-	(*MemberTrust)(nil),             // 52: conclave.pki.v1.MemberTrust
-	(*RotateCARequest)(nil),         // 53: conclave.pki.v1.RotateCARequest
-	(*OwnCA)(nil),                   // 54: conclave.pki.v1.OwnCA
-	(*RetireCARequest)(nil),         // 55: conclave.pki.v1.RetireCARequest
-	(*RetireCAResponse)(nil),        // 56: conclave.pki.v1.RetireCAResponse
-	(*RotateSecretRequest)(nil),     // 57: conclave.pki.v1.RotateSecretRequest
-	(*RotateSecretResponse)(nil),    // 58: conclave.pki.v1.RotateSecretResponse
-	(*ForgetSecretRequest)(nil),     // 59: conclave.pki.v1.ForgetSecretRequest
-	(*SetRecoveryKeyRequest)(nil),   // 60: conclave.pki.v1.SetRecoveryKeyRequest
-	(*EvictRequest)(nil),            // 61: conclave.pki.v1.EvictRequest
-	(*EvictResponse)(nil),           // 62: conclave.pki.v1.EvictResponse
+	(*Login)(nil),                   // 22: conclave.pki.v1.Login
+	(*LoginRule)(nil),               // 23: conclave.pki.v1.LoginRule
+	(*LoginRuleChange)(nil),         // 24: conclave.pki.v1.LoginRuleChange
+	(*Revoked)(nil),                 // 25: conclave.pki.v1.Revoked
+	(*NotedOnly)(nil),               // 26: conclave.pki.v1.NotedOnly
+	(*JoinToken)(nil),               // 27: conclave.pki.v1.JoinToken
+	(*Trust)(nil),                   // 28: conclave.pki.v1.Trust
+	(*Mirror)(nil),                  // 29: conclave.pki.v1.Mirror
+	(*IssueRequest)(nil),            // 30: conclave.pki.v1.IssueRequest
+	(*IssueResponse)(nil),           // 31: conclave.pki.v1.IssueResponse
+	(*RevokeRequest)(nil),           // 32: conclave.pki.v1.RevokeRequest
+	(*RevokeResponse)(nil),          // 33: conclave.pki.v1.RevokeResponse
+	(*ListRequest)(nil),             // 34: conclave.pki.v1.ListRequest
+	(*ListResponse)(nil),            // 35: conclave.pki.v1.ListResponse
+	(*CertificateRecord)(nil),       // 36: conclave.pki.v1.CertificateRecord
+	(*RevocationListRequest)(nil),   // 37: conclave.pki.v1.RevocationListRequest
+	(*RevocationListResponse)(nil),  // 38: conclave.pki.v1.RevocationListResponse
+	(*CreateJoinTokenRequest)(nil),  // 39: conclave.pki.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil), // 40: conclave.pki.v1.CreateJoinTokenResponse
+	(*ListJoinTokensRequest)(nil),   // 41: conclave.pki.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),  // 42: conclave.pki.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenRequest)(nil),  // 43: conclave.pki.v1.RevokeJoinTokenRequest
+	(*RevokeJoinTokenResponse)(nil), // 44: conclave.pki.v1.RevokeJoinTokenResponse
+	(*SetLoginRuleRequest)(nil),     // 45: conclave.pki.v1.SetLoginRuleRequest
+	(*RemoveLoginRuleRequest)(nil),  // 46: conclave.pki.v1.RemoveLoginRuleRequest
+	(*LoginRuleResponse)(nil),       // 47: conclave.pki.v1.LoginRuleResponse
+	(*ListLoginRulesRequest)(nil),   // 48: conclave.pki.v1.ListLoginRulesRequest
+	(*ListLoginRulesResponse)(nil),  // 49: conclave.pki.v1.ListLoginRulesResponse
+	(*LoginRuleStatus)(nil),         // 50: conclave.pki.v1.LoginRuleStatus
+	(*ExplainLoginRequest)(nil),     // 51: conclave.pki.v1.ExplainLoginRequest
+	(*LoginResult)(nil),             // 52: conclave.pki.v1.LoginResult
+	(*JoinRequest)(nil),             // 53: conclave.pki.v1.JoinRequest
+	(*JoinResponse)(nil),            // 54: conclave.pki.v1.JoinResponse
+	(*ClusterMembers)(nil),          // 55: conclave.pki.v1.ClusterMembers
+	(*ClusterMember)(nil),           // 56: conclave.pki.v1.ClusterMember
+	(*VerifyRequest)(nil),           // 57: conclave.pki.v1.VerifyRequest
+	(*VerifyResponse)(nil),          // 58: conclave.pki.v1.VerifyResponse
+	(*RunningCA)(nil),               // 59: conclave.pki.v1.RunningCA
+	(*TrustRequest)(nil),            // 60: conclave.pki.v1.TrustRequest
+	(*TrustResponse)(nil),           // 61: conclave.pki.v1.TrustResponse
+	(*CAStatus)(nil),                // 62: conclave.pki.v1.CAStatus
+	(*MemberTrust)(nil),             // 63: conclave.pki.v1.MemberTrust
+	(*RotateCARequest)(nil),         // 64: conclave.pki.v1.RotateCARequest
+	(*OwnCA)(nil),                   // 65: conclave.pki.v1.OwnCA
+	(*RetireCARequest)(nil),         // 66: conclave.pki.v1.RetireCARequest
+	(*RetireCAResponse)(nil),        // 67: conclave.pki.v1.RetireCAResponse
+	(*RotateSecretRequest)(nil),     // 68: conclave.pki.v1.RotateSecretRequest
+	(*RotateSecretResponse)(nil),    // 69: conclave.pki.v1.RotateSecretResponse
+	(*ForgetSecretRequest)(nil),     // 70: conclave.pki.v1.ForgetSecretRequest
+	(*SetRecoveryKeyRequest)(nil),   // 71: conclave.pki.v1.SetRecoveryKeyRequest
+	(*EvictRequest)(nil),            // 72: conclave.pki.v1.EvictRequest
+	(*EvictResponse)(nil),           // 73: conclave.pki.v1.EvictResponse
+	nil,                             // 74: conclave.pki.v1.LoginRule.ClaimsEntry
 }
 var file_pki_proto_depIdxs = []int32{
 	1,  // 0: conclave.pki.v1.LedgerCommand.create_generation:type_name -> conclave.pki.v1.CreateGeneration
@@ -5026,85 +5821,102 @@ var file_pki_proto_depIdxs = []int32{
 	21, // 9: conclave.pki.v1.CertifyMember.issued:type_name -> conclave.pki.v1.Issued
 	21, // 10: conclave.pki.v1.RecordIssued.issued:type_name -> conclave.pki.v1.Issued
 	4,  // 11: conclave.pki.v1.RecordIssued.within:type_name -> conclave.pki.v1.Quota
-	6,  // 12: conclave.pki.v1.Seen.sightings:type_name -> conclave.pki.v1.Sighting
-	22, // 13: conclave.pki.v1.Revoke.certificate:type_name -> conclave.pki.v1.Revoked
-	14, // 14: conclave.pki.v1.ChangeTrust.vault:type_name -> conclave.pki.v1.Vault
-	19, // 15: conclave.pki.v1.ChangeTrust.generation:type_name -> conclave.pki.v1.Generation
-	18, // 16: conclave.pki.v1.ChangeTrust.admission:type_name -> conclave.pki.v1.Admission
-	9,  // 17: conclave.pki.v1.ChangeTrust.eviction:type_name -> conclave.pki.v1.Eviction
-	10, // 18: conclave.pki.v1.Eviction.host:type_name -> conclave.pki.v1.Host
-	10, // 19: conclave.pki.v1.Eviction.others:type_name -> conclave.pki.v1.Host
-	10, // 20: conclave.pki.v1.Eviction.aliases:type_name -> conclave.pki.v1.Host
-	10, // 21: conclave.pki.v1.Eviction.unidentified:type_name -> conclave.pki.v1.Host
-	10, // 22: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
-	10, // 23: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
-	24, // 24: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
-	13, // 25: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
-	15, // 26: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
-	17, // 27: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
-	10, // 28: conclave.pki.v1.Generation.evicted:type_name -> conclave.pki.v1.Host
-	11, // 29: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
-	19, // 30: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
-	14, // 31: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
-	18, // 32: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
-	19, // 33: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
-	25, // 34: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
-	33, // 35: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 36: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 37: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	10, // 38: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
-	24, // 39: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	24, // 40: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
-	24, // 41: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	28, // 42: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
-	25, // 43: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
-	44, // 44: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
-	45, // 45: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
-	48, // 46: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
-	51, // 47: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
-	52, // 48: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
-	54, // 49: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
-	50, // 50: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	33, // 51: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 52: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
-	33, // 53: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
-	50, // 54: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	33, // 55: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
-	27, // 56: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
-	29, // 57: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
-	31, // 58: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
-	34, // 59: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
-	36, // 60: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
-	38, // 61: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
-	40, // 62: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
-	46, // 63: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
-	49, // 64: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
-	53, // 65: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
-	55, // 66: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
-	57, // 67: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
-	59, // 68: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
-	60, // 69: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
-	61, // 70: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
-	28, // 71: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
-	30, // 72: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
-	32, // 73: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
-	35, // 74: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
-	37, // 75: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
-	39, // 76: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
-	41, // 77: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
-	47, // 78: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
-	50, // 79: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
-	50, // 80: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
-	56, // 81: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
-	58, // 82: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
-	50, // 83: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
-	50, // 84: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
-	62, // 85: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
-	71, // [71:86] is the sub-list for method output_type
-	56, // [56:71] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	23, // 12: conclave.pki.v1.RecordIssued.login_rule:type_name -> conclave.pki.v1.LoginRule
+	6,  // 13: conclave.pki.v1.Seen.sightings:type_name -> conclave.pki.v1.Sighting
+	25, // 14: conclave.pki.v1.Revoke.certificate:type_name -> conclave.pki.v1.Revoked
+	14, // 15: conclave.pki.v1.ChangeTrust.vault:type_name -> conclave.pki.v1.Vault
+	19, // 16: conclave.pki.v1.ChangeTrust.generation:type_name -> conclave.pki.v1.Generation
+	18, // 17: conclave.pki.v1.ChangeTrust.admission:type_name -> conclave.pki.v1.Admission
+	9,  // 18: conclave.pki.v1.ChangeTrust.eviction:type_name -> conclave.pki.v1.Eviction
+	10, // 19: conclave.pki.v1.Eviction.host:type_name -> conclave.pki.v1.Host
+	10, // 20: conclave.pki.v1.Eviction.others:type_name -> conclave.pki.v1.Host
+	10, // 21: conclave.pki.v1.Eviction.aliases:type_name -> conclave.pki.v1.Host
+	10, // 22: conclave.pki.v1.Eviction.unidentified:type_name -> conclave.pki.v1.Host
+	10, // 23: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
+	10, // 24: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
+	27, // 25: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
+	13, // 26: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
+	15, // 27: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
+	17, // 28: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
+	10, // 29: conclave.pki.v1.Generation.evicted:type_name -> conclave.pki.v1.Host
+	11, // 30: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
+	22, // 31: conclave.pki.v1.Issued.login:type_name -> conclave.pki.v1.Login
+	74, // 32: conclave.pki.v1.LoginRule.claims:type_name -> conclave.pki.v1.LoginRule.ClaimsEntry
+	23, // 33: conclave.pki.v1.LoginRuleChange.set:type_name -> conclave.pki.v1.LoginRule
+	19, // 34: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
+	14, // 35: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
+	18, // 36: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
+	19, // 37: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
+	28, // 38: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
+	36, // 39: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	36, // 40: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
+	36, // 41: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	50, // 42: conclave.pki.v1.ListResponse.login_rules:type_name -> conclave.pki.v1.LoginRuleStatus
+	10, // 43: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
+	27, // 44: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	27, // 45: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
+	27, // 46: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	23, // 47: conclave.pki.v1.SetLoginRuleRequest.rule:type_name -> conclave.pki.v1.LoginRule
+	50, // 48: conclave.pki.v1.ListLoginRulesResponse.login_rules:type_name -> conclave.pki.v1.LoginRuleStatus
+	23, // 49: conclave.pki.v1.LoginRuleStatus.rule:type_name -> conclave.pki.v1.LoginRule
+	31, // 50: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
+	28, // 51: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
+	55, // 52: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
+	52, // 53: conclave.pki.v1.JoinResponse.login:type_name -> conclave.pki.v1.LoginResult
+	56, // 54: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
+	59, // 55: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
+	62, // 56: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
+	63, // 57: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
+	65, // 58: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
+	61, // 59: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	36, // 60: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	36, // 61: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
+	36, // 62: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
+	61, // 63: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	36, // 64: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
+	30, // 65: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
+	32, // 66: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
+	34, // 67: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
+	37, // 68: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
+	39, // 69: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
+	41, // 70: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
+	43, // 71: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
+	45, // 72: conclave.pki.v1.PKI.SetLoginRule:input_type -> conclave.pki.v1.SetLoginRuleRequest
+	46, // 73: conclave.pki.v1.PKI.RemoveLoginRule:input_type -> conclave.pki.v1.RemoveLoginRuleRequest
+	48, // 74: conclave.pki.v1.PKI.ListLoginRules:input_type -> conclave.pki.v1.ListLoginRulesRequest
+	51, // 75: conclave.pki.v1.PKI.ExplainLogin:input_type -> conclave.pki.v1.ExplainLoginRequest
+	57, // 76: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
+	60, // 77: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
+	64, // 78: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
+	66, // 79: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
+	68, // 80: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
+	70, // 81: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
+	71, // 82: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
+	72, // 83: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
+	31, // 84: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
+	33, // 85: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
+	35, // 86: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
+	38, // 87: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
+	40, // 88: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
+	42, // 89: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
+	44, // 90: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
+	47, // 91: conclave.pki.v1.PKI.SetLoginRule:output_type -> conclave.pki.v1.LoginRuleResponse
+	47, // 92: conclave.pki.v1.PKI.RemoveLoginRule:output_type -> conclave.pki.v1.LoginRuleResponse
+	49, // 93: conclave.pki.v1.PKI.ListLoginRules:output_type -> conclave.pki.v1.ListLoginRulesResponse
+	52, // 94: conclave.pki.v1.PKI.ExplainLogin:output_type -> conclave.pki.v1.LoginResult
+	58, // 95: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
+	61, // 96: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
+	61, // 97: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
+	67, // 98: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
+	69, // 99: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
+	61, // 100: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
+	61, // 101: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
+	73, // 102: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
+	84, // [84:103] is the sub-list for method output_type
+	65, // [65:84] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_pki_proto_init() }
@@ -5127,7 +5939,7 @@ func file_pki_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pki_proto_rawDesc), len(file_pki_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   75,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -29,6 +29,10 @@ const (
 	PKI_CreateJoinToken_FullMethodName = "/conclave.pki.v1.PKI/CreateJoinToken"
 	PKI_ListJoinTokens_FullMethodName  = "/conclave.pki.v1.PKI/ListJoinTokens"
 	PKI_RevokeJoinToken_FullMethodName = "/conclave.pki.v1.PKI/RevokeJoinToken"
+	PKI_SetLoginRule_FullMethodName    = "/conclave.pki.v1.PKI/SetLoginRule"
+	PKI_RemoveLoginRule_FullMethodName = "/conclave.pki.v1.PKI/RemoveLoginRule"
+	PKI_ListLoginRules_FullMethodName  = "/conclave.pki.v1.PKI/ListLoginRules"
+	PKI_ExplainLogin_FullMethodName    = "/conclave.pki.v1.PKI/ExplainLogin"
 	PKI_Verify_FullMethodName          = "/conclave.pki.v1.PKI/Verify"
 	PKI_Trust_FullMethodName           = "/conclave.pki.v1.PKI/Trust"
 	PKI_RotateCA_FullMethodName        = "/conclave.pki.v1.PKI/RotateCA"
@@ -57,6 +61,12 @@ type PKIClient interface {
 	CreateJoinToken(ctx context.Context, in *CreateJoinTokenRequest, opts ...grpc.CallOption) (*CreateJoinTokenResponse, error)
 	ListJoinTokens(ctx context.Context, in *ListJoinTokensRequest, opts ...grpc.CallOption) (*ListJoinTokensResponse, error)
 	RevokeJoinToken(ctx context.Context, in *RevokeJoinTokenRequest, opts ...grpc.CallOption) (*RevokeJoinTokenResponse, error)
+	// SetLoginRule creates a login rule, or replaces the one with the same name.
+	SetLoginRule(ctx context.Context, in *SetLoginRuleRequest, opts ...grpc.CallOption) (*LoginRuleResponse, error)
+	RemoveLoginRule(ctx context.Context, in *RemoveLoginRuleRequest, opts ...grpc.CallOption) (*LoginRuleResponse, error)
+	ListLoginRules(ctx context.Context, in *ListLoginRulesRequest, opts ...grpc.CallOption) (*ListLoginRulesResponse, error)
+	// ExplainLogin says whether an OIDC token would be accepted, and why not. It issues nothing.
+	ExplainLogin(ctx context.Context, in *ExplainLoginRequest, opts ...grpc.CallOption) (*LoginResult, error)
 	// Verify tells what decides whether a certificate is good.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error)
 	// Trust tells which CAs there are, and who can open their keys.
@@ -147,6 +157,46 @@ func (c *pKIClient) RevokeJoinToken(ctx context.Context, in *RevokeJoinTokenRequ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RevokeJoinTokenResponse)
 	err := c.cc.Invoke(ctx, PKI_RevokeJoinToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pKIClient) SetLoginRule(ctx context.Context, in *SetLoginRuleRequest, opts ...grpc.CallOption) (*LoginRuleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LoginRuleResponse)
+	err := c.cc.Invoke(ctx, PKI_SetLoginRule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pKIClient) RemoveLoginRule(ctx context.Context, in *RemoveLoginRuleRequest, opts ...grpc.CallOption) (*LoginRuleResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LoginRuleResponse)
+	err := c.cc.Invoke(ctx, PKI_RemoveLoginRule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pKIClient) ListLoginRules(ctx context.Context, in *ListLoginRulesRequest, opts ...grpc.CallOption) (*ListLoginRulesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListLoginRulesResponse)
+	err := c.cc.Invoke(ctx, PKI_ListLoginRules_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *pKIClient) ExplainLogin(ctx context.Context, in *ExplainLoginRequest, opts ...grpc.CallOption) (*LoginResult, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LoginResult)
+	err := c.cc.Invoke(ctx, PKI_ExplainLogin_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -251,6 +301,12 @@ type PKIServer interface {
 	CreateJoinToken(context.Context, *CreateJoinTokenRequest) (*CreateJoinTokenResponse, error)
 	ListJoinTokens(context.Context, *ListJoinTokensRequest) (*ListJoinTokensResponse, error)
 	RevokeJoinToken(context.Context, *RevokeJoinTokenRequest) (*RevokeJoinTokenResponse, error)
+	// SetLoginRule creates a login rule, or replaces the one with the same name.
+	SetLoginRule(context.Context, *SetLoginRuleRequest) (*LoginRuleResponse, error)
+	RemoveLoginRule(context.Context, *RemoveLoginRuleRequest) (*LoginRuleResponse, error)
+	ListLoginRules(context.Context, *ListLoginRulesRequest) (*ListLoginRulesResponse, error)
+	// ExplainLogin says whether an OIDC token would be accepted, and why not. It issues nothing.
+	ExplainLogin(context.Context, *ExplainLoginRequest) (*LoginResult, error)
 	// Verify tells what decides whether a certificate is good.
 	Verify(context.Context, *VerifyRequest) (*VerifyResponse, error)
 	// Trust tells which CAs there are, and who can open their keys.
@@ -297,6 +353,18 @@ func (UnimplementedPKIServer) ListJoinTokens(context.Context, *ListJoinTokensReq
 }
 func (UnimplementedPKIServer) RevokeJoinToken(context.Context, *RevokeJoinTokenRequest) (*RevokeJoinTokenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeJoinToken not implemented")
+}
+func (UnimplementedPKIServer) SetLoginRule(context.Context, *SetLoginRuleRequest) (*LoginRuleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetLoginRule not implemented")
+}
+func (UnimplementedPKIServer) RemoveLoginRule(context.Context, *RemoveLoginRuleRequest) (*LoginRuleResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveLoginRule not implemented")
+}
+func (UnimplementedPKIServer) ListLoginRules(context.Context, *ListLoginRulesRequest) (*ListLoginRulesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListLoginRules not implemented")
+}
+func (UnimplementedPKIServer) ExplainLogin(context.Context, *ExplainLoginRequest) (*LoginResult, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExplainLogin not implemented")
 }
 func (UnimplementedPKIServer) Verify(context.Context, *VerifyRequest) (*VerifyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Verify not implemented")
@@ -465,6 +533,78 @@ func _PKI_RevokeJoinToken_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PKIServer).RevokeJoinToken(ctx, req.(*RevokeJoinTokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PKI_SetLoginRule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetLoginRuleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PKIServer).SetLoginRule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PKI_SetLoginRule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PKIServer).SetLoginRule(ctx, req.(*SetLoginRuleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PKI_RemoveLoginRule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveLoginRuleRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PKIServer).RemoveLoginRule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PKI_RemoveLoginRule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PKIServer).RemoveLoginRule(ctx, req.(*RemoveLoginRuleRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PKI_ListLoginRules_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListLoginRulesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PKIServer).ListLoginRules(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PKI_ListLoginRules_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PKIServer).ListLoginRules(ctx, req.(*ListLoginRulesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _PKI_ExplainLogin_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExplainLoginRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PKIServer).ExplainLogin(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: PKI_ExplainLogin_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PKIServer).ExplainLogin(ctx, req.(*ExplainLoginRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -647,6 +787,22 @@ var PKI_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RevokeJoinToken",
 			Handler:    _PKI_RevokeJoinToken_Handler,
+		},
+		{
+			MethodName: "SetLoginRule",
+			Handler:    _PKI_SetLoginRule_Handler,
+		},
+		{
+			MethodName: "RemoveLoginRule",
+			Handler:    _PKI_RemoveLoginRule_Handler,
+		},
+		{
+			MethodName: "ListLoginRules",
+			Handler:    _PKI_ListLoginRules_Handler,
+		},
+		{
+			MethodName: "ExplainLogin",
+			Handler:    _PKI_ExplainLogin_Handler,
 		},
 		{
 			MethodName: "Verify",

@@ -16,6 +16,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // clientCerts tracks the open connections, on all ports, whose clients presented a certificate. It
@@ -63,7 +64,7 @@ func (m *Mux) closeAtExpiry(c *conn, notAfter time.Time) {
 // warnBeforeExpiry logs, once a day, a certificate with less than a third of its lifetime left: its
 // renewal may have failed.
 func (l *clientCerts) warnBeforeExpiry(c *conn, cert *x509.Certificate, now time.Time) {
-	if cert.NotAfter.Sub(now) > cert.NotAfter.Sub(cert.NotBefore)/3 || !l.warned.Due(cert.Subject.CommonName, 24*time.Hour, now) {
+	if cert.NotAfter.Sub(now) > cert.NotAfter.Sub(cert.NotBefore)/3 || certificate.IsLogin(cert) || !l.warned.Due(cert.Subject.CommonName, 24*time.Hour, now) {
 		return
 	}
 	l.log.Warn().Str("cn", cert.Subject.CommonName).Time("not-after", cert.NotAfter).Str("remote-addr", c.RemoteAddr().String()).

@@ -16,7 +16,7 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands() []*cli.Command {
-	return []*cli.Command{certCommand(), joinTokenCommand(), secretCommand(), hostKeyCommand(), recoveryKeyCommand()}
+	return []*cli.Command{certCommand(), joinTokenCommand(), loginRuleCommand(), secretCommand(), hostKeyCommand(), recoveryKeyCommand()}
 }
 
 // certCommand is `conclave cert ...`.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -23,9 +24,9 @@ func certListCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "list",
 		Usage: "List the cluster's certificates, sorted by expiry",
-		Description: "Shows who requested each certificate (a user, a member for itself, or the holder of the cluster secret), on which\n" +
-			"member it was issued, and when it was last used on any member, to the hour. Certificates that expired more than a day\n" +
-			"ago are not listed.",
+		Description: "Shows who requested each certificate (a user, a login rule, a member for itself, or the holder of the cluster secret),\n" +
+			"on which member it was issued, and when it was last used on any member, to the hour. Certificates that expired more\n" +
+			"than a day ago are not listed. On a terminal and in JSON, the login rules follow.",
 		Action: func(c *cli.Context) error {
 			return withoutArgs(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 				r, err := pb.NewPKIClient(cl.ActiveConnection()).List(ctx, &pb.ListRequest{}, client.WaitForReady)
@@ -43,9 +44,15 @@ func certListCommand() *cli.Command {
 						}
 						return nil
 					},
-					Screen: printing.List(certificateTable(r.GetCertificates(), s.Names(cl), time.Now()), "No certificates."),
-					Table:  rows,
-					Value:  printing.Regular(r),
+					Screen: func(w io.Writer) error {
+						err := printing.List(certificateTable(r.GetCertificates(), s.Names(cl), time.Now()), "No certificates.")(w)
+						if _, rules := loginRuleTables(r.GetLoginRules()); err == nil && len(r.GetLoginRules()) > 0 {
+							err = cmp.Or(term.Fprint(w, "\n"), rules.Print(w))
+						}
+						return err
+					},
+					Table: rows,
+					Value: printing.Regular(r),
 				})
 			})
 		},

@@ -61,6 +61,9 @@ func runCertRenew(c *cli.Context) error {
 			return err
 		}
 		r.file, r.key = selected.Cert, cmp.Or(r.key, selected.Key)
+		if selected.IDTokenCommand != "" && !c.Bool("daemon") {
+			return r.loginAgain()
+		}
 	}
 	if c.NArg() > 1 || r.file == "" {
 		return exit.Failf(exit.BadArgs, "cert renew requires one file, such as conclave cert renew alice.pem, or a context with a certificate")
@@ -71,7 +74,28 @@ func runCertRenew(c *cli.Context) error {
 		_, err := r.once()
 		return err
 	}
-	return keepRenewed(ctx, c.App.ErrWriter, r.once)
+	return keepRenewed(ctx, c.App.ErrWriter, renewBackoff(), r.once)
+}
+
+// loginAgain replaces the certificate of a context with a token command. It does not wait until that is due,
+// because a change of the login rule may have revoked it.
+func (r *certRenewal) loginAgain() error {
+	session.KeepCertificate(r.c)
+	s, err := session.New(r.c)
+	if err != nil {
+		return err
+	}
+	s.TLS.Cert = r.file
+	if err := s.RefreshLogin(true); err != nil {
+		return err
+	}
+	text, _ := os.ReadFile(r.file) // it was just written
+	cert, err := certificate.FirstCertificate(text)
+	if err != nil {
+		return err
+	}
+	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(cert.NotAfter)), true, cert)
+	return r.runHook()
 }
 
 // once renews the certificate if that is due, and returns when it next is.
@@ -84,7 +108,7 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	if err != nil {
 		return due, exit.Failf(exit.BadArgs, "%s contains no certificate: %v", r.file, err)
 	}
-	if due = certificate.RenewAt(cert); !r.force && time.Now().Before(due) {
+	if due = certificate.RenewAt(cert); !r.force && !certificate.IsLogin(cert) && time.Now().Before(due) {
 		if r.hookPending {
 			return due, r.runHook()
 		}

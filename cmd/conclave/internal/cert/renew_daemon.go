@@ -14,16 +14,20 @@ import (
 // and the clock may jump.
 const checkInterval = time.Hour
 
+// renewBackoff returns the pauses between the attempts of cert renew --daemon.
+func renewBackoff() wait.Backoff { return wait.Backoff{Min: time.Minute, Max: checkInterval} }
+
 // keepRenewed calls renew at the time that its last call returned, until ctx is done. It retries
 // errors with exponential backoff, unless they are caused by the command's arguments.
-func keepRenewed(ctx context.Context, stderr io.Writer, renew func() (due time.Time, err error)) error {
-	backoff := wait.Backoff{Min: time.Minute, Max: checkInterval}
+func keepRenewed(ctx context.Context, stderr io.Writer, backoff wait.Backoff, renew func() (due time.Time, err error)) error {
 	for {
 		due, err := renew()
 		delay := min(max(time.Until(due), time.Second), checkInterval)
 		switch {
 		case err == nil:
 			backoff.Reset()
+		case ctx.Err() != nil:
+			return nil
 		case exit.Code(err) == exit.BadArgs:
 			return err
 		default:

@@ -20,7 +20,7 @@ func TestKeepRenewed_schedule(t *testing.T) {
 		}{{10 * time.Minute, nil}, {0, transient}, {0, transient}, {48 * time.Hour, nil}, {0, transient}, {-time.Hour, nil}, {0, fatal}}
 		var delays []time.Duration
 		last := time.Now()
-		err := keepRenewed(t.Context(), io.Discard, func() (time.Time, error) {
+		err := keepRenewed(t.Context(), io.Discard, renewBackoff(), func() (time.Time, error) {
 			step := steps[len(delays)]
 			delays, last = append(delays, time.Since(last)), time.Now()
 			return last.Add(step.dueIn), step.err

@@ -2,6 +2,7 @@ package cert
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,23 +17,31 @@ import (
 func certRequestCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "request",
-		Usage: "Request a client certificate with a join token",
-		Description: "Create the token with conclave join-token create --user NAME. The private key is generated locally and never sent.\n" +
-			"Writes the same files as cert issue. If the response is lost, run the same command again.\n" +
-			"Tries the URLs in --endpoints first, if set, and then the client URLs in the token.",
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "join-token-file", Usage: "join token file"},
+		Usage: "Request a client certificate with a join token or an OIDC token",
+		Description: "The private key is generated locally and never sent. Writes the same files as cert issue.\n" +
+			"A join token comes from conclave join-token create --user NAME. It is sent to --endpoints first, if set, and then to the\n" +
+			"client URLs in the token. If the response is lost, run the same command again.\n" +
+			"An OIDC token must match a login rule (conclave login-rule set), which decides the user. It requires --endpoints and\n" +
+			"--cacert, or a context. A context that is saved with --id-token-command logs in again when its certificate has expired.",
+		Flags: slices.Concat([]cli.Flag{&cli.StringFlag{Name: "join-token-file", Usage: "join token file"}}, idTokenFlags(), []cli.Flag{
 			&cli.StringFlag{Name: "out", Value: ".", Usage: "output directory"},
 			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files"},
 			saveContextFlag(),
-		},
+			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and overwrite the files with a new OIDC login when the certificate is due or was revoked"},
+			&cli.StringFlag{Name: "then", Usage: "shell command to run after each OIDC login"},
+		}),
 		Action: session.WithoutArgs(runCertRequest),
 	}
 }
 
 func runCertRequest(c *cli.Context) error {
-	if c.String("join-token-file") == "" || c.String("out") == "" {
-		return exit.Failf(exit.BadArgs, "cert request requires --join-token-file FILE (from conclave join-token create) and --out DIRECTORY")
+	switch withOIDC := slices.ContainsFunc([]string{"id-token-file", "id-token-command", "daemon", "then"}, c.IsSet); {
+	case withOIDC && c.IsSet("join-token-file"):
+		return exit.Failf(exit.BadArgs, "--join-token-file cannot be used with --id-token-file, --id-token-command, --daemon or --then")
+	case withOIDC && c.String("out") != "" && c.String("out") != "-":
+		return runCertLogin(c)
+	case c.String("join-token-file") == "" || c.String("out") == "":
+		return exit.Failf(exit.BadArgs, "cert request requires --join-token-file FILE (from conclave join-token create), --id-token-file FILE or --id-token-command COMMAND, and --out DIRECTORY")
 	}
 	token, err := pki.LoadJoinToken(c.String("join-token-file"))
 	if err != nil {

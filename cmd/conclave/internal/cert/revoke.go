@@ -58,7 +58,7 @@ func runCertRevoke(c *cli.Context) error {
 			fmt.Fprintln(c.App.ErrWriter, "Warning:", explainUnmatched(ctx, cl, request.GetUser()))
 		}
 		return s.Print.Report(printing.Report{
-			Text:  printing.Plain(revokedText(request, r)),
+			Text:  printing.Plain(session.Advice(c.App, revokedText(request, r))),
 			Table: certificateRows(r.GetCertificates()),
 			Value: printing.Regular(r),
 		})
@@ -141,6 +141,9 @@ func revokedText(request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
 		if others[0].GetProfile() == string(certificate.ProfileClient) {
 			b.WriteString("If the key was stolen, revoke them too: by serial number, or all at once with --user.\n")
 		}
+	}
+	for _, rule := range resp.GetLoginRules() {
+		fmt.Fprintf(&b, "Login rule %q lets the caller obtain a new certificate. To prevent that, run: conclave login-rule remove %[1]s\n", rule)
 	}
 	return b.String()
 }

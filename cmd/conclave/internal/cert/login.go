@@ -1,0 +1,112 @@
+package cert
+
+import (
+	"context"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/client/login"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+// loginCheckInterval is the longest time for which cert request --daemon keeps a certificate that the cluster
+// has revoked, or whose CA was rotated.
+const loginCheckInterval = time.Minute
+
+func idTokenFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "id-token-file", Usage: "file with an OIDC token"},
+		&cli.StringFlag{Name: "id-token-command", Usage: "shell command that prints an OIDC token"},
+	}
+}
+
+func tokenSource(c *cli.Context) (login.Source, error) {
+	source := login.Source{File: c.String("id-token-file"), Command: c.String("id-token-command"), Stderr: c.App.ErrWriter}
+	if (source.File == "") == (source.Command == "") {
+		return source, exit.Failf(exit.BadArgs, "specify exactly one of --id-token-file FILE and --id-token-command COMMAND")
+	}
+	return source, nil
+}
+
+// A certLogin is cert request with OIDC tokens.
+type certLogin struct {
+	certRenewal // for --then
+	source      login.Source
+	last        *login.Certificate // what the files contain; nil before the first login
+}
+
+func runCertLogin(c *cli.Context) (err error) {
+	l := &certLogin{certRenewal: certRenewal{c: c}}
+	if l.source, err = tokenSource(c); err != nil {
+		return err
+	}
+	session.KeepCertificate(c)
+	ctx, stop := session.Interruptible(c)
+	defer stop()
+	if !c.Bool("daemon") {
+		return l.once(ctx)
+	}
+	if c.IsSet(saveContext) {
+		return exit.Failf(exit.BadArgs, "--daemon cannot be used with --save-context: a context with --id-token-command logs in again automatically")
+	}
+	return keepRenewed(ctx, c.App.ErrWriter, wait.Backoff{Min: time.Second, Max: loginCheckInterval}, func() (time.Time, error) {
+		if err := l.once(ctx); err != nil {
+			return time.Time{}, err
+		}
+		return time.Now().Add(min(time.Until(certificate.RenewAt(l.last.Leaf)), wait.Jitter(loginCheckInterval))), nil
+	})
+}
+
+// once logs in and writes the files, unless those of its last call are still current.
+func (l *certLogin) once(ctx context.Context) error {
+	c := l.c
+	s, err := session.New(c)
+	if err != nil {
+		return err
+	}
+	if s.TLS.Cacert == "" {
+		return exit.Failf(exit.BadArgs, "--cacert is required, to verify the member before the token is sent: specify the cluster's ca.pem")
+	}
+	cluster := login.Cluster{Options: s.Options}
+	if l.last != nil {
+		cluster.LaterCAs = l.last.CAPEM
+	}
+	if l.last != nil && time.Now().Before(certificate.RenewAt(l.last.Leaf)) {
+		if current, err := cluster.Current(ctx, l.last.Leaf); err != nil {
+			return err
+		} else if current && l.hookPending {
+			return l.runHook()
+		} else if current {
+			return nil
+		}
+	}
+	job := &certJob{c: c, request: certificate.Request{Profile: certificate.ProfileClient}, signers: s.Endpoints}
+	if err := job.planContext(nil); err != nil {
+		return err
+	}
+	got, err := cluster.Login(ctx, l.source)
+	if err != nil {
+		return err
+	}
+	job.request.CN = got.Leaf.Subject.CommonName // the rule decides the user, and so the names of the files
+	job.out = certificate.OutputPaths(c.String("out"), job.request.CN)
+	if err := job.planContext(nil); err != nil {
+		return err
+	}
+	if err := job.out.Write(got.CertPEM, got.KeyPEM, got.CAPEM, c.Bool("force") || c.Bool("daemon")); err != nil {
+		return err
+	}
+	if job.context != nil {
+		job.context.IDTokenCommand = l.source.Command
+	}
+	if err := job.storeContext(); err != nil {
+		return err
+	}
+	job.Report(issued{certPEM: got.CertPEM, notAfter: got.Leaf.NotAfter})
+	l.last, l.hookPending = got, true
+	return l.runHook()
+}

@@ -1,0 +1,47 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+// expiryMargin is how long a context's certificate must still be valid at the start of a command.
+const expiryMargin = time.Minute
+
+// Refresh replaces the certificate of a context with a token command, if it has expired or is about to, or if
+// force is set. Only the context's own CA verifies the member. Concurrent commands log in once.
+func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool) error {
+	due := func() bool {
+		_, notAfter := saved.Certificate()
+		return saved.IDTokenCommand != "" && (force || time.Until(notAfter) < expiryMargin)
+	}
+	if !due() {
+		return nil
+	}
+	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	lock, err := durable.Lock(filepath.Dir(saved.Cert))
+	for errors.Is(err, durable.ErrInUse) && wait.For(waiting, 100*time.Millisecond) {
+		lock, err = durable.Lock(filepath.Dir(saved.Cert))
+	}
+	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
+	if err == nil && due() {
+		var got *Certificate
+		c.TLS.Cacert = saved.CACert
+		if got, err = c.Login(ctx, Source{Command: saved.IDTokenCommand, Stderr: c.Stderr}); err == nil {
+			err = certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}.Write(got.CertPEM, got.KeyPEM, got.CAPEM, true)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("cannot obtain a new certificate for context %q: %w", saved.Name, err)
+	}
+	return nil
+}

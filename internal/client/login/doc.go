@@ -1,0 +1,4 @@
+// Package login obtains client certificates for OIDC tokens, from a file or a command.
+//
+// It must not know flags or output formats, and owns no goroutine.
+package login

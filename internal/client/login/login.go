@@ -1,0 +1,146 @@
+package login
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/client"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/oidc"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/filetls"
+)
+
+// ErrRefused means that the cluster has not accepted a token. It does not tell the caller why.
+var ErrRefused = errors.New("the cluster refused the token")
+
+// Cluster is the destination of tokens.
+type Cluster struct {
+	// Options has the endpoints, and the CA that verifies them. Its credentials are not used.
+	client.Options
+	// LaterCAs are trusted too. They are those of an earlier login, which follow a rotation.
+	LaterCAs []byte
+}
+
+// Certificate is the result of a login.
+type Certificate struct {
+	Leaf                   *x509.Certificate
+	CertPEM, KeyPEM, CAPEM []byte
+}
+
+// Login generates a key, and obtains a certificate for it. While no member can decide, it retries for up to
+// CommandTimeout.
+func (c Cluster) Login(ctx context.Context, source Source) (*Certificate, error) {
+	config, err := c.tlsConfig() // before a command may open a browser
+	if err != nil {
+		return nil, err
+	}
+	req := new(pb.JoinRequest)
+	if req.IdToken, err = source.Token(ctx); err != nil {
+		return nil, err
+	}
+	key, err := certificate.NewKey()
+	if err != nil {
+		return nil, err
+	}
+	if req.Csr, err = certificate.NewRequest(key); err != nil {
+		return nil, err
+	}
+	resp, err := c.send(ctx, config, req)
+	switch {
+	case err != nil:
+		return nil, err
+	case resp.GetRefusal() != "" && resp.GetLogin() == nil:
+		return nil, errors.New("the endpoint does not accept OIDC tokens: use the client URL of a member of version 0.4 or later")
+	case resp.GetRefusal() != "":
+		return nil, explain(req.GetIdToken())
+	}
+	got := &Certificate{CertPEM: resp.GetIssued().GetCertificatePem(), CAPEM: resp.GetIssued().GetCaPem()}
+	if got.Leaf, err = certificate.FirstCertificate(got.CertPEM); err != nil || !certificate.Matches(got.Leaf, key) {
+		return nil, errors.New("the response contains no certificate for this key")
+	}
+	got.KeyPEM, err = certificate.EncodeKey(key)
+	return got, err
+}
+
+// explain adds to a refusal what the token itself shows.
+func explain(text string) error {
+	t, err := oidc.Parse(text)
+	if err == nil {
+		err = t.CheckTimes(time.Now())
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	return fmt.Errorf("%w (%s): root can see why in the members' logs, or with conclave login-rule explain", ErrRefused, strings.Join(t.Claims(), ", "))
+}
+
+// Current reports whether the cluster still accepts a certificate from Login, and has no newer CA.
+func (c Cluster) Current(ctx context.Context, cert *x509.Certificate) (bool, error) {
+	config, err := c.tlsConfig()
+	if err != nil {
+		return false, err
+	}
+	resp, err := c.send(ctx, config, &pb.JoinRequest{Check: cert.Raw})
+	return resp.GetCurrent(), err
+}
+
+// tlsConfig accepts only members. A certificate of the cluster's CA for the host is not enough, since a user
+// may have the privilege to issue server certificates.
+func (c Cluster) tlsConfig() (*tls.Config, error) {
+	if c.TLS.Cacert == "" || c.TLS.InsecureSkipVerify {
+		return nil, errors.New("a token is sent only to a verified member: specify the cluster's ca.pem with --cacert, and do not set --insecure-skip-tls-verify")
+	}
+	config, err := filetls.ClientFiles{CACert: c.TLS.Cacert, ServerName: c.TLS.ServerName}.Config()
+	if err != nil {
+		return nil, err
+	}
+	config.RootCAs.AppendCertsFromPEM(c.LaterCAs)
+	config.VerifyConnection = func(cs tls.ConnectionState) error {
+		if n, err := certificate.NameOf(cs.PeerCertificates[0]); err != nil || n.Member == 0 {
+			return errNotMember
+		}
+		return nil
+	}
+	return config, nil
+}
+
+var errNotMember = errors.New("the server is not a member with a certificate from the built-in CA")
+
+// send tries the endpoints in random order, and returns the first response that holds for the whole cluster.
+func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinRequest) (*pb.JoinResponse, error) {
+	backoff, until := wait.Backoff{Min: 200 * time.Millisecond, Max: 2 * time.Second}, time.Now().Add(c.CommandTimeout)
+	for {
+		var errs []string
+		transient := false
+		for _, i := range rand.Perm(len(c.Endpoints)) {
+			to, resp := c.Endpoints[i], new(pb.JoinResponse)
+			if !strings.Contains(to, "://") {
+				to = "https://" + to
+			}
+			err := joinwire.Exchange(ctx, c.Dial, to, config, req, resp)
+			if err == nil && !resp.GetElsewhere() {
+				return resp, nil
+			} else if err == nil {
+				err = errors.New(resp.GetRefusal())
+			}
+			if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); unverified {
+				err = fmt.Errorf("%w; --cacert must be the cluster's current ca.pem", err)
+			} else if !errors.Is(err, errNotMember) && !errors.Is(err, joinwire.ErrURL) {
+				transient = true
+			}
+			errs = append(errs, fmt.Sprintf("%s: %v", to, err))
+		}
+		if !transient || time.Now().After(until) || !wait.For(ctx, wait.Jitter(backoff.Next())) {
+			return nil, errors.New("no member could answer the request: " + strings.Join(errs, "; "))
+		}
+	}
+}

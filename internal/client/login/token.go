@@ -1,0 +1,78 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/textfile"
+	"github.com/conclave-kv/conclave/internal/server/oidc"
+)
+
+const (
+	// commandTimeout leaves a person time to log in with a browser.
+	commandTimeout = 5 * time.Minute
+	// maxOutput bounds what is read of a token, which may be in UTF-16 and have a line break.
+	maxOutput = 4 * oidc.MaxToken
+)
+
+// Source is where tokens come from: a file, or else a shell command that prints one.
+type Source struct {
+	File, Command string
+	Stderr        io.Writer // for the command
+}
+
+// Token returns a new token. It returns only a signed JWT, so that another secret is not sent by mistake.
+func (s Source) Token(ctx context.Context) (string, error) {
+	var out boundedBuffer
+	what, read := "--id-token-command", s.run // the command may contain a secret
+	if s.File != "" {
+		what, read = "--id-token-file "+s.File, s.read
+	}
+	err := read(ctx, &out)
+	text := strings.TrimSpace(textfile.Text(out.data))
+	if err == nil {
+		_, err = oidc.Parse(text)
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", what, err)
+	}
+	return text, nil
+}
+
+func (s Source) read(_ context.Context, out io.Writer) error {
+	f, err := os.Open(s.File)
+	if err != nil {
+		return errors.Unwrap(err) // without the name
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	_, err = io.Copy(out, f)
+	return err
+}
+
+// run gives the command no standard input, which may be meant for the caller.
+func (s Source) run(ctx context.Context, out io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.Command)
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = out, s.Stderr, time.Second
+	if err := cmd.Run(); !errors.Is(err, exec.ErrWaitDelay) { // a browser that it started may keep the output open
+		return err
+	}
+	return nil
+}
+
+type boundedBuffer struct{ data []byte }
+
+func (b *boundedBuffer) Write(p []byte) (int, error) {
+	if len(b.data)+len(p) > maxOutput {
+		return 0, fmt.Errorf("the token is longer than %d bytes", oidc.MaxToken)
+	}
+	b.data = append(b.data, p...)
+	return len(p), nil
+}

@@ -1,0 +1,171 @@
+package oidc
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+const (
+	// keyLifetime is how long fetched keys are trusted, and so how long a withdrawn key still works.
+	keyLifetime = 5 * time.Minute
+	// fetchInterval is the shortest pause between two fetches for a rule. Anybody can send a token with an unknown key.
+	fetchInterval = 10 * time.Second
+	// fetchTimeout bounds the discovery document and the key set together.
+	fetchTimeout = 5 * time.Second
+	maxDocument  = 1 << 20 // bytes
+	maxKeys      = 100     // a token without a key ID is verified with each
+)
+
+// Credentials are a member's own, for one key URL. A rule can select that URL, but cannot change the token,
+// its destination or the CAs that verify it.
+type Credentials struct {
+	URL               string // empty: the member has none
+	TokenFile, CAFile string // read at each fetch, because Kubernetes replaces them
+}
+
+// keySet caches the keys of one rule. Rules share no keys, because many Kubernetes clusters have the same issuer name.
+type keySet struct {
+	rule *pb.LoginRule
+
+	mu             sync.Mutex
+	keys           []jose.JSONWebKey
+	fetched, tried time.Time     // the end of the last successful fetch, and of the last one
+	err            error         // of the last fetch
+	running        chan struct{} // closed when the running fetch ends; nil if there is none
+}
+
+// keys returns the keys of a set. It fetches them if they have expired or if refresh is set, but not more often
+// than fetchInterval. While an issuer is known to be down, only one request waits for it.
+func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSONWebKey, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	within := func(since time.Time, d time.Duration) bool { return s.o.Now().Sub(since).Abs() < d }
+	switch running := k.running; {
+	case within(k.fetched, keyLifetime) && !refresh:
+		return k.keys, nil
+	case running != nil && k.err == nil:
+		k.mu.Unlock()
+		<-running
+		k.mu.Lock()
+	case running == nil && !within(k.tried, fetchInterval):
+		k.running = make(chan struct{})
+		k.mu.Unlock()
+		keys, err := s.fetch(context.WithoutCancel(ctx), k.rule) // other requests share the result
+		k.mu.Lock()
+		close(k.running)
+		if k.running, k.tried, k.err = nil, s.o.Now(), err; err == nil {
+			k.keys, k.fetched = keys, k.tried
+		}
+	}
+	if k.err != nil {
+		return nil, fmt.Errorf("%w: %w", errKeys, k.err)
+	}
+	return k.keys, nil
+}
+
+var errKeys = errors.New("cannot fetch the issuer's keys")
+
+// fetch returns the signing keys from a rule's key URL, or from the one in its issuer's discovery document.
+func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JSONWebKey, err error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	from := source{url: rule.GetKeyUrl(), ca: []byte(rule.GetCa())}
+	switch own := s.o.Credentials; from.url {
+	case "":
+		from.url, err = discover(ctx, rule)
+	case own.URL:
+		if from.ca, err = os.ReadFile(own.CAFile); err == nil {
+			from.token, err = os.ReadFile(own.TokenFile)
+		}
+		if err == nil && len(from.ca) == 0 {
+			err = fmt.Errorf("%s is empty", own.CAFile)
+		}
+	}
+	var set struct{ Keys []json.RawMessage }
+	if err == nil {
+		err = from.get(ctx, &set)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range set.Keys {
+		var k jose.JSONWebKey // keys of other types are ignored (RFC 7517, section 5)
+		if k.UnmarshalJSON(text) == nil && certificate.CheckPublicKey(k.Key) == nil && (k.Use == "" || k.Use == "sig") {
+			keys = append(keys, k)
+		}
+	}
+	if len(keys) > maxKeys {
+		return nil, fmt.Errorf("%s has more than %d keys", from.url, maxKeys)
+	}
+	return keys, nil
+}
+
+// discover returns the key URL of a rule's issuer (OpenID Connect Discovery 1.0, section 4).
+func discover(ctx context.Context, rule *pb.LoginRule) (string, error) {
+	var document struct {
+		Issuer string `json:"issuer"`
+		Keys   string `json:"jwks_uri"`
+	}
+	from := source{url: strings.TrimSuffix(rule.GetIssuer(), "/") + "/.well-known/openid-configuration", ca: []byte(rule.GetCa())}
+	if err := from.get(ctx, &document); err != nil {
+		return "", err
+	}
+	if document.Issuer != rule.GetIssuer() {
+		return "", fmt.Errorf("%s belongs to another issuer, %.200q", from.url, document.Issuer)
+	}
+	return document.Keys, pb.CheckIssuerURL("the issuer's jwks_uri", document.Keys)
+}
+
+// source is a JSON document on an https server.
+type source struct {
+	url       string
+	ca, token []byte // empty: the CAs of this host, and no token
+}
+
+// get fetches and decodes the document. It follows no redirect.
+func (s source) get(ctx context.Context, into any) error {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if len(s.ca) > 0 {
+		config.RootCAs = x509.NewCertPool()
+		config.RootCAs.AppendCertsFromPEM(s.ca)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url, nil)
+	if err != nil {
+		return err
+	}
+	if len(s.token) > 0 {
+		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(s.token)))
+	}
+	transport := &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSHandshakeTimeout: fetchTimeout}
+	defer transport.CloseIdleConnections()
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.url, err)
+	}
+	defer resp.Body.Close()
+	switch code := resp.StatusCode; {
+	case (code == http.StatusUnauthorized || code == http.StatusForbidden) && len(s.token) == 0:
+		return fmt.Errorf("%s: status %d; if it requires a token, set the same URL as the rule's key-url and the members' --login-key-url", s.url, code)
+	case code != http.StatusOK:
+		return fmt.Errorf("%s: status %d", s.url, code)
+	}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxDocument)).Decode(into); err != nil {
+		return fmt.Errorf("%s: not a JSON object of up to %d bytes: %w", s.url, maxDocument, err)
+	}
+	return nil
+}

@@ -1,0 +1,90 @@
+package pki
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"net"
+	"time"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/internal/wording"
+	"github.com/conclave-kv/conclave/pki/ledger"
+)
+
+// loginCluster is a Cluster that knows its users. Any other Cluster rejects the certificates from logins.
+type loginCluster interface {
+	// CheckLoginRule returns an error if a rule does not apply at present, such as while authentication is disabled.
+	CheckLoginRule(*pb.LoginRule) error
+}
+
+// serveLogin answers a request with an OIDC token, or a check of a certificate that was issued for one. The
+// reason for a refusal goes to the logs, and not to the caller.
+func (j *Joins) serveLogin(ctx context.Context, remote net.Addr, req *pb.JoinRequest, members bool) *pb.JoinResponse {
+	switch box := j.r.cluster.Load(); {
+	case members:
+		return deny("this is a peer port: specify a client URL")
+	case box == nil:
+		return elsewhere("this member is starting")
+	case len(req.GetCheck()) > 0:
+		return &pb.JoinResponse{Current: j.r.isCurrent(req.GetCheck())}
+	case !hasLevel(*box, ledger.LoginLevel): // the leader may not know logins
+		return elsewhere("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
+	}
+	select {
+	case j.logins <- struct{}{}:
+		defer func() { <-j.logins }()
+	case <-time.After(queueTimeout):
+		return elsewhere("the member is busy with other logins")
+	}
+	resp := j.o.Record(ctx, remote, req, func() *pb.JoinResponse { return j.forward(ctx, req, false) })
+	login := resp.GetLogin()
+	if resp.GetRefusal() != "" {
+		j.log.Warn().Strs("claims", login.GetClaims()).Str("refusal", resp.GetRefusal()).Stringer("remote-addr", remote).Msg("refused a login")
+	}
+	if len(login.GetReasons()) > 0 {
+		resp = deny("the cluster refused the token")
+	}
+	resp.Login = new(pb.LoginResult)
+	return resp
+}
+
+// isCurrent reports whether a certificate (DER) from a login needs no replacement before it is due.
+func (r *Renewer) isCurrent(der []byte) bool {
+	cert, err := x509.ParseCertificate(der)
+	if err != nil || !certificate.IsLogin(cert) {
+		return false
+	}
+	ring := r.current()
+	return r.revoked(cert) == nil && ring.signerOf(cert) == ring.roots
+}
+
+// checkLogin rejects a certificate from a login unless it is in the inventory, and its rule still applies. It
+// accepts any other certificate.
+func (r *Renewer) checkLogin(cert *x509.Certificate) error {
+	if !certificate.IsLogin(cert) {
+		return nil
+	}
+	var users loginCluster
+	if box := r.cluster.Load(); box != nil {
+		users, _ = (*box).(loginCluster)
+	}
+	view, serial := r.view(), cert.SerialNumber.Bytes()
+	rule := view.LoginRule(view.Record(serial).GetLogin().GetRule())
+	err := errors.New("it was revoked or replaced, or its login rule was removed")
+	if users != nil && rule != nil && view.Revoked()[string(serial)] == nil && view.InInventory(serial, cert.Raw) {
+		err = users.CheckLoginRule(rule)
+	}
+	if err != nil {
+		return wording.Refuse(certificate.ErrRevoked, "certificate of %s from a login is rejected: %v", certificate.Holder(cert), err)
+	}
+	return nil
+}
+
+// awaitRecord waits briefly for the record of a certificate that another member has just issued.
+func (r *Renewer) awaitRecord(cert *x509.Certificate) {
+	if box := r.cluster.Load(); box != nil && r.o.Now().Unix()-issuedAt(cert) < int64(time.Minute.Seconds()) {
+		awaitReplication(context.Background(), *box, func(v *ledger.View) bool { return v.Record(cert.SerialNumber.Bytes()) != nil })
+	}
+}
