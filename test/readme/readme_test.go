@@ -27,7 +27,7 @@ func lines(t *testing.T, name string) []string {
 	for i := 1; i < len(parts); i += 2 {
 		for line := range strings.SplitSeq(parts[i], "\n") {
 			line = strings.TrimPrefix(strings.TrimSpace(line), "$ ")
-			line = shell.Split(quotedTime.ReplaceAllString(line, "$1 00:00"), 2)[0]
+			line = shell.Split(quotedValue.ReplaceAllString(line, "$1 00:00"), 2)[0]
 			if strings.HasPrefix(line, "conclave ") {
 				found = append(found, strings.TrimSpace(line))
 			}
@@ -40,8 +40,8 @@ func lines(t *testing.T, name string) []string {
 // run, words left out, or an explanation behind three blanks.
 var shell = regexp.MustCompile(`\s#|\||&&|>|\s--(\s|$)|\s\.\.\.|\s{3,}|;|'`)
 
-// quotedTime is a flag with a time of several words.
-var quotedTime = regexp.MustCompile(`(--(?:at|since|until|to|restore-to)) '[^']*'`)
+// quotedValue is a flag with a time or a command of several words.
+var quotedValue = regexp.MustCompile(`(--(?:at|since|until|to|restore-to|id-token-command)) '[^']*'`)
 
 // The program accepts every command line in the documentation. The program itself parses each
 // line, and --help keeps it from doing anything.
