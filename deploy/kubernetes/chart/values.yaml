@@ -31,9 +31,13 @@ imagePullSecrets: []
 #   kubectl create secret generic conclave --from-file=cluster.secret
 clusterSecret: ""
 
-# A Secret with the key client.pem, an administrator's certificate, for backups and
-# scaling. The installation notes explain how to create it. Not used with auth.enabled.
+# A Secret with the key client.pem, an administrator's certificate for the chart's Jobs, which scale
+# the cluster and save snapshots: see docs/kubernetes.md. Not for applications, and not used with auth.enabled.
 clientSecret: ""
+
+# Lets login rules accept this Kubernetes cluster's service account tokens: see docs/login.md. Members
+# get a token of their own account, to fetch https://kubernetes.default.svc/openid/v1/jwks.
+serviceAccountLogin: false
 
 # Password mode, for applications that have only a URL, a user and a password: see docs/kubernetes.md.
 auth:

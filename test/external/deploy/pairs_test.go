@@ -47,11 +47,12 @@ var factors = [][]values{
 	}},
 	{nil, {"restore": values{"from": "/var/lib/conclave/backups", "to": "10:42", "incarnation": strings.Repeat("1", 32), "cas": "keep", "copy": true, "keySecret": "109"}}},
 	{nil, {releaseName: strings.Repeat("long", 13)}},
+	{nil, {"serviceAccountLogin": true}},
 	{nil, {"enabled": true, "nameOverride": "long"}, {"fullnameOverride": "on"}},
 	{
 		nil,
 		{"auth": values{"enabled": true, "user": "110", "prefix": "/a: b", "prune": true, "tlsSecret": "111"}},
-		{"auth": values{"enabled": true, "user": "root", "passwordSecret": "112", "plaintext": true}, "backup": values{"clientSecret": ""}},
+		{"auth": values{"enabled": true, "user": "root", "passwordSecret": "112", "plaintext": true}, "backup": values{"clientSecret": ""}, "serviceAccountLogin": false},
 	},
 	{nil, {"replicas": 1}},
 	{nil, {"autopilot": true}},
@@ -225,6 +226,9 @@ func TestChart_pairs(t *testing.T) {
 			}
 			if strings.Contains(args, "--autopilot") != (c.get("autopilot") == true) {
 				t.Errorf("helm template enables autopilot only on request: %s", args)
+			}
+			if strings.Contains(args, "--login-key-") != (c.get("serviceAccountLogin") == true) {
+				t.Errorf("members get a token only on request: %s", args)
 			}
 			seen := map[string]bool{}
 			for _, o := range r.all {

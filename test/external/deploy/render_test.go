@@ -30,7 +30,7 @@ var examples = map[string]struct {
 	}, always + " NetworkPolicy Job Job PersistentVolumeClaim CronJob CronJob"},
 	"values of an older chart": {values{
 		"extraEnv": nil, "extraVolumes": nil, "extraVolumeMounts": nil, "jobs": nil, "podSecurityContext": nil, "securityContext": nil, "platformAssignsUser": nil,
-		"serviceAccount": nil, "updateStrategy": nil, "autopilot": nil, "clientSecret": "c", "backup": values{"to": "s3://b", "credentialsSecret": "keys", "credentialsSource": nil},
+		"serviceAccount": nil, "updateStrategy": nil, "autopilot": nil, "serviceAccountLogin": nil, "clientSecret": "c", "backup": values{"to": "s3://b", "credentialsSecret": "keys", "credentialsSource": nil},
 	}, always + " NetworkPolicy Job Job"},
 	"little": {values{
 		"replicas": 1, "networkPolicy": values{"enabled": false}, "resources": nil, "podAnnotations": nil, "clientSecret": "c",
@@ -67,6 +67,7 @@ func TestChart_refuses(t *testing.T) {
 		"a mount at a taken path":        {values{"extraVolumeMounts": []any{values{"name": "data", "mountPath": "/etc/conclave/"}}}, nil, "already a mount point"},
 		"a variable of the chart":        {values{"extraEnv": []any{values{"name": "POD_NAME"}}}, nil, "the chart sets POD_NAME"},
 		"annotations without an account": {values{"serviceAccount": values{"annotations": values{"a": "b"}}}, nil, "serviceAccount.create=true"},
+		"logins without TLS":             {values{"serviceAccountLogin": true, "auth": values{"enabled": true, "plaintext": true}}, nil, "logins require TLS"},
 		"fewer members, left to fail":    {values{"replicas": 1}, []*object{three}, "scaling from 3 to 1 members"},
 	} {
 		if _, err := render(t, c.values, c.now...); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -163,6 +164,40 @@ func TestChart_memberBackups(t *testing.T) {
 	})
 	if !mounted {
 		t.Errorf("the access keys are not there: %+v", pod.Volumes)
+	}
+}
+
+// Only the members get a token, for the API server, and only by the volume that their flags name.
+func TestChart_serviceAccountLogin(t *testing.T) {
+	r := upgrade(t, values{"serviceAccountLogin": true, "clientSecret": "c"})
+	for _, want := range []string{
+		"--login-key-url=https://kubernetes.default.svc/openid/v1/jwks", "--login-key-token-file=/etc/conclave-login/token", "--login-key-ca-file=/etc/conclave-login/ca.crt",
+	} {
+		if args := r.set.pod().Containers[0].Args; !slices.Contains(args, want) {
+			t.Errorf("%s is not in %v", want, args)
+		}
+	}
+	const sources = `[{"serviceAccountToken":{"path":"token"}},{"configMap":{"items":[{"key":"ca.crt","path":"ca.crt"}],"name":"kube-root-ca.crt"}}]`
+	for _, o := range r.all {
+		text := encode(t, o.raw)
+		if o.template() != nil && (strings.Contains(text, sources) != (o == r.set) || !strings.Contains(text, `"automountServiceAccountToken":false`)) {
+			t.Errorf("%s %s has the wrong tokens: %s", o.Kind, o.Metadata.Name, text)
+		}
+		if o.Kind == "NetworkPolicy" && !strings.Contains(text, `"policyTypes":["Ingress"]`) {
+			t.Errorf("members may be unable to reach the API server: %s", text)
+		}
+	}
+}
+
+// The notes issue the short-lived certificate of docs/kubernetes.md, whose commands test/login runs.
+func TestChart_notes(t *testing.T) {
+	notes, err := helm(t, "", nil, "install", "conclave", chartDir, "--dry-run=client")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, notes, _ = strings.Cut(notes, "\nNOTES:")
+	if got, want := issuanceIn(t, notes, "root.pem"), issuanceIn(t, kubernetesPage(t), "root.pem"); got != want || strings.Contains(notes, "create secret") {
+		t.Errorf("the notes must store no certificate, and run %s:%s", want, notes)
 	}
 }
 

@@ -72,17 +72,27 @@ func TestPodsRoot_scale(t *testing.T) {
 	}
 }
 
-// issuance is the command by which the chart's notes have a client's certificate made.
+// issuance returns the command of docs/kubernetes.md that issues the certificate for the chart's Jobs.
 func issuance(t *testing.T) string {
 	t.Helper()
-	notes, err := helm(t, "", nil, "install", "conclave", chartDir, "--dry-run=client")
+	return issuanceIn(t, kubernetesPage(t), "client.pem")
+}
+
+func kubernetesPage(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "kubernetes.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	notes = strings.ReplaceAll(notes, "\\\n", " ")
-	found := regexp.MustCompile(`exec conclave-0 -- conclave (cert issue .*--out -) >client.pem`).FindStringSubmatch(notes)
+	return string(text)
+}
+
+// issuanceIn returns the command in a text that writes a certificate to a file.
+func issuanceIn(t *testing.T, text, file string) string {
+	t.Helper()
+	found := regexp.MustCompile(`exec conclave-0 -- conclave (cert issue .*--out -) >` + file).FindStringSubmatch(strings.ReplaceAll(text, "\\\n", " "))
 	if found == nil {
-		t.Fatalf("no command in the notes:\n%s", notes)
+		t.Fatalf("no command writes %s:\n%s", file, text)
 	}
-	return found[1]
+	return strings.Join(strings.Fields(found[1]), " ")
 }

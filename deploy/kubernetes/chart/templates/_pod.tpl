@@ -11,6 +11,8 @@
 {{- $host := printf "$(POD_NAME).%s.%s" (include "conclave.peers" .) (include "conclave.domain" .) -}}
 {{- $autopilot := include "conclave.autopilot" . -}}
 {{- $auth := include "conclave.auth" . -}}
+{{- $login := .Values.serviceAccountLogin -}}
+{{- if and $login (eq $auth "plaintext") }}{{ fail "serviceAccountLogin: logins require TLS: remove it or auth.plaintext" }}{{ end -}}
 {{- $s3 := include "conclave.backsUpToS3" . -}}
 {{- $source := .Values.backup.credentialsSource | default "static" -}}
 {{- $keys := and $s3 (eq $source "static") .Values.backup.credentialsSecret -}}
@@ -66,6 +68,11 @@ spec:
         {{- if eq $auth "tls" }}
         - --sni-cert-file=/etc/conclave-server/tls.crt
         - --sni-key-file=/etc/conclave-server/tls.key
+        {{- end }}
+        {{- if $login }}
+        - --login-key-url=https://kubernetes.default.svc/openid/v1/jwks
+        - --login-key-token-file=/etc/conclave-login/token
+        - --login-key-ca-file=/etc/conclave-login/ca.crt
         {{- end }}
         {{- with .Values.backup.to }}
         - {{ printf "--backup-to=%s" . | quote }}
@@ -138,6 +145,9 @@ spec:
         {{- if eq $auth "tls" }}
         - {name: server-cert, mountPath: /etc/conclave-server, readOnly: true}
         {{- end }}
+        {{- if $login }}
+        - {name: conclave-login, mountPath: /etc/conclave-login, readOnly: true}
+        {{- end }}
         {{- if $keys }}
         - {name: backup, mountPath: /etc/conclave-backup, readOnly: true}
         {{- end }}
@@ -173,6 +183,14 @@ spec:
       secret:
         secretName: {{ include "conclave.tlsSecret" . | quote }}
         defaultMode: 0440
+    {{- end }}
+    {{- if $login }}
+    - name: conclave-login # unlike automountServiceAccountToken, not for injected sidecars
+      projected:
+        defaultMode: 0440
+        sources:
+          - serviceAccountToken: {path: token}
+          - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
     {{- end }}
     {{- with $tmp }}
     - name: {{ . }}
