@@ -75,7 +75,7 @@ record  := recording screenshots apiserver-requests snapshots
 soak    := simulation fuzz partitions heavy recoveries kills trials starts follow trust lifecycle autopilot damage backups restores reverts formats \
 	robustness robustness-control rig mutations
 interop := interop-test kvdiff h2spec faultfs release-test acme certlint console patroni chart-test deploy-test packages \
-	robustness-test kubernetes-storage
+	robustness-test kubernetes-storage login
 bench   := throughput report whole-api failover bench-test
 
 .DEFAULT_GOAL := build
@@ -380,6 +380,10 @@ patroni: ### Patroni fails over PostgreSQL after its watch is interrupted (Debia
 
 kubernetes-storage: ### The storage tests of the Kubernetes API server (minutes to compile)
 	cd test/kubernetes && $(GO) test -count=1 -v .
+
+login: $(TOOLS)/kubernetes/bin/kube-apiserver interop-programs ### The recipes of docs/login.md, with kube-apiserver and npm's oidc-provider as issuers (needs curl, jq and openssl)
+	test/interop/node-client.sh test/login/testdata oidc-provider
+	$(GO) test ./test/login -count=1 -v -kubernetes $(abspath $(<D)) -node-modules $(CURDIR)/bin/oidc-provider/node_modules
 
 chart-test: $(HELM) ### The Helm chart renders correctly with every pair of values
 	cd test/external/deploy && KUBERNETES=$(abspath $(<D)) $(GO) test -count=1 -run '^(TestChart_|TestManifests_)' .

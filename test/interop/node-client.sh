@@ -1,11 +1,13 @@
 #!/bin/sh
 # Installs the Node.js client of docs/developers.md into bin/node/, at the versions in package-lock.json.
+# With the arguments DIR NAME, it installs the packages of DIR into bin/NAME/ instead.
 # An installation from the same file is kept.
 set -eu
 
-here=$(cd "$(dirname "$0")" && pwd)
-mkdir -p "$here/../../bin/node"
-cd "$here/../../bin/node"
+here=$(cd "${1:-$(dirname "$0")}" && pwd)
+target=$(dirname "$0")/../../bin/${2:-node}
+mkdir -p "$target"
+cd "$target"
 if cmp -s "$here/package-lock.json" installed; then
 	exit 0
 fi

@@ -1,0 +1,192 @@
+package login
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+var (
+	kubernetesDir = flag.String("kubernetes", "", "the directory with kube-apiserver, kubectl and helm")
+	nodeModules   = flag.String("node-modules", "", "the node_modules directory with oidc-provider")
+)
+
+var root = filepath.Join("..", "..")
+
+func needPrograms(t *testing.T) {
+	t.Helper()
+	if *kubernetesDir == "" || *nodeModules == "" {
+		t.Skip("needs other projects' programs: run make interop T=login")
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func read(t *testing.T, path ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(path...))
+	check(t, err)
+	return string(text)
+}
+
+// write creates a file, and returns its path.
+func write(t *testing.T, dir, name, text string) string {
+	t.Helper()
+	check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	return filepath.Join(dir, name)
+}
+
+// section returns the text below a heading of a page in docs.
+func section(t *testing.T, page, heading string) string {
+	t.Helper()
+	_, text, found := strings.Cut(read(t, root, "docs", page), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("%s has no heading %q", page, heading)
+	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// blocks returns the code in a section.
+func blocks(t *testing.T, page, heading string) (code []string) {
+	t.Helper()
+	for _, found := range regexp.MustCompile("(?s)```[a-z]+\n(.*?)```").FindAllStringSubmatch(section(t, page, heading), -1) {
+		code = append(code, found[1])
+	}
+	return code
+}
+
+// adapt replaces pairs of texts. Each must occur, so that a changed page cannot send a test to an address in its examples.
+func adapt(t *testing.T, text string, pairs ...string) string {
+	t.Helper()
+	for pair := range slices.Chunk(pairs, 2) {
+		if !strings.Contains(text, pair[0]) {
+			t.Fatalf("%q is not in:\n%s", pair[0], text)
+		}
+	}
+	return strings.NewReplacer(pairs...).Replace(text)
+}
+
+// users are those whom the recipes' rules name.
+const users = `version: 1
+authentication: on
+users:
+  - {name: root, certificate: true, roles: [root]}
+  - {name: app, certificate: true, roles: [app]}
+  - {name: deployer, certificate: true, roles: [app]}
+  - {name: alice, certificate: true, roles: [app]}
+roles:
+  - {name: app, permissions: [{access: readwrite, prefix: /app/}]}
+`
+
+// shell is somebody's working directory, variables and contexts.
+type shell struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func newShell(t *testing.T, env ...string) *shell {
+	t.Helper()
+	dir := t.TempDir()
+	path := strings.Join([]string{filepath.Dir(testproc.Binary(t)), *kubernetesDir, os.Getenv("PATH")}, ":")
+	return &shell{t, dir, append([]string{"env", "PATH=" + path, "HOME=" + dir, "XDG_CONFIG_HOME=" + dir, "KUBECONFIG=" + os.DevNull}, env...)}
+}
+
+func (s *shell) command(script string) []string {
+	return append(slices.Clone(s.env), "bash", "-eo", "pipefail", "-c", script)
+}
+
+func (s *shell) run(script string) string {
+	s.t.Helper()
+	return testproc.Run(s.t, s.dir, s.command(script)...)
+}
+
+// retry repeats a script until it succeeds.
+func (s *shell) retry(script string) {
+	s.t.Helper()
+	testproc.Retry(s.t, s.dir, "", s.command(script)...)
+}
+
+// fails runs a script that must fail, and print a text.
+func (s *shell) fails(want, script string) string {
+	s.t.Helper()
+	out, err := testproc.Try(s.dir, "", s.command(script)...)
+	if err == nil || !strings.Contains(out, want) {
+		s.t.Errorf("%s: got %v, want a failure with %q:\n%s", script, err, want, out)
+	}
+	return out
+}
+
+// cluster has three members with the built-in CA and authentication, and root's shell, which has ca.pem.
+type cluster struct {
+	*testproc.Cluster
+	root *shell
+	url  string
+}
+
+// startCluster connects root by the commands of docs/kubernetes.md.
+func startCluster(t *testing.T, flags ...string) *cluster {
+	t.Helper()
+	c := &cluster{Cluster: testproc.NewCluster(t, 3), root: newShell(t)}
+	c.Secret = filepath.Join(c.Dir, "cluster.secret")
+	c.root.run("conclave cluster-secret new --out " + c.Secret)
+	c.Launch(flags...)
+	c.AwaitReady()
+	c.url = c.Members[0].ClientURL()
+	c.root.run(adapt(t, blocks(t, "kubernetes.md", "Connect")[0],
+		"kubectl exec conclave-0 -- ", "", "kubectl port-forward conclave-0 2379 &", "", "https://localhost:2379", c.url,
+		"/etc/conclave/cluster.secret", c.Secret, "/var/lib/conclave/data", c.Members[0].DataDir))
+	if ca := read(t, c.root.dir, "ca.pem"); ca != read(t, c.Certificate(), "ca.pem") {
+		t.Fatal("the commands of docs/kubernetes.md do not extract exactly the CA")
+	}
+	write(t, c.root.dir, "users.yaml", users)
+	c.root.retry("conclave upgrade finish && conclave apply -f users.yaml")
+	return c
+}
+
+// caller returns the shell of somebody who has only ca.pem.
+func (c *cluster) caller(env ...string) *shell {
+	s := newShell(c.root.t, env...)
+	write(s.t, s.dir, "ca.pem", read(s.t, c.root.dir, "ca.pem"))
+	return s
+}
+
+// login returns the command that exchanges the token in a file, and writes the certificate to a directory.
+func (c *cluster) login(file, out string) string {
+	return "conclave cert request --endpoints " + c.url + " --cacert ca.pem --id-token-file " + file + " --out " + out
+}
+
+// refuses checks that a token is refused, and that only root learns the reason.
+func (c *cluster) refuses(token, reason string) {
+	t, s := c.root.t, c.caller()
+	t.Helper()
+	file := write(t, s.dir, "token", token)
+	if out := s.fails("the cluster refused the token", c.login(file, "certs")); strings.Contains(out, reason) {
+		t.Errorf("the caller learns the reason: %s", out)
+	}
+	c.root.fails(reason, "conclave login-rule explain --id-token-file "+file)
+}
+
+// confines checks that etcdctl, with a user's certificate in a directory, can use only the keys below /app/.
+func (c *cluster) confines(dir, user string) {
+	t, s := c.root.t, c.caller()
+	t.Helper()
+	etcdctl := testproc.Tool(t, "etcdctl") + " --endpoints " + c.url + " --cacert " + dir + "/ca.pem --cert " + dir + "/" + user + ".pem --key " + dir + "/" + user + "-key.pem "
+	if out := s.run(etcdctl + "put /app/k " + dir + "; " + etcdctl + "get --print-value-only /app/k"); out != "OK\n"+dir+"\n" {
+		t.Errorf("etcdctl printed %q", out)
+	}
+	s.fails("etcdserver: permission denied", etcdctl+"put /other/k v")
+	s.fails("etcdserver: permission denied", etcdctl+"get /other/k")
+}
