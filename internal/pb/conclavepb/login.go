@@ -99,10 +99,14 @@ func (r *LoginRule) Includes(old *LoginRule) bool {
 			return false
 		}
 	}
-	sameKeys := r.GetIssuer() == old.GetIssuer() && r.GetKeyUrl() == old.GetKeyUrl() && r.GetCa() == old.GetCa()
 	sameAccess := r.GetAudience() == old.GetAudience() && r.GetUser() == old.GetUser() && (r.GetAllowRoot() || !old.GetAllowRoot())
 	sameLimits := r.GetLifetimeSeconds() >= old.GetLifetimeSeconds() && r.GetMaxCertificates() >= old.GetMaxCertificates()
-	return sameKeys && sameAccess && sameLimits
+	return r.SameKeys(old) && sameAccess && sameLimits
+}
+
+// SameKeys reports whether two rules trust the same keys.
+func (r *LoginRule) SameKeys(other *LoginRule) bool {
+	return r.GetIssuer() == other.GetIssuer() && r.GetKeyUrl() == other.GetKeyUrl() && r.GetCa() == other.GetCa()
 }
 
 // ClaimList returns the claims of a rule as name=value, sorted.

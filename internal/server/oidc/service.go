@@ -109,7 +109,10 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 	// An unknown key may be new. But first try the other rules, since the token may be from another cluster with the same issuer name.
 	for _, refresh := range []bool{false, true} {
 		var again []*pb.LoginRule
-		for _, rule := range matching {
+		for i, rule := range matching {
+			if slices.ContainsFunc(matching[:i], rule.SameKeys) {
+				continue // during a rotation or an outage, the age of the caches would select the user
+			}
 			switch err := s.try(ctx, &d, t, rule, refresh); {
 			case err == nil:
 				return d

@@ -145,8 +145,11 @@ func (t *Token) holder() string {
 // those that differ from token to token. The subject alone would not tell the pods of a service account apart.
 func (t *Token) caller(rule string) []byte {
 	stable := maps.Clone(t.claims)
-	for _, name := range []string{"exp", "nbf", "iat", "auth_time", "jti", "nonce", "at_hash", "c_hash", "sid"} {
-		delete(stable, name)
+	for _, name := range []string{"exp", "nbf", "iat", "auth_time", "jti", "nonce", "at_hash", "c_hash", "sid", "uti", "aio", "rh"} {
+		delete(stable, name) // the last three are Microsoft Entra's
+	}
+	if kubernetes, ok := stable["kubernetes.io"].(map[string]any); ok {
+		delete(kubernetes, "warnafter") // a time, in the tokens that pods get by default
 	}
 	text, _ := json.Marshal([]any{rule, stable}) // sorts the keys
 	sum := sha256.Sum256(text)
