@@ -164,7 +164,8 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, members bool) 
 		if !resp.GetElsewhere() {
 			return resp
 		}
-		if last == nil || member == self {
+		// A decision about a login comes first. Another error in its place would reveal that a rule has matched.
+		if last == nil || last.GetLogin() == nil && (member == self || resp.GetLogin() != nil) {
 			last = resp
 		}
 	}

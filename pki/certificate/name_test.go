@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
 func TestNameOf_malformed(t *testing.T) {
@@ -19,6 +20,7 @@ func TestNameOf_malformed(t *testing.T) {
 		"conclave://TD/member/0000000000000001", "conclave://td/user/", "conclave://td/user/a/b", "conclave://td/other/x",
 		"conclave://td/user/a?b=c", "conclave://td/user/a#b", "conclave://u@td/user/a", "conclave://td:1/user/a", "conclave:td/user/a",
 		"conclave://td/user/%00", "conclave://td/user/%61",
+		"conclave://td/login/", "conclave://td/login/a/b", "conclave://td/login%2Fa", "conclave://td/%6Cogin/a", "conclave://td/user/../login/a",
 	} {
 		u, err := url.Parse(s)
 		if err != nil {
@@ -27,6 +29,26 @@ func TestNameOf_malformed(t *testing.T) {
 		if n, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{u}}); err == nil || errors.Is(err, certificate.ErrUnnamed) {
 			t.Errorf("%s is taken for %+v, %v", s, n, err)
 		}
+	}
+}
+
+// No user name can add the mark of a login, or remove it.
+func TestIsLogin_mark(t *testing.T) {
+	ca := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td"})
+	for _, user := range []string{"alice", "../login/alice", "../user/alice"} {
+		for _, login := range []bool{false, true} {
+			cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user, Login: login}).Leaf
+			n, err := certificate.NameOf(cert)
+			if err != nil || n != (certificate.Name{TrustDomain: "td", User: user, Login: login}) || certificate.IsLogin(cert) != login {
+				t.Errorf("%v is read as %+v, %v", cert.URIs, n, err)
+			}
+			if _, err := certificate.Renewal(cert); errors.Is(err, certificate.ErrRequest) != login {
+				t.Errorf("renewal of %v: %v", cert.URIs, err)
+			}
+		}
+	}
+	if got := (certificate.Name{TrustDomain: "td", User: "a/b", Login: true}).URI().String(); got != "conclave://td/login/a%2Fb" {
+		t.Errorf("the name is %s", got)
 	}
 }
 

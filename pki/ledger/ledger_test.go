@@ -71,8 +71,13 @@ func (f *fixture) commit() *View {
 	if err := f.db.Update(c.Write); err != nil {
 		f.t.Fatal(err)
 	}
-	if got := f.load().View(); got.Digest() != v.Digest() || got.earliest > v.earliest {
+	if got := f.load().View(); got.Digest() != v.Digest() {
 		f.t.Fatalf("the file holds another state than the view")
+	}
+	for _, i := range v.issued {
+		if i.GetNotAfter() < v.earliest {
+			f.t.Fatalf("%s expires before the earliest expiry, and would not be dropped", i.GetSerial())
+		}
 	}
 	return v
 }
@@ -345,7 +350,7 @@ func TestView_nil(t *testing.T) {
 	if _, ok := v.Certified(1); ok {
 		t.Error("certified")
 	}
-	if v.Issued() != nil || v.Members() != nil {
+	if v.Issued() != nil || v.Members() != nil || v.LoginRules() != nil || v.LoginRule("app") != nil || v.LoginRuleStatus(1) != nil {
 		t.Error("lists")
 	}
 }
@@ -354,7 +359,9 @@ func FuzzApply(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	create, _ := Create(generation(1, "x"))
 	certify, _ := Certify(member(7, "a"), []*pb.Issued{issued(1, 9000)}, 1000)
-	for _, seed := range [][]byte{nil, create, certify, []byte("\x08\x96\x01")} {
+	rule := ruleOf("app", 1)
+	login, _ := RecordLogin(loginRecord(rule, "a/1", 1000), rule, 1000)
+	for _, seed := range [][]byte{nil, create, certify, login, []byte("\x08\x96\x01")} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, cmd []byte) {
@@ -362,6 +369,7 @@ func FuzzApply(tf *testing.F) {
 		if _, err := l.Apply(create); err != nil {
 			t.Fatal(err)
 		}
+		l.putRule(rule.GetName(), rule)
 		changed, err := l.Apply(cmd)
 		if err != nil && !errors.Is(err, ErrRejected) && (changed || !errors.Is(err, ErrUnknownCommand)) {
 			t.Fatalf("changed %v, error %v", changed, err)
