@@ -101,7 +101,7 @@ func (i authenticator) authorize(ctx context.Context, method string, req any) er
 	if err := i.requireUser(ctx, method); err != nil {
 		return err
 	}
-	if !i.backend.AuthView().Enabled() {
+	if v := i.backend.AuthView(); !v.Enabled() && !auth.LacksUser(ctx, v) {
 		return nil
 	}
 	return i.backend.Authorize(ctx, method, req)
@@ -117,10 +117,11 @@ func (i authenticator) authenticate(ctx context.Context) (context.Context, error
 	if err != nil || id == nil {
 		return ctx, err
 	}
-	if i.needsLogin(ctx) {
-		ctx = auth.WithUserRequired(ctx)
+	known := auth.NewContext(ctx, id)
+	if i.needsLogin(ctx) { // a login's request must not gain the role root, which suspends its rule, while it waits
+		known = auth.WithUserRequired(known, func() bool { return hasToken(ctx) || i.certificateName(ctx) != "" })
 	}
-	return auth.NewContext(ctx, id), nil
+	return known, nil
 }
 
 func (i authenticator) identity(ctx context.Context) (*auth.Identity, error) {

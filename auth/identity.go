@@ -49,14 +49,17 @@ func IsMember(ctx context.Context) bool {
 
 type userRequiredInContext struct{}
 
-// WithUserRequired returns ctx for a caller who has no access while authentication is disabled. It may be
-// disabled between the arrival of a request and its authorization.
-func WithUserRequired(ctx context.Context) context.Context {
-	return context.WithValue(ctx, userRequiredInContext{}, true)
+// WithUserRequired returns ctx for a caller who has no access while authentication is disabled, or while
+// identified returns false. Either can begin between the arrival of a request and its authorization.
+func WithUserRequired(ctx context.Context, identified func() bool) context.Context {
+	return context.WithValue(ctx, userRequiredInContext{}, identified)
 }
 
-// UserRequired reports whether ctx comes from WithUserRequired.
-func UserRequired(ctx context.Context) bool { return ctx.Value(userRequiredInContext{}) != nil }
+// LacksUser reports whether ctx comes from WithUserRequired, and its caller now has no access.
+func LacksUser(ctx context.Context, v *View) bool {
+	identified, required := ctx.Value(userRequiredInContext{}).(func() bool)
+	return required && (!v.enabled || !identified())
+}
 
 type sourceInContext struct{}
 

@@ -59,10 +59,10 @@ func (m *Member) byRoot(ctx context.Context) bool {
 
 // authorize returns an error if the caller in ctx is not authorized for a request according to v.
 func authorize(ctx context.Context, v *fsm.View, method string, req any) error {
-	switch enabled := v.Auth.Enabled(); {
-	case !enabled && !auth.UserRequired(ctx), auth.IsMember(ctx):
+	switch {
+	case auth.IsMember(ctx):
 		return nil
-	case !enabled:
+	case auth.LacksUser(ctx, v.Auth):
 		return auth.ErrUserEmpty
 	}
 	return auth.Authorize(v.Auth, auth.FromContext(ctx), method, req, v.KV)
@@ -104,7 +104,7 @@ var methods = map[fsm.Kind]string{
 // authorizeWrite refuses a write that would be refused when it is applied, so that callers
 // without permissions cannot fill the log. The final decision is made when the request is applied.
 func (m *Member) authorizeWrite(ctx context.Context, kind fsm.Kind, msg proto.Message) error {
-	if !m.View().Auth.Enabled() && !auth.UserRequired(ctx) {
+	if v := m.View().Auth; !v.Enabled() && !auth.LacksUser(ctx, v) {
 		return nil
 	}
 	return m.Authorize(ctx, methods[kind], msg)
@@ -293,7 +293,7 @@ func (m *Member) RemoveLimit(ctx context.Context, r *conclavepb.RemoveLimitReque
 	return &conclavepb.RemoveLimitResponse{}, err
 }
 
-// ChangeLoginRule sets a login rule that has passed its Check, or removes one. Errors: ErrNotCapable below
+// ChangeLoginRule sets a login rule that has passed Complete, or removes one. Errors: ErrNotCapable below
 // feature level 7, ledger.ErrRejected.
 func (m *Member) ChangeLoginRule(ctx context.Context, r *conclavepb.LoginRuleChange) error {
 	_, err := m.changeAuth(ctx, fsm.KindLoginRule, r)

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -68,7 +69,7 @@ func (m *Member) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 // LeaseRenew renews a lease for its whole TTL. TTL 0 in the response means that the lease does
 // not exist. The header has the revision from before the renewal.
 func (m *Member) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
-	if m.View().Auth.Enabled() {
+	if v := m.View().Auth; v.Enabled() || auth.LacksUser(ctx, v) {
 		if err := m.Authorize(ctx, pb.Lease_LeaseKeepAlive_FullMethodName, &pb.LeaseKeepAliveRequest{ID: id}); err != nil {
 			return nil, err
 		}

@@ -22,6 +22,7 @@ func FuzzParse(tf *testing.F) {
 	defer db.Close()
 	f.Add(first)
 	f.Add(second)
+	f.Add(withRule(""))
 	f.Add(head + "roles:\n- name: a\n  rights: [issue client app-* max 5, issue server *.example.com max 1]\n  permissions:\n" +
 		"  - {access: write, range: [a, \"\"]}\n  - {access: read, prefix: !!binary /w==}\n  - {access: read, range: [\"\\0\", \"\\x01\"]}\n")
 	f.Add(head + "roles:\n- name: !!binary YWJj\nlimits:\n- {role: abc, reads: 10, bytes: 5MiB}\n- {prefix: '', writes: 1, report-only: true}\n- {user: b, reads: 1}\n")

@@ -1,0 +1,57 @@
+package fsm
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/ledger"
+)
+
+func setLoginRule(user string, allowRoot bool) *conclavepb.LoginRuleChange {
+	return &conclavepb.LoginRuleChange{Now: 1, Set: &conclavepb.LoginRule{Name: user, User: user, AllowRoot: allowRoot}}
+}
+
+func TestLoginRule_checkedWhenApplied(t *testing.T) {
+	if LevelOf(KindLoginRule) != 7 {
+		t.Errorf("login rules need level %d", LevelOf(KindLoginRule))
+	}
+	b := newAuthBed(t)
+	b.must(KindAttributes, attributes(1, ledger.LoginLevel))
+	b.must(KindFeatureLevel, &conclavepb.FeatureLevel{Level: ledger.LoginLevel})
+	b.setUp()
+	for user, want := range map[string]string{"nobody": "does not exist", auth.Root: "allow-root"} {
+		if err := b.as(b.origin(auth.Root), KindLoginRule, setLoginRule(user, false)).Err; !errors.Is(err, ledger.ErrRejected) || !strings.Contains(err.Error(), want) {
+			t.Errorf("a rule for %s: %v", user, err)
+		}
+	}
+	b.must(KindLoginRule, setLoginRule(auth.Root, true))
+	b.must(KindLoginRule, setLoginRule("alice", false))
+	for _, change := range []*conclavepb.LoginRuleChange{setLoginRule("bob", false), {Remove: auth.Root, Now: 1}} {
+		if err := b.as(b.origin("bob"), KindLoginRule, change).Err; !errors.Is(err, auth.ErrPermissionDenied) {
+			t.Errorf("%v by a user without the role root: %v", change, err)
+		}
+	}
+	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "alice"})
+	if rules := b.m.View().Ledger.LoginRules(); len(rules) != 1 || rules[0].GetName() != auth.Root {
+		t.Errorf("rules %v, want only root's", rules)
+	}
+}
+
+// The users of a followed cluster are replaced without deleteUser, so a rule could outlast its user.
+func TestLoginRule_refusedWhileFollowing(t *testing.T) {
+	f := newFollower(t, filepath.Join(t.TempDir(), "db"))
+	defer f.Close()
+	alice, _ := proto.Marshal(&authpb.User{Name: []byte("alice")})
+	f.must(begin, &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: &conclavepb.FollowUsers{Users: [][]byte{alice}}}})
+	if err := f.ask(KindLoginRule, setLoginRule("alice", false)); !errors.Is(err, ErrFollowing) {
+		t.Errorf("got %v, want %v", err, ErrFollowing)
+	}
+}
