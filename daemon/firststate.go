@@ -18,8 +18,12 @@ func (a *attempt) prepareFirstState() (err error) {
 	return err
 }
 
-// checkFirstLogin refuses a first state in which root needs a client certificate, if the port accepts none.
+// checkFirstLogin refuses a first state in which root needs a client certificate, if the port accepts none,
+// and one with login rules that no member could serve.
 func (a *attempt) checkFirstLogin() error {
+	if a.first.Want != nil && len(a.first.Want.LoginRules) > 0 && a.security.renewer == nil {
+		return fmt.Errorf("--first-state %q: login-rules require the built-in CA (--cluster-secret-file)", a.host.Config.FirstState)
+	}
 	if a.first.Want == nil || a.security.certificateUser() != nil || !a.first.Want.NeedsCertificates() {
 		return nil
 	}

@@ -232,6 +232,9 @@ func (sec *security) certificateUser() func(*x509.Certificate) string {
 		if !sec.renewer.Names(cert) {
 			return "" // it was issued to an earlier user with this name, or its login rule no longer applies
 		}
+		if certificate.IsLogin(cert) {
+			return cert.Subject.CommonName // the user that its rule was checked for, whatever --client-cert-user says
+		}
 		return user(cert)
 	}
 }

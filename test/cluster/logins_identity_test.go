@@ -1,0 +1,56 @@
+package cluster_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/daemon"
+	oidclogin "github.com/conclave-kv/conclave/internal/client/login"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/test/testissuer"
+)
+
+// The certificate of a login identifies the user of its rule, whichever field names the users of other certificates.
+func TestLogin_ignoresClientCertUser(t *testing.T) {
+	t.Parallel()
+	file := func(text string) string {
+		path := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	issuer := testissuer.New(t)
+	users := file(fmt.Sprintf(`version: 1
+authentication: on
+users: [{name: root, certificate: true, roles: [root]}, {name: app, certificate: true}]
+login-rules: [{name: web, user: app, issuer: %q, ca: %q, audience: conclave, claims: {sub: web}}]
+`, issuer.URL, issuer.CA))
+	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
+		cfg.FirstState, cfg.ClientCertUser = users, "uri"
+	}})
+	_, ca := c.Authorities()
+	var to oidclogin.Cluster
+	to.Endpoints, to.TLS.Cacert, to.CommandTimeout = []string{c.Members[0].ClientURL}, file(string(certificate.EncodeCertificates(ca.Certificate()))), time.Minute
+	got, err := to.Login(within(t), oidclogin.Source{File: file(issuer.Token(map[string]any{"sub": "web"}))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := tls.X509KeyPair(got.CertPEM, got.KeyPEM)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
+	config.RootCAs.AddCert(ca.Certificate())
+	access := conclavepb.NewAccessClient(clientWith(t, config, c.Members[0].ClientURL).ActiveConnection())
+	if resp, err := access.Check(within(t), &conclavepb.AccessCheckRequest{}); err != nil || resp.GetUser() != "app" {
+		t.Errorf("the caller is %q, error %v; want app", resp.GetUser(), err)
+	}
+}
