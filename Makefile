@@ -367,12 +367,11 @@ acme: ### A member obtains its server certificate from step-ca
 certlint: ### Certificates pass zlint's RFC checks
 	cd test/external/certlint && $(GO) test ./...
 
-# On a busy machine, use fewer keys or a higher latency limit.
+# On a busy machine, use fewer keys.
 CONSOLE_KEYS ?= 1000000
-CONSOLE_WITHIN ?= 200ms
 console: ### The console in Chromium (installs chromium and libnss3-tools if missing)
 	{ command -v chromium && command -v certutil; } >/dev/null || apt-get install -qq --no-install-recommends chromium libnss3-tools
-	cd test/external/console && $(GO) test -count=1 -timeout 15m . -keys $(CONSOLE_KEYS) -within $(CONSOLE_WITHIN)
+	cd test/external/console && $(GO) test -count=1 -timeout 15m . -keys $(CONSOLE_KEYS)
 
 patroni: ### Patroni fails over PostgreSQL after its watch is interrupted (Debian 12)
 	.ci/install

@@ -1,6 +1,7 @@
 // Changes of users and roles: each shows first who could do less or more, and the command that does the same.
 import {call} from './api.js';
 import {unspell} from './keyname.js';
+import {rulesOfUser} from './loginrules.js';
 import {changes, rangeOf, scopes, shell, spanOf, words} from './ranges.js';
 import {command, danger, dialog, h, quote, show} from './ui.js';
 
@@ -107,8 +108,10 @@ export async function forbid(access, role, p, cluster) {
 }
 
 export async function removeUser(access, user, cluster) {
+  const rules = await rulesOfUser(user.name);
   const sure = await danger('Delete user ' + user.name, cluster, 'conclave user delete ' + quote(user.name), preview(access, without(access, 'users', user.name)),
-    h('p', null, 'Certificates for this name will no longer authenticate.'));
+    h('p', null, 'Certificates for this name will no longer authenticate.'),
+    rules?.length !== 0 && h('p', null, rules ? 'The login rules of this user are removed too: ' + list(rules) + '.' : 'Any login rules of this user are removed too.'));
   if (!sure) return '';
   await call('auth/user/delete', {name: user.name});
   return 'Deleted user ' + user.name + '.';

@@ -1,25 +1,42 @@
 // Whether the member whose console this is answers, and where else there is one.
-import {proxy, signedIn} from './api.js';
+import {proxy, reachesMember, signedIn} from './api.js';
 import {h, notice, quote, show} from './ui.js';
 
 const pause = 600, patience = 1000; // ms: together less than the two seconds after which one should know
+const remotePatience = 3000; // ms, for the member behind conclave console, which may be far away
+
+const silence = new EventTarget();
+
+// onSilence calls a function whenever the member stops responding, until the signal aborts. The connections to a
+// frozen member stay open, so they do not show it.
+export function onSilence(listener, signal) {
+  silence.addEventListener('silence', () => listener(), {signal});
+}
 
 // watchMember says in an element when the member stops to answer, and offers the consoles of others.
 export function watchMember(into, session) {
-  let lost = false;
+  let shown = null;
+  const report = problem => {
+    if (problem === shown) return;
+    shown = problem;
+    show(into, problem?.(session));
+    if (problem) silence.dispatchEvent(new Event('silence'));
+  };
+  const probe = async () => {
+    const answers = await fetch('icon.svg', {method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(patience)}).then(() => true, () => false);
+    if (!answers || !proxy) return report(answers ? null : offer);
+    const late = setTimeout(report, remotePatience, noMember);
+    report(await reachesMember() ? null : noMember);
+    clearTimeout(late);
+  };
   const look = async () => {
-    let answers = true;
-    if (!document.hidden) {
-      answers = await fetch('icon.svg', {method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(patience)}).then(() => true, () => false);
-      if (answers === lost) {
-        lost = !answers;
-        show(into, lost ? offer(session) : null);
-      }
-    }
+    if (!document.hidden) await probe();
     setTimeout(look, pause);
   };
   look();
 }
+
+const noMember = () => notice('bad', h('b', null, 'conclave console gets no response from the member.'), ' This page resumes when one of its endpoints responds.');
 
 // learn fills in members, member and cluster of the session from an answer of conclave/overview/show. ID is
 // the id as other calls of the gateway write it.

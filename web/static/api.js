@@ -78,6 +78,13 @@ async function send(path, body, {signal, maxBytes} = {}) {
   return json;
 }
 
+// reachesMember resolves to whether `conclave console` gets a response from a member. The member does no work for
+// this request. It has no timeout, because the command changes to the next endpoint only after its own.
+export function reachesMember() {
+  const headers = {'Conclave-Session': proxySession, Authorization: 'none'}; // so that the command does not log in for it
+  return fetch('/v3/', {method: 'OPTIONS', headers}).then(r => r.status !== 502, () => false);
+}
+
 // signIn gets a token for a name and a password.
 export async function signIn(name, password) {
   const before = token;

@@ -1,6 +1,6 @@
 // The frame: who is signed in, the menu, and the view that the address names.
 import {call, signOut} from './api.js';
-import {connectionFlags, learn, watchMember} from './alive.js';
+import {connectionFlags, learn, onSilence, watchMember} from './alive.js';
 import {icon} from './icons.js';
 import {askAgain, askWho, userMenu, whoAmI} from './signin.js';
 import {h, healthKind, notice, setConnectionFlags, show, statusIcon, withCode} from './ui.js';
@@ -176,5 +176,9 @@ addEventListener('popstate', () => { if (!identifying && (!session.auth || sessi
 askAgain(back, () => { signOut(); session.user = ''; tell(); outside(); }, reconsider);
 setConnectionFlags(line => connectionFlags(session, line));
 watchMember(lost, session);
+onSilence(() => {
+  showHealth();
+  healthTime = -Infinity; // ask again at once
+});
 pollHealth();
 enter();

@@ -11,19 +11,24 @@ export const may = session => !session.auth || session.root;
 
 const page = 100, head = ['Time', 'User', 'Operation', 'Target', 'Result'];
 // What people look for, by a part of the method's name.
-const methods = {'': 'all operations', 'KV/': 'keys', 'KV/Put': 'puts', 'KV/DeleteRange': 'deletions', 'Auth/Authenticate': 'logins', 'Auth/': 'users and roles', 'Lease/': 'leases', 'PKI/': 'certificates', 'Cluster/': 'members', 'Maintenance/': 'maintenance'};
+const methods = {'': 'all operations', 'KV/': 'keys', 'KV/Put': 'puts', 'KV/DeleteRange': 'deletions', 'Auth/Authenticate': 'password logins', 'conclave-join/': 'OIDC logins and join tokens', 'LoginRule': 'login rules', 'Auth/': 'users and roles', 'Lease/': 'leases', 'PKI/': 'certificates', 'Cluster/': 'members', 'Maintenance/': 'maintenance'};
 const times = {'': 'at any time', 3600: 'in the last hour', 86400: 'in the last day', 604800: 'in the last week'};
 const decisions = {'': 'any result', allowed: 'allowed', denied: 'denied', failed: 'failed'};
 
 // Fields that every record has, or that are shown separately.
 const known = new Set(['seq', 'time', 'member', 'user', 'proof', 'auth', 'remote', 'via', 'rpc', 'key', 'range_end', 'ops', 'more_ops', 'decision', 'code', 'error', 'latency_ms', 'prev', 'hash', 'event',
-  'certificate_cn', 'certificate_uri', 'certificate_serial', 'revision']);
+  'certificate_cn', 'certificate_uri', 'certificate_serial', 'revision', 'claims', 'verified']);
 
 function about(r) {
   const ops = (r.ops ?? []).filter(o => o.op !== 'compare'), facts = Object.entries(r).filter(([name]) => !known.has(name)).map(([name, value]) => name + ' ' + value);
   return [r.key !== undefined && h('span', {class: 'key'}, words(spanOf(r), '')),
     ops.slice(0, 3).map(o => h('div', {class: 'key'}, o.op + ' ' + words(spanOf(o), ''))), ops.length > 3 && h('div', null, 'and ' + (ops.length - 3 + (r.more_ops ?? 0)) + ' more'),
-    facts.length > 0 && h('div', {class: 'hint'}, facts.join(', '))];
+    facts.length > 0 && h('div', {class: 'hint'}, facts.join(', ')), claims(r)];
+}
+
+// claims lists those of an OIDC token or a login rule. Anybody can write the claims of a token that is not verified.
+function claims({claims: list, verified}) {
+  return list?.length > 0 && [verified === false && badge('warn', 'Unverified claims'), h('ul', {class: 'plain hint claims'}, list.map(claim => h('li', null, h('code', null, claim))))];
 }
 
 function row(line) {
@@ -31,7 +36,7 @@ function row(line) {
   try { r = JSON.parse(line); } catch { return h('tr', null, h('td', {colspan: 5}, h('code', null, line))); }
   const cells = r.event ? [h('i', null, 'audit log'), r.event, about(r), ''] : [
     [h('b', null, r.user || 'anonymous'), h('div', {class: 'hint'}, [r.proof !== 'none' && r.proof, r.remote].filter(Boolean).join(', '))],
-    (r.rpc ?? '').replace(/^\/.*\.(?=\w+\/)/, ''), about(r),
+    'verified' in r ? 'OIDC login' : (r.rpc ?? '').replace(/^\/.*\.(?=\w+\/)/, ''), about(r),
     r.decision === 'allowed' ? badge('good', 'Allowed') : [r.decision === 'denied' ? badge('bad', 'Denied') : badge('warn', 'Failed'), h('div', {class: 'hint'}, r.error ?? r.code)]];
   const full = h('tr', {hidden: true}, h('td', {colspan: 5}, h('pre', null, multiline(JSON.stringify(r, null, 2).split('\n').map(visible).join('\n')))));
   const more = h('button', {type: 'button', class: 'quiet small', 'aria-expanded': 'false', 'aria-label': 'Show full record ' + r.seq, onclick: () => {

@@ -1,29 +1,36 @@
-// Certificates that the cluster has issued, its CAs, and join tokens.
+// Certificates that the cluster has issued, its CAs, login rules and join tokens.
 import {call, proxy} from './api.js';
 import {now as clock} from './clock.js';
 import {icon} from './icons.js';
 import {addClient, tokenID} from './jointoken.js';
-import {badge, command, danger, h, notice, pageHeader, sectionHeader, show, table, visible, when} from './ui.js';
+import {loginRules, loginWarning} from './loginrules.js';
+import {badge, command, danger, h, notice, number, pagedTable, pageHeader, sectionHeader, show, table, visible, when} from './ui.js';
 
 export const id = 'certificates', title = 'Certificates';
 export const may = session => !session.auth || session.root;
 
-const most = 25; // rows before "Show all"
+const most = 25; // certificates that a dialog names
+const noRule = '-'; // in the filter; no rule can have this name
 const kinds = {client: 'user', server: 'server', peer: 'peer'};
 const now = () => clock() / 1000;
-const valid = c => !c.revoked && !c.rejected && Number(c.not_after) > now();
+const byName = new Intl.Collator(undefined, {numeric: true}).compare;
 
-// due tells whether a certificate should have been renewed: two thirds of its life are over.
+// Deleting a user revokes the certificates from its logins. Its other certificates can still connect.
+const revoked = c => Boolean(c.revoked || c.nameless && c.login_rule);
+const valid = c => !revoked(c) && !c.rejected && Number(c.not_after) > now();
+
+// due tells whether a certificate should have been renewed: two thirds of its life are over. One from
+// a login is never renewed: its holder logs in again.
 function due(c) {
   const end = Number(c.not_after), begun = Number(c.issued ?? 0) || end - 90 * 86400;
-  return valid(c) && end - now() < (end - begun) / 3;
+  return !c.login_rule && valid(c) && end - now() < (end - begun) / 3;
 }
 
 const states = {
   current: ['Valid', valid],
   due: ['Due for renewal', due],
   unseen: ['Never seen', c => valid(c) && c.watched && !c.seen],
-  revoked: ['Revoked', c => Boolean(c.revoked)],
+  revoked: ['Revoked', revoked],
   all: ['All', () => true],
 };
 
@@ -31,7 +38,7 @@ function stateOf(c) {
   if (c.revoked) return badge('bad', 'Revoked ', when(c.revoked));
   if (Number(c.not_after) <= now()) return badge('neutral', 'Expired');
   if (c.rejected) return badge('bad', c.rejected === 'ca-retired' ? 'CA retired' : 'Rejected after an eviction');
-  if (c.nameless) return badge('warn', 'User deleted');
+  if (c.nameless) return badge(revoked(c) ? 'bad' : 'warn', 'User deleted');
   return due(c) ? badge('warn', 'Due for renewal') : badge('good', 'Valid');
 }
 
@@ -54,17 +61,19 @@ const loading = () => h('p', {class: 'empty', role: 'status'}, 'Loading.');
 const hex = id => BigInt(id).toString(16);
 
 export function open(main, params, session) {
-  const at = Object.fromEntries(params), ended = new AbortController();
+  let at = Object.fromEntries(params);
+  const ended = new AbortController();
   const told = h('div', {'aria-live': 'polite'}), inventory = h('div', {class: 'stacked'}, loading()), authorities = h('div', {class: 'stacked'}, loading()), tokens = h('div', {class: 'stacked'}, loading());
   const nameOf = member => session.members.find(m => m.id === hex(member))?.name || hex(member);
   const holder = c => Number(c.member) ? nameOf(c.member) : c.subject || c.serial;
-  const byName = (a, b) => a.localeCompare(b, undefined, {numeric: true});
   const ask = (path, body) => call('conclave/' + path, body, {signal: ended.signal});
+  // A change returns a message, or a list of a message and advice, or nothing if it was not made.
   const act = change => async () => {
     try {
-      const text = await change();
+      const [text, ...advice] = [await change()].flat();
       if (!text) return;
-      show(told, notice('good', text));
+      show(told, notice('good', text), advice);
+      told.scrollIntoView({block: 'nearest'});
       load();
     } catch (e) { session.failed(e); }
   };
@@ -85,33 +94,50 @@ export function open(main, params, session) {
     const sure = await danger('Revoke certificate', session.cluster, 'conclave cert revoke ' + c.serial,
       lockoutWarning(c, session),
       h('p', null, 'The certificate of ', h('b', null, holder(c)), ', which expires ', when(c.not_after), ', will be rejected. Connections that use it are closed within two seconds.'),
-      h('p', null, c.member ? 'The member issues itself a new one automatically.' : 'This cannot be undone: its holder will need a new certificate.'));
+      h('p', null, c.member ? 'The member issues itself a new one automatically.' : 'This cannot be undone: its holder will need a new certificate.'),
+      c.login_rule && h('p', null, 'It was issued by ' + c.by + '.'));
     if (!sure) return '';
-    await ask('certificates/revoke', {serial: c.serial});
-    return 'Revoked the certificate of ' + holder(c) + '.';
+    const {login_rules: rules} = await ask('certificates/revoke', {serial: c.serial});
+    return ['Revoked the certificate of ' + holder(c) + '.', loginWarning(rules)];
   };
 
-  const drawInventory = async ({certificates = []}) => {
+  const cells = c => [
+    [h('b', null, holder(c)), inUse(c) && [' ', badge('accent', 'This console')]], kinds[c.profile] ?? 'unknown', when(c.not_after), stateOf(c), seenOf(c),
+    h('div', {class: 'issued-by'}, c.by || 'unknown'), c.issued_on?.name || 'unknown',
+    !revoked(c) && Number(c.not_after) > now() && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the certificate of ' + holder(c), onclick: act(revoke(c))}, 'Revoke')];
+
+  const drawInventory = async ({certificates = [], login_rules: rules = []}) => {
     await session.known; // the names of members
     certificates.sort((a, b) => a.not_after - b.not_after || byName(holder(a), holder(b)));
-    const rows = h('div'), count = h('div');
-    let all = false;
+    const rows = h('div'), late = certificates.filter(due).length;
+    // The certificates of a removed rule are listed until they expire.
+    const ruleNames = [...new Set([...rules.map(r => r.rule.name), ...certificates.map(c => c.login_rule), at.rule])].filter(name => name && name !== noRule).sort(byName);
+    const option = (value, text, chosen) => h('option', {value, selected: value === chosen}, text);
     const search = h('input', {type: 'search', size: 28, value: at.name ?? '', placeholder: 'Name, issuer or serial number', 'aria-label': 'Filter certificates', oninput: () => fill()});
-    const state = h('select', {'aria-label': 'State', onchange: () => fill()}, Object.entries(states).map(([v, [text, is]]) => h('option', {value: v, selected: v === (at.state ?? 'current')}, text + ' (' + certificates.filter(is).length + ')')));
+    const state = h('select', {'aria-label': 'State', onchange: () => fill()}, Object.entries(states).map(([v, [text]]) => option(v, text, at.state)));
+    const rule = h('select', {'aria-label': 'Login rule', onchange: () => fill()},
+      option('', 'Any origin'), option(noRule, 'Not from a login', at.rule), ruleNames.map(name => option(name, 'Rule ' + name, at.rule)));
     const fill = () => {
-      session.mark({...(search.value && {name: search.value}), ...(state.value !== 'current' && {state: state.value})});
-      const text = search.value.toLowerCase(), found = certificates.filter(c => states[state.value][1](c) && visible([holder(c), c.subject, c.by, c.serial].join(' ')).toLowerCase().includes(text));
-      const late = certificates.filter(due).length;
-      show(count, late === 0 ? notice('good', 'No certificates are due for renewal.') :
-        notice('warn', late + (late === 1 ? ' certificate has' : ' certificates have') + ' less than a third of the lifetime left and should be renewed.'));
-      show(rows, table(['Name', 'Type', 'Expires', 'State', 'Last seen', 'Issued by', 'Issued on', ''], (all ? found : found.slice(0, most)).map(c => [
-        [h('b', null, holder(c)), inUse(c) && [' ', badge('accent', 'This console')]], kinds[c.profile] ?? 'unknown', when(c.not_after), stateOf(c), seenOf(c), c.by || 'unknown', c.issued_on?.name || 'unknown',
-        !c.revoked && Number(c.not_after) > now() && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the certificate of ' + holder(c), onclick: act(revoke(c))}, 'Revoke')]),
-      certificates.length === 0 ? 'No certificates have been issued yet.' : 'No matching certificates.'),
-      !all && found.length > most && h('button', {type: 'button', onclick: () => { all = true; fill(); }}, 'Show all ' + found.length));
+      at = {...(search.value && {name: search.value}), ...(state.value !== 'current' && {state: state.value}), ...(rule.value && {rule: rule.value})};
+      session.mark(at);
+      const text = search.value.toLowerCase();
+      const ofRule = certificates.filter(c => !at.rule || (c.login_rule ?? noRule) === at.rule);
+      for (const o of state.options) o.text = states[o.value][0] + ' (' + number(ofRule.filter(states[o.value][1]).length) + ')';
+      const matches = c => !text || (c.searched ??= visible([holder(c), c.subject, c.by, c.serial].join(' ')).toLowerCase()).includes(text);
+      show(rows, pagedTable(['Name', 'Type', 'Expires', 'State', 'Last seen', 'Issued by', 'Issued on', ''], ofRule.filter(states[state.value][1]).filter(matches), cells,
+        certificates.length === 0 ? 'No certificates have been issued yet.' : 'No matching certificates.'));
+    };
+    const selectRule = name => {
+      [search.value, state.value, rule.value] = ['', 'current', name];
+      fill();
+      rule.focus();
+      rows.scrollIntoView({block: 'nearest'});
     };
     fill();
-    return [count, sectionHeader('Issued certificates', search, state), rows];
+    return [
+      late === 0 ? notice('good', 'No certificates are due for renewal.') :
+        notice('warn', number(late) + (late === 1 ? ' certificate has' : ' certificates have') + ' less than a third of the lifetime left and should be renewed.'),
+      loginRules(rules, session, selectRule), sectionHeader('Issued certificates', search, (ruleNames.length > 0 || at.rule) && rule, state), rows];
   };
 
   const retire = async () => {

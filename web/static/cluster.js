@@ -1,5 +1,5 @@
 // The front page: the cluster's health, its members, and its recent load.
-import {learn} from './alive.js';
+import {learn, onSilence} from './alive.js';
 import {call} from './api.js';
 import {chart} from './chart.js';
 import {icon} from './icons.js';
@@ -18,7 +18,7 @@ export function open(main, params, session) {
   show(main, header, health, content);
 
   const closed = new AbortController();
-  let timer, historyTime = -Infinity, lastPoint;
+  let timer, historyTime = -Infinity, lastPoint, last;
 
   const render = overview => {
     const {status, history, findings = []} = overview;
@@ -28,6 +28,7 @@ export function open(main, params, session) {
     update(health, [healthBanner(status)]);
     update(summary, [summaryCard(status)]);
     update(members, memberCards(overview));
+    last = overview;
     if (history) {
       historyTime = performance.now();
       const newest = history.points?.at(-1)?.time ?? '';
@@ -43,6 +44,15 @@ export function open(main, params, session) {
     content.classList.remove('stale');
   };
 
+  // renderUnknown keeps the last values, but no verdict.
+  const renderUnknown = (message = 'The request got no response. The values below may be out of date.') => {
+    update(health, [healthBanner({headline: 'Unknown: cannot get the status of the cluster', reasons: [{message}]})]);
+    if (last) update(members, memberCards({...last, status: {members: last.status.members?.map(m => ({...m, state: 'unknown'}))}}));
+    session.showHealth();
+    content.classList.add('stale');
+  };
+  onSilence(renderUnknown, closed.signal);
+
   const poll = async () => {
     try {
       if (!document.hidden) {
@@ -56,10 +66,7 @@ export function open(main, params, session) {
     } catch (error) {
       if (closed.signal.aborted) return;
       const unreachable = error.name === 'TimeoutError' || error.name === 'TypeError';
-      const message = unreachable ? 'The request got no response. The values below may be out of date.' : error.message;
-      update(health, [healthBanner({headline: 'Unknown: cannot get the status of the cluster', reasons: [{message}]})]);
-      session.showHealth();
-      content.classList.add('stale');
+      renderUnknown(unreachable ? undefined : error.message);
     }
     timer = setTimeout(poll, pollInterval);
   };

@@ -1,6 +1,7 @@
 // Follows changes to keys with a watch on the member's WebSocket, and reports its state. After a lost connection
 // it resumes after the last revision seen. After a compaction, or when changes arrive faster than the page can
 // show them, it has the caller reload.
+import {onSilence} from './alive.js';
 import {stream} from './api.js';
 import {fromBase64, toBase64} from './keyname.js';
 
@@ -13,7 +14,8 @@ const pause = 250, crowd = 1000, heavy = 8e6; // milliseconds between updates; e
 // It returns a function that ends it.
 export function follow({key, end, since, changes, again, state}) {
   let socket, timer, retry, ended = false, events = [], size = 0, at = since - 1, failures = 0;
-  const stop = () => { ended = true; clearTimeout(timer); clearTimeout(retry); socket?.close(); };
+  const stopped = new AbortController();
+  const stop = () => { ended = true; stopped.abort(); clearTimeout(timer); clearTimeout(retry); socket?.close(); };
   const flush = () => {
     timer = undefined;
     const some = events;
@@ -47,17 +49,23 @@ export function follow({key, end, since, changes, again, state}) {
   const connect = () => {
     const create = {key: toBase64(key || '\0'), start_revision: String(at + 1), progress_notify: true};
     if (end) create.range_end = toBase64(end);
-    socket = stream('watch', {create_request: create}, m => { if (!ended) heard(m); }, why => {
-      if (ended) return;
-      if (/permission denied|invalid auth token|user name is empty/i.test(why)) {
-        stop();
-        state('denied', 'You no longer have permission to read this: ' + why);
-        return;
-      }
-      state('lost', 'Disconnected: ' + why + '. Reconnecting.');
-      retry = setTimeout(connect, Math.min(500 * 2 ** failures++, 10000));
-    });
+    socket = stream('watch', {create_request: create}, m => { if (!ended) heard(m); }, disconnected);
   };
+  const disconnected = why => {
+    if (ended) return;
+    if (/permission denied|invalid auth token|user name is empty/i.test(why)) {
+      stop();
+      state('denied', 'You no longer have permission to read this: ' + why);
+      return;
+    }
+    state('lost', 'Disconnected: ' + why + '. Reconnecting.');
+    clearTimeout(retry);
+    retry = setTimeout(connect, Math.min(500 * 2 ** failures++, 10000));
+  };
+  onSilence(() => {
+    socket.close();
+    disconnected('the member is not responding');
+  }, stopped.signal);
   connect();
   return stop;
 }

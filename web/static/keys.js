@@ -325,6 +325,7 @@ export function open(main, params, session) {
   async function denied(why) {
     const {box} = list;
     refused = true;
+    if (why && at.report) closePanel(); // it shows the same keys
     show(live);
     show(actions);
     show(count);

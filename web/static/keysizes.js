@@ -1,7 +1,9 @@
 // The number of keys and the size of each child of a directory, as `conclave tree` counts them: a key's size is its
 // name plus its value. The API does not report sizes, so the page reads all values, and keeps only the sums.
-import {spell, word} from './keyname.js';
+import {follow} from './follow.js';
+import {after, spell, word} from './keyname.js';
 import {childOf, keysAt} from './keytree.js';
+import {firstOf} from './time.js';
 import {command, countOf, h, notice, number, show, table} from './ui.js';
 
 const listed = 100; // children
@@ -27,12 +29,25 @@ function size(n) {
 // keySizes shows the sizes in an element. place has {base, prefix, separator, revision, link(params)}. It returns
 // a function that ends it.
 export function keySizes(into, place) {
+  let end;
+  const refresh = () => {
+    end?.();
+    end = readSizes(into, place, refresh);
+  };
+  refresh();
+  return () => end();
+}
+
+// readSizes reads the sizes once. That is expensive, so after a change it only offers to refresh them.
+function readSizes(into, place, refresh) {
   const closed = new AbortController();
   const summary = h('span', {role: 'status'}, 'Reading.');
   const progress = h('progress', {'aria-label': 'Keys read'});
   const result = h('div', {class: 'key-sizes'});
   const total = {keys: 0, size: 0, children: 0};
+  const outdated = h('div');
   let rows = [];
+  let unfollow = () => {};
 
   const first = order => rows.toSorted(orders[order]).slice(0, listed);
 
@@ -75,6 +90,21 @@ export function keySizes(into, place) {
     );
   }
 
+  function watchFrom(since) {
+    const changed = () => {
+      unfollow();
+      show(outdated, notice('warn', 'Keys may have changed since these sizes were read. ', h('button', {type: 'button', class: 'quiet small', onclick: refresh}, 'Refresh')));
+    };
+    unfollow = follow({
+      key: place.prefix,
+      end: after(place.prefix),
+      since,
+      changes: events => events.length > 0 && changed(),
+      again: changed,
+      state: (kind, text) => kind === 'denied' && show(into, notice('bad', text)),
+    });
+  }
+
   async function read() {
     let drawn = -Infinity;
     const counted = left => {
@@ -84,9 +114,11 @@ export function keySizes(into, place) {
       show(summary, `Reading: ${number(total.keys)} of ${countOf(total.keys + left, 'key')}`);
     };
     try {
+      const current = !place.revision && (await firstOf(place.prefix, 0, 1));
       for await (const kv of keysAt(place.prefix, place.revision, {signal: closed.signal, counted})) add(kv);
       show(summary, size(total.size), ' in ', countOf(total.keys, 'key'));
       draw('Size');
+      if (current && !closed.signal.aborted) watchFrom(current.revision + 1);
     } catch (error) {
       show(summary);
       show(result, notice('bad', 'Cannot read the sizes: ' + error.message));
@@ -98,10 +130,14 @@ export function keySizes(into, place) {
   show(
     into,
     h('p', {class: 'row'}, summary, progress),
+    outdated,
     result,
     h('p', {class: 'hint'}, 'A key’s size is its name plus its value. To see the size of the history as well, run:'),
     command('conclave tree --sort-by size' + (place.prefix && (place.prefix.startsWith('-') ? ' -- ' : ' ') + (prefix ?? place.prefix))),
   );
   read();
-  return () => closed.abort();
+  return () => {
+    closed.abort();
+    unfollow();
+  };
 }

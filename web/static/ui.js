@@ -45,6 +45,23 @@ export function table(head, rows, empty = 'None.') {
       h('tbody', null, rows.map(cells => h('tr', null, cells.map((c, i) => h('td', {'data-head': head[i]}, c)))))));
 }
 
+// pagedTable is a table for any number of items. It shows the first 25, and 100 more at each request. cells
+// returns the cells of an item.
+export function pagedTable(head, items, cells, empty) {
+  const into = h('div'), rest = h('span', {class: 'hint', role: 'status'});
+  const more = h('div', {class: 'row more-rows'}, h('button', {type: 'button', onclick: () => fill(shown + 100)}, 'Show more'), rest);
+  let shown;
+  const fill = count => {
+    shown = count;
+    show(into, table(head, items.slice(0, shown).map(cells), empty));
+    show(rest, number(shown) + ' of ' + number(items.length));
+    if (shown >= items.length) more.remove();
+  };
+  const all = h('div', null, into, more);
+  fill(25);
+  return all;
+}
+
 // emptyState takes the place of a list without items.
 export function emptyState(iconName, ...children) {
   return h('div', {class: 'empty-state'}, icon(iconName), h('div', null, children));

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/chromedp/chromedp"
 )
 
 // signal sends a signal to members, for example to suspend them.
@@ -36,8 +38,8 @@ func TestCluster_noQuorum(t *testing.T) {
 
 	members[0].kill()
 	during.shows("cannot get the status")
-	if strings.Contains(during.text(), "Healthy: 3 of 3") {
-		t.Error("the page still shows its last verdict")
+	if strings.Contains(during.text(), "Healthy") {
+		t.Error("the page still shows its last verdict on the cluster or a member")
 	}
 	during.quiet()
 }
@@ -61,6 +63,33 @@ func TestCluster_healthOnEveryPage(t *testing.T) {
 	members[0].kill()
 	p.shows("cluster unknown")
 	p.quiet()
+}
+
+// The connections to a frozen member stay open. As soon as the page notices, it stops claiming to be current.
+func TestCluster_frozenMember(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m.set("/a", "1")
+	for link, warning := range map[string]string{
+		m.url + "/console/": "m1 is not responding",
+		printedLink(t, t.TempDir(), "--endpoints", m.url, "console", "--no-browser"): "gets no response from the member",
+	} {
+		p := shared(t).open(t, link)
+		p.click("link", "^keys$")
+		current := func() bool {
+			text := p.text()
+			return strings.Contains(text, "Cluster healthy") && strings.Contains(text, "Live") && !strings.Contains(text, warning)
+		}
+		p.until("a live list", current)
+		signal(t, syscall.SIGSTOP, m)
+		p.shows(warning)
+		if text := p.text(); strings.Contains(text, "Live") || !strings.Contains(text, "Cluster unknown") {
+			t.Errorf("while the member is frozen, the page shows:\n%s", text)
+		}
+		signal(t, syscall.SIGCONT, m)
+		p.until("a live list again", current)
+		p.quiet()
+		p.do(chromedp.Navigate("about:blank"))
+	}
 }
 
 // A new page charts what happened before it was opened.

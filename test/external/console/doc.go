@@ -12,11 +12,13 @@
 //	greets a user with few permissions without an error                  TestAccess_firstPageOfUser
 //	says in red that authentication is off                               TestCluster_lostMembers
 //	shows a lost member within two seconds, and the other consoles       TestCluster_lostMembers
-//	opens a directory of a million keys within 200 ms                    TestKeys_firstPageOfMany
+//	opens a directory of a million keys with one read                    TestKeys_firstPageOfMany
+//	does not show a frozen member as healthy or live                     TestCluster_frozenMember
 //	opens without a quorum, and says that writes fail                    TestCluster_noQuorum
 //	shows the cluster's health on every page                             TestCluster_healthOnEveryPage
 //	charts the load from before the page was opened                      TestCluster_history
 //	creates join tokens, and warns before a lockout                      TestCertificates_*
+//	shows login rules, and stays usable with 49,000 certificates         TestLoginRules_*
 //	offers commands that work, without control characters                TestCommands_*
 //	escapes control and direction characters in names                    TestNames_escaped
 //	has enough contrast, in light and dark                               TestColors_contrast

@@ -3,44 +3,39 @@ package console_test
 import (
 	"flag"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-var (
-	manyKeys = flag.Int("keys", 1_000_000, "keys of the cluster that is browsed")
-	within   = flag.Duration("within", 200*time.Millisecond, "how long the first keys of a directory may take to be seen; more where the machine is busy")
-)
+var manyKeys = flag.Int("keys", 1_000_000, "keys of the cluster that is browsed")
 
+// However large a directory is, its first rows wait for one response, which has a page of names and no values.
 func TestKeys_firstPageOfMany(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	m.put(*manyKeys, func(i int) (string, string) { return fmt.Sprintf("/many/%07d", i), "value" })
 	p := shared(t).open(t, m.url+"/console/#cluster")
 	p.shows("m1")
-	var took []time.Duration
-	for i := range 20 { // the machine may be busy with something else: one of them must be fast enough
-		if len(took) > 0 && took[len(took)-1] <= *within {
-			break
-		}
-		prefix := []string{"/many/", "/many/0000", "/many/0001"}[i%3]
-		ms := eval[float64](p, `new Promise(done => {
-			const main = document.querySelector('main');
-			main.replaceChildren();
-			new MutationObserver((_, me) => {
-				if (main.querySelectorAll('li a.key').length < 20) return;
-				me.disconnect();
-				requestAnimationFrame(() => done(performance.now() - began));
-			}).observe(main, {childList: true, subtree: true});
-			const began = performance.now();
-			location.hash = '#keys?' + new URLSearchParams({prefix: '`+prefix+`'});
-		})`)
-		took = append(took, time.Duration(ms*float64(time.Millisecond)))
-	}
-	t.Logf("%d keys: the first page took %v", *manyKeys, took)
-	if best := slices.Min(took); best > *within {
-		t.Errorf("the first page of %d keys took %v, more than %v", *manyKeys, best, *within)
+	work := eval[struct{ Responses, Keys, Values, Milliseconds int }](p, `new Promise(done => {
+		const main = document.querySelector('main'), send = fetch, began = performance.now();
+		const work = {Responses: 0, Keys: 0, Values: 0};
+		fetch = async (url, request) => {
+			const response = await send(url, request);
+			if (!url.startsWith('/v3/kv/')) return response;
+			const text = await response.clone().text();
+			work.Responses++;
+			work.Keys += text.split('"key":').length - 1;
+			work.Values += text.split('"value":').length - 1;
+			return response;
+		};
+		new MutationObserver(() => {
+			if (main.querySelectorAll('li a.key').length >= 20) done({...work, Milliseconds: Math.round(performance.now() - began)});
+		}).observe(main, {childList: true, subtree: true});
+		location.hash = '#keys?prefix=/many/';
+	})`)
+	t.Logf("%d keys: the first page took %d ms", *manyKeys, work.Milliseconds)
+	if work.Responses != 1 || work.Keys < 20 || work.Keys > 100 || work.Values > 0 {
+		t.Errorf("the first page waited for %+v", work)
 	}
 	p.quiet()
 }

@@ -56,15 +56,21 @@ func launchDev(t *testing.T) (*member, *authority) {
 // launchShop starts three members as in production: with the built-in CA, backups and an audit log.
 func launchShop(t *testing.T) ([]*member, *authority) {
 	t.Helper()
-	a := &authority{t: t, dir: t.TempDir()}
-	offline := &member{t: t}
-	offline.run("cluster-secret", "new", "--out", a.file("secret"))
 	c := testproc.NewCluster(t, 3)
-	c.Secret = a.file("secret")
 	for i, host := range c.Members { // the pictures show the addresses
 		host.IP = fmt.Sprint("127.0.0.", i+1)
 		host.Host, host.PeerPort, host.ClientPort = host.IP, "2380", "2379"
 	}
+	return launchAsShop(t, c)
+}
+
+// launchAsShop starts the members of a cluster with the settings of launchShop.
+func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
+	t.Helper()
+	a := &authority{t: t, dir: t.TempDir()}
+	offline := &member{t: t}
+	offline.run("cluster-secret", "new", "--out", a.file("secret"))
+	c.Secret = a.file("secret")
 	var members []*member
 	for _, host := range c.Members {
 		host.Launch("--enable-console", "--initial-cluster-token", "shop-production",
