@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/fips140"
 	"errors"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
@@ -11,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // runAs executes one command line under one of the names that the program answers to, and returns
@@ -44,6 +46,9 @@ func dispatch(line cmdline.Line, std cmdline.Streams) error {
 	}
 	if !line.Leaf() {
 		return printHelp(std.Out, line)
+	}
+	if fips140.Enforced() && line.Words[0].Name != "version" {
+		return config.ErrFIPSOnly
 	}
 	commands.ReportIgnored(line)
 	out := cmdline.NewOutput(std.Out)

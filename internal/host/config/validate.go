@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"net"
@@ -21,6 +22,8 @@ var (
 	ErrPeerSources = errors.New("multiple discovery or bootstrap flags are set")
 	// ErrAdvertiseClientURLs: clients would get an address at which nobody listens.
 	ErrAdvertiseClientURLs = errors.New("--advertise-client-urls is required when --listen-client-urls is set explicitly")
+	// ErrFIPSOnly: Go would panic at the first SHA-1 of a member ID, and age would derive empty public keys.
+	ErrFIPSOnly = errors.New("GODEBUG=fips140=only is not supported, because conclave uses algorithms that it forbids, such as SHA-1: set fips140=on instead")
 )
 
 // Bounds of an operator's settings. maxElectionTimeout is etcd's. maxQuota is there because the
@@ -43,6 +46,9 @@ type flagUse struct {
 // to check that they can be read, except the secret file, which pki checks more closely. Each
 // error is one line with the flag, the value and what to do.
 func (c Config) Validate() error {
+	if fips140.Enforced() {
+		return ErrFIPSOnly
+	}
 	for _, check := range []func() error{
 		c.validateName, c.validateURLs, c.validatePeerSource, c.validateAutopilot, c.validateDNS, c.validateTimes,
 		c.validateLimits, c.validateCompaction, c.validateTLS, c.validateJoin, c.validateAuth, c.validateOrigins, c.validateConsole, c.validateLog, c.validateAudit, c.validateBackup, c.validateRestore,

@@ -1,0 +1,38 @@
+package embed_test
+
+import (
+	"crypto/fips140"
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/embed"
+	"github.com/conclave-kv/conclave/internal/host/config"
+)
+
+// A process cannot change its FIPS mode, so the test runs itself once in each.
+func TestStart_fips(t *testing.T) {
+	if !fips140.Enabled() {
+		for _, mode := range []string{"on", "only"} {
+			cmd := exec.CommandContext(bounded(t), os.Args[0], "-test.v", "-test.run=^TestStart_fips$")
+			cmd.Env = append(os.Environ(), "GODEBUG=fips140="+mode)
+			if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
+				t.Errorf("fips140=%s: %v\n%s", mode, err, out)
+			}
+		}
+		return
+	}
+	cluster, err := embed.Start(bounded(t), embed.Config{})
+	if fips140.Enforced() {
+		if !errors.Is(err, config.ErrFIPSOnly) {
+			t.Fatalf("Start returned %v, want a refusal", err)
+		}
+		return
+	}
+	must(t, err)
+	defer cluster.Close()
+	_, err = cluster.Client().Put(bounded(t), "greeting", "hello")
+	must(t, err)
+}
