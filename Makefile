@@ -8,6 +8,8 @@ PROTOC_GEN_GO      := v1.36.12
 PROTOC_GEN_GO_GRPC := v1.6.2
 PROTOC_GEN_GATEWAY := v2.29.0
 GOLANGCI_LINT      := 2.12.2
+GOVULNCHECK        := v1.10.0
+ACTIONLINT         := v1.7.12
 MKDOCS             := python=3.12 mkdocs=1.6.1 mkdocs-material=9.7.6 markdown=3.11 markdown-it-py=4.2.0 pygments=2.21.0
 
 # The slowest packages start first, so that none of them runs alone at the end.
@@ -20,7 +22,7 @@ INTEROP_PARALLEL ?= 8
 # Nested modules hold the dependencies that conclave must not have.
 nested_modules = $(patsubst %/go.mod,./%,$(shell git ls-files '*/go.mod'))
 # Every module that has Go files, except test/kubernetes. It takes minutes to compile, so only
-# make full lints it.
+# make lint-kubernetes lints it.
 MODULES ?= . $(foreach module,$(filter-out ./test/kubernetes,$(nested_modules)),$(if $(shell git ls-files '$(module)/*.go'),$(module)))
 # test/stepca is large and does not depend on the main module, so tidy-check skips it.
 NESTED = $(filter-out ./test/stepca,$(nested_modules))
@@ -32,16 +34,19 @@ concurrent = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -lE $(c
 RACE ?= $(filter-out ./test/floorplan $(nested_modules) $(nested_modules:=/%),$(concurrent))
 
 # These tests take the longest under the race detector, and mostly repeat one sequential step on
-# many inputs. make test runs them without it, and make full with it.
+# many inputs. make test runs them without it, and make race-all with it.
 slow_under_race := UnreadLeaves_ Open_damage CompressValues_ Pages_read MakePlain_ Import_flipped Defragment_random Defragment_crash \
 	Install_breaksAnywhere Install_continuesWithDamage Store_random Archive_random Renewals_ Lease_random Batch_deleteLong \
 	Run_renewsAndStops CertScripts Help_examples Restore_ Doctor_faults FirstState_ CVE Advisories_ Recover_ Readmit_ \
 	Trust_replacedUnderLoad Auth_ Audit_ Secure_ Streams_ Install_continues Cluster_answers \
 	BadInput_commands SavedFiles SnapshotStatus_ Store_everyFlippedBit Convert_random Examine_flipped Examine_sectors \
 	Copies_ofAChecksummedFile Copies_damageDoesNotLeave Merge_seededFaults Keeper_otherHistory Providers_store JWT_knownIsBounded \
-	Plan_week Duplicates_ Decide_simulation Lookup_clock Revert_resumes RestoreFrom_discovery Hub_random Writer_sizes
+	Plan_week Duplicates_ Revert_resumes RestoreFrom_discovery Hub_random Writer_sizes Makefile_
 space := $(subst ,, )
-RACE_SLOW ?= |^Test($(subst $(space),|,$(strip $(slow_under_race))))
+race_skipped_in_ci := ^Test($(subst $(space),|,$(strip $(slow_under_race))))
+RACE_SLOW ?= |$(race_skipped_in_ci)
+# A pattern of the tests to run.
+RACE_RUN ?= .
 
 # bcrypt's cipher shares no memory. Instrumented, it takes seconds for each login.
 export RACE_FLAGS := -race -gcflags=golang.org/x/crypto/blowfish=-race=false
@@ -64,6 +69,7 @@ interop_tests = $(shell grep -ohE '^func Test[A-Z][A-Za-z0-9_]*' $(interop_files
 INTEROP ?= ./test/cluster $(addprefix ./,$(sort $(dir $(interop_files))))
 # A pattern of interop tests to skip.
 INTEROP_SKIP ?=
+interop_skipped_in_ci = $(shell grep -o "INTEROP_SKIP='[^']*'" .ci/run | grep -oE 'Test\w+' | paste -sd'|')
 
 # The targets record, soak, interop and bench are groups, and T selects members of a group:
 # `make soak T=kills`. Each member is also a target, so `make kills` does the same.
@@ -78,9 +84,14 @@ interop := interop-test kvdiff h2spec faultfs release-test acme certlint console
 	robustness-test kubernetes-storage login
 bench   := throughput report whole-api failover bench-test
 
+# The suites of release-check and full. interop-test is replaced by its parts.
+suites = ci interop-programs $(patsubst interop-test,interop-tagged,$(interop)) $(soak) bench-test grpc-go-all race-all \
+	lint lint-kubernetes actionlint release
+
 .DEFAULT_GOAL := build
 .PHONY: help build check test grpc-go race race-interop lint linter vet fmt-check tidy-check apidiff dev-smoke clean \
 	generate generate-check reference site site-serve manifests interop-programs interop-tagged race-build interop-build full release \
+	release-check ci grpc-go-all race-all lint-kubernetes vulncheck actionlint \
 	record $(record) soak $(soak) interop $(interop) bench $(bench)
 
 # install PACKAGE@VERSION builds a tool into the target's directory. go does not retry a download that times out.
@@ -92,6 +103,12 @@ LINTER := $(TOOLS)/golangci-lint-$(GOLANGCI_LINT)/bin/golangci-lint
 $(LINTER):
 	{ command -v micromamba && micromamba create -q -y -p $(abspath $(@D)/..) -c conda-forge golangci-lint=$(GOLANGCI_LINT); } || \
 		{ $(call install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_LINT)); }
+
+$(TOOLS)/govulncheck-$(GOVULNCHECK)/govulncheck:
+	$(call install,golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK))
+
+$(TOOLS)/actionlint-$(ACTIONLINT)/actionlint:
+	$(call install,github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT))
 
 HELM := $(TOOLS)/helm/bin/helm
 $(HELM):
@@ -130,7 +147,7 @@ grpc-go: ## Run the tests of api with --client-server grpc
 	$(GO) test ./api -skip '$(GRPC_GO_SKIP)' -grpc-go
 
 race: ## Run the tests of concurrent packages with the race detector
-	.ci/race -p $(PACKAGES_AT_ONCE) -timeout 20m -short -skip '$(RACE_SKIP)$(RACE_SLOW)' $(filter $(RACE),$(LONGEST)) $(RACE)
+	.ci/race -p $(PACKAGES_AT_ONCE) -timeout 20m -short -run '$(RACE_RUN)' -skip '$(RACE_SKIP)$(RACE_SLOW)' $(filter $(RACE),$(LONGEST)) $(RACE)
 
 race-interop: interop-programs ## Run follow, make-mirror and both proxies as processes with the race detector
 	.ci/race -tags interop -timeout 20m -parallel 4 -run '$(RACE_INTEROP)' ./test/cluster ./cmd/conclave
@@ -162,6 +179,14 @@ tidy-check: ## Check that go.mod is tidy, in the nested modules too
 
 apidiff: ## Check that exported Go names are compatible with each release
 	$(GO) run ./test/apidiff
+
+# The URL of the vulnerability database; a local copy is file:///DIRECTORY.
+VULNDB ?= https://vuln.go.dev
+vulncheck: $(TOOLS)/govulncheck-$(GOVULNCHECK)/govulncheck ## Check conclave and its Go packages for known vulnerabilities (needs the internet)
+	$< -db $(VULNDB) ./cmd/conclave ./embed
+
+actionlint: $(TOOLS)/actionlint-$(ACTIONLINT)/actionlint ## Check the GitHub workflows
+	$<
 
 clean: ## Remove bin, dist and .tools
 	rm -rf bin dist .tools
@@ -247,7 +272,16 @@ WEEKS            ?= 20
 FUZZ_TIME        ?= 30s
 FUZZ_DIRS        ?= .
 ROUNDS           ?= 300
+ROUNDS_AT_ONCE   ?= 2
 CONTROL_ROUNDS   ?= 6
+RIG_SEEDS        ?= 3
+FOLLOW_KEYS      ?= 100000
+FOLLOW_ROUNDS    ?= 6
+REVERT_KEYS      ?= 1000000
+RESTORE_TARGETS  ?= 100
+RESTORE_FAULTS   ?= 12
+RESTORE_MIB      ?= 1024
+RESTORE_CHANGES  ?= 360000
 
 $(soak) $(interop): export TEST_LONG=1
 
@@ -258,13 +292,13 @@ simulation: ### Formation and autopilot, then consensus, under fault schedules i
 	$(GO) test ./raftstore -count=1 -timeout 0 -run '^TestSimulation$$' -schedules $(SCHEDULES) -first $(FIRST)
 
 robustness: ### etcd's robustness validators and the other workloads, ROUNDS each, under every fault (root, /dev/fuse)
-	cd test/external/robustness && $(GO) test -count=1 -timeout 0 -v -rounds $(ROUNDS)
+	cd test/external/robustness && $(GO) test -count=1 -timeout 0 -v -rounds $(ROUNDS) -at-once $(ROUNDS_AT_ONCE)
 
 robustness-control: interop-programs ### The same traffic and validators on etcd
 	cd test/external/robustness && $(GO) test -count=1 -timeout 0 -v -run '^TestHistory$$' -rounds $(CONTROL_ROUNDS) -etcd $(CURDIR)/bin/interop/etcd
 
 rig: interop-programs ### Every fault of the robustness tests takes effect on 1, 3 and 5 members (root, /dev/fuse)
-	cd test/external/robustness/rig && $(GO) test -count=1 -timeout 0 -v -faults all -repeat 3 -etcd
+	cd test/external/robustness/rig && $(GO) test -count=1 -timeout 0 -v -faults all -repeat $(RIG_SEEDS) -etcd
 
 fuzz: ### Go's fuzzer runs each fuzz target below FUZZ_DIRS for FUZZ_TIME
 	@targets=$$(git grep --untracked -oE '^func Fuzz[A-Za-z0-9_]*' -- $(FUZZ_DIRS:%='%/*_test.go') | sed 's/func //'); \
@@ -294,7 +328,7 @@ starts: ### Three, five and seven members start at once without actionable warni
 	$(GO) test -tags interop ./test/cluster -count=1 -timeout 0 -v -run '^TestForming_(atOnce|anyOrder)$$' -starts $(STARTS) -late 15s
 
 follow: interop-programs ### Migration from a live etcd with 100,000 keys while processes are killed
-	$(GO) test -tags interop ./test/cluster -count=1 -timeout 0 -v -run '^TestFollow_' -followkeys 100000 -followrounds 6
+	$(GO) test -tags interop ./test/cluster -count=1 -timeout 0 -v -run '^TestFollow_' -followkeys $(FOLLOW_KEYS) -followrounds $(FOLLOW_ROUNDS)
 
 trust: ### Certificates, CAs, the secret and a host are replaced under load (an hour)
 	$(GO) test ./test/trust -count=1 -timeout 0 -v -trusttime $(TRUST_TIME) -trustpause 10ms
@@ -320,10 +354,11 @@ backups: $(TOOLS)/seaweedfs/bin/weed ### Weeks of backups in fake time, a real S
 
 restores: $(TOOLS)/seaweedfs/bin/weed ### --restore-from with a real S3 server: lost writes, 100 target times, 1 GiB (needs 30 GiB of disk)
 	$(GO) test ./internal/backup/restore -count=1 -timeout 0 -run '^TestDecide_simulation$$' -schedules $(SCHEDULES)
-	$(GO) test ./test/restores -count=1 -timeout 0 -v -seaweedfs $(abspath $<)
+	$(GO) test ./test/restores -count=1 -timeout 0 -v -seaweedfs $(abspath $<) \
+		-targets $(RESTORE_TARGETS) -faults $(RESTORE_FAULTS) -state-mib $(RESTORE_MIB) -changes $(RESTORE_CHANGES)
 
 reverts: ### A revert of a million keys is interrupted and resumed
-	$(GO) test ./internal/client/revert -count=1 -timeout 0 -v -run '^TestRevert_resumes$$' -keys 1000000
+	$(GO) test ./internal/client/revert -count=1 -timeout 0 -v -run '^TestRevert_resumes$$' -keys $(REVERT_KEYS)
 
 formats: interop-programs ### Every etcdctl command in every output format, and its load checks
 	$(GO) test -tags interop ./cmd/conclave -count=1 -run '^(TestCommands_sameInEveryFormat|TestCheck_asEtcdctl)$$' -everyformat
@@ -435,14 +470,26 @@ interop-build: ## Compile the tests of interop into the build cache
 	$(GO) list -C test/external -deps -test -export ./kvdiff ./faultfs ./robustness/... >/dev/null
 	$(GO) list -C test/external $(RACE_FLAGS) -deps -test -export ./h2spec ./faultfs >/dev/null
 
-full: export TEST_LONG=1
-full: ## Run .ci/run, then every test in its long form (hours)
-	bash .ci/run
-	$(MAKE) lint interop T='$(interop)'
+ci: ## Run .ci/run (30 minutes; Debian 12, root)
+	.ci/run
+
+grpc-go-all: GRPC_GO_SKIP =
+grpc-go-all: grpc-go ## Run grpc-go with its slow tests
+
+race-all: RACE_SLOW =
+race-all: race ## Run race with its slow tests
+
+lint-kubernetes: ## Run golangci-lint in test/kubernetes
 	$(MAKE) lint MODULES=./test/kubernetes
-	$(MAKE) soak
-	$(MAKE) bench release T=bench-test
-	$(MAKE) grpc-go race GRPC_GO_SKIP= RACE_SLOW=
+
+# check_suites FLAGS runs the suites with the compiler flags of .ci/run, so that they share its build cache.
+check_suites = .ci/run $(GO) build -o bin/releasecheck ./test/releasecheck && exec .ci/run bin/releasecheck $(1) -only '$(T)' $(suites)
+
+release-check: ## Run every suite within two hours, or resume; T runs some again after a fix (Debian 12, root)
+	@$(call check_suites)
+
+full: ## The same, with every suite in its longest form (many hours)
+	@$(call check_suites,-full)
 
 release: ## Build archives, packages, images and checksums in dist; RELEASE_KEY=FILE signs them
 	cd deploy/release && $(GO) run . $(if $(RELEASE_KEY),-key $(abspath $(RELEASE_KEY)))
