@@ -79,7 +79,7 @@ func (d directory) put(ctx context.Context, name, part string, from io.Reader, s
 		return err
 	}
 	if need := size + size/8 + margin; free < need {
-		return fmt.Errorf("%w: the disk of %s has %s free, but a backup needs %s: free some space, or keep fewer backups (--backup-keep)", errNoRoom, d.path, humanize.IBytes(uint64(free)), humanize.IBytes(uint64(need)))
+		return fmt.Errorf("%w: the disk of %s has %s free, but a backup needs %s: free some space, or keep fewer backups (--backup-keep)", errNoRoom, d.path, humanize.Bytes(uint64(free)), humanize.Bytes(uint64(need)))
 	}
 	path, part := filepath.Join(d.path, name), filepath.Join(d.path, part)
 	if err := write(ctx, part, from); err != nil {

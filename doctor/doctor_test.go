@@ -40,13 +40,17 @@ func TestRun_membersFaults(t *testing.T) {
 		words []string
 	}{
 		{"none", func(all []Member) []Member { return all }, "", nil},
-		{"full disk", func(all []Member) []Member { all[1].Raft.Disk.FreeBytes = 3 << 20; return all }, "member-disks", []string{"m2", "3 MiB free", "free space"}},
+		{"full disk", func(all []Member) []Member { all[1].Raft.Disk.FreeBytes = 3 << 20; return all }, "member-disks", []string{"m2", "3.1 MB free", "free space"}},
 		{"disk that hangs", func(all []Member) []Member { all[1].Raft.Disk.StuckSeconds = 4; return all }, "member-disks", []string{"m2", "4.0 s"}},
-		{"quota used up", func(all []Member) []Member { all[2].Raft.Alarms = []string{"NOSPACE of member 3"}; return all }, "member-disks", []string{"conclave compaction", "conclave alarm disarm"}},
+		{"quota used up", func(all []Member) []Member { all[2].Raft.Alarms = []string{"NOSPACE of member 3"}; return all }, "member-disks", []string{"conclave compaction", "conclave alarm disarm", "root role"}},
+		{"small quota", func(all []Member) []Member {
+			all[1].Figures = &conclavepb.MemberFigures{Size: 500_000, InUse: 450_000, Quota: 500_000}
+			return all
+		}, "quota", []string{"m2 uses 450 kB of its 500 kB quota", "root role"}},
 		{"many keys", func(all []Member) []Member {
 			all[1].Raft.Memory = &conclavepb.RaftMemory{Keys: 5_000_000, LimitBytes: 2 << 30}
 			return all
-		}, "memory", []string{"m2 has 5000000 keys", "up to 1907 MiB", "2048"}},
+		}, "memory", []string{"m2 has 5000000 keys", "up to 2.0 GB", "2.1 GB"}},
 		{"keys that fit", func(all []Member) []Member {
 			all[1].Raft.Memory = &conclavepb.RaftMemory{Keys: 3_000_000, LimitBytes: 2 << 30}
 			return all
@@ -55,11 +59,11 @@ func TestRun_membersFaults(t *testing.T) {
 			all[1].Raft.Disk.FreeBytes = 20 << 30
 			all[1].Figures = &conclavepb.MemberFigures{Size: 2 << 30, InUse: 1800 << 20, Quota: 2 << 30}
 			return all
-		}, "quota", []string{"m2 uses 1800 MiB of its 2048 MiB quota", "a higher --quota-backend-bytes (at most 11676942336 bytes"}},
+		}, "quota", []string{"m2 uses 1.9 GB of its 2.1 GB quota", "a higher --quota-backend-bytes (at most 11676942336 bytes"}},
 		{"disk smaller than the quota, and nearly used up", func(all []Member) []Member {
 			all[1].Figures = &conclavepb.MemberFigures{Size: 900 << 20, InUse: 700 << 20, Quota: 2 << 30}
 			return all
-		}, "quota", []string{"m2 uses 700 MiB", "its disk fits at most 834", "enlarge the disk"}},
+		}, "quota", []string{"m2 uses 734 MB", "its disk fits at most 874 MB", "enlarge the disk"}},
 		{"disk smaller than the quota, and a small state", func(all []Member) []Member {
 			all[1].Figures = &conclavepb.MemberFigures{Size: 90 << 20, InUse: 70 << 20, Quota: 2 << 30}
 			return all
@@ -172,7 +176,7 @@ func TestSpace(t *testing.T) {
 		want  string
 	}{
 		{Space{Flag: "data-dir", Path: "/d", Free: 1 << 30}, ""},
-		{Space{Flag: "data-dir", Path: "/d", Free: 5 << 20}, "--data-dir /d: 5 MiB free"},
+		{Space{Flag: "data-dir", Path: "/d", Free: 5 << 20}, "--data-dir /d: 5.2 MB free"},
 		{Space{Flag: "wal-dir", Path: "/w", Err: errors.New("permission denied")}, "--wal-dir /w: permission denied; specify"},
 	} {
 		got := strings.Join(space(t.Context(), host{spaces: []Space{c.space}}).Problems, "\n")

@@ -330,9 +330,9 @@ func space(_ context.Context, h Host) (f Finding) {
 		case s.Err != nil:
 			f.add("--%s %s: %v; specify a directory that this user can write to", s.Flag, s.Path, s.Err)
 		case s.Free < minFreeBytes:
-			f.add("--%s %s: %d MiB free, but writes require %d MiB: free space on that disk or enlarge it; do not delete files in the data directory", s.Flag, s.Path, s.Free>>20, minFreeBytes>>20)
+			f.add("--%s %s: %s free, but writes require %s: free space on that disk or enlarge it; do not delete files in the data directory", s.Flag, s.Path, sizeText(s.Free), sizeText(minFreeBytes))
 		default:
-			f.Note = fmt.Sprintf("%d MiB free", s.Free>>20)
+			f.Note = sizeText(s.Free) + " free"
 		}
 	}
 	return f

@@ -37,8 +37,8 @@ func integrity(all []Member) (f Finding) {
 		if current == 0 {
 			remedy = `only earlier revisions are affected, so run "conclave compaction REVISION" with the current revision, or wait for the automatic compaction`
 		}
-		f.add("no member has an intact copy of %s (%s): %s; snapshots fail until then (docs/damage.md)",
-			count(int(lost), "value"), cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys"), remedy)
+		f.add("no member has an intact copy of %s (%s): %s; snapshots fail until then (docs/damage.md). %s",
+			count(int(lost), "value"), cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys"), remedy, needsRoot)
 	}
 	f.Note, _, _ = describeIntegrity(reports)
 	return f

@@ -148,7 +148,7 @@ func memberDisks(all []Member) (f Finding) {
 	for _, m := range all {
 		disk := m.Raft.GetDisk()
 		if disk.GetFreeBytes() > 0 && disk.GetFreeBytes() < minFreeBytes {
-			f.add("the disk of %s has %d MiB free, but writes require %d MiB: free space on it", m.label(), disk.FreeBytes>>20, minFreeBytes>>20)
+			f.add("the disk of %s has %s free, but writes require %s: free space on it", m.label(), sizeText(disk.FreeBytes), sizeText(minFreeBytes))
 		}
 		// A member does not measure the space during a write.
 		if disk != nil && disk.GetFreeBytes() == 0 && disk.GetStuckSeconds() == 0 {
@@ -161,10 +161,10 @@ func memberDisks(all []Member) (f Finding) {
 	for _, alarm := range newest(all).GetAlarms() {
 		if strings.HasPrefix(alarm, "NOSPACE") {
 			f.add("alarm %s: \"conclave tree\" shows what uses the space; discard history with \"conclave compaction REVISION\", or raise --quota-backend-bytes; "+
-				"if the alarm has not cleared a minute later, run \"conclave alarm disarm\"", alarm)
+				"if the alarm has not cleared a minute later, run \"conclave alarm disarm\". %s", alarm, needsRoot)
 			continue
 		}
-		f.add("alarm %s: %s (docs/damage.md)", alarm, corruptAdvice(alarm, newest(all)))
+		f.add("alarm %s: %s (docs/damage.md). %s", alarm, corruptAdvice(alarm, newest(all)), needsRoot)
 	}
 	return f
 }

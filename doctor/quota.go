@@ -4,7 +4,15 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/dustin/go-humanize"
 )
+
+// sizeText formats a number of bytes in the units of the table of conclave status.
+func sizeText(n int64) string { return humanize.Bytes(uint64(n)) }
+
+// needsRoot follows advice to compact or to disarm an alarm.
+const needsRoot = "If authentication is enabled, run the commands as a user with the root role"
 
 // copyReserve is how many bytes must stay free beside the copy that a defragmentation makes; see
 // raftstore/fsm.
@@ -33,15 +41,15 @@ func quotas(all []Member) (f Finding) {
 		}
 		switch {
 		case used > holds/5*4 && (quota <= 0 || holds < quota):
-			f.add("the database of %s uses %d MiB, and its disk fits at most %d MiB, because defragmentation and snapshot transfer need space for a copy: enlarge the disk, or delete unused keys and compact", m.label(), used>>20, holds>>20)
+			f.add("the database of %s uses %s, and its disk fits at most %s, because defragmentation and snapshot transfer need space for a copy: enlarge the disk, or delete unused keys and compact. %s", m.label(), sizeText(used), sizeText(holds), needsRoot)
 		case quota > 0 && used > quota/5*4:
 			most := ""
 			if free != 0 {
 				most = fmt.Sprintf(" (at most %d bytes on that disk)", holds)
 			}
-			f.add("%s uses %d MiB of its %d MiB quota, and all members reject writes when it is exceeded: delete unused keys and compact, or restart the members one at a time with a higher --quota-backend-bytes%s", m.label(), used>>20, quota>>20, most)
+			f.add("%s uses %s of its %s quota, and all members reject writes when it is exceeded: restart the members one at a time with a higher --quota-backend-bytes%s, or delete unused keys and compact. %s", m.label(), sizeText(used), sizeText(quota), most, needsRoot)
 		case holds < quota && f.Note == "":
-			f.Note = fmt.Sprintf("the disk of %s fits a database of %d MiB, less than the quota of %d MiB", m.label(), holds>>20, quota>>20)
+			f.Note = fmt.Sprintf("the disk of %s fits a database of %s, less than the quota of %s", m.label(), sizeText(holds), sizeText(quota))
 		}
 	}
 	if checked == 0 {
@@ -62,7 +70,7 @@ func memories(all []Member) (f Finding) {
 	for _, m := range all {
 		keys, limit := m.Raft.GetMemory().GetKeys(), m.Raft.GetMemory().GetLimitBytes()
 		if needs := keys * keyMemory; limit > 0 && needs > limit/5*4 {
-			f.add("%s has %d keys, which need up to %d MiB of memory under heavy writes, and its limit is %d MiB: increase its memory, or delete unused keys and compact", m.label(), keys, needs>>20, limit>>20)
+			f.add("%s has %d keys, which need up to %s of memory under heavy writes, and its limit is %s: increase its memory, or delete unused keys and compact", m.label(), keys, sizeText(needs), sizeText(limit))
 		}
 	}
 	return f

@@ -82,7 +82,7 @@ func TestRun_neverPassesUnverified(t *testing.T) {
 		"no free byte": {members: reports(func(all []Member) { all[1].Raft.Disk.FreeBytes = 0 }), want: map[string]string{"member-disks": "failed:m2 is full"}},
 		"quota during a write": {members: reports(func(all []Member) {
 			all[1].Raft.Disk, all[1].Figures.InUse = &conclavepb.RaftDisk{StuckSeconds: 0.01}, 1<<28
-		}), want: map[string]string{"quota": "failed:MiB quota", "member-disks": OK}},
+		}), want: map[string]string{"quota": "failed:B quota", "member-disks": OK}},
 		"not ready": {members: reports(func(all []Member) { all[1].Raft.Ready = false }), want: map[string]string{"serving": "failed:m2 is running but not serving"}},
 		"expired":   {members: reports(func(all []Member) { all[1].Figures.CertificateEnds = 1 }), want: map[string]string{"certificate-ends": "failed:m2 expired"}},
 		"no levels": {members: reports(func(all []Member) {

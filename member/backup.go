@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
@@ -98,7 +99,7 @@ func checkFreeSpace(path string, size int64) error {
 	dir := filepath.Dir(path)
 	free, err := durable.Free(dir)
 	if need := size + size/8 + backupMargin; err == nil && free < need {
-		err = fmt.Errorf("a backup needs %d MiB on the disk of %s for a copy of the database, but only %d MiB are free; free up disk space", need>>20, dir, free>>20)
+		err = fmt.Errorf("a backup needs %s on the disk of %s for a copy of the database, but only %s are free; free up disk space", humanize.Bytes(uint64(need)), dir, humanize.Bytes(uint64(free)))
 	}
 	return err
 }

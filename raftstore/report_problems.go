@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -43,7 +45,7 @@ func troubles(r *conclavepb.RaftReport, peers []mesh.PeerStatus, election time.D
 		say("a membership change is in the log but not committed yet")
 	}
 	if r.Install.GetReceivingFrom() != "" {
-		say("log behind: receiving a snapshot from %s, %d of %d MiB", r.Install.ReceivingFrom, r.Install.ReceivingBytes>>20, r.Install.TotalBytes>>20)
+		say("log behind: receiving a snapshot from %s, %s of %s", r.Install.ReceivingFrom, humanize.Bytes(uint64(r.Install.ReceivingBytes)), humanize.Bytes(uint64(r.Install.TotalBytes)))
 	}
 	if r.CommitIndex > r.AppliedIndex+farBehind {
 		say("%d committed entries are not applied yet", r.CommitIndex-r.AppliedIndex)

@@ -100,7 +100,7 @@ func TestReport_words(t *testing.T) {
 		}, []mesh.PeerStatus{ok, {ID: 3, Inbound: true}}, []string{
 			"disk stuck: a write to the log has been blocked for 3.2s",
 			"a membership change is in the log but not committed yet",
-			"log behind: receiving a snapshot from 2, 3 of 9 MiB",
+			"log behind: receiving a snapshot from 2, 3.1 MB of 9.4 MB",
 			"4990 committed entries are not applied yet",
 		}},
 	} {

@@ -34,7 +34,8 @@ func commandHint(line cmdline.Line, err error) string {
 	case strings.Contains(text, "cannot connect to") && session.UnusedContext(line.App) != "":
 		return session.UnusedContext(line.App)
 	case strings.Contains(text, "mvcc: database space exceeded"):
-		return "to see which keys and how much history use the space, run conclave tree --sort-by size; to free it, see docs/space.md"
+		return "to see which keys and how much history use the space, run conclave tree --sort-by size; to free it, see docs/space.md. " +
+			"If authentication is enabled, both require the root role"
 	case strings.Contains(text, "etcdserver: unhealthy cluster"):
 		return "the change could cost the quorum, because a voter is down or connected only seconds ago; check conclave status, and then retry"
 	case timedOut.MatchString(text) && line.Words[0].Name != "doctor" && !strings.Contains(text, "conclave doctor"):

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -64,8 +66,8 @@ func (d *Defragmenter) roomToConvert() error {
 		return fmt.Errorf("free space in %s: %w", dir, err)
 	}
 	if need := inUse + inUse/4 + min(Margin, 16*inUse); free < need {
-		return fmt.Errorf("not enough free disk space: the checksummed copy needs %d MiB in %s, and %d MiB are free; it starts automatically when there is room",
-			need>>20+1, dir, free>>20)
+		return fmt.Errorf("not enough free disk space: the checksummed copy needs %s in %s, and %s are free; it starts automatically when there is room",
+			humanize.Bytes(uint64(need)), dir, humanize.Bytes(uint64(free)))
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/conclave-kv/conclave/internal/backup/segment"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
@@ -68,7 +70,7 @@ func (w *sparingWriter) Write(p []byte) (int, error) {
 		w.unchecked = 0
 		dir := filepath.Dir(w.file.Name())
 		if free, err := durable.Free(dir); err == nil && free < diskMargin {
-			return 0, fmt.Errorf("the disk of %s has only %d MiB free; free up disk space", dir, free>>20)
+			return 0, fmt.Errorf("the disk of %s has only %s free; free up disk space", dir, humanize.Bytes(uint64(free)))
 		}
 	}
 	return w.file.Write(p)
