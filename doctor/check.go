@@ -114,6 +114,7 @@ func All() []Check {
 		{Name: "this-clock", Group: Clocks, Readers: Command | Start, Host: withAnswers(clock)},
 		{Name: "member-clocks", Group: Clocks, Readers: Command | Debug, Members: memberClocks, Each: true},
 		{Name: "free-space", Group: Disks, Readers: Command | Start, Host: space, Here: true},
+		{Name: "set-aside", Group: Disks, Readers: Command, Host: setAside, Here: true},
 		{Name: "member-disks", Group: Disks, Readers: Command, Members: memberDisks, Each: true},
 		{Name: "integrity", Group: Disks, Readers: Command, Members: integrity, Each: true},
 		{Name: "quota", Group: Disks, Readers: Command, Members: quotas, Each: true},

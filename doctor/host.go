@@ -330,7 +330,7 @@ func space(_ context.Context, h Host) (f Finding) {
 		case s.Err != nil:
 			f.add("--%s %s: %v; specify a directory that this user can write to", s.Flag, s.Path, s.Err)
 		case s.Free < minFreeBytes:
-			f.add("--%s %s: %s free, but writes require %s: free space on that disk or enlarge it; do not delete files in the data directory", s.Flag, s.Path, sizeText(s.Free), sizeText(minFreeBytes))
+			f.add("--%s %s: %s free, but writes require %s: free space on that disk or enlarge it; in the data directory, delete only what the check set-aside of conclave doctor allows", s.Flag, s.Path, sizeText(s.Free), sizeText(minFreeBytes))
 		default:
 			f.Note = sizeText(s.Free) + " free"
 		}
