@@ -164,10 +164,11 @@ func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p
 			continue
 		}
 		at := len(results)
-		results = append(results, Result{
-			Check: c.Name, Group: c.Group, State: Failed,
-			Problems: []string{fmt.Sprintf("timed out after %s: a disk or a DNS server is not responding; run conclave doctor again, and check the kernel log if the problem persists", limit)},
-		})
+		cause := "a disk or a DNS server is not responding; run conclave doctor again, and check the kernel log if the problem persists"
+		if c.Host == nil {
+			cause = "a member is down, slow or unreachable; to see which, run conclave status"
+		}
+		results = append(results, Result{Check: c.Name, Group: c.Group, State: Failed, Problems: []string{fmt.Sprintf("timed out after %s: %s", limit, cause)}})
 		go func() { outcomes <- outcome{at, c.run(ctx, p)} }()
 	}
 	for range results {

@@ -194,10 +194,14 @@ func TestRun_hangs(t *testing.T) {
 		all := []Check{
 			{Name: "hangs", Readers: Command, Host: func(context.Context, Host) Finding { <-never; return Finding{} }},
 			{Name: "good", Readers: Command, Host: func(context.Context, Host) Finding { return Finding{Note: "fine"} }},
+			{Name: "member hangs", Readers: Command, Members: endpoints},
 			{Name: "not read", Readers: Debug, Host: func(context.Context, Host) Finding { return Finding{} }},
 		}
-		got := run(t.Context(), 300*time.Millisecond, all, Command, Patient{Host: host{}})
-		if len(got) != 2 || got[0].State != Failed || !strings.Contains(got[0].Problems[0], "timed out after") || got[1].State != OK || got[1].Note != "fine" {
+		got := run(t.Context(), 300*time.Millisecond, all, Command, Patient{Host: host{}, Members: func(context.Context) []Member { <-never; return nil }})
+		if len(got) != 3 || !strings.Contains(got[2].Problems[0], "a member is down") {
+			t.Fatalf("%+v", got)
+		}
+		if got[0].State != Failed || !strings.Contains(got[0].Problems[0], "timed out after") || got[1].State != OK || got[1].Note != "fine" {
 			t.Errorf("%+v", got)
 		}
 	})

@@ -73,11 +73,17 @@ func runDoctor(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, doctor.Limit)
-	defer cancel()
-	p, err := newPatient(ctx, c)
+	p, err := newPatient(c)
 	if err != nil {
 		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context, doctor.Limit)
+	defer cancel()
+	if p.settings != nil {
+		p.host = daemon.Examine(ctx, p.settings.Config, p.Elsewhere)
+		if p.Host = p.host; p.client == nil {
+			p.Patient.Members = p.host.Members
+		}
 	}
 	results := doctor.Run(ctx, doctor.Command, p.Patient)
 	if p.settings != nil {
@@ -103,25 +109,27 @@ func runDoctor(c *cli.Context) error {
 	return nil
 }
 
-func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
+func newPatient(c *cli.Context) (*patient, error) {
 	endpoints := c.IsSet("endpoints") || inEnvironment("endpoints") || c.IsSet(globals.Context)
 	server, err := serverSettings(c, endpoints)
 	if err != nil {
 		return nil, err
 	}
-	p := &patient{}
+	p := &patient{settings: server}
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
-		p.settings, p.host = server, daemon.Examine(ctx, server.Config, c.Bool("elsewhere"))
-		p.Host, p.Elsewhere, p.Patient.Members = p.host, c.Bool("elsewhere"), p.host.Members
+		p.Elsewhere = c.Bool("elsewhere")
 		if !endpoints {
 			return p, nil
 		}
 	}
-	if p.client, err = newDoctorSession(c, p.host != nil || c.IsSet("endpoints")); err != nil {
+	if p.client, err = newDoctorSession(c, server != nil || c.IsSet("endpoints")); err != nil {
 		return nil, err
 	}
 	p.Patient.Members = memberReports(p.client)
+	if p.client.CommandTimeout > doctorTimeout { // it may not fit into doctor.Limit, so get the reports before that begins
+		p.Patient.Members(c.Context)
+	}
 	return p, nil
 }
 

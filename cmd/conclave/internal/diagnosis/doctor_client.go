@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -22,7 +23,7 @@ import (
 
 // doctorTimeout is doctor's default --command-timeout. It is short because several rounds of
 // requests must fit into doctor.Limit.
-const doctorTimeout = "1200ms"
+const doctorTimeout = 1200 * time.Millisecond
 
 // discoveryFlags are used by clients to find endpoints, and by members to find their initial peers.
 var discoveryFlags = []string{"discovery-dns", "discovery-srv", "discovery-srv-name", "discovery-srv-server"}
@@ -35,7 +36,7 @@ func newDoctorSession(c *cli.Context, onlyEndpoints bool) (*session.Session, err
 		return nil, err
 	}
 	if !explicit {
-		if err := g.Set("command-timeout", doctorTimeout); err != nil {
+		if err := g.Set("command-timeout", doctorTimeout.String()); err != nil {
 			return nil, err
 		}
 	}
