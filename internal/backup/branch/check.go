@@ -73,15 +73,17 @@ func (t *Tree) shared(o *Branch) string {
 
 // behind describes a branch o with changes that the running cluster lacks.
 func (t *Tree) behind(b, o *Branch) string {
-	why := "from an earlier cluster with the same ID"
-	if b.Cause == Rollback {
+	have, why := "have", "from an earlier cluster with the same ID"
+	if o.mayBeIn(b) {
+		have, why = "may have", "if any were made after the snapshot that etcd was restored from"
+	} else if b.Cause == Rollback {
 		why = "because its disks were rolled back"
 	} else if t.root(b) == t.root(o) {
 		why = "from a predecessor"
 	}
-	return fmt.Sprintf("the backups have changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
+	return fmt.Sprintf("the backups %s changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
 		"These may include revocations, so revoked certificates and deleted users may work again. "+
-		"To get them back and lose this cluster's later changes, restore with --restore-incarnation %s. "+
-		"To keep this cluster's state, repeat those revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to, and any --restore-from, to a new place",
-		why, o.ID, t.Describe(o), t.Selector(o))
+		"To keep this cluster's state, repeat any such revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to, and any --restore-from, to a new place. "+
+		"Only to go back to that incarnation and lose all of this cluster's later changes, save a snapshot, and restore with --restore-incarnation %s",
+		have, why, o.ID, t.Describe(o), t.Selector(o))
 }

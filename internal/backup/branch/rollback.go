@@ -109,8 +109,8 @@ func (t *Tracker) showsRollback(names []backup.Name, s State) bool {
 }
 
 // ErrRolledBack means that the cluster was rolled back, and cannot start a new branch.
-var ErrRolledBack = errors.New(`the backups have changes that this cluster lacks, so its disks were rolled back: restore from them, ` +
-	`or resume backups with "conclave upgrade finish" or a new --backup-to`)
+var ErrRolledBack = errors.New(`the backups have changes that this cluster lacks, so its disks were rolled back: ` +
+	`resume backups with a new --backup-to or "conclave upgrade finish"; or restore from them, and lose this cluster's later changes`)
 
 // Fork starts a new branch, because the one with the given ID has changes that the cluster lacks.
 // Error: ErrRolledBack.

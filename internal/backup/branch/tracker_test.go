@@ -91,6 +91,31 @@ func TestTracker_recovery(t *testing.T) {
 	}
 }
 
+// etcd overwrites the log position, so a cluster that returns from it cannot tell whether it lacks a revocation.
+// A higher revision in the backups still proves a loss. The first remedy loses nothing.
+func TestTracker_returnFromEtcd(t *testing.T) {
+	for writes, want := range []string{"the backups may have changes", "the backups have changes"} {
+		w := newWorld(t, true)
+		c := w.found(0)
+		saved := c.disks
+		saved.Index = 0
+		for range writes {
+			c.change(false)
+		}
+		back := w.start(w.recovered(saved), 0)
+		wantConflict(t, back, want)
+		first, _, _ := strings.Cut(back.finding.Conflict, "--restore-incarnation")
+		if !strings.Contains(first, "To keep this cluster's state") || strings.Contains(first, "its successor lacks") != (writes > 0) {
+			t.Errorf("%d writes: %s", writes, back.finding.Conflict)
+		}
+		if _, err := w.read(0, 0).Choose(Request{}); err == nil {
+			t.Error("a restore does not ask")
+		}
+		w.memory[0].remove("i" + c.ID)
+		wantConflict(t, back)
+	}
+}
+
 // A recovery makes no choice between the branches, so the conflict stays.
 func TestTracker_recoveryAfterRollback(t *testing.T) {
 	w := newWorld(t, true)

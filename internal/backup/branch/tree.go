@@ -183,9 +183,19 @@ func (t *Tree) Describe(b *Branch) string {
 		text += fmt.Sprintf("; the object %s is damaged, so delete it once you have checked that no backups are missing", b.damaged)
 	}
 	if o := t.find(func(o *Branch) bool { _, ok := o.Supersedes[b.ID]; return ok }); o != nil && t.find(b.supersededBy) == nil {
+		if b.mayBeIn(o) {
+			return text + "; its successor came from a snapshot of etcd, and may or may not have all its changes"
+		}
 		text += "; has backups that its successor lacks"
 	}
 	return text
+}
+
+// mayBeIn reports whether it is unknown if o has all changes of b. That is so if the data went through etcd,
+// which overwrites the log position: revisions do not count changes to users and certificates.
+func (b *Branch) mayBeIn(o *Branch) bool {
+	end, ok := o.Supersedes[b.ID]
+	return ok && end.Index == 0 && !(Mark{0, b.End.Revision, b.End.Time}).exceeds(end)
 }
 
 func (t *Tree) where(b *Branch) string {
