@@ -41,7 +41,7 @@ var largeSteps = []largeStep{
 	{"restart", (*bench).restartLarge, []measure{measureSeconds, measureMemory}},
 	{"snapshot", (*bench).snapshotLarge, []measure{measureSeconds, measureP99}},
 	{"install", (*bench).installLarge, []measure{measureSeconds, measureP99}},
-	{"compaction", (*bench).compactLarge, []measure{measureSeconds, measureP99}},
+	{"compaction", (*bench).compactLarge, []measure{measureSeconds, measureP99, {name: "private MiB before"}, {name: "private MiB at the peak"}}},
 	{"defrag", (*bench).defragmentLarge, []measure{measureSeconds, measureP99, measureFile}},
 }
 

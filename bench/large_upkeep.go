@@ -118,15 +118,24 @@ func (b *bench) installLarge(ctx context.Context, k *cluster) ([]float64, error)
 }
 
 // compactLarge removes the whole history. It ends when that is gone from the first member's file.
+// It also samples that member's memory without pages of mapped files.
 func (b *bench) compactLarge(ctx context.Context, k *cluster) ([]float64, error) {
 	status, err := k.members[0].status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return b.besidePuts(ctx, k, func() error {
+	pid := k.members[0].proc.Pid()
+	before, err := memoryOf(pid)
+	if err != nil {
+		return nil, err
+	}
+	watch := watchMemory(ctx, pid)
+	values, err := b.besidePuts(ctx, k, func() error {
 		_, err := pb.NewKVClient(k.members[0].conn).Compact(ctx, &pb.CompactionRequest{Revision: status.Header.Revision, Physical: true})
 		return err
 	})
+	after, afterErr := memoryOf(pid) // a short compaction ends between two samples
+	return append(values, before.private, max(watch.close()[0].private, after.private)), cmp.Or(err, afterErr)
 }
 
 // defragmentLarge defragments the first member.
