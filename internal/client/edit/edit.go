@@ -68,11 +68,11 @@ func Key(ctx context.Context, opts *client.Options, key string, editor term.Comm
 	return 0, err
 }
 
-// run lets a shell split the editor's arguments, as Git does. The trap makes the shell wait for an editor
-// that handles a signal, such as Ctrl-C.
+// run lets a shell split the editor's arguments, as Git does. The traps make the shell wait for an editor
+// that handles a signal. After Ctrl-C the edit continues, but after SIGTERM or SIGHUP it fails.
 func run(ctx context.Context, editor term.Command, file string) error {
 	command := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
-	editor.Argv = []string{"/bin/sh", "-c", "trap : HUP INT QUIT TERM; " + command + ` "$@"`, "sh", file}
+	editor.Argv = []string{"/bin/sh", "-c", "trap : INT QUIT; trap 'exit 129' HUP; trap 'exit 143' TERM; " + command + ` "$@"`, "sh", file}
 	if err := editor.Run(nil, ctx.Done()); err != nil {
 		return fmt.Errorf("the editor %q failed, so the key was not written: %w", command, err)
 	}
