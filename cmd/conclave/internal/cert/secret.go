@@ -34,7 +34,7 @@ func secretCommand() *cli.Command {
 				Description: "Copy the file to every member and start each with --cluster-secret-file. Anyone who has the file can join the cluster\n" +
 					"and, with a member's disk as well, issue any certificate for it. An existing file is never overwritten.",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "out", Value: "cluster.secret", Usage: "output file, created with mode 0600"},
+					session.NotStdout(&cli.StringFlag{Name: "out", Value: "cluster.secret", Usage: "output file, created with mode 0600"}),
 					&cli.BoolFlag{Name: "if-missing", Usage: "keep an existing secret instead of failing, for idempotent scripts"},
 				},
 				Action: session.WithoutArgs(runSecretNew),
@@ -45,7 +45,7 @@ func secretCommand() *cli.Command {
 				Description: "The previous secret no longer admits hosts, but still decrypts the CA keys in earlier copies of a member's disk.\n" +
 					"If such a copy may have leaked too, also rotate the CAs (conclave cert ca rotate). Members that have a host key\n" +
 					"do not need the new file. If the new file is lost, run the command again.",
-				Flags:  []cli.Flag{&cli.StringFlag{Name: "out", Value: "cluster.secret.new", Usage: "output file, created with mode 0600"}},
+				Flags:  []cli.Flag{session.NotStdout(&cli.StringFlag{Name: "out", Value: "cluster.secret.new", Usage: "output file, created with mode 0600"})},
 				Action: session.WithoutArgs(runSecretRotate),
 			},
 			{

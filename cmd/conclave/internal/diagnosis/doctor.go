@@ -30,7 +30,7 @@ func doctorCommand() *cli.Command {
 			"--discovery-srv or --discovery-dns locates the endpoints.\n" +
 			"The command changes nothing. The exit code is 1 if a check failed or could not run (unknown).",
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "bundle", Usage: "write a support bundle to this file (tar.gz); it contains no secrets, keys or values"},
+			session.NotStdout(&cli.StringFlag{Name: "bundle", Usage: "write a support bundle to this file (tar.gz); it contains no secrets, keys or values"}),
 			&cli.BoolFlag{Name: "elsewhere", Usage: "this host will not run a member: use the server's flags only to locate the members"},
 		}, hiddenServerFlags()...),
 		Action: runDoctor,

@@ -39,6 +39,17 @@ func WithoutArgs(run cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
+// NotStdout makes a flag for an output path reject "-", which other flags take for standard output.
+func NotStdout(f *cli.StringFlag) *cli.StringFlag {
+	f.Action = func(_ *cli.Context, path string) error {
+		if path == "-" {
+			return exit.Failf(exit.BadArgs, "--%s -: this command cannot write to standard output; specify a path", f.Name)
+		}
+		return nil
+	}
+	return f
+}
+
 // Args returns an action that takes n positional arguments. usage is the error for another number.
 func Args(n int, usage string, run cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {

@@ -19,7 +19,7 @@ func snapshotKeygenCommand() *cli.Command {
 		Description: "Writes the private key to a file and prints the public key, which members take as --backup-encrypt-to. Store the file\n" +
 			"away from the members, and keep a copy: without it, the backups cannot be decrypted. The key is in age format, so the\n" +
 			"age tools can also decrypt the backups.",
-		Flags:  []cli.Flag{&cli.StringFlag{Name: "out", Value: "backup.key", Usage: "output file (mode 0600); an existing file is never overwritten"}},
+		Flags:  []cli.Flag{session.NotStdout(&cli.StringFlag{Name: "out", Value: "backup.key", Usage: "output file (mode 0600); an existing file is never overwritten"})},
 		Action: session.WithoutArgs(runSnapshotKeygen),
 	}
 }
