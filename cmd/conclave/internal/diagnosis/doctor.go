@@ -30,7 +30,7 @@ func doctorCommand() *cli.Command {
 			"--discovery-srv or --discovery-dns locates the endpoints.\n" +
 			"The command changes nothing. The exit code is 1 if a check failed or could not run (unknown).",
 		Flags: append([]cli.Flag{
-			session.NotStdout(&cli.StringFlag{Name: "bundle", Usage: "write a support bundle to this file (tar.gz); it contains no secrets, keys or values"}),
+			session.OutputPath(&cli.StringFlag{Name: "bundle", Usage: "write a support bundle to this file (tar.gz); it contains no secrets, keys or values"}),
 			&cli.BoolFlag{Name: "elsewhere", Usage: "this host will not run a member: use the server's flags only to locate the members"},
 		}, hiddenServerFlags()...),
 		Action: runDoctor,
@@ -73,19 +73,14 @@ func runDoctor(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := newPatient(c)
+	ctx, cancel := context.WithCancel(c.Context) // doctor.Run sets the deadline
+	defer cancel()
+	p, err := newPatient(ctx, c)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, doctor.Limit)
-	defer cancel()
-	if p.settings != nil {
-		p.host = daemon.Examine(ctx, p.settings.Config, p.Elsewhere)
-		if p.Host = p.host; p.client == nil {
-			p.Patient.Members = p.host.Members
-		}
-	}
 	results := doctor.Run(ctx, doctor.Command, p.Patient)
+	cancel()
 	if p.settings != nil {
 		results = slices.Insert(results, 1, doctor.IgnoredSettings(p.settings.Report())) // after "settings"
 	}
@@ -109,26 +104,27 @@ func runDoctor(c *cli.Context) error {
 	return nil
 }
 
-func newPatient(c *cli.Context) (*patient, error) {
+func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
 	endpoints := c.IsSet("endpoints") || inEnvironment("endpoints") || c.IsSet(globals.Context)
 	server, err := serverSettings(c, endpoints)
 	if err != nil {
 		return nil, err
 	}
-	p := &patient{settings: server}
+	p := &patient{}
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
-		p.Elsewhere = c.Bool("elsewhere")
+		p.settings, p.host = server, daemon.Examine(ctx, server.Config, c.Bool("elsewhere"))
+		p.Host, p.Elsewhere, p.Patient.Members = p.host, c.Bool("elsewhere"), p.host.Members
 		if !endpoints {
 			return p, nil
 		}
 	}
-	if p.client, err = newDoctorSession(c, server != nil || c.IsSet("endpoints")); err != nil {
+	if p.client, err = newDoctorSession(c, p.host != nil || c.IsSet("endpoints")); err != nil {
 		return nil, err
 	}
 	p.Patient.Members = memberReports(p.client)
 	if p.client.CommandTimeout > doctorTimeout { // it may not fit into doctor.Limit, so get the reports before that begins
-		p.Patient.Members(c.Context)
+		p.Patient.Members(ctx)
 	}
 	return p, nil
 }
