@@ -70,8 +70,7 @@ func allIntact(answers []Answer) bool {
 
 // sizeAndAge describes a file, or a directory with its contents.
 func sizeAndAge(path string) string {
-	var size int64
-	var written time.Time
+	size, written := int64(0), time.Time{}
 	err := filepath.Walk(path, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() {
 			size += info.Size()

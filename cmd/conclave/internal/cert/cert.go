@@ -36,7 +36,7 @@ func certCommand() *cli.Command {
 						"Issue certificates from the directory with: conclave cert issue --ca-dir DIR ...\n" +
 						"With --key-passphrase-file FILE the CA key is encrypted, and every use requires that flag.",
 					Flags: []cli.Flag{
-						session.NotStdout(&cli.StringFlag{Name: "dir", Usage: "directory for ca.pem and ca-key.pem"}),
+						session.OutputPath(&cli.StringFlag{Name: "dir", Usage: "directory for ca.pem and ca-key.pem"}),
 						&cli.StringFlag{Name: "cn", Value: "conclave CA", Usage: "common name of the CA"},
 						&cli.DurationFlag{Name: "lifetime", Value: certificate.CALifetime, Usage: "validity period of the CA"},
 						&cli.BoolFlag{Name: "csr", Usage: "write ca.csr for an external CA to sign instead of a self-signed root; then run conclave cert ca import"},

@@ -29,7 +29,7 @@ func hostKeyCommand() *cli.Command {
 			Description: "A member generates its key automatically, next to the cluster secret file or at --host-key-file. If it cannot write there,\n" +
 				"generate the key as root and make the member's user its owner. Keep it outside the data directory and out of backups.",
 			Flags: []cli.Flag{
-				session.NotStdout(&cli.StringFlag{Name: "out", Value: vault.HostKeyFile, Usage: "output file, created with mode 0600"}),
+				session.OutputPath(&cli.StringFlag{Name: "out", Value: vault.HostKeyFile, Usage: "output file, created with mode 0600"}),
 				&cli.BoolFlag{Name: "if-missing", Usage: "keep an existing key instead of failing, for idempotent scripts"},
 			},
 			Action: session.WithoutArgs(runHostKeyNew),
@@ -66,7 +66,7 @@ func recoveryKeyCommand() *cli.Command {
 			Usage: "Generate a recovery key that decrypts the CA keys in a member's data or a backup",
 			Description: "Keep the key offline. The cluster stores only the public key, and a new recovery key replaces the previous one.\n" +
 				"To use it, start a member once with --recovery-key-file, or pass that flag to conclave cert issue.",
-			Flags:  []cli.Flag{session.NotStdout(&cli.StringFlag{Name: "out", Value: "recovery.key", Usage: "output file, created with mode 0600"})},
+			Flags:  []cli.Flag{session.OutputPath(&cli.StringFlag{Name: "out", Value: "recovery.key", Usage: "output file, created with mode 0600"})},
 			Action: runRecoveryKeyNew,
 		}},
 	}

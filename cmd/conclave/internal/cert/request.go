@@ -24,7 +24,7 @@ func certRequestCommand() *cli.Command {
 			"An OIDC token must match a login rule (conclave login-rule set), which decides the user. It requires --endpoints and\n" +
 			"--cacert, or a context. A context that is saved with --id-token-command logs in again when its certificate has expired.",
 		Flags: slices.Concat([]cli.Flag{&cli.StringFlag{Name: "join-token-file", Usage: "join token file"}}, idTokenFlags(), []cli.Flag{
-			session.NotStdout(&cli.StringFlag{Name: "out", Value: ".", Usage: "output directory"}),
+			session.OutputPath(&cli.StringFlag{Name: "out", Value: ".", Usage: "output directory"}),
 			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files"},
 			saveContextFlag(),
 			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and overwrite the files with a new OIDC login when the certificate is due or was revoked"},

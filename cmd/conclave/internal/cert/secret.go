@@ -34,7 +34,7 @@ func secretCommand() *cli.Command {
 				Description: "Copy the file to every member and start each with --cluster-secret-file. Anyone who has the file can join the cluster\n" +
 					"and, with a member's disk as well, issue any certificate for it. An existing file is never overwritten.",
 				Flags: []cli.Flag{
-					session.NotStdout(&cli.StringFlag{Name: "out", Value: "cluster.secret", Usage: "output file, created with mode 0600"}),
+					session.OutputPath(&cli.StringFlag{Name: "out", Value: "cluster.secret", Usage: "output file, created with mode 0600"}),
 					&cli.BoolFlag{Name: "if-missing", Usage: "keep an existing secret instead of failing, for idempotent scripts"},
 				},
 				Action: session.WithoutArgs(runSecretNew),
@@ -45,7 +45,7 @@ func secretCommand() *cli.Command {
 				Description: "The previous secret no longer admits hosts, but still decrypts the CA keys in earlier copies of a member's disk.\n" +
 					"If such a copy may have leaked too, also rotate the CAs (conclave cert ca rotate). Members that have a host key\n" +
 					"do not need the new file. If the new file is lost, run the command again.",
-				Flags:  []cli.Flag{session.NotStdout(&cli.StringFlag{Name: "out", Value: "cluster.secret.new", Usage: "output file, created with mode 0600"})},
+				Flags:  []cli.Flag{session.OutputPath(&cli.StringFlag{Name: "out", Value: "cluster.secret.new", Usage: "output file, created with mode 0600"})},
 				Action: session.WithoutArgs(runSecretRotate),
 			},
 			{
@@ -65,9 +65,6 @@ func secretCommand() *cli.Command {
 
 func runSecretNew(c *cli.Context) error {
 	out := c.String("out")
-	if out == "" {
-		return exit.Failf(exit.BadArgs, "--out is empty: specify the output file")
-	}
 	if _, err := os.Lstat(out); err == nil && c.Bool("if-missing") {
 		have, err := vault.LoadSecret(out)
 		if err != nil {
@@ -125,9 +122,6 @@ func secretUsage(members []string) string {
 // checkOutputFile fails if the file exists or its directory does not. Call it before doing anything whose result
 // could then not be saved.
 func checkOutputFile(out string) error {
-	if out == "" {
-		return exit.Failf(exit.BadArgs, "--out is empty: specify the output file")
-	}
 	if _, err := os.Lstat(out); err == nil {
 		return exit.Failf(exit.BadArgs, "--out %s already exists and was not changed: specify another file name", out)
 	}

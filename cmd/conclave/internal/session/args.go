@@ -39,10 +39,14 @@ func WithoutArgs(run cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// NotStdout makes a flag for an output path reject "-", which other flags take for standard output.
-func NotStdout(f *cli.StringFlag) *cli.StringFlag {
+// OutputPath makes a flag for an output path reject "-", which other flags take for standard output. If the flag
+// has a default, it also rejects an empty path.
+func OutputPath(f *cli.StringFlag) *cli.StringFlag {
 	f.Action = func(_ *cli.Context, path string) error {
-		if path == "-" {
+		switch {
+		case path == "" && f.Value != "":
+			return exit.Failf(exit.BadArgs, "--%s is empty: specify a path", f.Name)
+		case path == "-":
 			return exit.Failf(exit.BadArgs, "--%s -: this command cannot write to standard output; specify a path", f.Name)
 		}
 		return nil

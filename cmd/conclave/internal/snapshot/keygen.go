@@ -7,7 +7,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
@@ -19,16 +18,13 @@ func snapshotKeygenCommand() *cli.Command {
 		Description: "Writes the private key to a file and prints the public key, which members take as --backup-encrypt-to. Store the file\n" +
 			"away from the members, and keep a copy: without it, the backups cannot be decrypted. The key is in age format, so the\n" +
 			"age tools can also decrypt the backups.",
-		Flags:  []cli.Flag{session.NotStdout(&cli.StringFlag{Name: "out", Value: "backup.key", Usage: "output file (mode 0600); an existing file is never overwritten"})},
+		Flags:  []cli.Flag{session.OutputPath(&cli.StringFlag{Name: "out", Value: "backup.key", Usage: "output file (mode 0600); an existing file is never overwritten"})},
 		Action: session.WithoutArgs(runSnapshotKeygen),
 	}
 }
 
 func runSnapshotKeygen(c *cli.Context) error {
 	out := c.String("out")
-	if out == "" {
-		return exit.Failf(exit.BadArgs, "--out is empty: specify the output file")
-	}
 	file, public, err := backup.NewKey(time.Now())
 	if err != nil {
 		return err
