@@ -197,7 +197,7 @@ func TestRun_hangs(t *testing.T) {
 			{Name: "member hangs", Readers: Command, Members: endpoints},
 			{Name: "not read", Readers: Debug, Host: func(context.Context, Host) Finding { return Finding{} }},
 		}
-		got := run(t.Context(), 300*time.Millisecond, all, Command, Patient{Host: host{}, Members: func(context.Context) []Member { <-never; return nil }})
+		got := run(t.Context(), 300*time.Millisecond, all, Command, Patient{Host: host{}, Members: func(context.Context) []Member { <-never; return []Member{member("1", "m1")} }})
 		if len(got) != 3 || !strings.Contains(got[2].Problems[0], "a member is down") {
 			t.Fatalf("%+v", got)
 		}
