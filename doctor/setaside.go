@@ -31,7 +31,7 @@ func setAside(ctx context.Context, h Host) (f Finding) {
 		case s.Err != nil:
 			return Finding{Unknown: "not checked: --" + s.Flag + " is not accessible (see the check free-space)"}
 		case s.Flag == "wal-dir":
-			wal = s.Path
+			wal = filepath.Clean(s.Path)
 		default:
 			data, wal = s.Path, filepath.Join(s.Path, "member", "wal")
 		}
