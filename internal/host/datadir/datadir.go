@@ -30,6 +30,7 @@ type Dir struct {
 
 // At returns the data directory at path without locking it. wal is --wal-dir, or empty.
 func At(path, wal string) *Dir {
+	wal = cmp.Or(strings.TrimRight(wal, "/"), wal) // a swap appends suffixes to get directories beside it
 	return &Dir{Path: path, WAL: cmp.Or(wal, filepath.Join(path, memberDir, "wal")), walFlag: wal}
 }
 

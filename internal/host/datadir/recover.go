@@ -174,6 +174,8 @@ func (d *Dir) finishRecovery(staged *Dir) error {
 		return err
 	case id.Recovered == nil:
 		return fmt.Errorf("%s does not name the former cluster", staged.identityPath())
+	case exists(filepath.Join(d.WAL, ".recover")): // versions up to 0.3.0, with a trailing slash in --wal-dir
+		return fmt.Errorf("the new log is inside --wal-dir: move %s/.recover to %[1]s.recover, and try again", d.WAL)
 	case d.walFlag == "" && !exists(staged.WAL):
 		return errors.New("the log was not in the data directory; set --wal-dir as before")
 	}

@@ -4,13 +4,16 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/rs/zerolog"
 )
 
 // The new member appears only after its log and its certificates, and the old files are kept.
 func TestSwap_memberComesLast(t *testing.T) {
 	root := t.TempDir()
-	d := At(filepath.Join(root, "data"), filepath.Join(root, "wal"))
+	d := At(filepath.Join(root, "data"), root+"/wal/") // as a shell completes it
 	s := d.recoverySwap("kept")
 	for content, dirs := range map[string][]string{
 		"old": {d.in(), d.WAL, d.PKIPath(), filepath.Dir(s.oldMember)},
@@ -43,5 +46,26 @@ func TestSwap_memberComesLast(t *testing.T) {
 	expect("old", s.oldMember, s.oldWAL, s.oldPKI)
 	if exists(s.stagePath()) || s.committed() {
 		t.Error("the staging directory is left")
+	}
+}
+
+// Earlier versions staged the log inside a --wal-dir with a trailing slash, and then failed. The new member
+// must not start with the old log.
+func TestResumeRecovery_logStagedInsideOldOne(t *testing.T) {
+	root := t.TempDir()
+	d := At(filepath.Join(root, "data"), filepath.Join(root, "wal"))
+	s, inside := d.recoverySwap("kept"), filepath.Join(d.WAL, ".recover")
+	err := s.staged().Save(Identity{Format: Format, Recovered: &Succession{Kept: "kept"}})
+	if err := errors.Join(err, os.Mkdir(d.WAL, 0o700), os.Rename(s.externalWAL(), inside)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.ResumeRecovery(zerolog.Nop()); err == nil || !strings.Contains(err.Error(), "move "+inside+" to "+s.externalWAL()) {
+		t.Fatalf("got %v", err)
+	}
+	if err := os.Rename(inside, s.externalWAL()); err != nil {
+		t.Fatal(err)
+	}
+	if finished, err := d.ResumeRecovery(zerolog.Nop()); !finished || !exists(s.oldWAL) {
+		t.Errorf("after the remedy: %v", err)
 	}
 }
