@@ -54,8 +54,8 @@ func canonical(app *cli.App, f cli.Flag, value string) (string, error) {
 }
 
 func canonicalDuration(app *cli.App, value string) (string, error) {
-	if _, err := time.ParseDuration(value); err == nil {
-		return value, nil
+	if d, err := time.ParseDuration(value); err == nil {
+		return d.String(), nil
 	}
 	if Strict(app) {
 		return "", errors.New("must be a duration with a unit, such as 500ms, 5s or 2h")
