@@ -1,6 +1,10 @@
 package main
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+)
 
 // hints explain errors of a cluster whose text is hard to understand. The text cannot change,
 // because programs compare it.
@@ -11,6 +15,7 @@ var hints = []struct{ phrase, hint string }{
 	{"or one above it, ends at", "the CA or its issuer expires too soon; sign ca.csr with a longer validity and import it again"},
 	{"takes only one that a root has certified", "--ca-dir must be an intermediate CA; create one with conclave cert ca init --csr"},
 	{"signs for clients and servers already", "this CA is already active; renew the client certificates, then run conclave cert ca retire"},
+	{"etcdserver: not capable", session.ErrFeatureLevel.Error()},
 	{"cannot bound their number yet", "certificate quotas require a higher feature level; see conclave upgrade status"},
 	{"issued that have not ended", "the quota of valid certificates is used up; revoke unused ones with conclave cert revoke"},
 	{"follows is not whole yet", "the initial copy is incomplete; conclave follow shows its progress"},

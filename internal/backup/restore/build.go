@@ -140,7 +140,7 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	case r.KeptCAs:
 		fact("The CAs are kept, so client certificates stay valid unless they were revoked by %s", timeline.Format(r.End.Time.In(zone)))
 	case r.Trust != nil:
-		fact("The CAs are replaced, so all clients need new certificates")
+		fact("The CAs are replaced, so all clients need new certificates, and any login rules are removed")
 	}
 	for _, err := range r.Skipped {
 		warnings = append(warnings, "skipped a snapshot: "+err.Error())

@@ -36,8 +36,9 @@ type Context struct {
 	KeyPassphraseFile string `json:"key_passphrase_file,omitempty"`
 	User              string `json:"user,omitempty"`
 
-	// IDTokenCommand prints an OIDC token, with which commands replace Cert when it has expired.
+	// IDTokenCommand prints an OIDC token, with which commands replace Cert when it has expired. It runs in IDTokenDir.
 	IDTokenCommand string `json:"id_token_command,omitempty"`
+	IDTokenDir     string `json:"id_token_dir,omitempty"`
 
 	// DevDir is the directory of the development cluster that registered the context, if one did.
 	DevDir string `json:"dev_dir,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -34,10 +35,15 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 	}
 	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
 	if err == nil && due() {
+		// In the working directory, a command such as ./token.sh could be somebody else's program.
+		source := Source{Command: saved.IDTokenCommand, Dir: saved.IDTokenDir, Stderr: c.Stderr}
+		if _, gone := os.Stat(source.Dir); gone != nil {
+			source.Dir = "/"
+		}
 		var got *Certificate
 		c.TLS.Cacert = saved.CACert
-		if got, err = c.Login(ctx, Source{Command: saved.IDTokenCommand, Stderr: c.Stderr}); err == nil {
-			err = certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}.Write(got.CertPEM, got.KeyPEM, got.CAPEM, true)
+		if got, err = c.Login(ctx, source); err == nil {
+			err = got.Write(certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}, true)
 		}
 	}
 	if err != nil {

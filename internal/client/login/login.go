@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"time"
 
@@ -19,21 +20,36 @@ import (
 	"github.com/conclave-kv/conclave/pki/filetls"
 )
 
-// ErrRefused means that the cluster has not accepted a token. It does not tell the caller why.
-var ErrRefused = errors.New("the cluster refused the token")
+var (
+	// ErrRefused means that the cluster has not accepted a token. It does not tell the caller why.
+	ErrRefused = errors.New("the cluster refused the token")
+	// ErrNoCA means that the options do not allow verifying a member.
+	ErrNoCA = errors.New("a token is sent only to a verified member: specify the cluster's ca.pem with --cacert, and do not set --insecure-skip-tls-verify")
+
+	errNotMember = errors.New("the server is not a member with a certificate from the built-in CA")
+)
 
 // Cluster is the destination of tokens.
 type Cluster struct {
 	// Options has the endpoints, and the CA that verifies them. Its credentials are not used.
 	client.Options
-	// LaterCAs are trusted too. They are those of an earlier login, which follow a rotation.
-	LaterCAs []byte
+	laterCAs []byte // trusted too; see Renew
 }
 
 // Certificate is the result of a login.
 type Certificate struct {
 	Leaf                   *x509.Certificate
 	CertPEM, KeyPEM, CAPEM []byte
+}
+
+// Write stores the files. Without force, it replaces only those from an earlier login of the same user to the
+// same cluster: this login may have revoked them, and a restarted container finds them.
+func (c *Certificate) Write(out certificate.Output, force bool) error {
+	text, _ := os.ReadFile(out.Cert) // out.Write reports a file that exists
+	if old, err := certificate.FirstCertificate(text); err == nil && certificate.IsLogin(old) && certificate.IsLogin(c.Leaf) {
+		force = force || old.URIs[0].String() == c.Leaf.URIs[0].String()
+	}
+	return out.Write(c.CertPEM, c.KeyPEM, c.CAPEM, force)
 }
 
 // Login generates a key, and obtains a certificate for it. While no member can decide, it retries for up to
@@ -83,27 +99,36 @@ func explain(text string) error {
 	return fmt.Errorf("%w (%s): root can see why in the members' logs, or with conclave login-rule explain", ErrRefused, strings.Join(t.Claims(), ", "))
 }
 
-// Current reports whether the cluster still accepts a certificate from Login, and has no newer CA.
-func (c Cluster) Current(ctx context.Context, cert *x509.Certificate) (bool, error) {
+// Renew returns last, unless that is nil, due, rejected by the cluster or not from its newest CA. In those cases
+// it logs in. It also trusts the CAs that came with last, so repeated calls follow a rotation.
+func (c Cluster) Renew(ctx context.Context, source Source, last *Certificate) (*Certificate, error) {
+	if last != nil {
+		c.laterCAs = last.CAPEM
+	}
+	if last == nil || !time.Now().Before(certificate.RenewAt(last.Leaf)) {
+		return c.Login(ctx, source)
+	}
 	config, err := c.tlsConfig()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	resp, err := c.send(ctx, config, &pb.JoinRequest{Check: cert.Raw})
-	return resp.GetCurrent(), err
+	if resp, err := c.send(ctx, config, &pb.JoinRequest{Check: last.Leaf.Raw}); err != nil || resp.GetCurrent() {
+		return last, err
+	}
+	return c.Login(ctx, source)
 }
 
 // tlsConfig accepts only members. A certificate of the cluster's CA for the host is not enough, since a user
 // may have the privilege to issue server certificates.
 func (c Cluster) tlsConfig() (*tls.Config, error) {
 	if c.TLS.Cacert == "" || c.TLS.InsecureSkipVerify {
-		return nil, errors.New("a token is sent only to a verified member: specify the cluster's ca.pem with --cacert, and do not set --insecure-skip-tls-verify")
+		return nil, ErrNoCA
 	}
 	config, err := filetls.ClientFiles{CACert: c.TLS.Cacert, ServerName: c.TLS.ServerName}.Config()
 	if err != nil {
 		return nil, err
 	}
-	config.RootCAs.AppendCertsFromPEM(c.LaterCAs)
+	config.RootCAs.AppendCertsFromPEM(c.laterCAs)
 	config.VerifyConnection = func(cs tls.ConnectionState) error {
 		if n, err := certificate.NameOf(cs.PeerCertificates[0]); err != nil || n.Member == 0 {
 			return errNotMember
@@ -112,8 +137,6 @@ func (c Cluster) tlsConfig() (*tls.Config, error) {
 	}
 	return config, nil
 }
-
-var errNotMember = errors.New("the server is not a member with a certificate from the built-in CA")
 
 // send tries the endpoints in random order, and returns the first response that holds for the whole cluster.
 func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinRequest) (*pb.JoinResponse, error) {
@@ -132,10 +155,11 @@ func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinReque
 			} else if err == nil {
 				err = errors.New(resp.GetRefusal())
 			}
-			if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); unverified {
+			_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
+			permanent := unverified || errors.Is(err, errNotMember) || errors.Is(err, joinwire.ErrURL)
+			transient = transient || !permanent
+			if _, otherCA := errors.AsType[x509.UnknownAuthorityError](err); otherCA {
 				err = fmt.Errorf("%w; --cacert must be the cluster's current ca.pem", err)
-			} else if !errors.Is(err, errNotMember) && !errors.Is(err, joinwire.ErrURL) {
-				transient = true
 			}
 			errs = append(errs, fmt.Sprintf("%s: %v", to, err))
 		}

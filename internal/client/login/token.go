@@ -24,6 +24,7 @@ const (
 // Source is where tokens come from: a file, or else a shell command that prints one.
 type Source struct {
 	File, Command string
+	Dir           string    // where the command runs; empty: in the working directory
 	Stderr        io.Writer // for the command
 }
 
@@ -60,7 +61,7 @@ func (s Source) run(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.Command)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = out, s.Stderr, time.Second
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = s.Dir, out, s.Stderr, time.Second
 	if err := cmd.Run(); !errors.Is(err, exec.ErrWaitDelay) { // a browser that it started may keep the output open
 		return err
 	}

@@ -2,6 +2,8 @@ package cert
 
 import (
 	"context"
+	"errors"
+	"os"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -68,40 +70,30 @@ func (l *certLogin) once(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.TLS.Cacert == "" {
-		return exit.Failf(exit.BadArgs, "--cacert is required, to verify the member before the token is sent: specify the cluster's ca.pem")
-	}
-	cluster := login.Cluster{Options: s.Options}
-	if l.last != nil {
-		cluster.LaterCAs = l.last.CAPEM
-	}
-	if l.last != nil && time.Now().Before(certificate.RenewAt(l.last.Leaf)) {
-		if current, err := cluster.Current(ctx, l.last.Leaf); err != nil {
-			return err
-		} else if current && l.hookPending {
-			return l.runHook()
-		} else if current {
-			return nil
-		}
-	}
 	job := &certJob{c: c, request: certificate.Request{Profile: certificate.ProfileClient}, signers: s.Endpoints}
 	if err := job.planContext(nil); err != nil {
 		return err
 	}
-	got, err := cluster.Login(ctx, l.source)
-	if err != nil {
+	got, err := login.Cluster{Options: s.Options}.Renew(ctx, l.source, l.last)
+	switch {
+	case errors.Is(err, login.ErrNoCA):
+		return exit.With(exit.BadArgs, err)
+	case err != nil, got == l.last && !l.hookPending:
 		return err
+	case got == l.last:
+		return l.runHook()
 	}
 	job.request.CN = got.Leaf.Subject.CommonName // the rule decides the user, and so the names of the files
 	job.out = certificate.OutputPaths(c.String("out"), job.request.CN)
 	if err := job.planContext(nil); err != nil {
 		return err
 	}
-	if err := job.out.Write(got.CertPEM, got.KeyPEM, got.CAPEM, c.Bool("force") || c.Bool("daemon")); err != nil {
+	if err := got.Write(job.out, c.Bool("force") || c.Bool("daemon")); err != nil {
 		return err
 	}
-	if job.context != nil {
+	if job.context != nil && l.source.Command != "" {
 		job.context.IDTokenCommand = l.source.Command
+		job.context.IDTokenDir, _ = os.Getwd() // it is optional
 	}
 	if err := job.storeContext(); err != nil {
 		return err

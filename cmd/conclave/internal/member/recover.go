@@ -121,7 +121,7 @@ func printRecoveryPlan(w io.Writer, r daemon.Recovery) {
 			from = "since " + r.AgreedAt.UTC().Format(time.RFC3339Nano)
 		}
 		fmt.Fprintf(w, "No acknowledged write up to revision %d is missing. Writes %s may be missing; those that this member has, up to revision %d, are kept.\n", r.Agreed, from, r.Last)
-		fmt.Fprintln(w, "Revocations, evictions, deleted users and secret rotations from that period may be missing too: repeat them after the recovery.")
+		fmt.Fprintln(w, "Revocations, evictions, deleted users, removed login rules and secret rotations from that period may be missing too: repeat them after the recovery.")
 	}
 	fmt.Fprintf(w, "The new cluster starts at revision %d. All earlier revisions are compacted, which forces clients to resynchronize.\n", r.Revision)
 	if r.Warning != "" {
