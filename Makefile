@@ -78,7 +78,7 @@ T :=
 members = $(if $(filter $(1),$(MAKECMDGOALS)),$(if $(filter-out $($(1)),$(or $(T),$(2),none)),\
 	$(error make $(1): set T to one or more of: $($(1)))))$(or $(T),$(2))
 record  := recording screenshots apiserver-requests snapshots
-soak    := simulation fuzz partitions heavy recoveries kills trials starts follow trust lifecycle autopilot damage backups restores reverts formats \
+soak    := simulation fuzz partitions heavy recoveries kills trials starts follow trust logins lifecycle autopilot damage backups restores reverts formats \
 	robustness robustness-control rig mutations
 interop := interop-test kvdiff h2spec faultfs release-test acme certlint console patroni chart-test deploy-test packages \
 	robustness-test kubernetes-storage login
@@ -332,6 +332,9 @@ follow: interop-programs ### Migration from a live etcd with 100,000 keys while 
 
 trust: ### Certificates, CAs, the secret and a host are replaced under load (an hour)
 	$(GO) test ./test/trust -count=1 -timeout 0 -v -trusttime $(TRUST_TIME) -trustpause 10ms
+
+logins: ### 10,000 pods log in with OIDC tokens, and a flood of bad tokens delays no member's renewal
+	$(GO) test -tags interop ./test/cluster -count=1 -timeout 0 -v -run '^TestLogins_(manyPods|flood)$$' -pods 10000 -flood 200
 
 lifecycle: ### Random sequences of operator actions, checked against a model
 	$(GO) test ./test/lifecycle -count=1 -timeout 0 -v -run '^TestLifecycle$$' -sequences $(SEQUENCES) -min-runs $$(($(SEQUENCES) / 15))

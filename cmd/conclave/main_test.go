@@ -103,6 +103,7 @@ func runScripts(t *testing.T, files []string) {
 			"aged":      cmdAged,
 			"appears":   cmdAppears,
 			"killed":    cmdKilled,
+			"issuer":    cmdIssuer(t),
 
 			"probesocket": cmdProbeSocket,
 			"says":        cmdSays,

@@ -21,6 +21,7 @@
 //	lease         leases
 //	limits        memory, size and rate limits, and abusive clients
 //	locks         locks and elections
+//	logins        certificates for OIDC tokens
 //	membership    adding, removing, replacing and readmitting members
 //	migration     moving from etcd: follow, relay and takeover
 //	monitoring    metrics, alerts, the dashboard and logs

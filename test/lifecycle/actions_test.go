@@ -22,6 +22,7 @@ type action struct {
 	repairs bool                          // helps to regain the quorum
 	enables bool                          // turns on autopilot, which only some seeds may do
 	ships   bool                          // turns on continuous backup, which only some seeds may do
+	logsIn  bool                          // adds the first login rule, which only some seeds may do
 }
 
 var (
@@ -123,12 +124,21 @@ var actions = []action{
 			_, name, _ := strings.Cut(target, "@")
 			return m.host(name).data != blank
 		}},
-	{name: "renew", weight: 2, mixed: true, targets: users, do: (*world).renew, when: ifValidCert},
+	{name: "renew", weight: 2, mixed: true, targets: users, do: (*world).renew,
+		when: func(m *model, user string) bool { return m.quorum() && m.renewableCert(user) != nil }},
 	{name: "revoke", weight: 10, mixed: true, targets: users[:2], do: (*world).revoke, when: ifValidCert},
 	{name: "revoke-user", weight: 3, targets: users, do: (*world).revokeUser, when: ifValidCert},
 	{name: "delete-user", weight: 10, targets: users[:2], do: (*world).deleteUser, when: ifValidCert},
 	{name: "enable-auth", weight: 3, mixed: true, do: func(w *world, _ string) { w.ctl("", "auth", "enable"); w.auth = true },
 		when: func(m *model, _ string) bool { return m.quorum() && !m.auth }},
+
+	// Login rules.
+	{name: "enable-logins", weight: 160, logsIn: true, targets: loginUsers, do: (*world).enableLogins,
+		when: func(m *model, _ string) bool { return !m.logins && m.upgraded && m.quorum() }},
+	{name: "add-rule", weight: 14, targets: loginUsers, do: func(w *world, user string) { w.setRule(user, anyBranch) }, when: ifRule(noRule)},
+	{name: "narrow-rule", weight: 36, targets: loginUsers, do: func(w *world, user string) { w.setRule(user, mainBranch) }, when: ifRule(anyBranch)},
+	{name: "widen-rule", weight: 20, targets: loginUsers, do: func(w *world, user string) { w.setRule(user, anyBranch) }, when: ifRule(mainBranch)},
+	{name: "remove-rule", weight: 20, targets: loginUsers, do: (*world).removeRule, when: ifRule(mainBranch, anyBranch)},
 
 	// CAs and keys.
 	{name: "rotate-ca", weight: 2, mixed: true, do: (*world).rotateCA, when: ifQuorum},

@@ -15,6 +15,8 @@
 //     its revocations. It asks if and only if no branch continues all others, and its remedies work.
 //  9. The cluster reports a conflict if and only if its store has changes that it lacks, as after a
 //     rollback of all disks. Those backups stay untouched.
+//  10. An OIDC token obtains a certificate if and only if a login rule allows it. A narrowed or removed rule
+//     and its certificates stay so, unless a restore or a recovery announced otherwise.
 //
 // A sequence that violates an invariant is shrunk, and printed both as steps for -replay and as
 // shell commands.
@@ -30,6 +32,7 @@
 // Seeds that are multiples of 3 use --autopilot, from the beginning or after an upgrade. Only they
 // have discovery, so only they omit a voter from it or list another cluster. Even seeds
 // use continuous backup. Their --restore-from stays at the first --backup-to, wherever that moves.
+// Seeds that end in 0, 1, 5 or 6 use login rules.
 //
 // A seed determines the steps, but not the timing of the processes, so a failure that depends on a
 // race can need several runs. CONCLAVE_BINARY selects the binary under test.

@@ -21,6 +21,8 @@ const (
 	oneCluster   invariant = "at most one cluster accepts writes"
 	revocation   invariant = "a revoked certificate stays rejected"
 	validWorks   invariant = "a valid certificate works"
+	tokenRefused invariant = "a token that no login rule allows is refused"
+	tokenWorks   invariant = "a token that a login rule allows obtains a certificate"
 	available    invariant = "the documented commands succeed and bring the cluster back"
 	honest       invariant = "doctor and /readyz fail while clients cannot work"
 	ownCluster   invariant = "no host changes its cluster"
@@ -48,6 +50,8 @@ func (w *world) check() {
 	if w.quorum() {
 		w.settle()
 		w.checkWrites()
+		w.checkTokens(w.all((*host).up)...)
+		w.logIn()
 		w.checkCertificates(w.all((*host).up)...)
 		w.checkBackups()
 		for _, h := range w.all((*host).up) {
@@ -178,6 +182,9 @@ func (w *world) hasWrites(h *host, writes testproc.Writes) error {
 func (w *world) checkCertificates(up ...*host) {
 	for i, c := range w.certs {
 		h, want := up[(i+w.step)%len(up)], w.cluster.certs[c]
+		if c.branch != "" && !w.auth { // only until authentication is enabled again
+			want = revoked
+		}
 		if want == unspecified || want == orphaned && !w.auth {
 			continue
 		}

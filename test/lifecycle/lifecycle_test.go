@@ -13,6 +13,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/test/testissuer"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -38,6 +39,7 @@ const fixedSteps = 12
 // when an action is added.
 var regressions = map[string]string{
 	"autopilot":                "form-with-autopilot; rotate-secret; replace-host m1; evict m2; grow m1",
+	"logins":                   "form 1; enable-logins alice; back-up; narrow-rule alice; restore-keep-cas 1; remove-rule alice",
 	"movedBackups":             "form 1; enable-backups; issue alice; move-backups; revoke alice; drill undeclared; drill undeclared; restore-from",
 	"rolledBack":               "form 1; enable-backups; issue alice; copy-disks; revoke alice; roll-back-disks; follow-conflict; copy-disks; roll-back-disks; drill declared; restore-from",
 	"evictOneOfTwo":            "form 1; add m2; issue-offline alice@m2; evict m2; retire-ca; new-recovery-key",
@@ -58,6 +60,9 @@ var longRegressions = map[string]string{
 	"backupsRolledBack":      "form 3; enable-backups; issue alice; copy-disks; move-backups; revoke alice; roll-back-disks; copy-disks; roll-back-disks; follow-conflict",
 	"clonesWithAutopilot":    "form-with-autopilot; clone-two m1; stop m1; start-clones; start m1; start-clones; separate-clone m1",
 	"forgottenFlag":          "form-with-autopilot; replace-host m3; renumber-all; recover-outsider m3; wipe-all-but m1; recover-without-flag pass; grow m2",
+	"loginsAndBackups":       "form 1; enable-backups; enable-logins alice; add-rule bob; copy-disks; remove-rule bob; roll-back-disks; follow-conflict; narrow-rule alice; drill declared; restore-from",
+	"loginsAndEviction":      "form 3; enable-logins alice; rotate-ca; add-rule bob; evict m1; narrow-rule bob; evict m2; retire-ca; widen-rule bob; delete-user alice; add-rule alice",
+	"loginsAndRestores":      "form 1; back-up; enable-logins alice; restore-with-revocations; enable-auth; back-up; rotate-ca; remove-rule alice; restore-with-revocations; add-rule alice; back-up; restore 1",
 	"lostFiles":              "form 3; lose-file record@m1; lose-file host-key@m2; lose-file claims@m3; lose-file database@m1; lose-file identity@m2",
 	"lostFilesWithAutopilot": "form-with-autopilot; lose-file formation@m1; forget-secret; lose-file host-key@m2; lose-file identity@m3",
 	"missedEviction":         "form-with-autopilot; grow m4; stop m3; evict m2; renumber m1; renumber m4; start m3",
@@ -72,7 +77,7 @@ var longRegressions = map[string]string{
 
 func newSetup(t *testing.T) setup {
 	t.Helper()
-	s := setup{binary: testproc.Binary(t), timeout: *timeout}
+	s := setup{binary: testproc.Binary(t), timeout: *timeout, issuer: testissuer.New(t)}
 	if *sequences > 0 || *replayText != "" || testkit.Long() || testing.Short() { // plainRegressions do not need it
 		s.previousBinary = released.Latest.Binary(t)
 	}

@@ -19,6 +19,7 @@ type model struct {
 	backup        *backup // the newest one
 	recoverAdvice string  // what the last recover printed, until the next restore
 	evictions     int     // a restore does not undo these: the hosts are still stolen
+	logins        bool    // a login rule was added, even if it is gone now
 	lastID        int
 	family        int // identifies the cluster, and the successors that hosts recognize as such
 
@@ -43,11 +44,12 @@ type cluster struct {
 	recorded    map[*cert]bool  // the inventory has the certificate and its origin
 	everRevoked map[string]bool // users who were revoked or deleted
 	evicted     map[int]bool    // by host.machine
+	rules       map[string]rule // the login rule of each user
 }
 
 func (c cluster) clone() cluster {
 	c.certs, c.recorded = maps.Clone(c.certs), maps.Clone(c.recorded)
-	c.everRevoked, c.evicted = maps.Clone(c.everRevoked), maps.Clone(c.evicted)
+	c.everRevoked, c.evicted, c.rules = maps.Clone(c.everRevoked), maps.Clone(c.evicted), maps.Clone(c.rules)
 	return c
 }
 
@@ -65,7 +67,8 @@ const (
 type cert struct {
 	user, dir string
 	ca        int
-	origins   []int // machines that signed it, or a certificate that it was requested with
+	origins   []int  // machines that signed it, or a certificate that it was requested with
+	branch    string // in the OIDC token that it was issued for; empty if it is not from a login
 }
 
 type dataState int
@@ -163,8 +166,17 @@ func (m *model) membershipChanged() {
 
 // validCert returns the oldest valid certificate of a user, or nil.
 func (m *model) validCert(user string) *cert {
+	return m.findValid(func(c *cert) bool { return c.user == user })
+}
+
+// renewableCert is validCert without the certificates from logins.
+func (m *model) renewableCert(user string) *cert {
+	return m.findValid(func(c *cert) bool { return c.user == user && c.branch == "" })
+}
+
+func (m *model) findValid(matches func(*cert) bool) *cert {
 	for _, c := range m.certs {
-		if c.user == user && m.cluster.certs[c] == valid {
+		if matches(c) && m.cluster.certs[c] == valid {
 			return c
 		}
 	}
@@ -223,7 +235,7 @@ func (m *model) restoredOn(hosts []*host) {
 }
 
 // rewind returns to an earlier state with the same CAs. Later revocations still hold, unless the
-// command announced that they are lost.
+// command announced that they are lost. Certificates from later logins are rejected.
 func (m *model) rewind(to cluster, announced bool) {
 	now := m.cluster
 	m.cluster = to.clone()
@@ -233,11 +245,18 @@ func (m *model) rewind(to cluster, announced bool) {
 			m.cluster.certs[c] = v
 		}
 	}
+	m.mark(revoked, func(c *cert) bool { return c.branch != "" && !m.recorded[c] })
+	if !announced {
+		for user, r := range m.rules {
+			m.rules[user] = min(r, now.rules[user])
+		}
+	}
 }
 
-// replaceCAs returns to an earlier state, but with new CAs and the given secret.
+// replaceCAs returns to an earlier state, but with new CAs and the given secret, and without login rules.
 func (m *model) replaceCAs(to cluster, secret string) {
 	m.cluster = to.clone()
 	m.upgraded, m.ca, m.oldCAs, m.secret, m.recoveryKey = true, m.newID(), false, secret, ""
 	m.mark(revoked, func(*cert) bool { return true })
+	clear(m.rules)
 }

@@ -169,6 +169,7 @@ func (w *world) drill(kind string) {
 		fail(asksToChoose, "a repeated drill did not ask for %s", copyFlag)
 	}
 	w.eventually(available, func() error { return w.hasWrites(d, w.shipped.writes) })
+	w.checkTokens(d)
 	w.checkCertificates(d)
 	w.eventually(shipping, func() error {
 		if w.drillSnapshots() == earlier {

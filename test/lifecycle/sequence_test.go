@@ -48,8 +48,8 @@ func parseSequence(text string) (s sequence, err error) {
 type source func(*model) (step, bool)
 
 // random chooses the given number of steps, and then repairs until the cluster has a quorum. Every
-// third seed uses autopilot, and every second one continuous backup. Favored actions have five times
-// their weight, and are open to all seeds.
+// third seed uses autopilot, every second one continuous backup, and two in five use logins. Favored
+// actions have five times their weight, and are open to all seeds.
 func random(seed uint64, steps int, favored []string) source {
 	r := rand.New(rand.NewPCG(seed, 0))
 	return func(m *model) (step, bool) {
@@ -63,7 +63,7 @@ func random(seed uint64, steps int, favored []string) source {
 			weight := a.weight
 			if slices.Contains(favored, a.name) {
 				weight *= 5
-			} else if a.enables && seed%3 != 0 || a.ships && seed%2 != 0 {
+			} else if a.enables && seed%3 != 0 || a.ships && seed%2 != 0 || a.logsIn && seed%5 > 1 {
 				continue
 			}
 			targets = slices.DeleteFunc(targets, func(target string) bool { return !a.possible(m, target) })

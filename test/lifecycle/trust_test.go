@@ -48,7 +48,7 @@ func (w *world) issueOffline(target string) {
 
 // renew renews a copy, so that the old certificate can still be checked.
 func (w *world) renew(user string) {
-	old, c, h := w.validCert(user), w.newCert(user), w.via(nil)
+	old, c, h := w.renewableCert(user), w.newCert(user), w.via(nil)
 	w.sh("cp -a %s %s", old.dir, c.dir)
 	w.run("", as(c, h, "cert", "renew", "--force", c.file())...)
 	w.issuedOnline(c, h, old)
@@ -79,6 +79,7 @@ func (w *world) deleteUser(user string) {
 	w.ctl("user name not found", "user", "delete", user)
 	w.ctl("user name already exists", "user", "add", user, "--no-password")
 	w.ctl("", "user", "grant-role", user, "app")
+	w.changeRule(user, noRule)
 	w.mark(orphaned, func(c *cert) bool { return c.user == user })
 	w.everRevoked[user] = true
 }

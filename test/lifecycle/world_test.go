@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/conclave-kv/conclave/test/testissuer"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -36,6 +37,7 @@ type world struct {
 type setup struct {
 	binary, previousBinary string
 	timeout                time.Duration // for anything that must happen
+	issuer                 *testissuer.Issuer
 }
 
 // runtime is the part of a host that is not in the model.
@@ -61,7 +63,9 @@ func (h *host) hasExited() bool { return !h.process.Running() }
 
 func newWorld(s setup, dir string) *world {
 	w := &world{setup: s, dir: dir}
-	w.cluster = cluster{certs: map[*cert]validity{}, recorded: map[*cert]bool{}, everRevoked: map[string]bool{}, evicted: map[int]bool{}}
+	w.cluster = cluster{
+		certs: map[*cert]validity{}, recorded: map[*cert]bool{}, everRevoked: map[string]bool{}, evicted: map[int]bool{}, rules: map[string]rule{},
+	}
 	for _, name := range hostNames {
 		w.hosts = append(w.hosts, &host{name: name, machine: w.newID(), key: w.newID()})
 	}
