@@ -1,8 +1,9 @@
 package testkit
 
 import (
-	"context"
+	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -10,8 +11,7 @@ import (
 // StallMeter records the longest time for which this process did not run, so that a test with
 // a time limit can tell a stalled machine from a slow product.
 type StallMeter struct {
-	mu      sync.Mutex
-	longest time.Duration
+	longest atomic.Int64 // in nanoseconds
 }
 
 const tick = 5 * time.Millisecond
@@ -19,34 +19,29 @@ const tick = 5 * time.Millisecond
 // MeasureStalls starts a StallMeter, whose goroutine exits with the test.
 func MeasureStalls(t *testing.T) *StallMeter {
 	m := &StallMeter{}
-	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() {
-		ticker := time.NewTicker(tick)
-		defer ticker.Stop()
-		for last := time.Now(); ; {
-			select {
-			case <-ticker.C:
-			case <-ctx.Done():
-				return
-			}
+		for last := time.Now(); t.Context().Err() == nil; {
+			time.Sleep(tick)
 			now := time.Now()
-			m.mu.Lock()
-			m.longest = max(m.longest, now.Sub(last)-tick)
-			m.mu.Unlock()
+			m.longest.Store(max(m.longest.Load(), int64(now.Sub(last)-tick)))
 			last = now
 		}
 	})
-	t.Cleanup(func() { cancel(); work.Wait() })
+	t.Cleanup(work.Wait)
 	return m
 }
 
-// SkipAfter skips the test as inconclusive if the machine stalled for longer than limit.
+// SkipAfter skips the test as inconclusive if the machine stalled for longer than limit. If
+// TEST_STALLS names an existing file, it appends the name of the test, so that CI can list it.
 func (m *StallMeter) SkipAfter(t *testing.T, limit time.Duration) {
 	t.Helper()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.longest > limit {
-		t.Skipf("the machine stalled for %v, so the measured times are inconclusive", m.longest)
+	time.Sleep(2 * tick) // lets the meter record a stall that has just ended
+	if longest := time.Duration(m.longest.Load()); longest > limit {
+		if list, err := os.OpenFile(os.Getenv("TEST_STALLS"), os.O_WRONLY|os.O_APPEND, 0); err == nil {
+			defer list.Close()
+			_, _ = list.WriteString(t.Name() + "\n") // the list is only informational
+		}
+		t.Skipf("the machine stalled for %v, so the measured times are inconclusive", longest)
 	}
 }
