@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -171,7 +172,7 @@ func (f *fixture) begin(t testing.TB) {
 	})
 }
 
-// startCluster starts n members and waits until a write succeeds.
+// startCluster starts n members and waits until a write succeeds and their files have checksums.
 func startCluster(t testing.TB, n int) []*fixture {
 	t.Helper()
 	return startClusterWith(t, n, func(*Config) {})
@@ -199,6 +200,10 @@ func startAll(t testing.TB, all []*fixture, change func(*Config)) []*fixture {
 		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte("started")}); err != nil {
 			t.Fatal(err)
 		}
+	}
+	// The conversion adds entries, commits and replaces the file, which would disturb tests that observe these.
+	if !slices.ContainsFunc(all, func(f *fixture) bool { return f.level() < fsm.ChecksumLevel }) {
+		awaitChecksums(t, all...)
 	}
 	return all
 }

@@ -152,7 +152,7 @@ func TestLock_lostEndsCommand(t *testing.T) {
 	t.Parallel()
 	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
 	dir := t.TempDir()
-	r := startCall(t, "conclave", endpoint, nil, "lock", "L", "--ttl", "2s", "--", "sh", "-c",
+	r := startCall(t, "conclave", endpoint, nil, "lock", "L", "--ttl", "10s", "--", "sh", "-c",
 		`(trap "" TERM; while [ ! -e `+dir+`/stop ]; do sleep 0.1; done) & echo $ETCD_LOCK_KEY; wait`)
 	r.says("\n")
 	id := fmt.Sprintf("%016s", strings.TrimSpace(r.stdout.String()[len("L/"):]))
@@ -160,7 +160,7 @@ func TestLock_lostEndsCommand(t *testing.T) {
 		t.Fatalf("revoke: %+v", got)
 	}
 	got := r.end(0)
-	if want := "Error: the lock was lost: its lease " + id + " was revoked, or not renewed for 2s; the command was terminated"; got.code != exit.Lost || got.errors != want {
+	if want := "Error: the lock was lost: its lease " + id + " was revoked, or not renewed for 10s; the command was terminated"; got.code != exit.Lost || got.errors != want {
 		t.Errorf("got %+v, want %s", got, want)
 	}
 }

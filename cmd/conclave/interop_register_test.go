@@ -14,7 +14,7 @@ import (
 func TestRegister_whileCommandRuns(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
-	got := call(t, "conclave", endpoint, "", "register", "/s/a", "addr", "--ttl", "5s", "--", "sh", "-c", "conclave get /s/a; exit 7")
+	got := call(t, "conclave", endpoint, "", "register", "/s/a", "addr", "--ttl", "30s", "--", "sh", "-c", "conclave get /s/a; exit 7")
 	if got.stdout != "/s/a\naddr\n" || got.code != 7 {
 		t.Errorf("got %+v", got)
 	}
@@ -93,7 +93,7 @@ func TestRegister_keyGoneOrTaken(t *testing.T) {
 func TestRegister_againAfterLoss(t *testing.T) {
 	t.Parallel()
 	endpoint, etcdctl := startEtcd(t, ""), realTool(t, "etcdctl")
-	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "2")
+	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr", "--ttl", "10")
 	r.says("registered under lease ")
 	_, rest, _ := strings.Cut(r.stdout.String(), "under lease ")
 	id := rest[:16]

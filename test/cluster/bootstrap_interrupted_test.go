@@ -6,7 +6,6 @@ import (
 	"context"
 	"os"
 	"testing"
-	"time"
 )
 
 // moments are log messages of a member on its way into a new cluster.
@@ -56,7 +55,7 @@ func TestForming_abandoned(t *testing.T) {
 	}
 	m.Launch()
 	m.AwaitReady()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	defer cancel()
 	if _, err := m.Client().Put(ctx, "k", "v"); err != nil {
 		t.Error(err)

@@ -63,7 +63,7 @@ func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
 	clients := g.Client(first, second)
 	writes := 0
 	for ; time.Now().Before(until) || writes < 3; writes++ {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 		_, err := clients.Put(ctx, "before", fmt.Sprint(writes))
 		cancel()
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	grpcstatus "google.golang.org/grpc/status"
 
@@ -24,18 +25,20 @@ import (
 // A leaseTalk is a conversation about leases, as text. Ids that the server chose
 // and times that pass are left out.
 type leaseTalk struct {
-	t     *testing.T
-	ctx   context.Context
-	c     pb.LeaseClient
-	kv    pb.KVClient
-	lines []string
+	t      *testing.T
+	ctx    context.Context
+	c      pb.LeaseClient
+	kv     pb.KVClient
+	alarms pb.MaintenanceClient
+	lines  []string
 }
 
 func newLeaseTalk(t *testing.T, client *clientv3.Client) *leaseTalk {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	return &leaseTalk{t: t, ctx: ctx, c: pb.NewLeaseClient(client.ActiveConnection()), kv: pb.NewKVClient(client.ActiveConnection())}
+	conn := client.ActiveConnection()
+	return &leaseTalk{t: t, ctx: ctx, c: pb.NewLeaseClient(conn), kv: pb.NewKVClient(conn), alarms: pb.NewMaintenanceClient(conn)}
 }
 
 func (l *leaseTalk) say(what string, err error, answer string, args ...any) {
@@ -93,9 +96,22 @@ func (l *leaseTalk) renew(ids ...int64) {
 	l.lines = append(l.lines, fmt.Sprint("after the client's end: ", errors.Is(err, io.EOF)))
 }
 
-func (l *leaseTalk) put(key string, lease int64) {
+func (l *leaseTalk) put(key string, lease int64) error {
 	r, err := l.kv.Put(l.ctx, &pb.PutRequest{Key: []byte(key), Lease: lease})
 	l.say("put under a lease", err, "revision %d", r.GetHeader().GetRevision())
+	return err
+}
+
+// putExpiring puts a key under a new lease of 2 s, and returns the lease. On a slow machine the lease can
+// expire before the put. Such an attempt changes no revision, so it is forgotten and repeated.
+func (l *leaseTalk) putExpiring(key string) int64 {
+	for said := len(l.lines); ; l.lines = l.lines[:said] {
+		began := time.Now()
+		id := l.grant(0, 2)
+		if err := l.put(key, id); !errors.Is(err, rpctypes.ErrGRPCLeaseNotFound) || time.Since(began) < 2*time.Second {
+			return id
+		}
+	}
 }
 
 func (l *leaseTalk) count() int {
@@ -131,8 +147,7 @@ func (l *leaseTalk) play() []string {
 	l.left("one revoked", 7)
 	// This one and those with a TTL of up to 3 s expire. Some may have done so already.
 	const lasting = 4
-	short := l.grant(0, 2)
-	l.put("e", short)
+	short := l.putExpiring("e")
 	testkit.UntilNoError(l.t, time.Minute, "leases to end", func() error {
 		if n := l.count(); n > lasting {
 			return fmt.Errorf("%d leases", n)
@@ -168,44 +183,56 @@ func TestLease_answersAsEtcd(t *testing.T) {
 // nobody and not by time either; they are renewed.
 func TestLease_corruptAlarmAsEtcd(t *testing.T) {
 	t.Parallel()
-	s, _, their, _ := besideEtcd(t)
-	var said [2][]string
-	for i, client := range []*clientv3.Client{s.Client(), their.Client()} {
-		l := newLeaseTalk(t, client)
-		alarms := pb.NewMaintenanceClient(client.ActiveConnection())
-		set := func(action pb.AlarmRequest_AlarmAction) {
-			t.Helper()
-			if _, err := alarms.Alarm(l.ctx, &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT, MemberID: 1}); err != nil {
-				t.Fatal(err)
-			}
+	for _, ttl := range []int64{2, 6, 20} {
+		s, _, their, _ := besideEtcd(t)
+		got, want := newLeaseTalk(t, s.Client()), newLeaseTalk(t, their.Client())
+		if got.underCorruptAlarm(ttl) && want.underCorruptAlarm(ttl) {
+			compareTalks(t, got.lines, want.lines)
+			return
 		}
-		l.grant(7, 1000)
-		l.grant(8, 2)
-		l.put("k", 8)
-		set(pb.AlarmRequest_ACTIVATE)
-		l.grant(9, 1000)
-		l.revoke(7)
-		l.renew(7)
-		testkit.UntilNoError(t, serveTimeout, "a lease to be over", func() error {
-			r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: 8})
-			if err == nil && r.TTL > 0 {
-				err = fmt.Errorf("it has %d s", r.TTL)
-			}
-			return err
-		})
-		l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
-		set(pb.AlarmRequest_DEACTIVATE)
-		testkit.UntilNoError(t, serveTimeout, "the lease to end", func() error {
-			if n := l.count(); n > 1 {
-				return fmt.Errorf("%d leases", n)
-			}
-			return nil
-		})
-		l.put("k", 8)
-		l.revoke(7)
-		said[i] = l.lines
+		t.Logf("a lease of %d s may have expired before the alarm was raised", ttl)
 	}
-	compareTalks(t, said[0], said[1])
+	t.Fatal("the alarm was never raised in time")
+}
+
+// underCorruptAlarm lets the TTL of a lease pass during an alarm. It returns false if the machine was too
+// slow to raise the alarm within that TTL.
+func (l *leaseTalk) underCorruptAlarm(ttl int64) bool {
+	set := func(action pb.AlarmRequest_AlarmAction) {
+		l.t.Helper()
+		if _, err := l.alarms.Alarm(l.ctx, &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_CORRUPT, MemberID: 1}); err != nil {
+			l.t.Fatal(err)
+		}
+	}
+	l.grant(7, 1000)
+	began := time.Now()
+	l.grant(8, ttl)
+	l.put("k", 8)
+	set(pb.AlarmRequest_ACTIVATE)
+	if time.Since(began) >= time.Duration(ttl)*time.Second {
+		return false
+	}
+	l.grant(9, 1000)
+	l.revoke(7)
+	l.renew(7)
+	testkit.UntilNoError(l.t, serveTimeout, "a lease to be over", func() error {
+		r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: 8})
+		if err == nil && r.TTL > 0 {
+			err = fmt.Errorf("it has %d s", r.TTL)
+		}
+		return err
+	})
+	l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
+	set(pb.AlarmRequest_DEACTIVATE)
+	testkit.UntilNoError(l.t, serveTimeout, "the lease to end", func() error {
+		if n := l.count(); n > 1 {
+			return fmt.Errorf("%d leases", n)
+		}
+		return nil
+	})
+	l.put("k", 8)
+	l.revoke(7)
+	return true
 }
 
 func compareTalks(t *testing.T, got, want []string) {

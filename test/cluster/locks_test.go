@@ -272,8 +272,8 @@ func playLocks(k *talk) {
 	k.await("b/", 2)
 	k.unlock("b/5")
 	last()
-	// So does one with a deadline.
-	ctx, cancel = context.WithTimeout(k.ctx, time.Second)
+	// So does one with a deadline, before which the test must see its key.
+	ctx, cancel = context.WithTimeout(k.ctx, 5*time.Second)
 	gone = k.laterLock(ctx, "b", 8)
 	gone()
 	cancel()

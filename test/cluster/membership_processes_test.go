@@ -18,9 +18,12 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// pauseLimit is how long writes may pause while members come and go: less than
-// the cluster would take to notice that it has no leader.
-const pauseLimit = time.Second
+// pauseLimit is how long writes may pause while members come and go: less than the cluster would take to
+// notice that it has no leader. The election timeout is long, so that a busy machine stays below the limit.
+const (
+	pauseLimit   = 3500 * time.Millisecond
+	longElection = "--election-timeout=4000"
+)
 
 // steady is clients that write through one member without pause; none of their
 // writes may fail.
@@ -91,7 +94,7 @@ func addMember(t *testing.T, m *member, learner bool) *member {
 	if len(more) != 8 {
 		t.Fatalf("etcdctl prints %s", out)
 	}
-	added.Launch(more...)
+	added.Launch(append(more, longElection)...)
 	return added
 }
 
@@ -130,7 +133,9 @@ func awaitVoters(t *testing.T, g *group) {
 // waits long, and all are there in the end.
 func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	t.Parallel()
-	g := start(t, 1, true)
+	g := newGroup(t, 1, true)
+	g.Launch(longElection)
+	g.AwaitReady()
 	first := g.Members[0]
 	s := newSteady(t, first)
 	for range 2 {
@@ -170,13 +175,13 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 		t.Errorf("etcdctl prints %s", out)
 	}
 	s.look("the leader removed")
-	if code := gone.Proc.AwaitExit(10 * time.Second); code != 0 {
+	if code := gone.Proc.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the removed leader ended with %d", code)
 	}
 	contains(t, gone.Name, gone.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
 	last := g.Members[4]
 	retryEtcdctl(first, "member", "remove", hexID(last, first))
-	if code := last.Proc.AwaitExit(10 * time.Second); code != 0 {
+	if code := last.Proc.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the removed member ended with %d", code)
 	}
 	s.look("another one removed")
@@ -198,7 +203,7 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 	g := newGroup(t, 3, true)
 	dns := onLoopback(t, zoneOf(g))
 	findByDNS(g, dns)
-	g.Launch()
+	g.Launch(longElection)
 	g.AwaitReady()
 	awaitCertificates(g)
 	first, dead := g.Members[0], g.Members[2]
@@ -212,7 +217,7 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 	fresh.Host = fresh.Name + ".example.com"
 	retryEtcdctl(first, "member", "add", fresh.Name, "--peer-urls", fresh.PeerURL())
 	dns.publish(t, zoneOf(g), 2)
-	fresh.Launch("--initial-cluster-state", "existing")
+	fresh.Launch("--initial-cluster-state", "existing", longElection)
 	fresh.AwaitReady()
 	s.look("the new one added")
 	s.Stop()

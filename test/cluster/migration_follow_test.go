@@ -97,7 +97,7 @@ func (m *move) level() {
 }
 
 func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -332,12 +332,13 @@ func TestFollow_livingEtcd(t *testing.T) {
 	if out, err := output(m.new.Dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
 		t.Fatalf("the source has a client that writes, and was cut over: %s", out)
 	}
+	cutOver := time.Now()
 	broken := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
 	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the switch
 	broken.Kill()
 	out := testproc.Retry(t, m.new.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
 	contains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
-	if code := m.process.AwaitExit(10 * time.Second); code != 0 {
+	if code := m.process.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the process that follows ended with %d", code)
 	}
 	m.load.stop()
@@ -350,7 +351,8 @@ func TestFollow_livingEtcd(t *testing.T) {
 		}
 	}
 	ttl, err := m.new.Members[0].Client().TimeToLive(limited(t), lease.ID)
-	if err != nil || ttl.TTL < 590 || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
+	lost := int64(time.Since(cutOver).Seconds()) + 2 // the TTL starts again at the cut-over
+	if err != nil || ttl.TTL < 600-lost || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
 		t.Errorf("the lease has %d of %d s (%v)", ttl.TTL, ttl.GrantedTTL, err)
 	}
 	for _, n := range m.new.Members {

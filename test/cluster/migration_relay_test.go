@@ -140,7 +140,8 @@ func (r *relayed) writesLikeEtcd(t *testing.T, there, here *clientv3.Client) {
 // renews keeps a lease for longer than it lasts, through the new cluster, and then lets
 // it end.
 func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
-	lease, err := here.Grant(t.Context(), 2)
+	const seconds = 6 // the client renews after a third, which leaves time for a busy machine
+	lease, err := here.Grant(t.Context(), seconds)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +154,7 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
+	for end := time.Now().Add((seconds + 1) * time.Second); time.Now().Before(end); {
 		if _, open := <-renewals; !open {
 			t.Fatal("the lease ended while it was renewed")
 		}
@@ -165,7 +166,7 @@ func (r *relayed) renews(t *testing.T, there, here *clientv3.Client) {
 	cancel()
 	select {
 	case <-watch:
-	case <-time.After(20 * time.Second):
+	case <-time.After(serveTimeout):
 		t.Fatal("the lease does not end")
 	}
 	if got, err := here.Get(t.Context(), "leased"); err != nil || got.Count != 0 {

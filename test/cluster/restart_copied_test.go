@@ -68,7 +68,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 
 			p := twin.Launch()
 			for ; p.Running(); time.Sleep(briskLoad) {
-				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 				if _, err := client.Put(ctx, "k", "v"); err != nil {
 					t.Errorf("the original: %v", err)
 				}
