@@ -144,7 +144,7 @@ test: ## Run the tests that need only Go; TEST_LONG=1 adds the slow cases
 # TestGoAway and the gateway's tests take most of the time.
 GRPC_GO_SKIP ?= ^Test(GoAway|Gateway|WebSocket|Listener_tenThousand)
 grpc-go: ## Run the tests of api with --client-server grpc
-	$(GO) test ./api -skip '$(GRPC_GO_SKIP)' -grpc-go
+	$(GO) test $(TEST_FLAGS) ./api -skip '$(GRPC_GO_SKIP)' -grpc-go
 
 race: ## Run the tests of concurrent packages with the race detector
 	.ci/race -p $(PACKAGES_AT_ONCE) -timeout 20m -short -run '$(RACE_RUN)' -skip '$(RACE_SKIP)$(RACE_SLOW)' $(filter $(RACE),$(LONGEST)) $(RACE)
@@ -381,7 +381,7 @@ interop-tagged:
 	.ci/install
 	test/interop/debian-etcd.sh
 	test/interop/node-client.sh
-	$(GO) test -tags interop -vet=off -count=1 -timeout 20m -parallel $(INTEROP_PARALLEL) -run '^($(interop_tests))$$' -skip '$(INTEROP_SKIP)' $(INTEROP)
+	$(GO) test $(TEST_FLAGS) -tags interop -vet=off -count=1 -timeout 20m -parallel $(INTEROP_PARALLEL) -run '^($(interop_tests))$$' -skip '$(INTEROP_SKIP)' $(INTEROP)
 
 kvdiff: ### Package kv responds like etcd's store
 	cd test/external/kvdiff && $(GO) test ./...

@@ -50,7 +50,9 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 		seed = uint64(time.Now().UnixNano())
 	}
 	t.Logf("seed %d", seed)
-	s := &stages{t: t, g: start(t, 3, false), rng: rand.New(rand.NewPCG(seed, 1)), hits: map[string]int{}}
+	s := &stages{t: t, g: newGroupOnDisk(t, 3, false), rng: rand.New(rand.NewPCG(seed, 1)), hits: map[string]int{}}
+	s.g.Launch()
+	s.g.AwaitReady()
 	for _, m := range s.g.Members {
 		s.clients = append(s.clients, m.Client())
 		watchRevision(t, m)

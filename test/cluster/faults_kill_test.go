@@ -31,7 +31,9 @@ const outageLimit = 15 * time.Second
 // once. No acknowledged write is lost and no member's revision goes back.
 func TestKill_leaderAgainAndAgainThenAll(t *testing.T) {
 	t.Parallel()
-	g := start(t, 3, true)
+	g := newGroupOnDisk(t, 3, true)
+	g.Launch()
+	g.AwaitReady()
 	etcdctl := realTool(t, "etcdctl")
 	for _, m := range g.Members {
 		if out, err := m.Ctl(etcdctl, "put", "through", m.Name); err != nil || out != "OK\n" {

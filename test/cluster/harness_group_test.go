@@ -5,6 +5,7 @@ package cluster_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -36,6 +37,23 @@ func newGroup(t *testing.T, n int, secure bool) *group {
 	if secure {
 		g.Secret = newSecret(t, g.Dir)
 	}
+	for range n {
+		g.Add()
+	}
+	return g
+}
+
+// newGroupOnDisk is newGroup for tests that need syncs and copies to take time. CI keeps the files of
+// other groups in memory, and names a directory on the disk in DISK_TMPDIR.
+func newGroupOnDisk(t *testing.T, n int, secure bool) *group {
+	t.Helper()
+	g := newGroup(t, 0, secure)
+	dir, err := os.MkdirTemp(os.Getenv("DISK_TMPDIR"), t.Name()) //nolint:usetesting // t.TempDir may be in memory
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	g.Dir = dir
 	for range n {
 		g.Add()
 	}

@@ -39,7 +39,7 @@ type talk struct {
 func newTalk(t *testing.T, m *member) *talk {
 	t.Helper()
 	client := m.Client()
-	ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // includes the wait for the other server's talk
 	t.Cleanup(cancel)
 	conn := client.ActiveConnection()
 	return &talk{

@@ -17,7 +17,7 @@ import (
 func TestInstall_continuesAfterAKill(t *testing.T) {
 	t.Parallel()
 	short := []string{"--snapshot-count", "100", "--snapshot-catchup-entries", "10"}
-	g := newGroup(t, 3, false)
+	g := newGroupOnDisk(t, 3, false)
 	g.Launch(short...)
 	g.AwaitReady()
 	away := g.Members[2]

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ import (
 func wasted(t *testing.T, g *group) {
 	t.Helper()
 	client := g.Client()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	var last int64
 	for i := range 400 {
@@ -56,10 +57,13 @@ func wasted(t *testing.T, g *group) {
 // the member is off; the member starts from that.
 func TestDefrag_toolsAndLoad(t *testing.T) {
 	t.Parallel()
-	g := start(t, 3, false)
+	g := newGroupOnDisk(t, 3, false)
+	g.Launch()
+	g.AwaitReady()
 	wasted(t, g)
 	took := regexp.MustCompile(`took [^ \n]+`)
 	quiet := latencies(t, g, func() { time.Sleep(3 * time.Second) })
+	slowestSync := measureSyncs(t, g.Dir)
 	busy := latencies(t, g, func() {
 		m := g.Members[0]
 		theirs := m.Run(realTool(t, "etcdctl"), "--command-timeout", "30s", "defrag", "--cluster")
@@ -69,8 +73,9 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 		}
 	})
 	t.Logf("puts: %v without, %v beside defragmenting three members twice", quiet, busy)
-	if busy.worst > max(10*quiet.worst, time.Second) {
-		t.Errorf("a put took %v", busy.worst)
+	// Other tests share the disk. On the leader and on a follower, a put can wait for an earlier sync and its own.
+	if disk := slowestSync(); busy.worst > max(10*quiet.worst, time.Second)+4*disk {
+		t.Errorf("a put took %v, and the slowest sync of the disk %v", busy.worst, disk)
 	}
 	for _, m := range g.Members {
 		st, err := m.Client().Status(t.Context(), m.ClientURL())
@@ -96,6 +101,32 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	if entries, err := os.ReadDir(filepath.Join(m.DataDir, "member", "snap")); err != nil || len(entries) != 1 {
 		t.Errorf("beside the state file there are %v, %v", entries, err)
 	}
+}
+
+// measureSyncs writes and syncs a file in dir again and again. stop returns the longest time that this took.
+func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
+	t.Helper()
+	file, err := os.OpenFile(filepath.Join(dir, "syncs"), os.O_CREATE|os.O_WRONLY|os.O_SYNC, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	longest := make(chan time.Duration, 1)
+	go func() {
+		defer file.Close()
+		var worst time.Duration
+		for ; ctx.Err() == nil; time.Sleep(lightLoad) {
+			began := time.Now()
+			if _, err := file.WriteString("x"); err != nil {
+				t.Error(err)
+			}
+			worst = max(worst, time.Since(began))
+		}
+		longest <- worst
+	}()
+	stop = sync.OnceValue(func() time.Duration { cancel(); return <-longest })
+	t.Cleanup(func() { stop() })
+	return stop
 }
 
 // spread is how long puts took.

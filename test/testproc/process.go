@@ -52,7 +52,9 @@ func Start(cmd *exec.Cmd, log string) (*Process, error) {
 func Environ() []string {
 	var env []string
 	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "CONCLAVE_") && !strings.HasPrefix(kv, "ETCD") && !strings.HasPrefix(kv, "NOTIFY_SOCKET=") {
+		name, _, _ := strings.Cut(kv, "=")
+		configures := strings.HasPrefix(name, "CONCLAVE_") || strings.HasPrefix(name, "ETCD")
+		if !configures && name != "NOTIFY_SOCKET" && name != "GOGC" { // GOGC turns off the member's own pacing
 			env = append(env, kv)
 		}
 	}

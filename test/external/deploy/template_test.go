@@ -41,7 +41,7 @@ func helm(t *testing.T, server string, v values, args ...string) (string, error)
 	}
 	var problems bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), program, append(args, "--namespace=default", "--values=-")...)
-	cmd.Env, cmd.Stdin, cmd.Stderr = []string{"HOME=" + home, "KUBECONFIG=" + config}, bytes.NewReader(given), &problems
+	cmd.Env, cmd.Stdin, cmd.Stderr = []string{"HOME=" + home, "KUBECONFIG=" + config, "GOGC=400"}, bytes.NewReader(given), &problems
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("helm: %w: %s", err, &problems)
