@@ -28,10 +28,10 @@ MODULES ?= . $(foreach module,$(filter-out ./test/kubernetes,$(nested_modules)),
 NESTED = $(filter-out ./test/stepca,$(nested_modules))
 
 # The race detector runs on every package whose code or tests start a goroutine or synchronize.
-# test/floorplan only parses source files.
+# test/floorplan only parses source files, and RACE_SLOW has the only test of test/trust.
 concurrency := '^\s*go [^ ]|\.Go\(|AfterFunc\(|"sync(/atomic)?"'
 concurrent = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -lE $(concurrency) -- '*.go'))))
-RACE ?= $(filter-out ./test/floorplan $(nested_modules) $(nested_modules:=/%),$(concurrent))
+RACE ?= $(filter-out ./test/floorplan $(if $(RACE_SLOW),./test/trust) $(nested_modules) $(nested_modules:=/%),$(concurrent))
 
 # These tests take the longest under the race detector, and mostly repeat one sequential step on
 # many inputs. make test runs them without it, and make race-all with it.
@@ -41,7 +41,9 @@ slow_under_race := UnreadLeaves_ Open_damage CompressValues_ Pages_read MakePlai
 	Trust_replacedUnderLoad Auth_ Audit_ Secure_ Streams_ Install_continues Cluster_answers \
 	BadInput_commands SavedFiles SnapshotStatus_ Store_everyFlippedBit Convert_random Examine_flipped Examine_sectors \
 	Copies_ofAChecksummedFile Copies_damageDoesNotLeave Merge_seededFaults Keeper_otherHistory Providers_store JWT_knownIsBounded \
-	Plan_week Duplicates_ Revert_resumes RestoreFrom_discovery Hub_random Writer_sizes Makefile_
+	Plan_week Duplicates_ Revert_resumes RestoreFrom_discovery Hub_random Writer_sizes Makefile_ \
+	Help_fits BadInput_server ReportIgnored_ AskKeys_ Candidates_coverAllNames ContextRules_ InstallPace_findsTheRoom InstallPace_busyHost \
+	SaveIndex_released SaveIndex_sharedWithReleases
 space := $(subst ,, )
 race_skipped_in_ci := ^Test($(subst $(space),|,$(strip $(slow_under_race))))
 RACE_SLOW ?= |$(race_skipped_in_ci)

@@ -171,7 +171,11 @@ func installsAgainAndAgain(t *testing.T) {
 		})
 	}
 	rng := rand.New(rand.NewPCG(1, 1))
-	for round := range 6 {
+	rounds := 6
+	if testing.Short() {
+		rounds = 4 // includes the one that differs
+	}
+	for round := range rounds {
 		away := rng.IntN(3)
 		if round%2 == 0 {
 			away = (c.leader(t) + 1) % 3 // a follower

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	rounds = flag.Int("rounds", 0, "rounds of the partition test; the default is 4, or 10 with TEST_LONG and without -short")
+	rounds = flag.Int("rounds", 0, "rounds of the partition test; the default is 4, or 25 with TEST_LONG and without -short")
 	seed   = flag.Uint64("seed", 1, "seed of the partition test's first round")
 )
 
@@ -81,7 +81,7 @@ func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err e
 func TestCluster_partitionRounds(t *testing.T) {
 	n := cmp.Or(*rounds, 4)
 	if testkit.Long() && !testing.Short() {
-		n = cmp.Or(*rounds, 10)
+		n = cmp.Or(*rounds, 25)
 	}
 	half := uint64(n+1) / 2
 	for _, seeds := range [][2]uint64{{*seed, *seed + half}, {*seed + half, *seed + uint64(n)}} {

@@ -23,13 +23,13 @@ const (
 )
 
 // watchRevision reads a member's own state until the test ends, also across its restarts. Its revision
-// must never go back.
+// must never go back. A read waits for the connection, so it is among the first after a restart.
 func watchRevision(t *testing.T, m *member) {
 	client := m.Client()
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {
-		for highest := int64(0); wait.For(t.Context(), 5*time.Millisecond); {
+		for highest := int64(0); wait.For(t.Context(), 20*time.Millisecond); {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			resp, err := client.Get(ctx, testproc.KeyPrefix, clientv3.WithSerializable())
 			cancel()
