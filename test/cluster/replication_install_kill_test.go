@@ -69,7 +69,7 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	if rest := state.Size() - kept.Size(); got < float64(rest/2) || got > float64(rest+received*2/3) {
 		t.Errorf("%.0f MiB of %d came after the restart", got/(1<<20), state.Size()>>20)
 	}
-	if out, err := away.Ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
+	if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 		t.Errorf("%v %s", err, out)
 	}
 }

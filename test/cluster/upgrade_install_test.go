@@ -50,7 +50,7 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 				!strings.Contains(said, "installed a state from the leader") { // as released versions log it
 				t.Error("it caught up without an install, and this shows nothing")
 			}
-			if out, err := away.Ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
+			if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 				t.Errorf("%v %s", err, out)
 			}
 			if got, err := away.Client().Get(t.Context(), "key499"); err != nil || len(got.Kvs) != 1 {

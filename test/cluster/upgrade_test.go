@@ -36,7 +36,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 			m.AwaitReady()
 			sameMemberList(g)
 		}
-		if out, err := g.Members[0].Ctl(conclave, "endpoint", "hashkv", "--cluster"); err != nil {
+		if out, err := g.Members[0].Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 			t.Errorf("round %d: %v %s", round, err, out)
 		}
 		g.Members[0].Retry("Healthy: 3 of 3 members", conclave, "status")

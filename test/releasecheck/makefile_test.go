@@ -71,7 +71,7 @@ var (
 	testCommand  = regexp.MustCompile(`(?m)^(?:cd (\S+) && )?(?:\w+=\S* )*(?:go test|\S*\.ci/race) (.*)`)
 	testFunction = regexp.MustCompile(`^func (Test\w*)\(`)
 	testFlag     = regexp.MustCompile(`flag\.\w+\((?:&\w+, )?"([\w-]+)"`)
-	goTestFlags  = strings.Fields("count failfast p parallel race run short skip tags timeout v vet")
+	goTestFlags  = strings.Fields("count exec failfast p parallel race run short skip tags timeout v vet")
 )
 
 // Most suites run only before a release. go test passes if a pattern names a test that no longer exists.
