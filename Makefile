@@ -28,10 +28,10 @@ MODULES ?= . $(foreach module,$(filter-out ./test/kubernetes,$(nested_modules)),
 NESTED = $(filter-out ./test/stepca,$(nested_modules))
 
 # The race detector runs on every package whose code or tests start a goroutine or synchronize.
-# test/floorplan only parses source files, and RACE_SLOW has the only test of test/trust.
+# test/floorplan only parses source files.
 concurrency := '^\s*go [^ ]|\.Go\(|AfterFunc\(|"sync(/atomic)?"'
 concurrent = $(patsubst %/,./%,$(sort $(dir $(shell git grep --untracked -lE $(concurrency) -- '*.go'))))
-RACE ?= $(filter-out ./test/floorplan $(if $(RACE_SLOW),./test/trust) $(nested_modules) $(nested_modules:=/%),$(concurrent))
+RACE ?= $(filter-out ./test/floorplan $(nested_modules) $(nested_modules:=/%),$(concurrent))
 
 # These tests take the longest under the race detector, and mostly repeat one sequential step on
 # many inputs. make test runs them without it, and make race-all with it.

@@ -171,11 +171,7 @@ func installsAgainAndAgain(t *testing.T) {
 		})
 	}
 	rng := rand.New(rand.NewPCG(1, 1))
-	rounds := 6
-	if testing.Short() {
-		rounds = 4 // includes the one that differs
-	}
-	for round := range rounds {
+	for round := range 6 {
 		away := rng.IntN(3)
 		if round%2 == 0 {
 			away = (c.leader(t) + 1) % 3 // a follower
