@@ -178,6 +178,9 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 		d := l.ownIssued()
 		d.issued[string(i.GetSerial())] = i
 		d.earliest = min(d.earliest, i.GetNotAfter())
+		if d.tally != nil {
+			d.tally = d.tally.with(i)
+		}
 		l.changes.issued[string(i.GetSerial())] = i
 		added = true
 	}
@@ -197,7 +200,7 @@ func (l *Ledger) dropExpired(now int64) bool {
 	for serial, i := range d.issued {
 		if i.GetNotAfter() < now-grace {
 			delete(d.issued, serial)
-			l.changes.issued[serial] = nil
+			l.changes.issued[serial], d.tally = nil, nil
 			dropped = true
 			continue
 		}

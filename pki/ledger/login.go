@@ -3,6 +3,7 @@ package ledger
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -119,9 +120,42 @@ func (v *View) logins(now int64) (all logins) {
 	return all
 }
 
+// tally summarizes the records of logins, so that most logins need not read the inventory. It is only a cache:
+// each result is the same without it. A View's tally never changes.
+type tally struct {
+	records  map[string]int // by rule, including revoked ones
+	newest   uint64
+	earliest int64 // the first expiry
+}
+
+// with returns a tally that also has these records. t may be nil.
+func (t *tally) with(list ...*pb.Issued) *tally {
+	next := &tally{records: map[string]int{}, earliest: math.MaxInt64}
+	if t != nil {
+		next = &tally{maps.Clone(t.records), t.newest, t.earliest}
+	}
+	for _, i := range list {
+		if login := i.GetLogin(); login != nil {
+			next.records[login.GetRule()]++
+			next.newest, next.earliest = max(next.newest, login.GetNumber()), min(next.earliest, i.GetNotAfter())
+		}
+	}
+	return next
+}
+
+// droppable is logins, but without the records if a login under the rule will drop none of them.
+func (v *View) droppable(rule string, now int64) logins {
+	if t := v.tally; t != nil && t.earliest >= now && len(v.issued) < pb.LoginCapacity {
+		if t.records[rule] < int(v.rules[rule].GetMaxCertificates()) {
+			return logins{newest: t.newest}
+		}
+	}
+	return v.logins(now)
+}
+
 // CheckLoginLimits returns the error with which a login would be rejected for its limits at the time now.
 func (v *View) CheckLoginLimits(login *pb.Login, now int64) error {
-	_, err := v.replacedBy(login, v.logins(now))
+	_, err := v.replacedBy(login, v.droppable(login.GetRule(), now))
 	return err
 }
 
@@ -178,7 +212,7 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 	case !proto.Equal(v.rules[rule.GetName()], rule):
 		return false, reject("the rule was changed or removed during the login")
 	}
-	i, all := r.GetIssued()[0], v.logins(now)
+	i, all := r.GetIssued()[0], v.droppable(rule.GetName(), now)
 	if v.issued[string(i.GetSerial())] != nil { // proposed twice
 		return false, nil
 	}
@@ -192,6 +226,9 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 	for _, old := range all.expired {
 		l.dropLogin(old)
 	}
+	if d := l.openDraft(); d.tally == nil && replaced == nil {
+		d.tally = d.tally.with(append(all.valid, all.revoked...)...)
+	}
 	i.Login.Number = all.newest + 1
 	l.revokeLate(r.GetIssued(), now)
 	return l.addIssued(r.GetIssued()), nil
@@ -200,7 +237,7 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 func (l *Ledger) dropLogin(i *pb.Issued) {
 	d, serial := l.ownIssued(), string(i.GetSerial())
 	delete(d.issued, serial)
-	l.changes.issued[serial] = nil
+	l.changes.issued[serial], d.tally = nil, nil
 	if d.revoked[serial] != nil {
 		copyOnce(&d.revoked, &l.owned.revoked)
 		delete(d.revoked, serial)

@@ -25,6 +25,7 @@ type View struct {
 	noted    map[string]*pb.NotedOnly // by user
 	tokens   map[string]*pb.JoinToken // by id
 	rules    map[string]*pb.LoginRule // by name
+	tally    *tally                   // of the logins in issued; nil if it is not known
 	earliest int64                    // no recorded certificate expires before this
 }
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -149,11 +150,12 @@ func TestLogins_manyPods(t *testing.T) {
 	}
 	subjects := []string{"web", "worker", "cron", "proxy"}
 	g, pods := startLoginGroup(t, subjects...), *loginPods
-	term := g.term()
+	term, cpu := g.term(), g.cpuTime()
 	var certs []*oidclogin.Certificate
 	g.timed("all pods", func() error {
 		for part := range 5 { // shows whether the cost grows with the inventory
 			certs = append(certs, g.logInPods(pods*part/5, pods*(part+1)/5, func(pod int) string { return subjects[pod%len(subjects)] })...)
+			t.Logf("the members have used %v of CPU time", g.cpuTime()-cpu)
 		}
 		return nil
 	})
@@ -189,6 +191,19 @@ func TestLogins_manyPods(t *testing.T) {
 	if now := g.term(); now != term {
 		t.Errorf("the term rose from %d to %d", term, now)
 	}
+}
+
+// cpuTime returns what all members have used. Unlike a duration, it hardly depends on other processes.
+func (g *loginGroup) cpuTime() (sum time.Duration) {
+	for _, m := range g.Members {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.Proc.Pid()))
+		if fields := strings.Fields(string(stat)); len(fields) > 14 {
+			user, _ := strconv.Atoi(fields[13])
+			system, _ := strconv.Atoi(fields[14])
+			sum += time.Duration(user+system) * 10 * time.Millisecond
+		}
+	}
+	return sum
 }
 
 func (g *loginGroup) term() uint64 { return g.status().RaftTerm }
