@@ -87,8 +87,11 @@ func (t *Token) show(name string) string {
 	if !ok {
 		return "missing"
 	}
-	text, _ := json.Marshal(value) // it was decoded from JSON
-	return fmt.Sprintf("%.200s", text)
+	var text strings.Builder
+	out := json.NewEncoder(&text)
+	out.SetEscapeHTML(false)
+	_ = out.Encode(value) // it was decoded from JSON
+	return fmt.Sprintf("%.200s", strings.TrimSpace(text.String()))
 }
 
 var errSignature = errors.New("no key of the issuer verifies the signature")

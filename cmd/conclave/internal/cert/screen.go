@@ -76,7 +76,7 @@ func shortStatus(r *pb.CertificateRecord, now time.Time) term.Text {
 		return term.Bad.Text("expired")
 	case r.GetNameless():
 		return term.Warn.Text("user deleted")
-	case r.GetIssued() != 0 && r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())/soonDivisor:
+	case r.GetLoginRule() == "" && r.GetIssued() != 0 && r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())/soonDivisor:
 		return term.Warn.Text("expiring")
 	}
 	return term.Good.Text("valid")
