@@ -33,8 +33,8 @@ var groups = []struct{ title, commands string }{
 	{"Members", "member move-leader endpoint alarm compaction defrag"},
 	{"Diagnostics", "status doctor debug check recover"},
 	{"Backups", "import export history revert snapshot make-mirror follow"},
-	{"Users", "user role auth apply limits top audit"},
-	{"Certificates", "cert join-token login-rule cluster-secret host-key recovery-key"},
+	{"Users", "user role auth login-rule apply limits top audit"},
+	{"Certificates", "cert join-token cluster-secret host-key recovery-key"},
 	{"Installation", "dev discovery dns upgrade downgrade completion version"},
 }
 

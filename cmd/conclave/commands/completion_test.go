@@ -216,8 +216,8 @@ func TestAskKeys_ofMany(t *testing.T) {
 // Every flag and argument whose name says that it takes an existing name is completed.
 func TestCandidates_coverAllNames(t *testing.T) {
 	takesName := regexp.MustCompile(`(?i)name|user|role|member|lease|context|key|prefix|id$`)
-	// These are files, new names, checksums, or names in another cluster.
-	other := regexp.MustCompile(`^--(source-|dest-|new-user)|-file$|^--(key|name|preview-id|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
+	// These are files, URLs, new names, checksums, or names in another cluster.
+	other := regexp.MustCompile(`^--(source-|dest-|new-user)|-(file|url)$|^--(key|name|preview-id|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	check := func(path, taker string) {

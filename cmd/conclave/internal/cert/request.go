@@ -25,7 +25,7 @@ func certRequestCommand() *cli.Command {
 			"--cacert, or a context. A context that is saved with --id-token-command logs in again when its certificate has expired.",
 		Flags: slices.Concat([]cli.Flag{&cli.StringFlag{Name: "join-token-file", Usage: "join token file"}}, idTokenFlags(), []cli.Flag{
 			session.OutputPath(&cli.StringFlag{Name: "out", Value: ".", Usage: "output directory"}),
-			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files"},
+			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files; not needed for those of an earlier OIDC login as the same user"},
 			saveContextFlag(),
 			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and overwrite the files with a new OIDC login when the certificate is due or was revoked"},
 			&cli.StringFlag{Name: "then", Usage: "shell command to run after each OIDC login"},
