@@ -40,7 +40,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 	}
 	if len(view.LoginRules()) > 0 {
 		resp.Warnings = append(resp.Warnings, "login rules stay in effect: check in conclave login-rule list that none was added or changed from that host. "+
-			"Logins fail until their callers have the new ca.pem")
+			"Logins fail until their callers have the new ca.pem. Replace it again after cert ca retire: until then, that host can collect their tokens")
 	}
 	inventory := map[string]*pb.Issued{}
 	for _, i := range view.Issued() {

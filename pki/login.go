@@ -28,7 +28,8 @@ func (j *Joins) serveLogin(ctx context.Context, remote net.Addr, req *pb.JoinReq
 	case box == nil:
 		return elsewhere("this member is starting")
 	case len(req.GetCheck()) > 0:
-		return &pb.JoinResponse{Current: j.r.isCurrent(req.GetCheck())}
+		cas := certificate.EncodeCertificates(trustedByClients(j.r.current().known)...)
+		return &pb.JoinResponse{Current: j.r.isCurrent(req.GetCheck()), Issued: &pb.IssueResponse{CaPem: cas}}
 	case !hasLevel(*box, ledger.LoginLevel): // the leader may not know logins
 		return elsewhere("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
 	}

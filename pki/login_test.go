@@ -91,7 +91,7 @@ func (b *loginBed) login() tls.Certificate {
 
 func (b *loginBed) isCurrent(der []byte) bool {
 	_, resp := exchange(b.t, b.joins[0], &pb.JoinRequest{Check: der}, false)
-	if !resp.GetElsewhere() && !proto.Equal(resp, &pb.JoinResponse{Current: resp.GetCurrent()}) {
+	if !resp.GetElsewhere() && !proto.Equal(resp, &pb.JoinResponse{Current: resp.GetCurrent(), Issued: &pb.IssueResponse{CaPem: resp.GetIssued().GetCaPem()}}) {
 		b.t.Errorf("a check reveals %v", resp)
 	}
 	return resp.GetCurrent()
@@ -159,6 +159,7 @@ func TestCheckLogin_rejections(t *testing.T) {
 	must(t, r.revoked(issueTo(t, r, "alice"))) // a suspended rule does not affect other certificates
 
 	b.userError = nil
+	b.setRule()
 	cert := b.login()
 	b.wantAccepted(pkitest.Issue(t, r.ring.Load().cas.client, certificate.Request{
 		Profile: certificate.ProfileClient, CN: "root", Login: true, Serial: cert.Leaf.SerialNumber,

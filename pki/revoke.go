@@ -42,8 +42,11 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 	if what.GetCertificate() != nil {
 		resp.StillValid = i.r.sameHolder(after, req, what.GetCertificate().GetSerial())
 	}
+	used := slices.DeleteFunc(after.LoginRules(), func(rule *pb.LoginRule) bool {
+		return rule.GetUser() != what.GetUser() && rule.GetName() != before.Record(what.GetCertificate().GetSerial()).GetLogin().GetRule()
+	})
 	for _, rule := range after.LoginRules() {
-		if rule.GetUser() == what.GetUser() || rule.GetName() == before.Record(what.GetCertificate().GetSerial()).GetLogin().GetRule() {
+		if slices.ContainsFunc(used, rule.AcceptsTokensOf) {
 			resp.LoginRules = append(resp.LoginRules, rule.GetName())
 		}
 	}

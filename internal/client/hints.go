@@ -190,7 +190,7 @@ func certProblem(secure clientv3.SecureConfig) string {
 	switch cert, err := certificate.FirstCertificate(text); {
 	case err != nil:
 	case certificate.IsLogin(cert):
-		return "is from a login, and has expired or was revoked, or authentication is disabled: log in again with conclave cert request, " +
+		return "is from a login, and has expired or was revoked, its user now has the role root, or authentication is disabled: log in again with conclave cert request, " +
 			"or with conclave cert renew if the context has a token command"
 	case time.Now().After(cert.NotAfter):
 		return "expired at " + expiry(cert) + ": issue a new one"

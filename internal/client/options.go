@@ -34,6 +34,9 @@ type Options struct {
 	// It may be nil.
 	PasswordHadBOM func() bool
 
+	// BeforeDial may replace the files of TLS before a connection is opened. It may be nil.
+	BeforeDial func()
+
 	DialTimeout      time.Duration
 	KeepAliveTime    time.Duration
 	KeepAliveTimeout time.Duration
@@ -126,6 +129,9 @@ func (o *Options) Open(cfg *clientv3.Config, dial DialFunc) (*clientv3.Client, *
 
 // Dial opens a connection with Dialer, if that is set.
 func (o *Options) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if o.BeforeDial != nil {
+		o.BeforeDial()
+	}
 	if o.Dialer != nil && network == "tcp" {
 		return o.Dialer(ctx, network, address)
 	}

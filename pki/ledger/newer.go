@@ -111,9 +111,25 @@ func AddRevoked(tx *bbolt.Tx, list []*pb.Revoked) error {
 		}
 		l.markRevoked(r.GetSerial(), r.GetNotAfter(), r.GetAt(), r.GetNameless())
 	}
+	_, changes := l.Freeze()
+	if err := changes.Write(tx); err != nil {
+		return err
+	}
+	return RemoveLoginRules(tx, func(*pb.LoginRule) bool { return true })
+}
+
+// RemoveLoginRules removes the selected rules from a state file that is being restored, and revokes their
+// certificates.
+func RemoveLoginRules(tx *bbolt.Tx, selected func(*pb.LoginRule) bool) error {
+	l, err := Open(tx)
+	if err != nil {
+		return err
+	}
 	for _, r := range l.current().LoginRules() {
-		l.putRule(r.GetName(), nil)
-		l.revokeLogins(r.GetName(), 0)
+		if selected(r) {
+			l.putRule(r.GetName(), nil)
+			l.revokeLogins(r.GetName(), 0)
+		}
 	}
 	_, changes := l.Freeze()
 	return changes.Write(tx)

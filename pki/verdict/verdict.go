@@ -301,7 +301,7 @@ func (j *verifier) user() {
 	name := j.cert.Subject.CommonName
 	switch c := j.Cluster; {
 	case c == nil || j.v.Profile != certificate.ProfileClient || j.by == nil:
-	case c.GetRevoked() != 0: // the cluster does not look up the user of a revoked certificate
+	case c.GetRevoked() != 0, c.GetRefusal() != "": // the cluster does not look up the user of a rejected certificate
 	case c.GetNameless():
 		j.v.find("user", Failed, "%q was deleted after the certificate was issued, so it authenticates no user: issue a new one", name)
 	case !c.GetAuthentication():

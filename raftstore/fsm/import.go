@@ -96,6 +96,9 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 			found.Branch, found.Index = loadBranch(tx), at.index
 		}
 		err := o.rewrite(tx)
+		if err == nil {
+			err = removeOrphanedRules(tx)
+		}
 		if err != nil || !o.NewCAs {
 			return err
 		}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
@@ -44,6 +45,16 @@ func editLedger(path string, edit func(*bbolt.Tx) error) error {
 	})
 	if refused != nil {
 		return refused
+	}
+	return err
+}
+
+// removeOrphanedRules removes the login rules whose users do not exist, because the ledger is from a later
+// state than the users. Such a rule would admit its callers as any later user with that name.
+func removeOrphanedRules(tx *bbolt.Tx) error {
+	users, err := auth.Open(tx)
+	if err == nil {
+		err = ledger.RemoveLoginRules(tx, func(r *conclavepb.LoginRule) bool { return users.View().User(r.GetUser()) == nil })
 	}
 	return err
 }

@@ -252,7 +252,14 @@ func loginFollowsRotation(f *loginFixture) {
 		_, err := f.to.Login(within(f.t), f.token("nobody"))
 		return strings.Contains(err.Error(), "current ca.pem")
 	})
-	renews("after the retirement", false)
+	renews("after the retirement", true) // so that its ca.pem loses the first CA
+	var warnings strings.Builder
+	both := f.to
+	both.Stderr = &warnings
+	last.Leaf.NotAfter = time.Now()
+	if f.ok(both.Renew(within(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
+		f.t.Errorf("the retired CA in --cacert causes the warning %q", warnings.String())
+	}
 	last.Leaf.NotAfter = time.Now()
 	renews("when it has expired after the retirement", true)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
@@ -18,13 +19,14 @@ import (
 const expiryMargin = time.Minute
 
 // Refresh replaces the certificate of a context with a token command, if it has expired or is about to, or if
-// force is set. Only the context's own CA verifies the member. Concurrent commands log in once.
+// force is set. Without force, only the context's own CA verifies the member. Concurrent commands log in once.
 func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool) error {
 	due := func() bool {
-		_, notAfter := saved.Certificate()
-		return saved.IDTokenCommand != "" && (force || time.Until(notAfter) < expiryMargin)
+		text, _ := os.ReadFile(saved.Cert) // a missing file is replaced too
+		cert, err := certificate.FirstCertificate(text)
+		return force || err != nil || time.Until(cert.NotAfter) < expiryMargin && time.Now().After(certificate.RenewAt(cert))
 	}
-	if !due() {
+	if saved.IDTokenCommand == "" || !due() {
 		return nil
 	}
 	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
@@ -41,7 +43,10 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 			source.Dir = "/"
 		}
 		var got *Certificate
-		c.TLS.Cacert = saved.CACert
+		if !force {
+			c.TLS.Cacert = saved.CACert
+		}
+		c.replacesCA = true
 		if got, err = c.Login(ctx, source); err == nil {
 			err = got.Write(certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}, true)
 		}
@@ -50,4 +55,22 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 		return fmt.Errorf("cannot obtain a new certificate for context %q: %w", saved.Name, err)
 	}
 	return nil
+}
+
+// Refresher returns Refresh for each new connection of a running command. It reports a failure as a warning,
+// and then pauses, because each attempt may open a browser.
+func (c Cluster) Refresher(ctx context.Context, saved contexts.Context) func() {
+	var mu sync.Mutex
+	var failed time.Time
+	return func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(failed) < time.Minute {
+			return
+		}
+		if err := c.Refresh(ctx, saved, false); err != nil {
+			failed = time.Now()
+			fmt.Fprintf(c.Stderr, "Warning: %v\n", err)
+		}
+	}
 }

@@ -1,9 +1,11 @@
 package login
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -12,6 +14,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -33,7 +36,8 @@ var (
 type Cluster struct {
 	// Options has the endpoints, and the CA that verifies them. Its credentials are not used.
 	client.Options
-	laterCAs []byte // trusted too; see Renew
+	laterCAs   []byte // trusted too; see Renew
+	replacesCA bool   // the login overwrites the file of the CAs
 }
 
 // Certificate is the result of a login.
@@ -83,8 +87,23 @@ func (c Cluster) Login(ctx context.Context, source Source) (*Certificate, error)
 	if got.Leaf, err = certificate.FirstCertificate(got.CertPEM); err != nil || !certificate.Matches(got.Leaf, key) {
 		return nil, errors.New("the response contains no certificate for this key")
 	}
+	c.warnRetired(got.CAPEM)
 	got.KeyPEM, err = certificate.EncodeKey(key)
 	return got, err
+}
+
+// warnRetired warns if the caller's file has a CA that the cluster no longer has. An evicted host may have its
+// key, and could pose as a member to collect tokens.
+func (c Cluster) warnRetired(current []byte) {
+	text, _ := os.ReadFile(c.TLS.Cacert) // tlsConfig has read it
+	blocks, _ := pemfile.Blocks(text)
+	for _, b := range blocks {
+		if c.Stderr != nil && !c.replacesCA && b.Type == pemfile.Certificate && !bytes.Contains(current, pem.EncodeToMemory(&pem.Block{Type: b.Type, Bytes: b.Bytes})) {
+			fmt.Fprintf(c.Stderr, "Warning: --cacert %s has a CA that this cluster does not use, and whoever has its key could collect tokens: "+
+				"replace the file with the ca.pem from this login\n", c.TLS.Cacert)
+			return
+		}
+	}
 }
 
 // explain adds to a refusal what the token itself shows.
@@ -96,10 +115,10 @@ func explain(text string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	return fmt.Errorf("%w (%s): root can see why in the members' logs, or with conclave login-rule explain", ErrRefused, strings.Join(t.Claims(), ", "))
+	return fmt.Errorf("%w (%s): root can see why in the members' logs, or by passing the token to login-rule explain --id-token-file", ErrRefused, strings.Join(t.Claims(), ", "))
 }
 
-// Renew returns last, unless that is nil, due, rejected by the cluster or not from its newest CA. In those cases
+// Renew returns last, unless that is nil, due, or rejected by the cluster, or the CAs have changed. In those cases
 // it logs in. It also trusts the CAs that came with last, so repeated calls follow a rotation.
 func (c Cluster) Renew(ctx context.Context, source Source, last *Certificate) (*Certificate, error) {
 	if last != nil {
@@ -112,7 +131,7 @@ func (c Cluster) Renew(ctx context.Context, source Source, last *Certificate) (*
 	if err != nil {
 		return nil, err
 	}
-	if resp, err := c.send(ctx, config, &pb.JoinRequest{Check: last.Leaf.Raw}); err != nil || resp.GetCurrent() {
+	if resp, err := c.send(ctx, config, &pb.JoinRequest{Check: last.Leaf.Raw}); err != nil || resp.GetCurrent() && bytes.Equal(resp.GetIssued().GetCaPem(), last.CAPEM) {
 		return last, err
 	}
 	return c.Login(ctx, source)

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,9 @@ type Source struct {
 func (s Source) Token(ctx context.Context) (string, error) {
 	var out boundedBuffer
 	what, read := "--id-token-command", s.run // the command may contain a secret
+	if strings.HasPrefix(s.File, "eyJ") && strings.Count(s.File, ".") == 2 {
+		return "", errors.New("--id-token-file takes the name of a file, not the token itself")
+	}
 	if s.File != "" {
 		what, read = "--id-token-file "+s.File, s.read
 	}
@@ -47,6 +51,9 @@ func (s Source) Token(ctx context.Context) (string, error) {
 }
 
 func (s Source) read(_ context.Context, out io.Writer) error {
+	if s.File == "-" {
+		s.File = "/dev/stdin"
+	}
 	f, err := os.Open(s.File)
 	if err != nil {
 		return errors.Unwrap(err) // without the name
@@ -58,12 +65,12 @@ func (s Source) read(_ context.Context, out io.Writer) error {
 
 // run gives the command no standard input, which may be meant for the caller.
 func (s Source) run(ctx context.Context, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, commandTimeout, fmt.Errorf("no token after %v", commandTimeout))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.Command)
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = s.Dir, out, s.Stderr, time.Second
 	if err := cmd.Run(); !errors.Is(err, exec.ErrWaitDelay) { // a browser that it started may keep the output open
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil
 }

@@ -42,6 +42,7 @@ func (r *LoginRule) Complete() error {
 		return fmt.Errorf("invalid rule name %.70q: use up to 63 letters, digits and ._@-, starting with a letter or digit", r.GetName())
 	}
 	r.LifetimeSeconds = cmp.Or(r.GetLifetimeSeconds(), int64(DefaultLoginLifetime.Seconds()))
+	r.Ca = strings.TrimSpace(r.GetCa()) // a difference would revoke certificates
 	r.MaxCertificates = cmp.Or(r.GetMaxCertificates(), DefaultLoginCertificates)
 	switch {
 	case r.GetLifetimeSeconds() < 0 || r.GetLifetimeSeconds() > int64(maxLoginLifetime.Seconds()):
@@ -94,14 +95,19 @@ func CheckIssuerURL(what, text string) error {
 // Includes reports whether r allows everything that old does, so that the certificates of old stay valid. The
 // result decides what an entry of the log does, so it must be the same in every version.
 func (r *LoginRule) Includes(old *LoginRule) bool {
+	sameAccess := r.GetUser() == old.GetUser() && (r.GetAllowRoot() || !old.GetAllowRoot())
+	sameLimits := r.GetLifetimeSeconds() >= old.GetLifetimeSeconds() && r.GetMaxCertificates() >= old.GetMaxCertificates()
+	return r.AcceptsTokensOf(old) && sameAccess && sameLimits
+}
+
+// AcceptsTokensOf reports whether r accepts every token that another rule does.
+func (r *LoginRule) AcceptsTokensOf(other *LoginRule) bool {
 	for name, value := range r.GetClaims() {
-		if old.GetClaims()[name] != value {
+		if other.GetClaims()[name] != value {
 			return false
 		}
 	}
-	sameAccess := r.GetAudience() == old.GetAudience() && r.GetUser() == old.GetUser() && (r.GetAllowRoot() || !old.GetAllowRoot())
-	sameLimits := r.GetLifetimeSeconds() >= old.GetLifetimeSeconds() && r.GetMaxCertificates() >= old.GetMaxCertificates()
-	return r.SameKeys(old) && sameAccess && sameLimits
+	return r.SameKeys(other) && r.GetAudience() == other.GetAudience()
 }
 
 // SameKeys reports whether two rules trust the same keys.

@@ -3517,8 +3517,10 @@ type LoginRuleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How many valid certificates the request revoked.
 	RevokedCertificates uint32 `protobuf:"varint,1,opt,name=revoked_certificates,json=revokedCertificates,proto3" json:"revoked_certificates,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// After a rule was removed or narrowed: the other rules that accept all tokens that it accepted.
+	StillAcceptedBy []string `protobuf:"bytes,2,rep,name=still_accepted_by,json=stillAcceptedBy,proto3" json:"still_accepted_by,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LoginRuleResponse) Reset() {
@@ -3556,6 +3558,13 @@ func (x *LoginRuleResponse) GetRevokedCertificates() uint32 {
 		return x.RevokedCertificates
 	}
 	return 0
+}
+
+func (x *LoginRuleResponse) GetStillAcceptedBy() []string {
+	if x != nil {
+		return x.StillAcceptedBy
+	}
+	return nil
 }
 
 type ListLoginRulesRequest struct {
@@ -3832,7 +3841,8 @@ type JoinRequest struct {
 	Member bool `protobuf:"varint,6,opt,name=member,proto3" json:"member,omitempty"`
 	// A login has only this and csr.
 	IdToken string `protobuf:"bytes,7,opt,name=id_token,json=idToken,proto3" json:"id_token,omitempty"`
-	// Instead of any other field: the certificate from an earlier login, DER. The response has only current.
+	// Instead of any other field: the certificate from an earlier login, DER. The response has
+	// current, and the CAs in issued.
 	Check         []byte `protobuf:"bytes,8,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5565,9 +5575,10 @@ const file_pki_proto_rawDesc = "" +
 	"\x13SetLoginRuleRequest\x12.\n" +
 	"\x04rule\x18\x01 \x01(\v2\x1a.conclave.pki.v1.LoginRuleR\x04rule\",\n" +
 	"\x16RemoveLoginRuleRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"F\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"r\n" +
 	"\x11LoginRuleResponse\x121\n" +
-	"\x14revoked_certificates\x18\x01 \x01(\rR\x13revokedCertificates\"\x17\n" +
+	"\x14revoked_certificates\x18\x01 \x01(\rR\x13revokedCertificates\x12*\n" +
+	"\x11still_accepted_by\x18\x02 \x03(\tR\x0fstillAcceptedBy\"\x17\n" +
 	"\x15ListLoginRulesRequest\"[\n" +
 	"\x16ListLoginRulesResponse\x12A\n" +
 	"\vlogin_rules\x18\x01 \x03(\v2 .conclave.pki.v1.LoginRuleStatusR\n" +

@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -70,6 +72,8 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 		close(k.running)
 		if k.running, k.tried, k.err = nil, s.o.Now(), err; err == nil {
 			k.keys, k.fetched = keys, k.tried
+		} else if errors.Is(err, errNoKeys) { // the issuer has withdrawn them all
+			k.fetched = time.Time{}
 		}
 	}
 	if k.err != nil {
@@ -78,7 +82,10 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 	return k.keys, nil
 }
 
-var errKeys = errors.New("cannot fetch the issuer's keys")
+var (
+	errKeys   = errors.New("cannot fetch the issuer's keys")
+	errNoKeys = errors.New("no usable signing key")
+)
 
 // fetch returns the signing keys from a rule's key URL, or from the one in its issuer's discovery document.
 func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JSONWebKey, err error) {
@@ -96,23 +103,48 @@ func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JS
 			err = fmt.Errorf("%s is empty", own.CAFile)
 		}
 	}
-	var set struct{ Keys []json.RawMessage }
+	var set struct{ Keys []any }
 	if err == nil {
 		err = from.get(ctx, &set)
 	}
 	if err != nil {
 		return nil, err
 	}
-	for _, text := range set.Keys {
-		var k jose.JSONWebKey // keys of other types are ignored (RFC 7517, section 5)
-		if k.UnmarshalJSON(text) == nil && certificate.CheckPublicKey(k.Key) == nil && (k.Use == "" || k.Use == "sig") {
+	ignored := errors.New(`it has no "keys"`)
+	for _, key := range set.Keys { // unusable keys are ignored (RFC 7517, section 5)
+		fields, _ := key.(map[string]any)
+		if k, err := signingKey(fields); err == nil {
 			keys = append(keys, k)
+		} else {
+			ignored = fmt.Errorf("key %.100v: %w", fields["kid"], err)
 		}
 	}
-	if len(keys) > maxKeys {
+	switch {
+	case len(keys) == 0:
+		return nil, fmt.Errorf("%s has %w: %w", from.url, errNoKeys, ignored)
+	case len(keys) > maxKeys:
 		return nil, fmt.Errorf("%s has more than %d keys", from.url, maxKeys)
 	}
 	return keys, nil
+}
+
+// signingKey parses a public key for signatures. It tolerates two common mistakes of issuers: padded base64,
+// and malformed certificates or thumbprints, which verification does not need.
+func signingKey(fields map[string]any) (k jose.JSONWebKey, err error) {
+	maps.DeleteFunc(fields, func(name string, _ any) bool { return strings.HasPrefix(name, "x5") })
+	for _, name := range []string{"n", "e", "x", "y"} {
+		if text, ok := fields[name].(string); ok {
+			fields[name] = strings.TrimRight(text, "=")
+		}
+	}
+	text, _ := json.Marshal(fields) // it was decoded from JSON
+	if err := k.UnmarshalJSON(text); err != nil {
+		return k, err
+	}
+	if !slices.Contains([]string{"", "sig", "jwt-svid"}, k.Use) { // the last is SPIFFE's
+		return k, fmt.Errorf("its use is %.20q", k.Use)
+	}
+	return k, certificate.CheckPublicKey(k.Key)
 }
 
 // discover returns the key URL of a rule's issuer (OpenID Connect Discovery 1.0, section 4).
@@ -161,6 +193,8 @@ func (s source) get(ctx context.Context, into any) error {
 	switch code := resp.StatusCode; {
 	case (code == http.StatusUnauthorized || code == http.StatusForbidden) && len(s.token) == 0:
 		return fmt.Errorf("%s: status %d; if it requires a token, set the same URL as the rule's key-url and the members' --login-key-url", s.url, code)
+	case resp.Header.Get("Location") != "" && code != http.StatusOK:
+		return fmt.Errorf("%s: status %d; redirects are not followed, so set the final URL of the keys as the rule's key-url", s.url, code)
 	case code != http.StatusOK:
 		return fmt.Errorf("%s: status %d", s.url, code)
 	}

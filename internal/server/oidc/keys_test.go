@@ -31,7 +31,7 @@ func TestKeys_withdrawnKeyExpires(t *testing.T) {
 	b.wantUser(b.token(nil), "app")
 	b.issuer.wantRequests(t, "/keys")
 	b.advance(time.Second)
-	b.wantRefused(b.token(nil), noKey)
+	b.wantRefused(b.token(nil), "no usable signing key")
 	b.issuer.wantRequests(t, "/keys")
 }
 

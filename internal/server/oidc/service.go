@@ -216,9 +216,14 @@ func (s *Service) RemoveLoginRule(ctx context.Context, req *pb.RemoveLoginRuleRe
 func (s *Service) change(ctx context.Context, name string, c *pb.LoginRuleChange) (*pb.LoginRuleResponse, error) {
 	c.Now = s.o.Now().Unix()
 	resp := new(pb.LoginRuleResponse)
-	for _, old := range s.o.Cluster.Ledger().LoginRuleStatus(c.GetNow()) {
-		if old.GetRule().GetName() == name && (c.GetSet() == nil || !c.GetSet().Includes(old.GetRule())) {
-			resp.RevokedCertificates = old.GetCertificates()
+	view := s.o.Cluster.Ledger()
+	if old := view.LoginRule(name); old != nil && (c.GetSet() == nil || !c.GetSet().Includes(old)) {
+		for _, status := range view.LoginRuleStatus(c.GetNow()) {
+			if r := status.GetRule(); r == old {
+				resp.RevokedCertificates = status.GetCertificates()
+			} else if r.AcceptsTokensOf(old) {
+				resp.StillAcceptedBy = append(resp.StillAcceptedBy, r.GetName())
+			}
 		}
 	}
 	return resp, s.o.Cluster.ChangeLoginRule(ctx, c)

@@ -11,6 +11,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -166,10 +167,10 @@ func TestLogin_unusableKeys(t *testing.T) {
 		token, reason string
 	}{
 		{jose.JSONWebKey{Key: secret, Algorithm: "HS256"}, sign(t, jwt.SigningMethodHS256, secret, nil, claims), "not signed with RSA"},
-		{jose.JSONWebKey{Key: secret}, b.token(nil), noKey},
-		{jose.JSONWebKey{Key: own}, b.token(nil), noKey}, // anybody can sign with it
-		{jose.JSONWebKey{Key: weak.Public()}, sign(t, jwt.SigningMethodRS256, weak, nil, claims), noKey},
-		{jose.JSONWebKey{Key: own.Public(), Use: "enc"}, b.token(nil), noKey},
+		{jose.JSONWebKey{Key: secret}, b.token(nil), "has no usable signing key"},
+		{jose.JSONWebKey{Key: own}, b.token(nil), "has no usable signing key"}, // anybody can sign with it
+		{jose.JSONWebKey{Key: weak.Public()}, sign(t, jwt.SigningMethodRS256, weak, nil, claims), "RSA key of 1024 bits"},
+		{jose.JSONWebKey{Key: own.Public(), Use: "enc"}, b.token(nil), "has no usable signing key"},
 		{jose.JSONWebKey{Key: own.Public(), Algorithm: "ECDH-ES"}, b.token(nil), noKey},
 		{jose.JSONWebKey{Key: own.Public(), KeyID: "another"}, b.token(nil), noKey},
 	} {
@@ -180,6 +181,20 @@ func TestLogin_unusableKeys(t *testing.T) {
 	b.advance(keyLifetime)
 	b.issuer.publish(jose.JSONWebKey{Key: own.Public(), Use: "sig", Algorithm: "ES256"})
 	b.wantUser(b.token(nil), "app")
+}
+
+// Issuers publish such keys, and their users cannot change them.
+func TestLogin_sloppyKeys(t *testing.T) {
+	b := newBed(t)
+	for _, extra := range []object{{"x5c": []string{"-----BEGIN CERTIFICATE-----"}}, {"x5t": "0a1b="}, {"use": "jwt-svid"}, {}} {
+		text, err := b.issuer.public().MarshalJSON()
+		must(t, err)
+		must(t, json.Unmarshal(text, &extra))
+		extra["x"] = fmt.Sprint(extra["x"], "=")
+		b.advance(keyLifetime)
+		b.issuer.publish(extra)
+		b.wantUser(b.token(nil), "app")
+	}
 }
 
 // All tokens of one pod have the same caller, so that a crash loop replaces the pod's own certificates.

@@ -56,6 +56,9 @@ func runCARotate(c *cli.Context) error {
 		if err != nil {
 			return ExplainError(err)
 		}
+		if rules, _ := pb.NewPKIClient(cl.ActiveConnection()).ListLoginRules(ctx, &pb.ListLoginRulesRequest{}); len(rules.GetLoginRules()) > 0 { // only for a hint
+			next += "\nbefore and after you retire, also update the ca.pem of the callers that log in with OIDC tokens"
+		}
 		return printTrust(s, cl, t, next)
 	})
 }

@@ -1,6 +1,7 @@
 package cert
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -21,7 +22,7 @@ const loginCheckInterval = time.Minute
 
 func idTokenFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "id-token-file", Usage: "file with an OIDC token"},
+		&cli.StringFlag{Name: "id-token-file", Usage: "file with an OIDC token, or - for standard input"},
 		&cli.StringFlag{Name: "id-token-command", Usage: "shell command that prints an OIDC token"},
 	}
 }
@@ -38,6 +39,7 @@ func tokenSource(c *cli.Context) (login.Source, error) {
 type certLogin struct {
 	certRenewal // for --then
 	source      login.Source
+	name        string             // of the files; it stays if the rule gets another user, because an application reads them
 	last        *login.Certificate // what the files contain; nil before the first login
 }
 
@@ -84,7 +86,8 @@ func (l *certLogin) once(ctx context.Context) error {
 		return l.runHook()
 	}
 	job.request.CN = got.Leaf.Subject.CommonName // the rule decides the user, and so the names of the files
-	job.out = certificate.OutputPaths(c.String("out"), job.request.CN)
+	l.name = cmp.Or(l.name, job.request.CN)
+	job.out = certificate.OutputPaths(c.String("out"), l.name)
 	if err := job.planContext(nil); err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func loginRuleCommand() *cli.Command {
 				Action: session.WithArgs(1, "login-rule remove requires one name; see conclave login-rule list", runLoginRuleRemove),
 			},
 			{
-				Name: "explain", Usage: "Show which rule accepts a token, or why it is refused", Description: "Issues no certificate. Exits with 1 if the token is refused.",
+				Name: "explain", Usage: "Show which rule accepts a token, or why it is refused", Description: "Shows the decision of one member, and issues no certificate. Exits with 1 if the token is refused.",
 				Flags: idTokenFlags(), Action: session.WithoutArgs(runLoginRuleExplain),
 			},
 		},
@@ -118,6 +118,9 @@ func reportRuleChange(s *session.Session, verb, name string, r *pb.LoginRuleResp
 	text := fmt.Sprintf("%s login rule %q", verb, name)
 	if n := r.GetRevokedCertificates(); n > 0 {
 		text += ", and revoked " + printing.Count(n, "certificate")
+	}
+	for _, other := range r.GetStillAcceptedBy() {
+		session.Warn(s.CLI, fmt.Sprintf("login rule %q still accepts the same tokens", other))
 	}
 	return session.PrintResult(s.CLI, text+".\n", session.Fields{"name": name, "revoked_certificates": r.GetRevokedCertificates()})
 }

@@ -37,7 +37,7 @@ func certRenewCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "key-file", Usage: "private key file (default: the certificate file, or NAME-key.pem next to it)"},
 			&cli.BoolFlag{Name: "force", Usage: "renew even if the certificate is not due"},
-			&cli.StringFlag{Name: "then", Usage: "shell command to run after the files are replaced"},
+			&cli.StringFlag{Name: "then", Usage: "shell command to run after the files are replaced; with --daemon, for up to 5 minutes"},
 			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and renew whenever the certificate is due"},
 		}, signerFlags()...),
 		Action: runCertRenew,
@@ -236,11 +236,20 @@ func (r *certRenewal) encrypt(keyPEM []byte) ([]byte, error) {
 	return session.Passphrases(r.c).Lock(keyPEM)
 }
 
-// runHook runs the command of --then.
+// hookTimeout bounds the command of --then with --daemon, where it would delay all later renewals.
+const hookTimeout = 5 * time.Minute
+
+// runHook runs the command of --then. It terminates the command if this process is interrupted.
 func (r *certRenewal) runHook() error {
+	ctx, cancel := session.Interruptible(r.c)
+	defer cancel()
+	if r.c.Bool("daemon") {
+		ctx, cancel = context.WithTimeoutCause(ctx, hookTimeout, fmt.Errorf("terminated after %v", hookTimeout))
+		defer cancel()
+	}
 	if command := r.c.String("then"); command != "" {
-		if err := session.RunChild(r.c, []string{"/bin/sh", "-c", command}, nil, nil); err != nil {
-			return fmt.Errorf("--then %q: %w", command, err)
+		if err := session.RunChild(r.c, []string{"/bin/sh", "-c", command}, nil, ctx.Done()); err != nil {
+			return fmt.Errorf("--then %q: %w", command, cmp.Or(context.Cause(ctx), err))
 		}
 	}
 	r.hookPending = false

@@ -28,7 +28,7 @@ func certRequestCommand() *cli.Command {
 			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files; not needed for those of an earlier OIDC login as the same user"},
 			saveContextFlag(),
 			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and overwrite the files with a new OIDC login when the certificate is due or was revoked"},
-			&cli.StringFlag{Name: "then", Usage: "shell command to run after each OIDC login"},
+			&cli.StringFlag{Name: "then", Usage: "shell command to run after each OIDC login; with --daemon, for up to 5 minutes"},
 		}),
 		Action: session.WithoutArgs(runCertRequest),
 	}

@@ -78,13 +78,15 @@ const keepCertificate = "no login"
 func KeepCertificate(c *cli.Context) { remember(c, keepCertificate, true) }
 
 // RefreshLogin replaces the certificate of a context that has a token command, if the session uses it and it
-// has expired, or if force is set.
+// has expired, or if force is set. The session then also does so when it reconnects.
 func (s *Session) RefreshLogin(force bool) error {
 	saved, _ := SelectedContext(s.CLI) // EffectiveSettings has read it
-	if saved.Cert != s.TLS.Cert {
+	if saved.IDTokenCommand == "" || saved.Cert != s.TLS.Cert {
 		return nil
 	}
-	return login.Cluster{Options: s.Options}.Refresh(s.CLI.Context, saved, force)
+	cluster := login.Cluster{Options: s.Options}
+	s.BeforeDial = cluster.Refresher(s.CLI.Context, saved)
+	return cluster.Refresh(s.CLI.Context, saved, force)
 }
 
 // NewLocal prepares a command that only reads files. It ignores the variables for clusters, DNS

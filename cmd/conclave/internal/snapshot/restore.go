@@ -149,7 +149,7 @@ func printInvalidated(w io.Writer, list []*conclavepb.Issued) {
 	if n := len(names) - maxNamed; n > 0 {
 		names, more = names[:maxNamed], fmt.Sprintf(" and %d more", n)
 	}
-	fmt.Fprintf(w, "The new cluster creates its own CAs. Issue new certificates (conclave cert issue) for these holders, or restore with --keep-cas: %s%s\n", strings.Join(names, ", "), more)
+	fmt.Fprintf(w, "The new cluster creates its own CAs, and has no login rules. Issue new certificates (conclave cert issue) for these holders, or restore with --keep-cas: %s%s\n", strings.Join(names, ", "), more)
 }
 
 // maxNamed is the maximum number of names in a message.

@@ -48,12 +48,14 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 	case cfg.CRLFile != "":
 		fmt.Fprintf(out, "Applied %s. Revoked certificates added: %d.\n", cfg.CRLFile, kept.Revoked)
 		fmt.Fprintf(warn, "Warning: revocations newer than the CRL (valid from %s) are undone. So are evictions and secret rotations after\n"+
-			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Start all members, then repeat them.\n"+
-			"Login rules are not restored, because a CRL cannot say which of them were removed.\n", kept.ListSigned.UTC().Format(time.RFC3339))
+			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Start all members, then repeat them.\n", kept.ListSigned.UTC().Format(time.RFC3339))
 	case cfg.Backup == nil: // otherwise printBuilt has said which revocations are kept
 		fmt.Fprintln(warn, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates, login rules and cluster secrets are valid again.\n"+
 			"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+
 			"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise start all members, then repeat those commands.")
+	}
+	if cfg.CRLFile != "" {
+		fmt.Fprintln(warn, "Warning: login rules are not restored, because a CRL cannot say which of them were removed.")
 	}
 	if !kept.Seeded {
 		fmt.Fprintln(warn, "Warning: the peer URLs are not https, so the member needs --cluster-secret-file to use the kept CAs.\n"+
