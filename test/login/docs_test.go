@@ -48,7 +48,7 @@ func TestDocs_limits(t *testing.T) {
 			}
 		}),
 		"a rule's URLs, audience and claims": rule(func(r *pb.LoginRule, n int) { r.Audience = strings.Repeat("é", n) }),
-		"a rule's CA bundle":                 rule(func(r *pb.LoginRule, n int) { r.Ca = issuer.CA + strings.Repeat("\n", n-len(issuer.CA)) }),
+		"a rule's CA bundle":                 rule(func(r *pb.LoginRule, n int) { r.Ca = issuer.CA + strings.Repeat("#", n-len(issuer.CA)) }),
 		"lifetime of a certificate":          rule(func(r *pb.LoginRule, days int) { r.LifetimeSeconds = int64(days) * 24 * 60 * 60 }),
 		"certificates from logins":           rule(func(r *pb.LoginRule, n int) { r.MaxCertificates = uint32(n) }),
 	}

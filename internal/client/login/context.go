@@ -46,7 +46,7 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 		if !force {
 			c.TLS.Cacert = saved.CACert
 		}
-		c.replacesCA = true
+		c.replacesCA = c.TLS.Cacert == saved.CACert
 		if got, err = c.Login(ctx, source); err == nil {
 			err = got.Write(certificate.Output{Cert: saved.Cert, Key: saved.Key, CA: saved.CACert}, true)
 		}
@@ -58,19 +58,22 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 }
 
 // Refresher returns Refresh for each new connection of a running command. It reports a failure as a warning,
-// and then pauses, because each attempt may open a browser.
+// and pauses longer after each, because each attempt may open a browser.
 func (c Cluster) Refresher(ctx context.Context, saved contexts.Context) func() {
 	var mu sync.Mutex
-	var failed time.Time
+	var retryAt time.Time
+	backoff := wait.Backoff{Min: 500 * time.Millisecond, Max: time.Minute}
 	return func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if time.Since(failed) < time.Minute {
+		if time.Now().Before(retryAt) {
 			return
 		}
 		if err := c.Refresh(ctx, saved, false); err != nil {
-			failed = time.Now()
+			retryAt = time.Now().Add(backoff.Next())
 			fmt.Fprintf(c.Stderr, "Warning: %v\n", err)
+		} else {
+			backoff.Reset()
 		}
 	}
 }
