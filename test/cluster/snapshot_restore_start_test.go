@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -273,17 +274,24 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 	lost.Stop()
 	for _, c := range []struct {
 		again func()
-		way   string
+		way   string // a pattern
 	}{
 		{func() {}, "conclave member readmit m3"},
-		{func() { restore(t, lost, file, 1000) }, `"conclave member add m3 --peer-urls=` + lost.PeerURL + `", then start it with an empty data directory`},
+		// Either side may refuse the other first. m3 itself cannot know whether the others have served clients.
+		{func() { restore(t, lost, file, 1000) }, `"conclave member add m3 --peer-urls=` + lost.PeerURL + `", then start it with an empty data directory|` +
+			`if the others have already served clients, run "conclave member remove" and "conclave member add"`},
 		{func() { restore(t, lost, file, 0) }, `run "conclave member readmit `}, // the peers or the leader may refuse it first
 	} {
 		if err := os.RemoveAll(lost.Dir); err != nil {
 			t.Fatal(err)
 		}
 		c.again()
-		refusedStart(t, lost, "snapshot restore", c.way)
+		lost.Launch()
+		said := fmt.Sprint(lost.AwaitEnd())
+		restoresAll := strings.Contains(strings.ReplaceAll(said, "if none has, run `conclave snapshot restore`", ""), "snapshot restore")
+		if restoresAll || !regexp.MustCompile(c.way).MatchString(said) {
+			t.Errorf("m3 says %q, want %q and no restore", said, c.way)
+		}
 	}
 	replace(t, c, lost)
 }
