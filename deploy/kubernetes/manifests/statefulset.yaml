@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   annotations:
     checksum/pod: 6e15508fff78457f13ae233da853cbef935c5e1ba4f0869ff048743ea9e98db2 # tells the next upgrade whether it restarts pods
 spec:
@@ -25,7 +25,7 @@ spec:
       labels:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: conclave-tmp
     spec:
@@ -57,7 +57,7 @@ spec:
               app.kubernetes.io/instance: conclave
       containers:
         - name: conclave
-          image: "localhost/conclave:0.3.0"
+          image: "localhost/conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
