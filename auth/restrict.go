@@ -2,9 +2,7 @@ package auth
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -63,36 +61,12 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	return changes
 }
 
-// RestrictBeside is Restrict for a later state on another branch. fork is the common ancestor of both states.
-// Access that this state was granted after the fork stays, because the later state never had it.
-func (s *Store) RestrictBeside(later, fork *View) (changes []string) {
-	now, both := s.Current(), *later
-	both.users, both.roles = maps.Clone(later.users), maps.Clone(later.roles)
-	for name, r := range now.roles {
-		had, has := fork.roles[name], later.roles[name]
-		if had != nil && has == nil {
-			continue
-		}
-		had, next := cmp.Or(had, &Role{}), *cmp.Or(has, &Role{name: name, changed: r.changed})
-		granted := slices.DeleteFunc(slices.Clone(r.perms), func(p *authpb.Permission) bool { return had.grant.allows(p) })
-		next.perms, next.privileges = slices.Concat(next.perms, granted), withNew(next.privileges, r.privileges, had.privileges)
-		next.grant, both.roles[name] = grantOf(next.perms), &next
-	}
-	for name, u := range now.users {
-		had, has := fork.users[name], later.users[name]
-		if had != nil && has == nil {
-			continue
-		}
-		next := *cmp.Or(has, u)
-		next.roles, both.users[name] = withNew(next.roles, u.roles, cmp.Or(had, &User{}).roles), &next
-	}
-	return s.Restrict(&both)
-}
-
-// withNew returns list with the items of now that were not there before, sorted.
-func withNew(list, now, before []string) []string {
-	added := slices.DeleteFunc(slices.Clone(now), func(item string) bool { return slices.Contains(before, item) })
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(list, added))))
+// AddsNothingTo reports whether v, the newest state of a cluster that was restored to a time, has no removals
+// beyond those in earlier. earlier must be the result of Restrict with the newest state of the first cluster.
+// Each change and each Restrict raises the revision, so if both have the same, nobody has changed a user or
+// a role since the first restore.
+func (v *View) AddsNothingTo(earlier *View) bool {
+	return v.revision == earlier.revision && v.floor == v.revision && (earlier.enabled || !v.enabled)
 }
 
 // within returns r without the permissions and privileges that a later version of it lacks. Where

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -87,19 +88,27 @@ func TestRestrict(t *testing.T) {
 	}
 }
 
-func TestRestrictBeside(t *testing.T) {
-	const fork = "role r READ:a:c; role s; user u p r s; user gone p"
-	const target = "role r READ:a:c WRITE:x:z backup; role s; role app READ:k:l; user u p app r s; user gone p; user app p app"
-	for name, c := range map[string]struct{ later, want string }{
-		"no change":      {fork, target},
-		"removals":       {"role r; user u q", "role r WRITE:x:z backup; role app READ:k:l; user u q app; user app p app"},
-		"the same names": {fork + "; role app WRITE:a:z; user app q r", strings.Replace(target, "user app p", "user app q", 1)},
+// The first restore went back to a state without the user app. Its cluster removes nothing unless it changes users.
+func TestAddsNothingTo(t *testing.T) {
+	const first, newest = "user root p root", "user root p root; user app p"
+	for name, c := range map[string]struct {
+		change func(*Store) error
+		want   bool
+	}{
+		"no change":              {func(*Store) error { return nil }, true},
+		"authentication enabled": {func(s *Store) error { return s.Enable(nil) }, false},
+		"added and deleted again": {func(s *Store) error {
+			return errors.Join(s.UserAdd(&pb.AuthUserAddRequest{Name: "app"}), s.UserDelete(&pb.AuthUserDeleteRequest{Name: "app"}))
+		}, false},
 	} {
-		s := storeFrom(t, target)
-		changes := s.RestrictBeside(storeFrom(t, c.later).View(), storeFrom(t, fork).View())
-		got, _ := s.Freeze()
-		if want := summaryOf(storeFrom(t, c.want).View()); summaryOf(got) != want {
-			t.Errorf("%s: got %s, want %s; changes %q", name, summaryOf(got), want, changes)
+		between, target := storeFrom(t, first), storeFrom(t, newest)
+		between.Restrict(storeFrom(t, newest).View())
+		target.Restrict(storeFrom(t, newest).View())
+		if err := c.change(between); err != nil {
+			t.Fatal(err)
+		}
+		if got := between.Current().AddsNothingTo(target.Current()); got != c.want {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
 }

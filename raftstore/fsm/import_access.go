@@ -14,33 +14,20 @@ import (
 // cluster, and removes the access that users have lost there; see auth.Store.Restrict. It returns a
 // description of each change. Call it before Import.
 func KeepRevocations(path, later string) (changes []string, err error) {
-	return keepRevocations(path, later, false, nil)
+	return keepRevocations(path, later, false, false)
 }
 
 // KeepSuccessorRevocations is KeepRevocations for the state of a cluster that has replaced the
-// snapshot's, and may have other CAs. If it came from an earlier state than the snapshot, fork is the
-// path of that state, and otherwise empty.
-func KeepSuccessorRevocations(path, later, fork string) (changes []string, err error) {
-	var earlier *auth.View
-	if fork != "" {
-		err = viewSnapshot(fork, func(tx *bbolt.Tx) error {
-			users, err := auth.Open(tx)
-			if err == nil {
-				earlier = users.View()
-			}
-			return err
-		})
-	}
-	if err != nil {
-		return nil, err
-	}
-	return keepRevocations(path, later, true, earlier)
+// snapshot's, and may have other CAs. beside says that this cluster came from an earlier state than the
+// snapshot. The caller has then applied the newest state of the snapshot's own cluster first.
+func KeepSuccessorRevocations(path, later string, beside bool) (changes []string, err error) {
+	return keepRevocations(path, later, true, beside)
 }
 
-func keepRevocations(path, later string, successor bool, fork *auth.View) (changes []string, err error) {
+func keepRevocations(path, later string, successor, beside bool) (changes []string, err error) {
 	err = viewSnapshot(later, func(from *bbolt.Tx) error {
 		return editLedger(path, func(tx *bbolt.Tx) error {
-			if changes, err = restrictUsers(tx, from, fork); err != nil {
+			if changes, err = restrictUsers(tx, from, beside); err != nil {
 				return err
 			}
 			revoked, err := replaceLedger(tx, from, successor)
@@ -53,7 +40,7 @@ func keepRevocations(path, later string, successor bool, fork *auth.View) (chang
 	return changes, err
 }
 
-func restrictUsers(tx, from *bbolt.Tx, fork *auth.View) (changes []string, err error) {
+func restrictUsers(tx, from *bbolt.Tx, beside bool) (changes []string, err error) {
 	users, err := auth.Open(tx)
 	if err != nil {
 		return nil, err
@@ -62,10 +49,11 @@ func restrictUsers(tx, from *bbolt.Tx, fork *auth.View) (changes []string, err e
 	if err != nil {
 		return nil, err
 	}
-	if fork == nil {
-		changes = users.Restrict(later.View())
-	} else {
-		changes = users.RestrictBeside(later.View(), fork)
+	if beside && later.View().AddsNothingTo(users.View()) {
+		return nil, nil
+	}
+	if changes = users.Restrict(later.View()); beside && len(changes) > 0 {
+		changes = append(changes, "users or roles were changed after an earlier restore, so all access that the newest cluster lacks counts as removed")
 	}
 	_, records := users.Freeze()
 	return changes, records.Write(tx)

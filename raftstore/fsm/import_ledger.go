@@ -20,14 +20,20 @@ func ReadLedger(path string) (view *ledger.View, err error) {
 	return view, err
 }
 
-// ReplaceLedger gives the snapshot at path the ledger of a newer one, before Import. now is in
-// seconds since 1970. See ledger.Replace.
+// ReplaceLedger gives the snapshot at path the ledger of a newer one, and removes the access that users have
+// lost there. Call it before Import. now is in seconds since 1970. See ledger.Replace and auth.Store.Restrict.
 func ReplaceLedger(path, newer string, now int64) error {
 	return viewSnapshot(newer, func(from *bbolt.Tx) error {
 		if _, err := loadLevel(from, NewestLevel); err != nil {
 			return err
 		}
-		return editLedger(path, func(tx *bbolt.Tx) error { return ledger.Replace(tx, from, now) })
+		return editLedger(path, func(tx *bbolt.Tx) error {
+			if err := ledger.Replace(tx, from, now); err != nil {
+				return err
+			}
+			_, err := restrictUsers(tx, from, false)
+			return err
+		})
 	})
 }
 

@@ -282,8 +282,10 @@ func lostAllDisksWithCRL(s *site) {
 // in its log only.
 func wrongData(s *site) {
 	s.retry("root", "cert", "issue", "--profile", "client", "--cn", "alice", "--out", "alice")
+	s.retry("root", "user", "add", "bob:leaked")
 	s.backup()
 	s.retry("root", "put", "k", "wrong")
+	s.retry("root", "user", "delete", "bob")
 	s.evictLast()
 	s.retry("root", "snapshot", "save", "newer.db")
 	s.retry("root", "cert", "revoke", "--user", "alice")
@@ -300,6 +302,9 @@ func wrongData(s *site) {
 	s.bootAll()
 	s.works("root")
 	s.rejects("alice")
+	if users := s.retry("root", "user", "list"); strings.Contains(users, "bob") {
+		s.T.Errorf("the deleted user is back: %s", users)
+	}
 	s.diagnoses(nil, "failed", "evicted-cas", " cert ca retire")
 }
 

@@ -81,7 +81,7 @@ func (w *world) restoreWithRevocations(string) {
 	w.sh("mv %s %s", hosts[w.step%len(hosts)].dataDir(), source)
 	w.restoreOn(hosts, "--keep-cas", "--revocations-from", source)
 	w.sh("rm -r %s", source)
-	w.auth, w.upgraded = w.backup.auth, true
+	w.auth, w.upgraded = w.auth || w.backup.auth, true
 	for _, h := range hosts {
 		w.start(h)
 	}

@@ -97,7 +97,7 @@ func TestRestoreFrom_rollback(t *testing.T) {
 }
 
 // The first restore goes too far back, and replaces the CAs. The second keeps the new CAs, and does not
-// take a role that the first never had for a deleted one.
+// take a role that the first never had for a deleted one, unless the first may have deleted it.
 func TestRestoreFrom_secondAttempt(t *testing.T) {
 	t.Parallel()
 	s := startSiteOf(t, 1, true)
@@ -133,5 +133,18 @@ func TestRestoreFrom_secondAttempt(t *testing.T) {
 	s.destroy(m)
 	if facts, err := preview(late, "", false); err != nil || !strings.Contains(facts, "CAs are kept") || strings.Contains(facts, "stays deleted") {
 		t.Errorf("the second restore: %s, %v", facts, err)
+	}
+
+	s.flags = func(c *daemon.Config) { c.RestoreFrom = s.store }
+	start(m)
+	root = s.client(m, "root")
+	_, err = root.RoleAdd(t.Context(), "app")
+	must(t, err)
+	_, err = root.RoleDelete(t.Context(), "app")
+	must(t, err)
+	mark("e")
+	s.destroy(m)
+	if facts, err := preview(late, "", false); err != nil || !strings.Contains(facts, `role "app" stays deleted`) {
+		t.Errorf("after the role was added and deleted: %s, %v", facts, err)
 	}
 }

@@ -42,7 +42,7 @@ type RestoreConfig struct {
 	// With NewCAs, the new cluster generates its own CAs instead of using those in the snapshot.
 	NewCAs bool
 	// RevocationsFrom is a newer snapshot, or the data directory of a stopped member. Its CAs,
-	// secret and revocations replace those in Snapshot.
+	// secret, passwords and revocations replace those in Snapshot.
 	RevocationsFrom string
 	// CRLFile has revocation lists of the snapshot's CAs. Their entries are added.
 	CRLFile  string

@@ -44,13 +44,14 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 		return
 	case cfg.RevocationsFrom != "":
 		fmt.Fprintf(out, "Took the CAs, the cluster secret and the revocations from %s. Revoked certificates added: %d.\n", c.String("revocations-from"), kept.Revoked)
+		fmt.Fprintln(out, "Passwords are those of that source, and the users, roles and permissions that it lacks stay removed.")
 		fmt.Fprintln(warn, "Warning: revocations, evictions and rotations that this source does not contain are undone. Start all members, then repeat them.")
 	case cfg.CRLFile != "":
 		fmt.Fprintf(out, "Applied %s. Revoked certificates added: %d.\n", cfg.CRLFile, kept.Revoked)
-		fmt.Fprintf(warn, "Warning: revocations newer than the CRL (valid from %s) are undone. So are evictions and secret rotations after\n"+
+		fmt.Fprintf(warn, "Warning: revocations newer than the CRL (valid from %s) are undone. So are changes to users, evictions and secret rotations after\n"+
 			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Start all members, then repeat them.\n", kept.ListSigned.UTC().Format(time.RFC3339))
 	case cfg.Backup == nil: // otherwise printBuilt has said which revocations are kept
-		fmt.Fprintln(warn, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates, login rules and cluster secrets are valid again.\n"+
+		fmt.Fprintln(warn, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates, passwords, login rules and cluster secrets are valid again.\n"+
 			"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+
 			"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise start all members, then repeat those commands.")
 	}
