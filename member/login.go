@@ -84,7 +84,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	defer login.Leave()
 	attempt.Right()
 	if m.cfg.JWT != nil {
-		return m.cfg.JWT.Issue(user, v.Revision())
+		return m.cfg.JWT.IssueIn(m.View().Incarnation, user, v.Revision())
 	}
 	if m.lasts(login.Token) {
 		return login.Token, nil
@@ -118,7 +118,7 @@ func (m *Member) lasts(text string) bool {
 // auth.ErrInvalidToken, those of a read.
 func (m *Member) Identify(ctx context.Context, text string) (*auth.Identity, error) {
 	if m.cfg.JWT != nil {
-		id, err := m.cfg.JWT.Identify(text)
+		id, err := m.cfg.JWT.IdentifyIn(m.View().Incarnation, text)
 		if err != nil {
 			return nil, auth.ErrInvalidToken
 		}

@@ -24,7 +24,7 @@ var (
 )
 
 // JWT signs and verifies tokens with one signature method. They are compatible with etcd's, and have
-// the claims username, revision and exp.
+// the claims username, revision and exp. See IssueIn for the claim incarnation.
 type JWT struct {
 	method jwt.SigningMethod
 	sign   any // nil: verifies only
@@ -160,15 +160,26 @@ func (j *JWT) fits() error {
 
 // Issue returns a signed token for a user at an auth revision. Error: ErrVerifyOnly.
 func (j *JWT) Issue(user string, revision uint64) (string, error) {
+	return j.IssueIn("", user, revision)
+}
+
+// IssueIn is Issue for a token that only one incarnation of a cluster accepts. A restore sets the auth
+// revision back, so the revision alone cannot show that a token is from before a new password.
+func (j *JWT) IssueIn(incarnation, user string, revision uint64) (string, error) {
 	if j.sign == nil {
 		return "", ErrVerifyOnly
 	}
 	claims := jwt.MapClaims{"username": user, "revision": revision, "exp": time.Now().Add(j.ttl).Unix()}
+	if incarnation != "" {
+		claims["incarnation"] = incarnation
+	}
 	if j.audience != "" {
 		claims["aud"] = j.audience
 	}
 	return jwt.NewWithClaims(j.method, claims).SignedString(j.sign)
 }
+
+var errIncarnation = errors.New("the token was issued by another cluster")
 
 // errClaims means that a token has a good signature, but lacks a claim.
 var errClaims = errors.New("claims username and revision are missing")
@@ -177,6 +188,8 @@ type claims struct {
 	jwt.RegisteredClaims
 	User     *string `json:"username"`
 	Revision *uint64 `json:"revision"`
+	// Incarnation is empty in the tokens of etcd, of other signers, and of versions up to 0.3.0.
+	Incarnation string `json:"incarnation"`
 }
 
 // Verify returns the user and the auth revision in a token, if its signature is good and it has not

@@ -27,7 +27,10 @@ func newVerified() *verified { return &verified{young: make(map[auth.TokenHash]v
 
 // Identify is Verify with a cache, for tokens that come with many requests. The identity is shared:
 // the caller must not change it.
-func (j *JWT) Identify(token string) (*auth.Identity, error) {
+func (j *JWT) Identify(token string) (*auth.Identity, error) { return j.IdentifyIn("", token) }
+
+// IdentifyIn is Identify for the tokens of IssueIn. Because of the cache, a JWT must serve only one cluster.
+func (j *JWT) IdentifyIn(incarnation, token string) (*auth.Identity, error) {
 	hash := Hash(token)
 	if id := j.known.find(hash); id != nil {
 		return id, nil
@@ -35,6 +38,9 @@ func (j *JWT) Identify(token string) (*auth.Identity, error) {
 	c, err := j.claims(token)
 	if err != nil {
 		return nil, err
+	}
+	if c.Incarnation != "" && c.Incarnation != incarnation {
+		return nil, errIncarnation
 	}
 	id := &auth.Identity{User: *c.User, Revision: *c.Revision}
 	j.known.add(hash, verifiedToken{id: id, end: c.ExpiresAt.Time})

@@ -22,7 +22,8 @@ var bcryptHash = regexp.MustCompile(`\$2[a-z]?\$\d\d\$[./A-Za-z0-9]+`)
 var pastedSpace = regexp.MustCompile(`^[a-z-]+:[^\P{Zs} ]`)
 
 // checkPasted refuses characters from a web page in keys, and around values without quotes: they
-// would become part of a name or a prefix. A value in straight quotes may have any character.
+// would become part of a name or a prefix. A value in straight quotes may have any character. It also
+// refuses tags, because "prefix: !app" would be the empty prefix.
 func checkPasted(n *yaml.Node) error {
 	for i, child := range n.Content {
 		odd, found := textfile.OddEdge(child.Value)
@@ -30,6 +31,9 @@ func checkPasted(n *yaml.Node) error {
 		joinedToValue := n.Kind != yaml.MappingNode && pastedSpace.MatchString(child.Value)
 		if !found && (isKey || joinedToValue) {
 			odd, found = textfile.RuneAt(child.Value, strings.IndexFunc(child.Value, textfile.IsOdd))
+		}
+		if strings.HasPrefix(child.Tag, "!") && !strings.HasPrefix(child.Tag, "!!") {
+			return fault(child, "YAML tags are not supported: put a value that begins with ! in quotes")
 		}
 		if found && child.Style == 0 {
 			return fault(child, "%s", textfile.Advice(odd))

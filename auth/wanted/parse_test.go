@@ -32,6 +32,7 @@ func TestParse_refuses(t *testing.T) {
 		{"role twice", head + "roles:\n- name: a\n- name: a\n", `line 5: role "a" is already defined on line 4`},
 		{"no name", head + "users:\n- {certificate: true}\n", "line 4: a user has no name"},
 		{"empty name", head + "roles:\n- name: ''\n", "line 4: the name of a role must be 1 to 32768 bytes long, not 0"},
+		{"a tag", head + "roles:\n- name: !app\n", "line 4: YAML tags are not supported"},
 		{"null name", head + "roles:\n- name:\n", "line 4: the name of a role must be a string"},
 		{"no login", head + "users:\n- name: a\n", `line 4: user "a" requires either a password-hash or password-file, or certificate: true`},
 		{"two logins", head + "users:\n- {name: a, certificate: true, password-hash: " + hash + "}\n", "requires either"},

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"math"
+	"net/url"
 	"slices"
+	"strings"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -59,14 +61,15 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 	if c := r.GetCertificate(); c != nil {
 		return l.markRevoked(c.GetSerial(), c.GetNotAfter(), now, false) || changed, nil
 	}
+	user := l.subjectOf(r.GetUser())
 	for serial, i := range l.current().issued {
-		if i.GetMember() == r.GetMember() && i.GetMember() != 0 || isOf(i, r.GetUser()) {
+		if i.GetMember() == r.GetMember() && i.GetMember() != 0 || isOf(i, user) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), now, false) || changed
 		}
 	}
-	if r.GetUser() != "" {
-		changed = l.requireInventory(r.GetUser(), false) || changed
-		changed = l.revokeTokens(isFor(r.GetUser()), now) || changed
+	if user != "" {
+		changed = l.requireInventory(user, false) || changed
+		changed = l.revokeTokens(isFor(user), now) || changed
 	} else if l.level >= OriginLevel {
 		changed = l.requireInventory(memberKey(r.GetMember()), false) || changed
 	}
@@ -85,6 +88,7 @@ func (l *Ledger) DeleteUser(user string) (changed bool) {
 	if len(l.current().trust.GetGenerations()) == 0 {
 		return changed
 	}
+	user = l.subjectOf(user)
 	for serial, i := range l.current().issued {
 		if isOf(i, user) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), 0, true) || changed
@@ -92,6 +96,17 @@ func (l *Ledger) DeleteUser(user string) (changed bool) {
 	}
 	changed = l.revokeTokens(isFor(user), 0) || changed
 	return l.requireInventory(user, true) || changed
+}
+
+// subjectOf returns the subject of a user's certificates. With --client-cert-user uri, the certificates of
+// alice log in as conclave://DOMAIN/user/alice.
+func (l *Ledger) subjectOf(user string) string {
+	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && l.level >= LoginLevel {
+		if subject, ok := strings.CutPrefix(u.Path, "/user/"); ok && subject != "" {
+			return subject
+		}
+	}
+	return user
 }
 
 // isOf reports whether a certificate names the user. No user is called "".

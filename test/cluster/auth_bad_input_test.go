@@ -147,6 +147,12 @@ func TestAuth_badSignedTokens(t *testing.T) {
 			t.Errorf("alice's: %v", code)
 		}
 	}
+	// A restored cluster has the same key and users, and its auth revision may be lower.
+	other := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthToken = c.Members[0].Config().AuthToken }})
+	setUpUsers(t, client(t, other.Members[0].ClientURL))
+	if code := readsWith(t, other.Members[0].ClientURL, good); code != codes.Unauthenticated {
+		t.Errorf("in another cluster: %v", code)
+	}
 	deletes(t, url, "alice")
 	if code := readsWith(t, url, good); code != codes.PermissionDenied {
 		t.Errorf("of a user who is gone: %v", code)

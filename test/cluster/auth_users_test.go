@@ -406,7 +406,8 @@ func TestAuth_certificateNames(t *testing.T) {
 func TestAuth_certificateURIs(t *testing.T) {
 	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) { cfg.ClientCertUser = "uri" }})
-	certificate, err := x509.ParseCertificate(c.ClientTLS("poor").Certificates[0].Certificate[0])
+	old := c.ClientTLS("poor").Certificates[0]
+	certificate, err := x509.ParseCertificate(old.Certificate[0])
 	if err != nil || len(certificate.URIs) != 1 || certificate.Subject.CommonName != "poor" {
 		t.Fatalf("%v, %v", certificate, err)
 	}
@@ -435,5 +436,15 @@ func TestAuth_certificateURIs(t *testing.T) {
 	}
 	if _, err := secureClient(t, c, "alice").Put(within(t), "a/1", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		t.Errorf("a common name: %v", err)
+	}
+	// The certificates of a deleted user do not log in as the next user with that name.
+	ctx := bearing(within(t), token.Token)
+	_, deleted := root.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: user})
+	_, added := root.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: "new"})
+	if _, err := root.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil || deleted != nil || added != nil {
+		t.Fatal(deleted, added, err)
+	}
+	if code, answer := post(t, &tls.Config{Certificates: []tls.Certificate{old}, RootCAs: c.ClientTLS("nobody").RootCAs}, c.Members[0].ClientURL, rangePath, "", getA); code == http.StatusOK {
+		t.Errorf("the certificate of the deleted user: %s", answer)
 	}
 }

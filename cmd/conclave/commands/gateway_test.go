@@ -50,6 +50,14 @@ func TestGRPCProxy_ignoredFlags(t *testing.T) {
 	}
 }
 
+func TestGRPCProxy_revocationListRequiresCA(t *testing.T) {
+	t.Parallel()
+	_, _, err := proxyTLS(flagContext(t, grpcProxyFlags(), "--auto-tls", "--data-dir", t.TempDir(), "--client-crl-file", "crl.pem"), zerolog.Nop())
+	if err == nil || !strings.Contains(err.Error(), "add --trusted-ca-file") {
+		t.Error(err)
+	}
+}
+
 // --trusted-ca-file applies to --endpoints too, not only to --discovery-srv (CVE-2020-15136).
 func TestGatewayTLS_withoutDiscovery(t *testing.T) {
 	t.Parallel()

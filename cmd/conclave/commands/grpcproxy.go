@@ -3,6 +3,7 @@ package commands
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"math"
@@ -100,7 +101,7 @@ func runGRPCProxy(c *cli.Context) error {
 		if err := checkProxyFlags(c, o.Log); err != nil {
 			return err
 		}
-		secure, err := proxyTLS(c, o.Log)
+		secure, revoked, err := proxyTLS(c, o.Log)
 		if err != nil {
 			return exit.With(exit.BadArgs, err)
 		}
@@ -113,6 +114,7 @@ func runGRPCProxy(c *cli.Context) error {
 		return proxy.RunGRPC(ctx, proxy.GRPCOptions{
 			Options:              o,
 			TLS:                  secure,
+			Revoked:              revoked,
 			MetricsAddr:          c.String("metrics-addr"),
 			Namespace:            c.String("namespace"),
 			AdvertiseURL:         c.String("advertise-client-url"),
@@ -129,20 +131,22 @@ func runGRPCProxy(c *cli.Context) error {
 	})
 }
 
-// proxyTLS returns the TLS configuration for clients, nil for plaintext.
-func proxyTLS(c *cli.Context, log zerolog.Logger) (*tls.Config, error) {
+// proxyTLS returns the TLS configuration for clients, nil for plaintext, and the check for their open connections.
+func proxyTLS(c *cli.Context, log zerolog.Logger) (_ *tls.Config, revoked func([]*x509.Certificate) error, err error) {
 	side := filetls.Port{CertFile: c.String("cert-file"), KeyFile: c.String("key-file"), TrustedCAFile: c.String("trusted-ca-file"), CRLFile: c.String("client-crl-file")}
 	switch {
+	case side.CRLFile != "" && side.TrustedCAFile == "":
+		return nil, nil, errors.New("--client-crl-file requires a CA to verify certificates: add --trusted-ca-file")
 	case side.CertFile != "" || side.KeyFile != "":
 	case c.Bool("auto-tls"):
 		side.SelfSigned = &filetls.SelfSigned{
 			Dir: filepath.Join(c.String("data-dir"), "fixtures", "proxy"), Hosts: certificate.HostsOf("https://" + c.String("listen-addr")),
 			Validity: time.Duration(c.Uint("self-signed-cert-validity")) * 365 * 24 * time.Hour,
 		}
-	case side.TrustedCAFile != "" || side.CRLFile != "":
-		return nil, errors.New("--trusted-ca-file and --client-crl-file require TLS: also specify --cert-file and --key-file")
+	case side.TrustedCAFile != "":
+		return nil, nil, errors.New("--trusted-ca-file requires TLS: also specify --cert-file and --key-file")
 	default:
-		return nil, nil
+		return nil, nil, nil
 	}
 	options := filetls.Options{Client: side, Passphrases: session.Passphrases(c), Log: log}
 	for flag, version := range map[string]*uint16{"tls-min-version": &options.MinVersion, "tls-max-version": &options.MaxVersion} {
@@ -153,19 +157,18 @@ func proxyTLS(c *cli.Context, log zerolog.Logger) (*tls.Config, error) {
 		case "TLS1.3":
 			*version = tls.VersionTLS13
 		default:
-			return nil, fmt.Errorf("invalid --%s %q: expected TLS1.2 or TLS1.3", flag, given)
+			return nil, nil, fmt.Errorf("invalid --%s %q: expected TLS1.2 or TLS1.3", flag, given)
 		}
 	}
 	if options.MaxVersion != 0 && options.MinVersion > options.MaxVersion {
-		return nil, errors.New("--tls-min-version must not be higher than --tls-max-version")
+		return nil, nil, errors.New("--tls-min-version must not be higher than --tls-max-version")
 	}
-	var err error
 	if options.CipherSuites, err = (daemon.Config{CipherSuites: c.StringSlice("listen-cipher-suites")}).CipherSuiteIDs(); err != nil {
-		return nil, errors.New(strings.ReplaceAll(err.Error(), "--cipher-suites", "--listen-cipher-suites"))
+		return nil, nil, errors.New(strings.ReplaceAll(err.Error(), "--cipher-suites", "--listen-cipher-suites"))
 	}
 	files, err := filetls.New(options)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return files.ClientServer(), nil
+	return files.ClientServer(), files.ClientRevoked, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"math"
 	"net"
@@ -29,9 +30,10 @@ const shutdownTimeout = 5 * time.Second
 // GRPCOptions configure a gRPC proxy.
 type GRPCOptions struct {
 	Options
-	TLS         *tls.Config // for clients; nil: plaintext
-	MetricsAddr string      // optional second address or URL for /metrics and /health
-	Namespace   string      // prefix that is added to all keys
+	TLS         *tls.Config                           // for clients; nil: plaintext
+	Revoked     func(chain []*x509.Certificate) error // see listener.Options
+	MetricsAddr string                                // optional second address or URL for /metrics and /health
+	Namespace   string                                // prefix that is added to all keys
 
 	AdvertiseURL   string // replaces the members' URLs in member lists, unless it is empty
 	ResolverPrefix string // under which all proxies register; empty: no registration

@@ -3,13 +3,17 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -158,5 +162,30 @@ func TestGRPCProxy_gzip(t *testing.T) {
 	_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: make([]byte, 4<<20)})
 	if !strings.Contains(status.Convert(err).Message(), "after decompression larger than max") {
 		t.Errorf("a request that decompresses beyond the limit: %v", err)
+	}
+}
+
+func TestGRPCProxy_closesRevokedConnections(t *testing.T) {
+	t.Parallel()
+	sample := httptest.NewTLSServer(nil) // for its certificate
+	sample.Close()
+	p := newTestProxy(t, serveReadOnlyMember(t), &tls.Config{Certificates: sample.TLS.Certificates, ClientAuth: tls.RequireAnyClientCert, NextProtos: []string{"http/1.1"}})
+	p.Revoked = func([]*x509.Certificate) error { return errors.New("revoked") }
+	ln := loopbackListener(t)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = p.run(ctx, ln, nil) })
+	defer running.Wait()
+	defer stop()
+	roots := sample.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
+	conn, err := tls.Dial("tcp", ln.Addr().String(), &tls.Config{RootCAs: roots, Certificates: sample.TLS.Certificates, NextProtos: []string{"http/1.1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "GET /none HTTP/1.1\r\nHost: proxy\r\n\r\n")
+	_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // an idle connection stays open for two
+	if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("the connection is still open")
 	}
 }

@@ -27,7 +27,7 @@ func (p *grpcProxy) newMux(ln net.Listener) (*listener.Mux, error) {
 		return nil, err
 	}
 	return listener.New(listener.Options{
-		Listeners: sockets, TLS: p.TLS, Log: p.Log, Registry: prometheus.NewRegistry(), // a member's metrics, which the proxy does not export
+		Listeners: sockets, TLS: p.TLS, Revoked: p.Revoked, Log: p.Log, Registry: prometheus.NewRegistry(), // a member's metrics, which the proxy does not export
 		HandshakeTimeout: 10 * time.Second, MaxHandshakes: 1024, MaxStreams: uint32(min(p.MaxConcurrentStreams, math.MaxUint32)),
 	})
 }

@@ -45,6 +45,8 @@ func Parse(text string) (*Token, error) {
 		return nil, errors.New("the token is not signed with RSA, ECDSA or EdDSA")
 	case t.jwt.Header["crit"] != nil: // RFC 7515, section 4.1.11
 		return nil, errors.New("the token requires an unsupported extension (crit)")
+	case t.claims["events"] != nil: // RFC 8417, section 4.1
+		return nil, errors.New("the token reports an event, such as a logout, and is not an ID token")
 	}
 	return t, nil
 }

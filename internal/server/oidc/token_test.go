@@ -100,6 +100,7 @@ func TestLogin_badSignatures(t *testing.T) {
 		b.wantRefused(sign(t, jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, object{"alg": alg}, claims), symmetric)
 	}
 	b.wantRefused(sign(t, jwt.SigningMethodRS256, rsaKey(), object{"crit": []string{"b64"}, "b64": true}, claims), "crit")
+	b.wantRefused(b.token(object{"events": object{}}), "not an ID token")
 
 	good, other := strings.Split(b.token(nil), "."), strings.Split(b.token(object{"sub": "db"}), ".")
 	signed := good[0] + "." + good[1]
