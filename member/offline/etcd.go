@@ -1,10 +1,10 @@
 package offline
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -22,6 +22,7 @@ type Etcd struct {
 	Members        []fsm.Member // sorted by id
 	Authentication bool         // it is enabled
 	file           *fsm.EtcdFile
+	table          map[uint64]fsm.Member // the membership while the log is replayed
 }
 
 // OpenEtcd reads the state file and the log of a member of etcd. Errors: ErrEtcdBehind,
@@ -32,7 +33,7 @@ func OpenEtcd(state, log string) (*Etcd, error) {
 		return nil, err
 	}
 	e := &Etcd{file: file, Authentication: file.Authentication}
-	if err := e.read(log); err != nil {
+	if err := e.read(log, filepath.Dir(state)); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return e, nil
@@ -44,7 +45,7 @@ func (e *Etcd) Index() uint64 { return e.file.Index }
 // Close closes the files, so that etcd can start again.
 func (e *Etcd) Close() error { return e.file.Close() }
 
-func (e *Etcd) read(dir string) error {
+func (e *Etcd) read(dir, snapshots string) error {
 	log, err := etcdwal.Read(dir, e.file.Index)
 	if err != nil {
 		return err
@@ -53,59 +54,99 @@ func (e *Etcd) read(dir string) error {
 		return fmt.Errorf("%w: %d, up to entry %d, but the file is at entry %d", ErrEtcdBehind, n, log.Requests[n-1], e.file.Index)
 	}
 	e.ID, e.Cluster = log.Member, log.Cluster
+	after, err := e.begin(log, snapshots)
+	if err != nil {
+		return err
+	}
 	for _, c := range log.Changes {
-		if c.Index > log.Commit {
-			break
-		}
-		if err := e.change(c); err != nil {
-			return err
+		if c.Index > after && c.Index <= log.Commit {
+			if err := e.change(c); err != nil {
+				return err
+			}
 		}
 	}
-	if _, there := e.file.Members[e.ID]; !there {
+	if _, there := e.table[e.ID]; !there {
 		return fmt.Errorf("member %016x of this etcd is not among the members %s: it was removed from its cluster; to reuse this host, run \"conclave member add\" on the cluster, then start with an empty data directory and --initial-cluster-state existing",
 			e.ID, e.names())
 	}
-	e.Members = slices.AppendSeq(e.Members, maps.Values(e.file.Members))
-	slices.SortFunc(e.Members, func(a, b fsm.Member) int { return cmp.Compare(a.ID, b.ID) })
+	for _, id := range slices.Sorted(maps.Keys(e.table)) {
+		m, published := e.table[id], e.file.Members[id]
+		if m.ID = id; len(published.ClientURLs) > 0 {
+			m.Name, m.ClientURLs = published.Name, published.ClientURLs
+		}
+		e.Members = append(e.Members, m)
+	}
 	return nil
 }
 
-// change applies a change of the membership from the log, because etcd 3.4 does not write all
-// changes to the state file at once. Some may be in the file already. Applying them twice does
-// no harm, because the log has all changes up to the last one.
+// begin sets the membership from which etcd would start, and returns its position in the log. Up to version
+// 3.5, that is the one in the newest snapshot file, or an empty one.
+func (e *Etcd) begin(log etcdwal.Log, snapshots string) (index uint64, err error) {
+	var members map[uint64][]byte
+	if !e.file.HasMembership {
+		if members, index, err = etcdwal.Members(snapshots, log.Commit); err != nil {
+			return 0, err
+		}
+	}
+	logIsComplete := len(log.Changes) > 0 && log.Changes[0].Index == 1
+	if e.file.HasMembership || len(members) == 0 && !logIsComplete {
+		e.table = maps.Clone(e.file.Members)
+		return e.file.Index, nil
+	}
+	e.table = map[uint64]fsm.Member{}
+	for id, text := range members {
+		if e.table[id], err = fsm.ParseMember(text); err != nil {
+			return 0, fmt.Errorf("%w: member %x in the snapshot: %w", etcdwal.ErrDamaged, id, err)
+		}
+	}
+	if len(members) == 0 {
+		index = 0
+	}
+	return index, nil
+}
+
+// change applies a change of the membership from the log. etcd validates a change only after it is
+// committed, so the log also has those that it refused.
 func (e *Etcd) change(c etcdwal.Change) error {
-	known, there := e.file.Members[c.Member]
 	switch c.Kind {
 	case etcdwal.Remove:
-		delete(e.file.Members, c.Member)
+		delete(e.table, c.Member)
 		return nil
 	case etcdwal.AddVoter, etcdwal.AddLearner, etcdwal.Update:
 	default:
 		return fmt.Errorf("%w: the membership change in entry %d has unknown type %d", etcdwal.ErrDamaged, c.Index, c.Kind)
 	}
-	if e.file.Removed[c.Member] {
-		return nil
-	}
 	m, err := fsm.ParseMember(c.Context)
 	if err != nil {
 		return fmt.Errorf("%w: the membership change in entry %d: %w", etcdwal.ErrDamaged, c.Index, err)
 	}
-	switch {
-	case !there:
-		m.ID, m.Learner = c.Member, c.Kind == etcdwal.AddLearner
-		e.file.Members[c.Member] = m
-	case c.Kind == etcdwal.AddVoter: // perhaps a learner before
-		known.Learner = false
-		e.file.Members[c.Member] = known
-	case c.Kind == etcdwal.Update:
-		known.PeerURLs = m.PeerURLs
-		e.file.Members[c.Member] = known
+	known, there := e.table[c.Member]
+	_, stored := e.file.Members[c.Member]
+	for id, other := range e.table {
+		takenURL := slices.ContainsFunc(other.PeerURLs, func(u string) bool { return slices.Contains(m.PeerURLs, u) })
+		// The limit on learners is a setting, so only the state file shows whether another one was allowed.
+		surplusLearner := c.Kind == etcdwal.AddLearner && other.Learner && !stored && !e.file.Removed[c.Member]
+		if id != c.Member && (takenURL || surplusLearner) {
+			return nil
+		}
 	}
+	switch promotion := len(m.PeerURLs) == 0; {
+	case there && c.Kind == etcdwal.Update:
+		known.PeerURLs = m.PeerURLs
+	case there && promotion:
+		known.Learner = false
+	case there || promotion || c.Kind == etcdwal.Update:
+		return nil
+	default:
+		known = m
+		known.Learner = c.Kind == etcdwal.AddLearner
+	}
+	e.table[c.Member] = known
 	return nil
 }
 
 func (e *Etcd) names() (names []string) {
-	for id := range e.file.Members {
+	for id := range e.table {
 		names = append(names, fmt.Sprintf("%016x", id))
 	}
 	slices.Sort(names)

@@ -2,38 +2,61 @@ package offline
 
 import (
 	"errors"
+	"os/exec"
+	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/storage/etcdwal"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Changes in etcd's WAL may already be in its database file, so replaying one must be harmless.
+// etcd's WAL also has the changes that etcd refused.
 func TestEtcd_replaysMembershipChanges(t *testing.T) {
 	type table = map[uint64]fsm.Member
-	context := []byte(`{"peerURLs":["new"]}`)
+	const fresh, taken, promotion = `{"peerURLs":["new"]}`, `{"peerURLs":["old"]}`, `{"isPromote":true}`
 	oldURLs, newURLs := []string{"old"}, []string{"new"}
-	learner := fsm.Member{ID: 1, Name: "a", PeerURLs: oldURLs, Learner: true}
+	learner := fsm.Member{Name: "a", PeerURLs: oldURLs, Learner: true}
 	for name, tt := range map[string]struct {
-		kind   etcdwal.ChangeKind
-		member uint64
-		want   table
+		kind    etcdwal.ChangeKind
+		member  uint64
+		context string
+		want    table
 	}{
-		"add a voter":          {etcdwal.AddVoter, 2, table{1: learner, 2: {ID: 2, PeerURLs: newURLs}}},
-		"add a learner":        {etcdwal.AddLearner, 2, table{1: learner, 2: {ID: 2, PeerURLs: newURLs, Learner: true}}},
-		"add a known learner":  {etcdwal.AddLearner, 1, table{1: learner}},
-		"add a removed member": {etcdwal.AddVoter, 3, table{1: learner}},
-		"promote":              {etcdwal.AddVoter, 1, table{1: {ID: 1, Name: "a", PeerURLs: oldURLs}}},
-		"update":               {etcdwal.Update, 1, table{1: {ID: 1, Name: "a", PeerURLs: newURLs, Learner: true}}},
-		"remove":               {etcdwal.Remove, 1, table{}},
+		"add a voter":                {etcdwal.AddVoter, 2, fresh, table{1: learner, 2: {PeerURLs: newURLs}}},
+		"add a voter at a taken URL": {etcdwal.AddVoter, 2, taken, table{1: learner}},
+		"add a refused learner":      {etcdwal.AddLearner, 2, fresh, table{1: learner}},
+		"add an allowed learner":     {etcdwal.AddLearner, 3, fresh, table{1: learner, 3: {PeerURLs: newURLs, Learner: true}}},
+		"add a known learner":        {etcdwal.AddLearner, 1, fresh, table{1: learner}},
+		"promote":                    {etcdwal.AddVoter, 1, promotion, table{1: {Name: "a", PeerURLs: oldURLs}}},
+		"promote a stranger":         {etcdwal.AddVoter, 2, promotion, table{1: learner}},
+		"update":                     {etcdwal.Update, 1, fresh, table{1: {Name: "a", PeerURLs: newURLs, Learner: true}}},
+		"update a stranger":          {etcdwal.Update, 2, fresh, table{1: learner}},
+		"remove":                     {etcdwal.Remove, 1, "", table{}},
 	} {
-		e := &Etcd{file: &fsm.EtcdFile{Members: table{1: learner}, Removed: map[uint64]bool{3: true}}}
+		e := &Etcd{table: table{1: learner}, file: &fsm.EtcdFile{Members: table{3: {}}}}
 		for range 2 {
-			must(t, e.change(etcdwal.Change{Kind: tt.kind, Member: tt.member, Context: context}))
-			if !reflect.DeepEqual(e.file.Members, tt.want) {
-				t.Errorf("%s: members are %+v, want %+v", name, e.file.Members, tt.want)
+			must(t, e.change(etcdwal.Change{Kind: tt.kind, Member: tt.member, Context: []byte(tt.context)}))
+			if !reflect.DeepEqual(e.table, tt.want) {
+				t.Errorf("%s: members are %+v, want %+v", name, e.table, tt.want)
 			}
+		}
+	}
+}
+
+// The samples are from real members. Their database files do not have the membership that etcd itself uses.
+func TestOpenEtcd_membership(t *testing.T) {
+	for name, voters := range map[string]int{"3.4-restored": 1, "3.5-promoted": 2, "3.7-refused": 1} {
+		dir := t.TempDir()
+		if out, err := exec.Command("tar", "-xzf", filepath.Join("testdata", "etcd-"+name+".tar.gz"), "-C", dir).CombinedOutput(); err != nil {
+			t.Fatal(err, string(out))
+		}
+		e, err := OpenEtcd(filepath.Join(dir, "snap", "db"), filepath.Join(dir, "wal"))
+		must(t, err)
+		must(t, e.Close())
+		if len(e.Members) != voters || slices.ContainsFunc(e.Members, func(m fsm.Member) bool { return m.Learner || m.Name == "" || m.ID == 0 }) {
+			t.Errorf("%s: got %+v, want %d voters", name, e.Members, voters)
 		}
 	}
 }

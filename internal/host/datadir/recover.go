@@ -3,7 +3,9 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -40,12 +42,19 @@ func (d *Dir) recoverySwap(kept string) swap {
 
 // CheckRecoverable refuses a log directory that cannot be renamed.
 func (d *Dir) CheckRecoverable() error {
-	var wal, parent syscall.Stat_t
-	found := d.walFlag != "" && syscall.Stat(d.WAL, &wal) == nil && syscall.Stat(filepath.Join(d.WAL, ".."), &parent) == nil
-	if found && wal.Dev != parent.Dev {
+	if d.walFlag != "" && isMountPoint(d.WAL) {
 		return fmt.Errorf("--wal-dir %q is a mount point and cannot be renamed: move its contents into a subdirectory, and use that as --wal-dir here and for the member", d.WAL)
 	}
 	return nil
+}
+
+func isMountPoint(path string) bool {
+	mounts, _ := os.ReadFile("/proc/self/mounts") // for a bind mount within one file system; only Linux has it
+	if absolute, err := filepath.Abs(path); err == nil && strings.Contains(string(mounts), " "+absolute+" ") {
+		return true
+	}
+	var dir, parent syscall.Stat_t
+	return syscall.Stat(path, &dir) == nil && syscall.Stat(filepath.Join(path, ".."), &parent) == nil && dir.Dev != parent.Dev
 }
 
 // unusedKeptName returns a name for the directory that keeps the old member. The first choice is

@@ -167,6 +167,12 @@ func TestTakeOver_refusals(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, []string{"member.etcd", "move that directory away"}},
+		"log on another file system": {func(t *testing.T, dir string) {
+			wal := filepath.Join(dir, "member", "wal")
+			if err := errors.Join(os.Rename(wal, wal+".etcd"), os.Symlink("/dev", wal)); err != nil {
+				t.Fatal(err)
+			}
+		}, []string{"link to another file system", "--wal-dir"}},
 		"log cut": {func(t *testing.T, dir string) {
 			if err := os.Truncate(filepath.Join(dir, "member", "wal", etcdLogFile), 500); err != nil {
 				t.Fatal(err)

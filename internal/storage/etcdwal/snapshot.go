@@ -1,0 +1,69 @@
+package etcdwal
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A node is a directory or a key of etcd's v2 store.
+type node struct {
+	Value    string
+	Children map[string]node
+}
+
+// Members returns the membership in the newest snapshot file of dir that is not beyond an entry, and
+// the index of that snapshot. Each member is JSON, as in Change.Context. The index is 0 if there is no such file.
+func Members(dir string, upTo uint64) (members map[uint64][]byte, index uint64, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, e := range slices.Backward(entries) { // the names have the term and the index
+		if !strings.HasSuffix(e.Name(), ".snap") {
+			continue
+		}
+		path := filepath.Join(dir, e.Name())
+		raw, err := os.ReadFile(path)
+		if err != nil {
+			return nil, 0, err
+		}
+		if members, index, err = parseSnapshot(raw); err != nil {
+			return nil, 0, fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
+		} else if index <= upTo {
+			return members, index, nil
+		}
+	}
+	return nil, 0, err
+}
+
+func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err error) {
+	file, err := parse(raw)
+	if err != nil || len(file) == 0 || uint64(crc32.Checksum(file.bytes(2), castagnoli)) != file.number(1) {
+		return nil, 0, errors.New("checksum mismatch")
+	}
+	snapshot, err := parse(file.bytes(2))
+	if err != nil {
+		return nil, 0, err
+	}
+	metadata, err := parse(snapshot.bytes(2))
+	var store struct{ Root node }
+	if err == nil && len(snapshot.bytes(1)) > 0 {
+		err = json.Unmarshal(snapshot.bytes(1), &store)
+	}
+	members = map[uint64][]byte{}
+	for name, dir := range store.Root.Children["0"].Children["members"].Children {
+		id, bad := strconv.ParseUint(name, 16, 64)
+		fields := map[string]json.RawMessage{}
+		for _, attributes := range dir.Children {
+			bad = errors.Join(bad, json.Unmarshal([]byte(attributes.Value), &fields))
+		}
+		if members[id], err = json.Marshal(fields); bad != nil || err != nil {
+			return nil, 0, fmt.Errorf("member %s: %w", name, errors.Join(bad, err))
+		}
+	}
+	return members, metadata.number(2), err
+}
