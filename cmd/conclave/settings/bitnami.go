@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -21,16 +22,25 @@ const (
 // bitnamiVolume is where users of that image mount their volume.
 var bitnamiVolume = "/bitnami"
 
-// indirect are the variables about security whose value the image also takes from the file in NAME_FILE.
+// bitnamiConfigs is the directory in which the image looks for a configuration file.
+var bitnamiConfigs = "/opt/bitnami/etcd/conf"
+
+// indirect are the variables about security and identity whose value the image also takes from the file in NAME_FILE.
 var indirect = []string{
 	allowNone, "ETCD_AUTO_TLS", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH",
-	"ETCD_PEER_AUTO_TLS", "ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS",
+	"ETCD_PEER_AUTO_TLS", "ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE", "ETCD_DATA_DIR",
 }
 
-func (s *Settings) readBitnami(environ []string) (err error) {
+func (s *Settings) readBitnami(environ []string, hasFile bool) (err error) {
 	for _, kv := range environ {
 		if key, value, _ := strings.Cut(kv, "="); value != "" && bitnamiRemedy(key, value) != "" {
 			return fmt.Errorf("%s is a variable of Bitnami's etcd image that conclave does not support: %s", key, bitnamiRemedy(key, value))
+		}
+	}
+	for _, name := range []string{"etcd.yaml", "etcd.conf.yml"} {
+		path := filepath.Join(bitnamiConfigs, name)
+		if _, err := os.Stat(path); err == nil && !hasFile {
+			return fmt.Errorf("Bitnami's etcd image would read %s, but conclave does not: set ETCD_CONFIG_FILE=%[1]s, or remove the file", path) //nolint:staticcheck // a name
 		}
 	}
 	s.Config.RootPassword, _ = getenv(environ, rootPassword)

@@ -13,16 +13,18 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 	for name, text := range map[string]string{
 		"password": "from a file \r\n", "empty": "\n", "c.yaml": "name: a",
 		"section.yaml": "peer_transport_security: {client-cert-auth: true}", "variable.yaml": "ETCD_ROOT_PASSWORD: secret",
+		"names.yaml": "client-transport-security: {allowed-cn: [app]}", "case.yaml": "Client-Transport-Security: {Client-Cert-Auth: maybe}",
+		"discovery.yaml": "discovery-config: {token: t}", "etcd.yaml": "name: a",
 		"typo.yaml": "client_cert_auth: true", "two.yaml": "name: a\n---\nclient-cert-auth: true",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	defer func(was string) { bitnamiVolume = was }(bitnamiVolume)
+	defer func(volume, configs string) { bitnamiVolume, bitnamiConfigs = volume, configs }(bitnamiVolume, bitnamiConfigs)
 	for _, c := range []struct {
 		env, password, refusal string
-		mounted                bool
+		mounted, configured    bool
 	}{
 		{env: "ETCD_ROOT_PASSWORD=secret ALLOW_NONE_AUTHENTICATION=no", password: "secret"},
 		{env: "ETCD_ROOT_PASSWORD=secret ALLOW_NONE_AUTHENTICATION=yes", password: "secret"},
@@ -46,11 +48,19 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 		{env: "ETCD_CONFIG_FILE=DIR/variable.yaml", refusal: "set the variable"},
 		{env: "ETCD_CONFIG_FILE=DIR/c.yaml ETCD_HOST_WHITELIST=*"},
 		{env: "ETCD_CONFIG_FILE=DIR/two.yaml", refusal: "client-cert-auth follows a ---"},
+		{env: "ETCD_CONFIG_FILE=DIR/names.yaml", refusal: "allowed-cn in client-transport-security"},
+		{env: "ETCD_CONFIG_FILE=DIR/case.yaml", refusal: "Client-Cert-Auth: "},
+		{env: "ETCD_CONFIG_FILE=DIR/discovery.yaml", refusal: "use the keys discovery-token"},
+		{env: "ETCD_TRUSTED_CAFILE=/ca.pem", refusal: "seems to restrict access"},
+		{env: "ETCD_INITIAL_CLUSTER_FILE=/list", refusal: "set ETCD_INITIAL_CLUSTER to"},
+		{env: "ETCD_NAME=a", configured: true, refusal: "set ETCD_CONFIG_FILE"},
+		{env: "ETCD_CONFIG_FILE=DIR/etcd.yaml", configured: true},
 		{env: "ETCD_CLIENT_CERT_AUHT=true", refusal: "did you mean ETCD_CLIENT_CERT_AUTH?"},
 		{env: "ETCD_ROOT_PASWORD=secret", refusal: "set the variable ETCD_ROOT_PASSWORD"},
 		{env: "CONCLAVE_ROOT_PASSWORD=secret", refusal: "set the variable ETCD_ROOT_PASSWORD"},
 	} {
 		bitnamiVolume = map[bool]string{true: dir}[c.mounted]
+		bitnamiConfigs = map[bool]string{true: dir}[c.configured]
 		s, err := New(nil, strings.Fields(strings.ReplaceAll(c.env, "DIR/", dir+"/")))
 		switch {
 		case err != nil && (c.refusal == "" || !strings.Contains(err.Error(), c.refusal)), err == nil && c.refusal != "":

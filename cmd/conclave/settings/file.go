@@ -107,6 +107,12 @@ func readBounded(path string) ([]byte, error) {
 }
 
 func (f *settingsFile) setKey(key string, value yaml.Node) error {
+	if lower := strings.ToLower(key); isFileKey(lower) { // etcd ignores the case
+		key = lower
+	}
+	if strings.EqualFold(key, "discovery-config") && len(value.Content) > 0 {
+		return errors.New("discovery-config is not supported: use the keys discovery-token, discovery-endpoints and so on, which have the names of the flags")
+	}
 	if section, ok := fileSections[key]; ok {
 		return f.setSection(key, section, value)
 	}
@@ -126,9 +132,9 @@ func (f *settingsFile) setSection(name string, section map[string]string, value 
 		return fmt.Errorf("%s: must contain indented keys such as cert-file (line %d)", name, value.Line)
 	}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		flagName, ok := section[key]
+		flagName, ok := section[strings.ToLower(key)]
 		if !ok {
-			if err := f.unknownKey(key, keys[key], " in "+name, slices.Collect(maps.Keys(section))); err != nil {
+			if err := f.unknownKey(key, keys[key], name, slices.Collect(maps.Keys(section))); err != nil {
 				return err
 			}
 			continue
@@ -143,7 +149,7 @@ func (f *settingsFile) setSection(name string, section map[string]string, value 
 
 // unknownKey notes an unknown key. It refuses one that would be known without its pasted
 // characters: otherwise the member would ignore a setting that the file has.
-func (f *settingsFile) unknownKey(key string, value yaml.Node, where string, known []string) error {
+func (f *settingsFile) unknownKey(key string, value yaml.Node, section string, known []string) error {
 	if plain := strings.TrimSpace(textfile.Plain(key)); plain != key && slices.Contains(known, strings.Trim(plain, `"'`)) {
 		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsOdd))
 		return fmt.Errorf("%s%s: %s", place(f.text, 1, odd), strings.TrimFunc(key, textfile.IsOdd), textfile.Advice(odd))
@@ -151,8 +157,15 @@ func (f *settingsFile) unknownKey(key string, value yaml.Node, where string, kno
 	if len(value.Content) > 0 { // a list or a section
 		value = *value.Content[0]
 	}
+	where, like := "", key
+	if section != "" {
+		where = " in " + section
+	}
+	if slices.Contains(restrictions, section) && key != "skip-client-san-verification" {
+		like = section // any other key there may restrict access, as allowed-cn does for etcd's clients
+	}
 	text := fmt.Sprintf("%s: ignoring unknown key %s%s%s", f.path, key, where, typed.DidYouMean(key, "", known))
-	f.to.ignoreUnknown(key, value.Value, text, !slices.Contains(fileIgnores, key))
+	f.to.ignoreUnknown(like, value.Value, text, !slices.Contains(fileIgnores, key))
 	return nil
 }
 

@@ -69,7 +69,7 @@ func SetVariables(environ []string, flag string) (out []string) {
 // restrictions are the settings that limit who may connect. A member does not start if it would ignore one.
 var restrictions = []string{
 	"client-cert-auth", "client-cert-optional", "client-cert-allowed-hostname", "client-crl-file", "cluster-secret-file", "first-state",
-	"host-whitelist", "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-crl-file",
+	"host-whitelist", "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-crl-file", "trusted-ca-file", "peer-trusted-ca-file",
 	"client-transport-security", "peer-transport-security", // sections of the file
 }
 

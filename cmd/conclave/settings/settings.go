@@ -47,7 +47,8 @@ func New(flags []Given, environ []string) (*Settings, error) {
 	if err := s.read(flags, environ); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(s.refusal, s.readBitnami(environ)); err != nil {
+	file, _ := configFile(flags, environ) // read has checked it
+	if err := cmp.Or(s.refusal, s.readBitnami(environ, file != "")); err != nil {
 		return nil, err
 	}
 	s.useEtcds()

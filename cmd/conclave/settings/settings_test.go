@@ -200,7 +200,7 @@ func TestServerSettings_variablesOfServices(t *testing.T) {
 
 func TestServerSettings_unknownKeys(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
-	text := "proxy: 'off'\nnme: m1\nclient-transport-security:\n  cert-fil: x\npeer-transport-security:\nmax-wals: 5\ncors:\n"
+	text := "proxy: 'off'\nnme: m1\nsocket-options:\n  reuse-prt: true\npeer-transport-security:\nmax-wals: 5\ncors:\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -209,7 +209,7 @@ func TestServerSettings_unknownKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := strings.Join(s.Warnings, "\n")
-	for _, want := range []string{"ignoring unknown key proxy", "nme; did you mean name?", "cert-fil in client-transport-security; did you mean cert-file?"} {
+	for _, want := range []string{"ignoring unknown key proxy", "nme; did you mean name?", "reuse-prt in socket-options; did you mean reuse-port?"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("no warning says %q: %s", want, said)
 		}
