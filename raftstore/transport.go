@@ -29,6 +29,8 @@ const (
 const (
 	// appendTimeout bounds an append with entries, from sending to answer.
 	appendTimeout = 5 * time.Second
+	// byteTime is added to that for each byte outside a pipeline, so that a member catches up over a link of 1 Mbit/s.
+	byteTime = 8 * time.Microsecond
 	// appendBytes bounds the entries of one append. A single larger entry may always be sent.
 	appendBytes = 4 << 20
 )
@@ -173,17 +175,13 @@ func (t *Transport) DecodePeer(id []byte) raft.ServerAddress { return raft.Serve
 // (hashicorp/raft issue 695).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries sends one append and waits for its answer: up to five seconds with entries, up
+// AppendEntries sends one append and waits for its answer: five seconds or more with entries, up
 // to an election timeout without.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	t.pauseIfAbandoned()
 	p, err := t.peer(id)
 	if err != nil {
 		return err
-	}
-	lane, timeout := mesh.Bulk, appendTimeout
-	if len(args.Entries) == 0 {
-		lane, timeout = mesh.Urgent, t.mesh.cfg.ElectionTimeout
 	}
 	if err := t.awaitConnection(p, args); err != nil {
 		return err
@@ -192,6 +190,10 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *
 		return err
 	}
 	t.boundAppend(args)
+	lane, timeout := mesh.Bulk, appendTimeout+time.Duration(appendSize(args))*byteTime
+	if len(args.Entries) == 0 {
+		lane, timeout = mesh.Urgent, t.mesh.cfg.ElectionTimeout
+	}
 	t.commits.sent(p.ID(), args)
 	payload, err := t.call(p, mesh.Request{
 		Kind: kindAppend, Lane: lane, Timeout: timeout, Size: appendSize(args), Encode: t.appendEncoder(args),

@@ -437,3 +437,19 @@ func (allDurable) Refused(_, _ uint64)              {}
 type shortLog struct{ allDurable }
 
 func (shortLog) Durable() uint64 { return pipelineLag }
+
+// Over a slow link, a full append takes longer than appendTimeout. If it failed, raft would repeat it forever.
+func TestTransport_largeAppendGetsMoreTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b := transportPair(t)
+		args, called := entry(1), make(chan error, 1)
+		args.Entries[0].Data = make([]byte, appendBytes)
+		go func() { called <- a.AppendEntries(peer2, "", args, &raft.AppendEntriesResponse{}) }()
+		rpc := receiveRPC(t, b)
+		time.Sleep(4 * appendTimeout)
+		rpc.Respond(&raft.AppendEntriesResponse{Term: 1, LastLog: 1, Success: true}, nil)
+		if err := <-called; err != nil {
+			t.Error(err)
+		}
+	})
+}
