@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -248,5 +249,24 @@ func TestBucket_unavailableIsNotMissing(t *testing.T) {
 	b.keys = func() (s3Keys, error) { return s3Keys{}, fs.ErrNotExist }
 	if _, err := b.OpenObject(t.Context(), objectName); err == nil || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing credentials file: %v", err)
+	}
+}
+
+// S3 can send an error with status 200. A restore must not take it for the end of the backups.
+func TestBucket_errorInPlaceOfAListing(t *testing.T) {
+	staticKeys(t)
+	for _, page := range []string{`<?xml version="1.0"?>` + "\n<Error><Code>InternalError</Code></Error>", "<!DOCTYPE html><html><body>Maintenance</body></html>"} {
+		synctest.Test(t, func(t *testing.T) {
+			b, m := openMock(t, dialects["GCS"], Access{})
+			b.transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				if !r.URL.Query().Has("list-type") {
+					return m.RoundTrip(r)
+				}
+				return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(page)), Request: r}, nil
+			})
+			if err := b.ListFrom(t.Context(), "", "", func(string, int64) bool { return true }); err == nil {
+				t.Errorf("%s is an empty listing", page)
+			}
+		})
 	}
 }

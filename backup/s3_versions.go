@@ -1,10 +1,13 @@
 package backup
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -23,12 +26,25 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 	if err == nil && (resp.StatusCode == http.StatusMovedPermanently || resp.StatusCode == http.StatusBadRequest) {
 		b.session.Store(nil) // the region may be wrong
 	}
+	if err == nil && resp.StatusCode == http.StatusOK && r.URL.Query().Has("list-type") {
+		body := bufio.NewReader(resp.Body)
+		start, _ := body.Peek(512) // a read error occurs again
+		resp.Body = struct {
+			io.Reader
+			io.Closer
+		}{body, resp.Body}
+		if isErrorPage(start) { // minio-go would take it for an empty last page
+			resp.StatusCode, resp.Status = http.StatusInternalServerError, "500 error page in place of a listing"
+		}
+	}
 	deletesObject := r.Method == http.MethodDelete && r.URL.RawQuery == ""
 	if err == nil && deletesObject && resp.StatusCode == http.StatusNoContent {
 		b.deleteMarkers.Store(resp.Header.Get("X-Amz-Delete-Marker") == "true")
 	}
 	return resp, err
 }
+
+var isErrorPage = regexp.MustCompile(`(?i)^\s*(<[?!][^>]*>\s*)*<(error|html)[\s>]`).Match
 
 // keepsDeleted implements versioner. conclave never deletes versions itself: they are what
 // protects the backups from anyone who has a member's credentials.

@@ -19,7 +19,10 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 	b.member.ReportBackups(func() *conclavepb.BackupReport {
 		s := keeper.Stats()
 		r := backupReport(s, o)
-		r.Stored.Command = backup.Command(b.host.Config.BackupTo) != ""
+		if r.Stored.Command = backup.Command(b.host.Config.BackupTo) != ""; !r.Stored.Command {
+			location, _, _ := strings.Cut(b.host.Config.BackupTo, "?") // hosts may use different endpoints
+			r.Destination = strings.TrimRight(location, "/")
+		}
 		r.Continuous = b.continuousReport(s.Last.Name)
 		return r
 	})

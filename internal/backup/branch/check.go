@@ -3,6 +3,7 @@ package branch
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // A Finding says why a restore would not choose a running cluster's backups automatically.
@@ -19,7 +20,7 @@ const foreignNote = "the destination also has backups of another cluster or inca
 
 // Check examines the tree on behalf of the running cluster that writes b.
 func (t *Tree) Check(b *Branch) (f Finding) {
-	heads := t.Heads()
+	heads, behind := t.Heads(), false
 	f.Superseded = !slices.Contains(heads, b)
 	for _, o := range t.Branches {
 		head := slices.Contains(heads, o)
@@ -29,10 +30,12 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 			f.Conflict = t.claimed(b, o)
 			return f
 		case !o.restorable():
+		case head && t.lacks(b, o) && behind:
+			f.Conflict += fmt.Sprintf(" (another candidate is incarnation %s: %s)", t.Selector(o), t.Describe(o))
 		case head && t.lacks(b, o):
-			f.Conflict = t.behind(b, o)
+			f.Conflict, behind = t.behind(b, o), true
 		case head && b.Copy != o.Copy && t.related(b, o):
-			f.Conflict = t.shared(o)
+			f.Conflict, behind = t.shared(o), false
 		default:
 			f.Note = foreignNote
 		}
@@ -81,9 +84,14 @@ func (t *Tree) behind(b, o *Branch) string {
 	} else if t.root(b) == t.root(o) {
 		why = "from a predecessor"
 	}
+	// Up to version 0.3.0, a cluster that was rolled back kept storing snapshots in the branch that it had left.
+	flags, last := t.Selector(o), o.Snapshots[len(o.Snapshots)-1]
+	if n := len(o.Segments); b.Cause == Rollback && n > 0 && last.Index == 0 && last.Time.After(o.Segments[n-1].To) {
+		flags += " --restore-to " + o.Segments[n-1].To.UTC().Format(time.RFC3339)
+	}
 	return fmt.Sprintf("the backups %s changes that this cluster lacks, %s (incarnation %s: %s), so a restore must ask which to use. "+
 		"These may include revocations, so revoked certificates and deleted users may work again. "+
 		"To keep this cluster's state, repeat any such revocations; then move that incarnation's backups elsewhere (\"conclave snapshot list\" shows them), or set --backup-to, and any --restore-from, to a new place. "+
 		"Only to go back to that incarnation and lose all of this cluster's later changes, save a snapshot, and restore with --restore-incarnation %s",
-		have, why, o.ID, t.Describe(o), t.Selector(o))
+		have, why, o.ID, t.Describe(o), flags)
 }

@@ -110,7 +110,7 @@ func (t *Tracker) showsRollback(names []backup.Name, s State) bool {
 
 // ErrRolledBack means that the cluster was rolled back, and cannot start a new branch.
 var ErrRolledBack = errors.New(`the backups have changes that this cluster lacks, so its disks were rolled back: ` +
-	`resume backups with a new --backup-to or "conclave upgrade finish"; or restore from them, and lose this cluster's later changes`)
+	`resume backups with a new --backup-to, or with "conclave upgrade finish", after which "conclave doctor" says how to get those changes back`)
 
 // Fork starts a new branch, because the one with the given ID has changes that the cluster lacks.
 // Error: ErrRolledBack.

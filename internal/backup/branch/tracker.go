@@ -66,7 +66,7 @@ type Tracker struct {
 	// Caches of objects whose later changes, if any, do not affect the result.
 	records map[string]Record
 	claims  map[string][]Claim          // on other branches
-	ends    map[string][]segment.Stored // of the ancestors
+	ends    map[string][]segment.Stored // of the other branches
 
 	foreign            bool
 	foreignAt, aliveAt time.Time
@@ -132,7 +132,7 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 }
 
 // read returns the part of the tree that concerns this cluster: all records, the snapshots with its
-// own cluster ID and those of its ancestors, and its ancestors' last segments. It stores the cluster's
+// own cluster ID and those of its ancestors, and the last segments of those other branches. It stores the cluster's
 // record if that is missing or damaged.
 func (t *Tracker) read(ctx context.Context, s State, snapshots []backup.Stored) (*Tree, error) {
 	l, own := Listing{Store: t.o.Store}, cmp.Or(s.ID, idOf(backup.Name{Cluster: t.o.Cluster}))
@@ -155,13 +155,16 @@ func (t *Tracker) read(ctx context.Context, s State, snapshots []backup.Stored) 
 	if err := t.addAncestors(ctx, &l, record); err != nil {
 		return nil, fmt.Errorf("list the backups: %w", err)
 	}
+	if err := t.addEnds(ctx, &l, s.ID); err != nil {
+		return nil, fmt.Errorf("list the backups: %w", err)
+	}
 	if err := t.addClaims(ctx, &l, own); err != nil {
 		return nil, err
 	}
 	return New(l), nil
 }
 
-// addAncestors adds the snapshots and the last segments of the branches that r came from.
+// addAncestors adds the snapshots of the branches that r came from.
 func (t *Tracker) addAncestors(ctx context.Context, l *Listing, r Record) error {
 	listed := []uint64{0, t.o.Cluster}
 	for range l.Records { // each record leads to one ancestor at most
@@ -175,21 +178,29 @@ func (t *Tracker) addAncestors(ctx context.Context, l *Listing, r Record) error 
 			}
 			l.Snapshots, listed = append(l.Snapshots, more...), append(listed, r.Cluster)
 		}
-		if i := slices.IndexFunc(l.Snapshots, func(s backup.Stored) bool { return s.Incarnation == r.Parent }); i >= 0 {
-			if _, known := t.ends[r.Parent]; !known {
-				end, err := segment.Series{Cluster: l.Snapshots[i].Cluster, ID: r.Parent}.Tail(ctx, l.Store, r.Fork.Index)
-				if err != nil {
-					return err
-				}
-				t.ends[r.Parent] = end
-			}
-			l.Segments = append(l.Segments, t.ends[r.Parent]...)
-		}
 		i := slices.IndexFunc(l.Records, func(o Record) bool { return o.ID == r.Parent })
 		if i < 0 {
 			break
 		}
 		r = l.Records[i]
+	}
+	return nil
+}
+
+// addEnds adds the last segments of the other branches that have snapshots.
+func (t *Tracker) addEnds(ctx context.Context, l *Listing, own string) (err error) {
+	added := map[string]bool{own: true, "": true}
+	for _, s := range slices.Backward(l.Snapshots) {
+		if added[s.Incarnation] {
+			continue
+		}
+		end, known := t.ends[s.Incarnation]
+		if !known {
+			if end, err = (segment.Series{Cluster: s.Cluster, ID: s.Incarnation}).Tail(ctx, l.Store, s.Index); err != nil {
+				return err
+			}
+		}
+		added[s.Incarnation], t.ends[s.Incarnation], l.Segments = true, end, append(l.Segments, end...)
 	}
 	return nil
 }

@@ -158,6 +158,29 @@ func TestTracker_unrelatedClusters(t *testing.T) {
 	}
 }
 
+// The changes that the new cluster lacks are only in the segments of its namesake.
+func TestTracker_namesakeWithSegments(t *testing.T) {
+	w := newWorld(t, true)
+	c := w.found(0)
+	c.snapshot()
+	c.change(false)
+	wantConflict(t, w.found(0), "an earlier cluster with the same ID")
+}
+
+// The report names each branch that a rollback has left behind.
+func TestTracker_twoRollbacks(t *testing.T) {
+	w := newWorld(t, false)
+	c := w.found(0)
+	var left []string
+	for range 2 {
+		image := c.disks
+		c.change(false)
+		c.snapshot()
+		left, c = append(left, c.ID), w.start(image, 0)
+	}
+	wantConflict(t, c, left...)
+}
+
 // A backup that a deposed leader finishes late is no rollback. One from before the restart is, although
 // the clients have written beyond it while the store was down.
 func TestTracker_backupBeyondTheFloor(t *testing.T) {

@@ -124,6 +124,9 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 		case b == nil:
 			a.add(settings, "%s has no --backup-to, so no backups are taken while it is the leader: start it with the same --backup-to as %s", name(r), name(first))
 		case b.Own:
+		case first.Backup.Destination != "" && b.Destination != "" && b.Destination != first.Backup.Destination:
+			a.add(settings, "%s backs up to %s, but %s to %s, so a change of the leader leaves gaps in both: set the same --backup-to on all members",
+				name(first), first.Backup.Destination, name(r), b.Destination)
 		case keys != "" && b.EncryptedTo != "" && b.EncryptedTo != keys:
 			a.add(settings, "%s and %s have different keys in --backup-encrypt-to (%s; %s), so the key that decrypts a backup depends on the leader: set the same keys on all members",
 				name(first), name(r), keys, b.EncryptedTo)

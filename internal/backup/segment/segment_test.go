@@ -253,6 +253,7 @@ func TestFind(t *testing.T) {
 	check(Target{Time: minute(53)}, "base 2030-01-01T00:42:00Z")
 	check(Target{Time: minute(1)}, "the first restorable point is 2030-01-01T00:02:00Z (revision 2), and the last restorable point is 2030-01-01T00:55:00Z")
 	check(Target{Revision: 41}, "no changes between 2030-01-01T00:20:00Z (revision 20) and 2030-01-01T00:42:00Z")
+	check(Target{Revision: 41}, "point before it is 2030-01-01T00:20:00Z")
 	check(Target{Time: minute(56)}, "the last restorable point is 2030-01-01T00:55:00Z (revision 50)")
 	h.put(t, m, 61, 70)
 	check(Target{}, "a segment before that is missing; the last restorable point is 2030-01-01T00:55:00Z")

@@ -155,7 +155,7 @@ func Find(windows []Window, t Target) (Window, error) {
 		case i == len(windows)-1:
 			return Window{}, fmt.Errorf("%s %w: the last restorable point is %s", t, ErrOutside, w.Last)
 		default:
-			return Window{}, fmt.Errorf("%s %w: the backups have no changes between %s and %s; the last restorable point is %s", t, ErrOutside, w.Last, windows[i+1].First, last.Last)
+			return Window{}, fmt.Errorf("%s %w: the backups have no changes between %s and %s; the last restorable point before it is %[3]s", t, ErrOutside, w.Last, windows[i+1].First)
 		}
 	}
 	return Window{}, fmt.Errorf("%s %w: the first restorable point is %s, and the last restorable point is %s", t, ErrOutside, windows[0].First, last.Last)

@@ -844,7 +844,9 @@ type BackupReport struct {
 	// Set if the member has --backup-continuous.
 	Continuous *ContinuousReport `protobuf:"bytes,11,opt,name=continuous,proto3" json:"continuous,omitempty"`
 	// Versions up to 0.3.0 leave it out.
-	Stored        *StoredBackup `protobuf:"bytes,12,opt,name=stored,proto3" json:"stored,omitempty"`
+	Stored *StoredBackup `protobuf:"bytes,12,opt,name=stored,proto3" json:"stored,omitempty"`
+	// The directory or the URL in --backup-to. It is empty for a command, and up to version 0.3.0.
+	Destination   string `protobuf:"bytes,13,opt,name=destination,proto3" json:"destination,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -961,6 +963,13 @@ func (x *BackupReport) GetStored() *StoredBackup {
 		return x.Stored
 	}
 	return nil
+}
+
+func (x *BackupReport) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
 }
 
 // StoredBackup is the newest backup in the store, as far as a member knows.
@@ -1982,7 +1991,7 @@ const file_debug_proto_rawDesc = "" +
 	"RaftMemory\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12\x1f\n" +
 	"\vlimit_bytes\x18\x02 \x01(\x03R\n" +
-	"limitBytes\"\xc7\x03\n" +
+	"limitBytes\"\xe9\x03\n" +
 	"\fBackupReport\x12#\n" +
 	"\revery_seconds\x18\x01 \x01(\x01R\feverySeconds\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
@@ -1999,7 +2008,8 @@ const file_debug_proto_rawDesc = "" +
 	"\n" +
 	"continuous\x18\v \x01(\v2#.conclave.debug.v1.ContinuousReportR\n" +
 	"continuous\x127\n" +
-	"\x06stored\x18\f \x01(\v2\x1f.conclave.debug.v1.StoredBackupR\x06stored\"\xe1\x01\n" +
+	"\x06stored\x18\f \x01(\v2\x1f.conclave.debug.v1.StoredBackupR\x06stored\x12 \n" +
+	"\vdestination\x18\r \x01(\tR\vdestination\"\xe1\x01\n" +
 	"\fStoredBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x1f\n" +
