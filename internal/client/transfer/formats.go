@@ -36,6 +36,9 @@ func (s *Set) flatten(n *yaml.Node, parent string) error {
 	}
 	for i := 0; i < len(n.Content); i += 2 {
 		name, err := scalar(n.Content[i])
+		if n.Content[i].Tag == "!!merge" && n.Content[i+1].Kind == yaml.MappingNode {
+			return fmt.Errorf("line %d: merge keys (<<) are not supported", n.Content[i].Line)
+		}
 		if name = parent + name; err == nil && n.Content[i+1].Kind == yaml.MappingNode && len(name) < maxParent {
 			if err := s.flatten(n.Content[i+1], name+"/"); err != nil {
 				return err
@@ -66,6 +69,8 @@ func scalar(n *yaml.Node) (string, error) {
 		return string(data), err
 	case !strings.HasPrefix(n.ShortTag(), "!!"):
 		return "", errors.New("tags are not supported; quote text that begins with an exclamation mark")
+	case n.Anchor != "" && n.Value == "" && n.Style == 0:
+		return "", errors.New("the value is only an anchor; quote text that begins with an ampersand")
 	case pasted && n.Style == 0:
 		return "", errors.New(textfile.Advice(odd))
 	}

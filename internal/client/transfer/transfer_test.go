@@ -153,6 +153,8 @@ var documents = []struct {
 	{format: "yaml", text: "  a: 1\nb: 2\n", err: "yaml: "},
 	{format: "yaml", text: "a: &a {x: 1}\nb: {<<: *a}\n", err: "aliases of maps"},
 	{format: "yaml", text: "a: &a {x: *a}\n", err: "aliases of maps"},
+	{format: "yaml", text: "a: {<<: {x: 1}}\n", err: "merge keys"},
+	{format: "yaml", text: "a: &hunter2\n", err: "only an anchor"},
 	{format: "yaml", text: "a: !hunter2\n", err: "tags are not supported"},
 	{format: "yaml", text: "a:hunter2\n", err: "not a map"},
 	{format: "yaml", text: "a: {b:hunter2}\n", err: "line 1: expected KEY: VALUE"},
