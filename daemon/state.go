@@ -141,10 +141,12 @@ func (a *attempt) openState(context.Context) error {
 	a.machine = machine
 	a.checkQuota(machine.Used())
 	a.table.Store(machine)
-	if !a.host.ID.Started || len(a.host.Recorded().ClientURLs) == 0 { // from here on the member may vote
+	if !a.host.ID.Started || !slices.Equal(a.host.Recorded().ClientURLs, a.host.ID.ClientURLs) { // from here on the member may vote
 		// Only the record changes: other goroutines already read a.host.ID.
-		if err := a.host.Record(func(id *datadir.Identity) { id.Started, id.ClientURLs = true, a.host.ID.ClientURLs }); err != nil {
+		if err := a.host.Record(func(id *datadir.Identity) { id.Started, id.ClientURLs = true, a.host.ID.ClientURLs }); err != nil && !a.host.ID.Started {
 			return errors.Join(err, machine.Close())
+		} else if err != nil {
+			a.log.Warn().Err(err).Msg("cannot record the client URLs in the data directory; retrying at the next start")
 		}
 	}
 	a.repairer.opening.Store(true)

@@ -84,7 +84,7 @@ func (w *watcher) watch() {
 		switch {
 		case loading:
 			poll = time.After(5 * lookupPoll)
-		case listed, duplicate != nil, time.Since(last) > pause/2 && w.unsettled(v.Step):
+		case listed, duplicate != nil, last.IsZero() && w.host.ID.Unconfigured, time.Since(last) > pause/2 && w.unsettled(v.Step):
 			w.decideAgain(duplicate, listed)
 			last, duplicate, lookUp = time.Now(), nil, lookUp && !listed
 		}
@@ -100,16 +100,25 @@ func (w *watcher) watch() {
 				leaderless = 0
 			}
 			due := lookUp || leaderless > 1 || time.Since(v.listedAt) > surveyInterval
-			lookUp = w.discovered != nil && (due || w.host.LostAddress())
+			lookUp = w.surveys() && (due || w.host.LostAddress())
 		case <-w.ctx.Done():
 			return
 		}
 	}
 }
 
+// surveys reports whether there are hosts to ask besides the members: those in discovery, or those of the cluster
+// that this member was recovered from.
+func (w *watcher) surveys() bool {
+	return w.discovered != nil || w.host.ID.Recovered != nil && len(w.host.ID.Recovered.Peers) > 0
+}
+
 // lookUp reports whether discovery has a recent answer. If not, it has requested one. It ends the attempt if
 // this host's address has changed.
 func (w *watcher) lookUp() bool {
+	if w.discovered == nil {
+		return true
+	}
 	answer, err := w.discovered.Latest()
 	if errors.Is(err, peerlist.ErrNoAnswer) {
 		return false
@@ -124,7 +133,7 @@ func (w *watcher) lookUp() bool {
 // unsettled reports whether the last decision may be out of date even without a new answer from discovery.
 func (w *watcher) unsettled(last start.Step) bool {
 	m := w.running.Load()
-	conflictRemains := len(last.Conflicts) > 0 && w.discovered == nil // otherwise the next lookup checks it
+	conflictRemains := len(last.Conflicts) > 0 && !w.surveys() // otherwise the next lookup checks it
 	runsTwice := m != nil && len(m.CopyConflicts()) > 0
 	if last.Action == start.Wait || conflictRemains || runsTwice {
 		return true
@@ -260,7 +269,7 @@ func (w *watcher) waitsFor() string {
 
 // conflicts is member.Config.Conflicts.
 func (w *watcher) conflicts() (all []*conclavepb.Conflict) {
-	if v := w.decision.Load(); w.discovered != nil && time.Since(v.listedAt) > surveyAge {
+	if v := w.decision.Load(); w.surveys() && time.Since(v.listedAt) > surveyAge {
 		wait.Signal(w.wanted)
 		select {
 		case <-v.replaced:

@@ -46,6 +46,13 @@ func (h *Host) Evidence() start.Evidence {
 	if recorded.Started && !slices.Equal(recorded.PeerURLs, id.PeerURLs) {
 		e.Dir.MovedFrom = recorded.PeerURLs
 	}
+	if id.Recovered != nil {
+		e.Dir.Former = id.Recovered.Peers
+	}
+	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
+	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && !e.Settings.Consent {
+		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag
+	}
 	e.Dir.Peers = slices.DeleteFunc(slices.Concat(id.Members, recorded.RejectedBy), func(m bootstrap.Member) bool { return m.ID == id.MemberID })
 	return e
 }

@@ -111,20 +111,21 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 		instance = h.ID.Instance
 	}
 	h.ID = datadir.Identity{
-		Format:     datadir.Format,
-		Instance:   instance,
-		ClusterID:  plan.ClusterID,
-		MemberID:   plan.Self,
-		Name:       plan.Name,
-		PeerURLs:   plan.PeerURLs,
-		ClientURLs: plan.ClientURLs,
-		Token:      plan.Token,
-		Members:    plan.Members,
-		Joining:    joining,
-		Recovered:  inherited(plan.Recovered),
-		Ancestors:  ancestors,
-		Starts:     h.StartID,
-		Discovery:  config.DiscoveryOf(h.Given),
+		Format:       datadir.Format,
+		Instance:     instance,
+		ClusterID:    plan.ClusterID,
+		MemberID:     plan.Self,
+		Name:         plan.Name,
+		PeerURLs:     plan.PeerURLs,
+		ClientURLs:   plan.ClientURLs,
+		Token:        plan.Token,
+		Members:      plan.Members,
+		Joining:      joining,
+		Recovered:    inherited(plan.Recovered),
+		Ancestors:    ancestors,
+		Starts:       h.StartID,
+		Discovery:    config.DiscoveryOf(h.Given),
+		Unconfigured: config.PeerSourceOf(h.Given).Flag == "",
 	}
 	h.recorded = h.ID
 	return h.fillURLs()

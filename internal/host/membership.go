@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -43,6 +44,33 @@ func (h *Host) MembershipPath(name string) string {
 // Membership returns this host's record for a member name, or else for its data directory. It returns nil
 // if the host has never been a member.
 func (h *Host) Membership(name string) (*start.Record, error) {
+	m, err := h.findMembership(name)
+	if m == nil {
+		return nil, err
+	}
+	return &m.Record, nil
+}
+
+// recordSince returns start.Directory.Since. An operator switches directories on purpose by a restore, a recovery,
+// the undo of a recovery, or a copy of the current directory.
+func (h *Host) recordSince() *start.Record {
+	m, _ := h.findMembership(h.ID.Name) // the member replaces a damaged record
+	if m == nil {
+		return nil
+	}
+	own, id := h.absoluteDataDir(), h.Recorded()
+	other, _, _ := datadir.At(m.DataDir, "").Load()
+	undone := other.Started && id.Recovered != nil && m.DataDir == filepath.Join(own, id.Recovered.Kept)
+	undoes := other.Recovered != nil && own == filepath.Join(m.DataDir, other.Recovered.Kept)
+	isNew := !id.Started || id.Recovered != nil && id.Starts == ""
+	isCopy := other.Starts != "" && strings.Contains(id.Starts, copies.Current(other.Starts))
+	if m.DataDir == own || undone || m.Unused != "" && !isNew && !undoes && !isCopy {
+		return &m.Record
+	}
+	return nil
+}
+
+func (h *Host) findMembership(name string) (*membership, error) {
 	path := h.MembershipPath(name)
 	if path == "" {
 		return nil, nil
@@ -53,7 +81,7 @@ func (h *Host) Membership(name string) (*start.Record, error) {
 			if m.Path = path; m.DataDir != "" && m.DataDir != h.absoluteDataDir() && datadir.HasMember(m.DataDir) {
 				m.Unused = m.DataDir
 			}
-			return &m.Record, nil
+			return &m, nil
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, fmt.Errorf("cannot tell whether this host has been a cluster member: read %s: %w; if its former cluster no longer exists, delete that file", path, err)
 		}

@@ -56,6 +56,8 @@ var actions = []action{
 		when: ifHost(func(m *model, h *host) bool { return h.hasData() && m.count((*host).hasData) > 1 })},
 	{name: "copy-directory", weight: 4, targets: hostNames, do: onHost(func(w *world, h *host) { w.copyDirectories(h) }),
 		when: ifHost(func(m *model, h *host) bool { return h.hasData() && !h.hasCopy && m.size() > 2 })},
+	{name: "forget-moved-directory", weight: 3, targets: hostNames, do: onHost((*world).forgetMovedDirectory),
+		when: ifHost(func(m *model, h *host) bool { return h.up() && h.record != nil && m.allUp() })},
 	{name: "roll-back", weight: 150, targets: hostNames, do: onHost((*world).rollBack),
 		when: ifHost(func(m *model, h *host) bool { return h.hasCopy && m.othersUp(h) })},
 	{name: "roll-back-all-but-paused", weight: 4, targets: hostNames, when: ifHost(allOfThreeUp),

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,6 +109,27 @@ func (w *world) copyDirectories(hosts ...*host) {
 		h.hasCopy = true
 	}
 	w.signal(syscall.SIGCONT, hosts...)
+}
+
+// forgetMovedDirectory runs a member from a copy of its directory, and then restarts it with the usual flag.
+func (w *world) forgetMovedDirectory(h *host) {
+	moved := h.dataDir() + ".moved"
+	w.halt(syscall.SIGTERM, h)
+	w.sh("cp -a --sparse=always %s %s", h.dataDir(), moved)
+	w.start(h, "--data-dir", moved)
+	w.eventually(available, func() error {
+		if record, _ := os.ReadFile(w.path(filepath.Dir(h.hostKey()) + "/membership/" + h.name + ".json")); !strings.Contains(string(record), moved) {
+			return errors.New("the record does not name the new directory")
+		}
+		return nil
+	})
+	w.halt(syscall.SIGTERM, h)
+	w.start(h)
+	if !h.process.ExitsWithin(w.timeout) || !strings.Contains(h.process.Output(), "is out of date") {
+		fail(durable, "%s starts from the directory that it has left:\n%s", h.name, testproc.Tail(h.process.Output(), 2))
+	}
+	w.sh("rm -r %s; mv %s %[1]s", h.dataDir(), moved)
+	w.start(h)
 }
 
 func (w *world) revertDirectory(h *host) {

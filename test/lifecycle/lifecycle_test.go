@@ -66,6 +66,7 @@ var longRegressions = map[string]string{
 	"lostFiles":              "form 3; lose-file record@m1; lose-file host-key@m2; lose-file claims@m3; lose-file database@m1; lose-file identity@m2",
 	"lostFilesWithAutopilot": "form-with-autopilot; lose-file formation@m1; forget-secret; lose-file host-key@m2; lose-file identity@m3",
 	"missedEviction":         "form-with-autopilot; grow m4; stop m3; evict m2; renumber m1; renumber m4; start m3",
+	"movedDirectory":         "form 3; forget-moved-directory m1; wipe m2; readmit m2; forget-moved-directory m2",
 	"omittedVoter":           "form-with-autopilot; omit m3",
 	"otherCluster":           "form-with-autopilot; list-other-cluster; return-wiped m1; wipe-all-but m3; stop m3; start-outsiders; watch-outsiders; unlist-other-cluster; recover-without-flag skip",
 	"renumbered":             "form 3; renumber m1; renumber-all; enable-autopilot; renumber m2; renumber-all",

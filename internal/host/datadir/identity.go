@@ -51,6 +51,8 @@ type Identity struct {
 	QuorumAt time.Time `json:"quorum_at,omitzero"`
 	// Discovery is how the member last found its peers.
 	Discovery config.Discovery `json:"discovery,omitzero"`
+	// Unconfigured: the member founded its cluster alone, because no source of peers was set.
+	Unconfigured bool `json:"unconfigured,omitempty"`
 	// Learners are those of Members that have no vote, and may never have started. Only a
 	// cluster that was taken over from an etcd begins with some.
 	Learners []uint64 `json:"first_learners,omitempty"`
@@ -91,6 +93,8 @@ type Succession struct {
 	At       string   `json:"at"`
 	// Kept is the directory, within the data directory, with everything from before.
 	Kept string `json:"kept"`
+	// Peers are the other members of the last of these clusters.
+	Peers []bootstrap.Member `json:"peers,omitempty"`
 }
 
 // Cluster identifies the member's cluster.

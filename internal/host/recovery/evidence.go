@@ -20,22 +20,22 @@ import (
 )
 
 // decide gathers the evidence about the other members, and returns start.Decide's step or refusal.
-func (m stoppedMember) decide(ctx context.Context, o Options) (start.Step, error) {
-	e := m.Evidence()
-	e.Recovery = &start.Recovery{SkipDiscovery: o.SkipDiscovery}
-	if step := start.Local(e); step.Action == start.Refuse {
+func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options) (start.Step, error) {
+	*e = m.Evidence()
+	e.Dir.Former, e.Recovery = nil, &start.Recovery{SkipDiscovery: o.SkipDiscovery}
+	if step := start.Local(*e); step.Action == start.Refuse {
 		return step, step.Problem
 	}
-	if err := m.readLogs(&e, o.Survivors); err != nil {
+	if err := m.readLogs(e, o.Survivors); err != nil {
 		return start.Step{}, err
 	}
 	if !o.SkipDiscovery {
 		e.Discovery = m.LookUp(ctx)
 	}
-	if err := m.askPeers(ctx, &e); err != nil {
+	if err := m.askPeers(ctx, e); err != nil {
 		return start.Step{}, fmt.Errorf("cannot check whether the other members are running: %w", err)
 	}
-	step := start.Decide(e)
+	step := start.Decide(*e)
 	if step.Action != start.Recover {
 		return step, step.Problem
 	}

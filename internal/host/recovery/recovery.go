@@ -102,11 +102,13 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	if err := raftstore.Recover(m.Dir.WAL, m.Dir.StatePath(), m.Log); err != nil {
 		return r, fmt.Errorf("--data-dir %q: %w", m.Dir.Path, err)
 	}
-	step, err := m.decide(ctx, o)
+	var e start.Evidence
+	step, err := m.decide(ctx, &e, o)
 	if err != nil {
 		return r, err
 	}
 	next := m.Dir.Successor(m.ID, o.forced)
+	next.Recovered.Peers = e.Dir.Peers
 	r = resultOf(next, m.Dir.Path)
 	r.Whole, r.Diverged = step.Complete && !m.ID.Diverged, m.ID.Diverged
 	err = m.Dir.Recover(next, o.Progress, func(found offline.Recovered) error {
@@ -125,7 +127,7 @@ func (m stoppedMember) confirmed(ctx context.Context, o Options, r Result) error
 	if err := o.Confirm(r); err != nil {
 		return err
 	}
-	_, err := m.decide(ctx, o)
+	_, err := m.decide(ctx, new(start.Evidence), o)
 	return err
 }
 

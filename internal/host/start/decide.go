@@ -13,7 +13,7 @@ var (
 	// blankRules are for a host without a member to resume; see join.go and found.go.
 	blankRules = []rule{useToken, keepRemovedData, joinIfAdded, awaitAddition, awaitMembers, respectSilence, found}
 	// memberRules are for a member that starts or runs; see member.go.
-	memberRules = []rule{restoredForOthers, stopCopy, awaitAcceptance, leaveIfRemoved, yieldToSuccessor, stopIfMisplaced, explainRejection, resume}
+	memberRules = []rule{staleDirectory, restoredForOthers, stopCopy, awaitAcceptance, leaveIfRemoved, yieldToSuccessor, stopIfMisplaced, explainRejection, resume}
 	// recoveryRules are for conclave recover; see recover.go.
 	recoveryRules = []rule{needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, recoverMember}
 )

@@ -163,6 +163,10 @@ var blankDecisions = []decision{
 		e.Settings.Consent, e.Record, e.Peers[0] = true, &Record{Cluster: ours, Peers: abc[1:]}, successor()
 		e.Peers[0].Members = abc[1:2]
 	}, Wait, NotAdded, AddHost},
+	{"a former peer was recovered, and the cluster has had a quorum since", blank, func(e *Evidence) {
+		e.Settings.Consent, e.Settings.Autopilot, e.Record, e.Peers = true, true, &Record{Cluster: ours, Peers: abc[1:]}, []Peer{successor(), serves(urlC, 3, ours)}
+		e.Peers[0].Members, e.Peers[1].Serving, e.Peers[1].QuorumAt = abc[1:2], false, recoveredAt.Add(time.Second)
+	}, Wait, NotAdded, StartHosts},
 	{"a restored cluster responds, and the lost peers are unlisted", blank, func(e *Evidence) {
 		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
 		e.Discovery.URLs, e.Peers = []string{urlA, urlD}, append(e.Peers, restoredAtD())
@@ -179,6 +183,13 @@ var blankDecisions = []decision{
 var memberDecisions = []decision{
 	{"nothing against it", member, func(*Evidence) {}, Resume, "", 0},
 	{"damaged", member, func(e *Evidence) { e.Dir.Content = Damaged }, Repair, "", 0},
+	{"the member has run from another directory", member, func(e *Evidence) { e.Dir.Since = &Record{Cluster: ours, Unused: "/new"} }, Refuse, WrongData, FixSettings},
+	{"the directory had a successor", member, func(e *Evidence) { e.Dir.Since = &Record{Cluster: successor().Cluster} }, Refuse, WrongData, ForgetCluster},
+	{"an unrelated cluster shares the record", member, func(e *Evidence) { e.Dir.Since = &Record{Cluster: theirs, Unused: "/other"} }, Resume, "", 0},
+	{"founded before discovery was set", member, func(e *Evidence) { e.Dir.LateSource, e.Dir.Peers = "discovery-srv", nil }, Resume, OtherCluster, StartOver},
+	{"recovered beside its cluster", member, func(e *Evidence) {
+		e.Dir.Cluster, e.Dir.Former, e.Discovery, e.Peers[1] = successor().Cluster, abc[1:], Discovery{}, serves(urlC, 3, ours)
+	}, Resume, OtherCluster, StopHosts},
 	{"restored for other members", member, func(e *Evidence) { e.Dir.Content, e.Discovery.Differs = Restored, true }, Refuse, WrongData, StartHosts},
 	{"restored beside its cluster", member, func(e *Evidence) {
 		e.Dir.Content, e.Discovery.Differs, e.Peers[0] = Restored, true, serves(urlB, 2, theirs)

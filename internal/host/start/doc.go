@@ -16,7 +16,7 @@
 //   - A cluster that has had a quorum since a recovery is not stopped by that recovery.
 //   - A copy of a member stops, and the original does not. The copy cannot start until the cluster accepts it.
 //   - A forgotten flag hides neither a running cluster from a recovery, nor a data directory from
-//     the founders.
+//     the founders. It does not return a member to an older directory either.
 //   - Every wait and refusal has remedies that discard no data.
 //
 // Hosts that have no record and reach no member cannot know that a cluster exists.

@@ -87,6 +87,12 @@ type Directory struct {
 	MovedFrom []string
 	// Discovery is the flag with which the member last found its peers, without the dashes.
 	Discovery string
+	// LateSource is a flag for finding peers that was set only after the member had founded a cluster alone.
+	LateSource string
+	// Since is the host's record, if the member has run from other data since it last used this directory.
+	Since *Record
+	// Former are the other members of the cluster that this member was recovered from.
+	Former []bootstrap.Member
 	// RemovedAt is when the member learned of its removal.
 	RemovedAt string
 }
@@ -237,7 +243,7 @@ func (e Evidence) Blank() bool {
 // Targets returns the peer URLs that a host must ask before it decides: those that discovery lists,
 // and those that it or another host has on record. Call it with the Peers of the previous round.
 func (e Evidence) Targets() []string {
-	urls := slices.Concat(e.Discovery.URLs, e.Dir.MovedFrom, urlsOf(e.Dir.Peers))
+	urls := slices.Concat(e.Discovery.URLs, e.Dir.MovedFrom, urlsOf(e.Dir.Peers), urlsOf(e.Dir.Former))
 	if e.Blank() {
 		for _, r := range e.records() {
 			urls = append(urls, urlsOf(r.Peers)...)

@@ -77,7 +77,9 @@ func (e Evidence) ownCluster() []Peer {
 		sibling := slices.ContainsFunc(p.Ancestors, func(id string) bool { return slices.Contains(e.Record.Ancestors, id) })
 		return !p.Is(e.Record.Cluster) && (p.succeeds(e.Record.Cluster) || sibling)
 	})
-	if len(successors) == 0 || slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) || e.mayReturn(successors) {
+	continued := slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) ||
+		slices.ContainsFunc(successors, func(p Peer) bool { return quorumSince(same, p.Recovered) })
+	if len(successors) == 0 || continued || e.mayReturn(successors) {
 		return same
 	}
 	return successors

@@ -34,6 +34,28 @@ func (e Evidence) Twin() (Peer, bool) {
 
 func (e Evidence) hasLeader() bool { return e.Running != nil && e.Running.HasLeader }
 
+// staleDirectory refuses data that the host has left behind, such as the old directory after a move or a restore.
+// A majority of such directories would serve without the writes since. Unrelated clusters may share a record.
+func staleDirectory(e Evidence) Step {
+	r, own := e.Dir.Since, e.Dir.Cluster
+	if r == nil {
+		return Step{}
+	}
+	replaced := slices.Contains(r.Ancestors, own.Incarnation)
+	var p Problem
+	switch {
+	case r.Unused != "" && (replaced || r.Is(own) || slices.Contains(own.Ancestors, r.Incarnation)):
+		p = problem(WrongData, "--data-dir %q is out of date: member %s has since run from %q", e.Dir.Path, e.Settings.Name, r.Unused).
+			or(FixSettings, "start it with --data-dir %s, and make that setting permanent", r.Unused)
+	case r.Unused == "" && replaced:
+		p = problem(WrongData, "--data-dir %q is out of date: member %s has since belonged to a cluster that was restored or recovered from this one", e.Dir.Path, e.Settings.Name).
+			or(FixSettings, "check that the right volume is mounted")
+	default:
+		return Step{}
+	}
+	return p.or(ForgetCluster, "only to return to this data on purpose, and lose the writes since, delete %s", r.Path).refuse()
+}
+
 // restoredForOthers refuses a directory that was restored for other members than discovery lists.
 // Clients would find two clusters.
 func restoredForOthers(e Evidence) Step {
@@ -134,10 +156,13 @@ func (e Evidence) successor() (Peer, bool) {
 // continuedSince reports whether this member's cluster has had a quorum since a successor was recovered.
 func (e Evidence) continuedSince(successor Peer) bool {
 	at, err := time.Parse(time.RFC3339, successor.Recovered.At)
-	if err != nil {
-		return false
-	}
-	return e.Running != nil && e.Running.QuorumAt.After(at) || slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.QuorumAt.After(at) })
+	return err == nil && e.Running != nil && e.Running.QuorumAt.After(at) || quorumSince(e.Fellows(), successor.Recovered)
+}
+
+// quorumSince reports whether the cluster of any of the peers has had a quorum since a recovery.
+func quorumSince(peers []Peer, r bootstrap.Recovered) bool {
+	at, err := time.Parse(time.RFC3339, r.At)
+	return err == nil && slices.ContainsFunc(peers, func(p Peer) bool { return p.QuorumAt.After(at) })
 }
 
 // yieldToSuccessor stops a member whose cluster was recovered without it. Clients would find two clusters.
@@ -196,7 +221,7 @@ func resume(e Evidence) Step {
 	if e.Dir.Content == Damaged {
 		return Step{Action: Repair}
 	}
-	return Step{Action: Resume, Conflicts: slices.Concat(e.otherClusters(), e.contested(), e.unlisted())}
+	return Step{Action: Resume, Conflicts: slices.Concat(e.otherClusters(), e.contested(), e.unlisted(), e.stillAlone())}
 }
 
 // otherClusters names each other cluster that discovery lists, or that claims to succeed this one.
@@ -213,9 +238,17 @@ func (e Evidence) otherClusters() (all []Problem) {
 		}
 		all = append(all, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
 	}
+	former := filter(e.Peers, func(p Peer) bool {
+		return p.Serving && slices.Contains(e.Dir.Cluster.Ancestors, p.Incarnation) && hasURL(urlsOf(e.Dir.Former), p.URL)
+	})
+	if len(former) > 0 {
+		all = append(all, problem(OtherCluster, "the cluster that this one was recovered from still serves at %s. Clients can reach both, and each may have writes that the other lacks: "+
+			"save a snapshot of each, compare them with \"conclave snapshot diff\", and choose one", describe(former)).at(former...).
+			or(StopHosts, "run \"conclave status\" on that cluster for the steps"))
+	}
 	others := filter(e.Peers, func(p Peer) bool {
 		foreign := p.isMember() && !p.Is(e.Dir.Cluster)
-		reportedAbove := claims && p.ClusterID == successor.ClusterID
+		reportedAbove := claims && p.ClusterID == successor.ClusterID || len(former) > 0 && p.Is(former[0].Cluster)
 		return e.listed(p) && foreign && !reportedAbove
 	})
 	for len(others) > 0 {
@@ -252,6 +285,16 @@ func (e Evidence) contested() (all []Problem) {
 			or(StopHosts, "find the host that has a copy of that member's data directory in the members' logs, and stop it"))
 	}
 	return all
+}
+
+// stillAlone reports a member that was started once before its peers were configured. Each such host is a cluster of its own.
+func (e Evidence) stillAlone() []Problem {
+	if e.Dir.LateSource == "" || len(e.Dir.Peers) > 0 {
+		return nil
+	}
+	return []Problem{problem(OtherCluster, "%s founded a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateSource).
+		or(StartOver, "if it has no data that you need, stop it, move --data-dir %q and the membership directory beside its host.key aside, and start it again", e.Dir.Path).
+		or(FixSettings, "to keep this cluster, add the other hosts with \"conclave member add\", or remove the setting")}
 }
 
 // unlisted names the running voters that discovery omits. Autopilot would remove such a voter soon after it
