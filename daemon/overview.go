@@ -72,6 +72,9 @@ func (rep *reporter) overview(ctx context.Context) *conclavepb.OverviewResponse 
 	reports := queryMembers(ctx, rep, entries, func() doctor.Member { return rep.report(m) }, fetchReport)
 	resp := &conclavepb.OverviewResponse{MemberId: hex(rep.host.ID.MemberID), ClusterName: clusterName(rep.host.Config)}
 	for i, e := range entries {
+		if r := reports[i].Raft; r != nil && (r.MemberId != hex(e.ID) || r.ClusterId != hex(rep.host.ID.ClusterID)) {
+			reports[i] = doctor.Member{Err: fmt.Sprintf("another member responds at its address: %q (%s) of cluster %s", r.Name, r.MemberId, r.ClusterId)}
+		}
 		reports[i].At = cmp.Or(e.Name, hex(e.ID))
 		resp.Members = append(resp.Members, &conclavepb.OverviewMember{
 			Id: hex(e.ID), Name: e.Name, Learner: e.Learner, ClientUrls: e.ClientURLs,

@@ -50,7 +50,13 @@ func newest(all []Member) *conclavepb.RaftReport {
 // endpoints says which members that were asked gave no answer.
 func endpoints(all []Member) (f Finding) {
 	silent := 0
+	var first Member
 	for _, m := range all {
+		if m.Raft.GetReady() && first.Raft == nil {
+			first = m
+		} else if m.Raft.GetReady() && m.Raft.ClusterId != first.Raft.ClusterId {
+			f.add("%s belongs to cluster %s, but %s to cluster %s, so clients get different data from them: list the members of only one cluster", first.At, first.Raft.ClusterId, m.At, m.Raft.ClusterId)
+		}
 		if m.NoReport != "" {
 			f.Unknown = fmt.Sprintf("%s serves clients but sent no report: %s", m.At, m.NoReport)
 		} else if m.Raft == nil && m.Err == "" {

@@ -2,11 +2,16 @@ package diagnosis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -147,7 +152,12 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 	clients := append([]string{size}, discoveryFlags...)
 	nothingGiven := !endpoints && len(flags) == 0 && !server.GivenBesides(clients...)
 	if _, err := os.Stat(session.PackagedSettings); err == nil && nothingGiven {
-		return settings.New([]settings.Given{{Name: "config-file", Value: session.PackagedSettings}}, nil)
+		packaged, err := settings.New([]settings.Given{{Name: "config-file", Value: session.PackagedSettings}}, nil)
+		if err != nil || !replacesEtcd(packaged.Config.DataDir, "/var/lib/etcd", "127.0.0.1:2379") {
+			return packaged, err
+		}
+		fmt.Fprintf(c.App.ErrWriter, "Note: the member on this host does not use %s, so only the endpoints are checked. To check that file, pass --config-file.\n", session.PackagedSettings)
+		return nil, nil
 	}
 	if !server.GivenBesides(append(clients, "key-passphrase-file")...) && asClient(c, endpoints) {
 		return nil, nil
@@ -156,6 +166,21 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 		return server, nil
 	}
 	return nil, nil
+}
+
+// replacesEtcd reports whether the package's data directory is unused, and a member runs under etcd's settings
+// instead. Advice about the package's settings could break that member.
+func replacesEtcd(dataDir, etcdDir, address string) bool {
+	if _, err := os.Stat(filepath.Join(dataDir, "member")); !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	for _, pattern := range []string{"member", "*/member"} {
+		if found, _ := filepath.Glob(filepath.Join(etcdDir, pattern, "identity.json")); len(found) > 0 {
+			return true
+		}
+	}
+	conn, err := net.DialTimeout("tcp", address, time.Second)
+	return err == nil && conn.Close() == nil
 }
 
 // asClient reports whether the flags that servers and clients share are meant as a client's: they

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
@@ -66,12 +67,17 @@ func memberReports(s *session.Session) func(context.Context) []doctor.Member {
 		for _, m := range reports {
 			known[m.Raft.GetMemberId()] = true
 		}
-		urls, names := otherEndpoints(s, reports, known)
+		urls, listed := otherEndpoints(s, reports, known)
 		others := queryAll(s, urls)
 		for i, m := range others {
 			// Several members may share a name on purpose, but localhost is a different host for each.
+			connected := func(p *conclavepb.RaftPeer) bool {
+				return p.GetId() == fmt.Sprintf("%x", listed[i].ID) && (p.Inbound || p.Outbound)
+			}
 			if m.Raft != nil && known[m.Raft.MemberId] && daemon.OnlyLocal(urls[i:i+1]) {
-				others[i].Hides = names[i]
+				others[i].Hides = listed[i].Name
+			} else if m.Raft != nil && m.Raft.MemberId != fmt.Sprintf("%x", listed[i].ID) && !slices.ContainsFunc(m.Raft.Peers, connected) {
+				others[i] = doctor.Member{At: m.At, Err: fmt.Sprintf("%s responds there, and is not connected to %s", m.Raft.GetName(), listed[i].Name)}
 			}
 		}
 		return withoutCandidates(append(reports, others...))
@@ -151,9 +157,9 @@ func trimDialError(text string) string {
 	return text
 }
 
-// otherEndpoints returns a client URL and the name of each listed member that is not in known.
+// otherEndpoints returns a client URL and the entry of each listed member that is not in known.
 // reports are those of the endpoints that were already queried.
-func otherEndpoints(s *session.Session, reports []doctor.Member, known map[string]bool) (urls, names []string) {
+func otherEndpoints(s *session.Session, reports []doctor.Member, known map[string]bool) (urls []string, listed []*etcdserverpb.Member) {
 	cl, err := s.Connect()
 	if err != nil {
 		return nil, nil
@@ -174,8 +180,8 @@ func otherEndpoints(s *session.Session, reports []doctor.Member, known map[strin
 	}
 	for _, m := range list.Members {
 		if !known[fmt.Sprintf("%x", m.ID)] && len(m.ClientURLs) > 0 && !slices.ContainsFunc(m.ClientURLs, queried) {
-			urls, names = append(urls, m.ClientURLs[0]), append(names, m.Name)
+			urls, listed = append(urls, m.ClientURLs[0]), append(listed, m)
 		}
 	}
-	return urls, names
+	return urls, listed
 }

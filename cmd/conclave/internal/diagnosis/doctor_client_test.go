@@ -1,6 +1,9 @@
 package diagnosis
 
 import (
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/conclave-kv/conclave/doctor"
@@ -27,6 +30,22 @@ func TestWithoutCandidates(t *testing.T) {
 	} {
 		if got := len(withoutCandidates(c.all)); got != c.want {
 			t.Errorf("%s: %d endpoints remain, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestReplacesEtcd(t *testing.T) {
+	server := httptest.NewServer(nil)
+	defer server.Close()
+	empty, used, listens, silent := t.TempDir(), t.TempDir(), server.Listener.Addr().String(), "127.0.0.1:0"
+	if err := os.MkdirAll(filepath.Join(used, "member", "identity.json"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for c, want := range map[[3]string]bool{
+		{empty, empty, silent}: false, {empty, used, silent}: true, {empty, empty, listens}: true, {used, used, listens}: false,
+	} {
+		if got := replacesEtcd(c[0], c[1], c[2]); got != want {
+			t.Errorf("%q: got %t", c, got)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -46,14 +47,17 @@ func accepts(status *conclavepb.ClusterStatus) bool {
 	return status.GetLeaderId() != "" && status.GetHealth() != doctor.Unavailable
 }
 
+// othersWait is how long bestStatus waits for the other endpoints once it has a good status.
+const othersWait = 300 * time.Millisecond
+
 // bestStatus queries the endpoints concurrently. It returns the first status of a cluster that
-// accepts writes, or else any status. With a clusterID, it ignores other clusters.
+// accepts writes, or else any status. With a clusterID, it ignores other clusters. Without one, it reports them.
 func bestStatus(ctx context.Context, s *connections, endpoints []string, clusterID string) *conclavepb.ClusterStatus {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
-		status  *conclavepb.ClusterStatus
-		failure string
+		status            *conclavepb.ClusterStatus
+		failure, endpoint string
 	}
 	results := make(chan result, len(endpoints))
 	for _, endpoint := range endpoints {
@@ -68,27 +72,38 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 				results <- result{failure: failure}
 				return
 			}
-			results <- result{status: status}
+			results <- result{status: status, endpoint: endpoint}
 		}()
 	}
-	var best *conclavepb.ClusterStatus
+	var best result
 	var failures []string
+	var enough <-chan time.Time
 	for range endpoints {
-		switch r := <-results; {
+		var r result
+		select {
+		case r = <-results:
+		case <-enough:
+			return best.status
+		}
+		switch id, bestID := r.status.GetClusterId(), best.status.GetClusterId(); {
 		case r.status == nil:
 			failures = append(failures, r.failure)
-		case clusterID != "" && r.status.GetClusterId() != clusterID:
+		case clusterID != "" && id != clusterID:
+		case id != "" && bestID != "" && id != bestID:
+			return doctor.Unobserved(fmt.Sprintf("%s belongs to cluster %s, but %s to cluster %s, so clients get different data from them: list the members of only one cluster",
+				best.endpoint, bestID, r.endpoint, id))
+		case accepts(best.status):
 		case accepts(r.status):
-			return r.status
-		case best.GetHealth() != doctor.Unavailable || len(best.GetMembers()) == 0:
-			best = r.status
+			best, enough = r, time.After(othersWait)
+		case best.status.GetHealth() != doctor.Unavailable || len(best.status.GetMembers()) == 0:
+			best = r
 		}
 	}
-	if best == nil {
+	if best.status == nil {
 		slices.Sort(failures)
 		return doctor.Unobserved(failures...)
 	}
-	return best
+	return best.status
 }
 
 // statusAt returns the status as the member at endpoint sees it.
