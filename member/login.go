@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -84,7 +85,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	defer login.Leave()
 	attempt.Right()
 	if m.cfg.JWT != nil {
-		return m.cfg.JWT.IssueIn(m.View().Incarnation, user, v.Revision())
+		return m.cfg.JWT.IssueIn(m.tokenScope(), user, v.Revision())
 	}
 	if m.lasts(login.Token) {
 		return login.Token, nil
@@ -100,6 +101,14 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	}
 	login.Token = text
 	return text, nil
+}
+
+// tokenScope identifies the cluster in its JWTs. The cluster ID stands in until there is an incarnation ID.
+func (m *Member) tokenScope() string {
+	if id := m.View().Incarnation; id != "" {
+		return id
+	}
+	return strconv.FormatUint(m.cfg.ClusterID, 16)
 }
 
 func (m *Member) tokenTTL() time.Duration { return cmp.Or(m.cfg.TokenTTL, DefaultTokenTTL) }
@@ -118,7 +127,7 @@ func (m *Member) lasts(text string) bool {
 // auth.ErrInvalidToken, those of a read.
 func (m *Member) Identify(ctx context.Context, text string) (*auth.Identity, error) {
 	if m.cfg.JWT != nil {
-		id, err := m.cfg.JWT.IdentifyIn(m.View().Incarnation, text)
+		id, err := m.cfg.JWT.IdentifyIn(m.tokenScope(), text)
 		if err != nil {
 			return nil, auth.ErrInvalidToken
 		}

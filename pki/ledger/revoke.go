@@ -63,13 +63,13 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 	}
 	user := l.subjectOf(r.GetUser())
 	for serial, i := range l.current().issued {
-		if i.GetMember() == r.GetMember() && i.GetMember() != 0 || isOf(i, user) {
+		if i.GetMember() == r.GetMember() && i.GetMember() != 0 || l.logsInAs(i, user) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), now, false) || changed
 		}
 	}
 	if user != "" {
 		changed = l.requireInventory(user, false) || changed
-		changed = l.revokeTokens(isFor(user), now) || changed
+		changed = l.revokeTokens(l.isFor(user), now) || changed
 	} else if l.level >= OriginLevel {
 		changed = l.requireInventory(memberKey(r.GetMember()), false) || changed
 	}
@@ -88,25 +88,33 @@ func (l *Ledger) DeleteUser(user string) (changed bool) {
 	if len(l.current().trust.GetGenerations()) == 0 {
 		return changed
 	}
-	user = l.subjectOf(user)
+	subject := l.subjectOf(user)
 	for serial, i := range l.current().issued {
-		if isOf(i, user) {
+		if l.logsInAs(i, subject) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), 0, true) || changed
 		}
 	}
-	changed = l.revokeTokens(isFor(user), 0) || changed
-	return l.requireInventory(user, true) || changed
+	changed = l.revokeTokens(l.isFor(subject), 0) || changed
+	return l.requireInventory(subject, true) || changed
 }
 
 // subjectOf returns the subject of a user's certificates. With --client-cert-user uri, the certificates of
-// alice log in as conclave://DOMAIN/user/alice.
+// alice log in as conclave://DOMAIN/user/alice. Certificates from logins have the whole name as their subject.
 func (l *Ledger) subjectOf(user string) string {
-	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && l.level >= LoginLevel {
+	own := func(u *url.URL) bool {
+		return slices.ContainsFunc(l.current().trust.GetGenerations(), func(g *pb.Generation) bool { return g.GetTrustDomain() == u.Host })
+	}
+	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && l.level >= LoginLevel && own(u) {
 		if subject, ok := strings.CutPrefix(u.Path, "/user/"); ok && subject != "" {
 			return subject
 		}
 	}
 	return user
+}
+
+// logsInAs is isOf for both spellings of a subject.
+func (l *Ledger) logsInAs(i *pb.Issued, subject string) bool {
+	return isOf(i, i.GetSubject()) && l.subjectOf(i.GetSubject()) == subject
 }
 
 // isOf reports whether a certificate names the user. No user is called "".

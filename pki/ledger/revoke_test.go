@@ -53,6 +53,21 @@ func TestRevoke_user(t *testing.T) {
 	}
 }
 
+// With --client-cert-user uri, a user's certificates have the short name, and those from logins the whole URI.
+func TestRevoke_userNamedByURI(t *testing.T) {
+	const uri = "conclave://td/user/alice"
+	for user, want := range map[string]Status{uri: Revoked, "alice": Revoked, "conclave://typo/user/alice": Valid} {
+		f := open(t)
+		f.l.SetLevel(LoginLevel)
+		f.apply(Create(generation(1, "x")))
+		f.apply(Record([]*pb.Issued{of("alice", "a1"), of(uri, "a2")}, 1000))
+		f.apply(Revoke(&pb.Revoke{User: user}, 1000))
+		if v := f.commit(); v.Status([]byte("a1"), "alice") != want || v.Status([]byte("a2"), uri) != want {
+			t.Errorf("%s: revoked %v", user, v.Revoked())
+		}
+	}
+}
+
 func TestRevoke_member(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))

@@ -227,8 +227,8 @@ func (l *Ledger) revokeTokens(meant func(*pb.JoinToken) bool, now int64) (change
 }
 
 // isFor returns a function that reports whether a token is for the user. No user is called "".
-func isFor(user string) func(*pb.JoinToken) bool {
-	return func(t *pb.JoinToken) bool { return user != "" && t.GetUser() == user }
+func (l *Ledger) isFor(user string) func(*pb.JoinToken) bool {
+	return func(t *pb.JoinToken) bool { return user != "" && l.subjectOf(t.GetUser()) == user }
 }
 
 // dropTokens removes tokens that expired more than grace before now.

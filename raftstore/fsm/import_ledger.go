@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"errors"
+
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/auth"
@@ -31,7 +33,14 @@ func ReplaceLedger(path, newer string, now int64) error {
 			if err := ledger.Replace(tx, from, now); err != nil {
 				return err
 			}
-			_, err := restrictUsers(tx, from, false)
+			users, err := auth.Open(tx)
+			if err != nil {
+				return err
+			}
+			if later, err := auth.Open(from); err == nil && later.View().Revision() < users.View().Revision() {
+				return errors.New("it is not newer than the snapshot: it lacks changes to users or roles")
+			}
+			_, err = restrictUsers(tx, from, false)
 			return err
 		})
 	})

@@ -282,6 +282,7 @@ func lostAllDisksWithCRL(s *site) {
 // in its log only.
 func wrongData(s *site) {
 	s.retry("root", "cert", "issue", "--profile", "client", "--cn", "alice", "--out", "alice")
+	s.retry("root", "snapshot", "save", "older.db")
 	s.retry("root", "user", "add", "bob:leaked")
 	s.backup()
 	s.retry("root", "put", "k", "wrong")
@@ -293,6 +294,7 @@ func wrongData(s *site) {
 	s.check(os.Rename(s.Members[0].DataDir, s.path("aside")))
 	s.loseDisks(s.Members...)
 
+	s.refusesToRestore("backup.db", "not newer than the snapshot", "--keep-cas", "--revocations-from", "older.db")
 	s.refusesToRestore("newer.db", "not newer than the snapshot", "--keep-cas", "--revocations-from", "backup.db")
 	s.restore("backup.db", "--keep-cas")
 	s.refusesToStart(nil, "from before an eviction", "--revocations-from")
