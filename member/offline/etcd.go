@@ -54,12 +54,16 @@ func (e *Etcd) read(dir, snapshots string) error {
 		return fmt.Errorf("%w: %d, up to entry %d, but the file is at entry %d", ErrEtcdBehind, n, log.Requests[n-1], e.file.Index)
 	}
 	e.ID, e.Cluster = log.Member, log.Cluster
+	log.Commit = max(log.Commit, e.file.Index) // after a kill, the log lacks the latest commit index
+	if n := len(log.Changes); n > 0 && log.Changes[n-1].Index > log.Commit {
+		return fmt.Errorf("%w: a membership change in entry %d", ErrEtcdBehind, log.Changes[n-1].Index)
+	}
 	after, err := e.begin(log, snapshots)
 	if err != nil {
 		return err
 	}
 	for _, c := range log.Changes {
-		if c.Index > after && c.Index <= log.Commit {
+		if c.Index > after {
 			if err := e.change(c); err != nil {
 				return err
 			}
@@ -71,6 +75,9 @@ func (e *Etcd) read(dir, snapshots string) error {
 	}
 	for _, id := range slices.Sorted(maps.Keys(e.table)) {
 		m, published := e.table[id], e.file.Members[id]
+		if text := log.Published[id]; text != nil { // etcd 3.5 does not write it to the state file
+			published, _ = fsm.ParseMember(text) // the member publishes itself again
+		}
 		if m.ID = id; len(published.ClientURLs) > 0 {
 			m.Name, m.ClientURLs = published.Name, published.ClientURLs
 		}
@@ -79,17 +86,16 @@ func (e *Etcd) read(dir, snapshots string) error {
 	return nil
 }
 
-// begin sets the membership from which etcd would start, and returns its position in the log. Up to version
-// 3.5, that is the one in the newest snapshot file, or an empty one.
+// begin sets the membership from which the log continues, and returns its position. That is the one in the newest
+// snapshot file, or an empty one. Only if the log does not go back so far, it is the one in the state file.
 func (e *Etcd) begin(log etcdwal.Log, snapshots string) (index uint64, err error) {
-	var members map[uint64][]byte
-	if !e.file.HasMembership {
-		if members, index, err = etcdwal.Members(snapshots, log.Commit); err != nil {
-			return 0, err
-		}
+	members, index, err := etcdwal.Members(snapshots, log.Commit)
+	if err != nil {
+		return 0, err
+	} else if len(members) == 0 {
+		index = 0
 	}
-	logIsComplete := len(log.Changes) > 0 && log.Changes[0].Index == 1
-	if e.file.HasMembership || len(members) == 0 && !logIsComplete {
+	if log.First > index+1 {
 		e.table = maps.Clone(e.file.Members)
 		return e.file.Index, nil
 	}
@@ -98,9 +104,6 @@ func (e *Etcd) begin(log etcdwal.Log, snapshots string) (index uint64, err error
 		if e.table[id], err = fsm.ParseMember(text); err != nil {
 			return 0, fmt.Errorf("%w: member %x in the snapshot: %w", etcdwal.ErrDamaged, id, err)
 		}
-	}
-	if len(members) == 0 {
-		index = 0
 	}
 	return index, nil
 }

@@ -55,7 +55,7 @@ func TestOpenEtcd_membership(t *testing.T) {
 		e, err := OpenEtcd(filepath.Join(dir, "snap", "db"), filepath.Join(dir, "wal"))
 		must(t, err)
 		must(t, e.Close())
-		if len(e.Members) != voters || slices.ContainsFunc(e.Members, func(m fsm.Member) bool { return m.Learner || m.Name == "" || m.ID == 0 }) {
+		if len(e.Members) != voters || slices.ContainsFunc(e.Members, func(m fsm.Member) bool { return m.Learner || m.Name == "" || m.ClientURLs == nil || m.ID == 0 }) {
 			t.Errorf("%s: got %+v, want %d voters", name, e.Members, voters)
 		}
 	}

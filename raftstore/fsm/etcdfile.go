@@ -15,11 +15,9 @@ type EtcdFile struct {
 	db *boltfile.ReadOnly
 	// Index is the index of the last entry of etcd's log that the file surely contains.
 	Index uint64
-	// Members are the members of the cluster by id. Unless HasMembership is set, some may be missing, outdated
-	// or left from before a restore.
+	// Members are the members of the cluster by id. Up to etcd 3.5, some may be missing, outdated or left
+	// from before a restore.
 	Members map[uint64]Member
-	// HasMembership says that etcd itself takes the membership from this file, as it does since version 3.6.
-	HasMembership bool
 	// Removed has the ids of removed members.
 	Removed map[uint64]bool
 	// Authentication reports whether it is enabled.
@@ -49,7 +47,6 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 		return boltfile.Damagef("it has no bucket %q", bucketMeta)
 	}
 	f.Index, f.Authentication = number(meta.Get(keyConsistentIndex)), auth.EnabledIn(tx)
-	f.HasMembership = meta.Get([]byte("storageVersion")) != nil
 	if rows := tx.Bucket(bucketMembers); rows != nil {
 		err := rows.ForEach(func(k, v []byte) error {
 			m, err := ParseMember(v)

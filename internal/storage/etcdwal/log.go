@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 )
 
 // ErrDamaged: the log cannot be read to its end. This happens if the process was killed during
@@ -37,6 +38,10 @@ type Log struct {
 	Member, Cluster uint64
 	// Commit is the newest entry that the member knew to be committed.
 	Commit uint64
+	// First is the entry from which the log has no gap, and last is its last entry.
+	First, last uint64
+	// Published has the name and client URLs that each member has last published through the v2 API, as JSON.
+	Published map[uint64][]byte
 	// Changes of the membership, in order, as far as the log goes back.
 	Changes []Change
 	// Requests are the indexes of entries that change keys, leases, users, roles or alarms.
@@ -71,12 +76,15 @@ func Read(dir string, after uint64) (Log, error) {
 	if len(paths) == 0 {
 		return Log{}, fmt.Errorf("%s contains no etcd WAL", dir)
 	}
-	l := Log{}
+	l := Log{Published: map[uint64][]byte{}}
 	chain := checksum{}
 	for _, path := range paths {
 		if err := l.readFile(path, &chain, after); err != nil {
 			return Log{}, err
 		}
+	}
+	if l.Commit > l.last { // the member has received a snapshot since
+		l.First = l.Commit + 1
 	}
 	if l.Member == 0 || l.Cluster == 0 {
 		return Log{}, fmt.Errorf("%w: %s contains no member ID", ErrDamaged, dir)
@@ -140,6 +148,8 @@ const (
 	entryChangeV2 // of several members at once; etcd writes none
 )
 
+var attributesPath = regexp.MustCompile(`^/0/members/([0-9a-f]{1,16})/attributes$`)
+
 // entry adds an entry. It replaces those from its index on, which were never committed.
 func (l *Log) entry(kind, index uint64, data []byte, after uint64) error {
 	for n := len(l.Requests); n > 0 && l.Requests[n-1] >= index; n-- {
@@ -148,14 +158,19 @@ func (l *Log) entry(kind, index uint64, data []byte, after uint64) error {
 	for n := len(l.Changes); n > 0 && l.Changes[n-1].Index >= index; n-- {
 		l.Changes = l.Changes[:n-1]
 	}
+	if l.First == 0 || index > l.last+1 {
+		l.First = index
+	}
+	l.last = index
 	switch kind {
 	case entryNormal:
-		if index <= after || len(data) == 0 {
-			return nil
-		}
 		r, err := parse(data)
-		if err != nil || r.writes() {
+		if index > after && (err != nil || r.writes()) {
 			l.Requests = append(l.Requests, index)
+		}
+		if member := attributesPath.FindSubmatch(r.bytes(3)); member != nil && string(r.bytes(2)) == "PUT" {
+			id, _ := strconv.ParseUint(string(member[1]), 16, 64) // it has at most 16 digits
+			l.Published[id] = slices.Clone(r.bytes(4))
 		}
 	case entryChange:
 		m, err := parse(data)

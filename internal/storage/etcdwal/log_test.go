@@ -121,7 +121,7 @@ func TestRead_whatMatters(t *testing.T) {
 	w.request(t, 7, &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1}})
 	w.record(kindState, fields(2, 0, 6))
 	second := append(slices.Clone(w.out), make([]byte, 100)...) // room for more
-	want := Log{Member: 7, Cluster: 8, Commit: 6, Changes: []Change{}, Requests: []uint64{2, 6, 7}}
+	want := Log{Member: 7, Cluster: 8, Commit: 6, First: 1, last: 7, Published: map[uint64][]byte{}, Changes: []Change{}, Requests: []uint64{2, 6, 7}}
 	if got, err := Read(place(t, first, second), 1); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
@@ -164,7 +164,7 @@ func FuzzRead(tf *testing.F) {
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		l := Log{}
+		l := Log{Published: map[uint64][]byte{}}
 		r := newRecords(bytes.NewReader(data), int64(len(data)), &checksum{})
 		for more, _ := r.read(); more; more, _ = r.read() {
 			if l.addRecord(r.kind, r.data, 3) != nil {
