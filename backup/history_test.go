@@ -159,3 +159,21 @@ func TestKeeper_overtakenSnapshot(t *testing.T) {
 		}
 	})
 }
+
+type isolated struct {
+	Member
+	since time.Time
+}
+
+func (m isolated) IsolatedSince(context.Context) time.Time { return m.since }
+
+// The others may have revoked a certificate since, which raises no revision.
+func TestKeeper_isolatedMemberDatesItsBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, since := soleLeader(t, &simStore{files: map[Name]string{}}, incarnationA), time.Now().Add(-time.Hour)
+		o.Member = isolated{o.Member, since}
+		if name := runFor(t, o, time.Hour).Last.Name; !name.Time.Equal(since) {
+			t.Errorf("the backup is %s, want the time %s", name, since)
+		}
+	})
+}

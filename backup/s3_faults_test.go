@@ -169,7 +169,7 @@ func TestBucket_slowListing(t *testing.T) {
 					return
 				}
 				pages++
-				fmt.Fprintf(w, "<R><IsTruncated>%t</IsTruncated><NextContinuationToken>%d</NextContinuationToken><NextKeyMarker>%[2]d</NextKeyMarker></R>", pages%30 != 0, pages)
+				fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>%d</NextContinuationToken><NextKeyMarker>%[2]d</NextKeyMarker></ListBucketResult>", pages%30 != 0, pages)
 			})}
 			go server.Serve(listener)
 			defer server.Close()
@@ -255,7 +255,7 @@ func TestBucket_unavailableIsNotMissing(t *testing.T) {
 // S3 can send an error with status 200. A restore must not take it for the end of the backups.
 func TestBucket_errorInPlaceOfAListing(t *testing.T) {
 	staticKeys(t)
-	for _, page := range []string{`<?xml version="1.0"?>` + "\n<Error><Code>InternalError</Code></Error>", "<!DOCTYPE html><html><body>Maintenance</body></html>"} {
+	for _, page := range []string{`<?xml version="1.0"?>` + "\n<Error><Code>InternalError</Code></Error>", "<h1>Maintenance</h1>"} {
 		synctest.Test(t, func(t *testing.T) {
 			b, m := openMock(t, dialects["GCS"], Access{})
 			b.transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {

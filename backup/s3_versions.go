@@ -33,7 +33,7 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 			io.Reader
 			io.Closer
 		}{body, resp.Body}
-		if isErrorPage(start) { // minio-go would take it for an empty last page
+		if !isListing(start) { // minio-go would take any other XML for an empty last page
 			resp.StatusCode, resp.Status = http.StatusInternalServerError, "500 error page in place of a listing"
 		}
 	}
@@ -44,7 +44,7 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-var isErrorPage = regexp.MustCompile(`(?i)^\s*(<[?!][^>]*>\s*)*<(error|html)[\s>]`).Match
+var isListing = regexp.MustCompile(`<[\w:]*List(Bucket|Objects)\w*(Result|Response|Output)`).Match
 
 // keepsDeleted implements versioner. conclave never deletes versions itself: they are what
 // protects the backups from anyone who has a member's credentials.

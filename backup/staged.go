@@ -21,6 +21,12 @@ type lossy interface {
 	Incomplete(path string) (bool, error)
 }
 
+// isolable is a Member that takes snapshots even if it is cut off from its cluster.
+type isolable interface {
+	// IsolatedSince returns the time of its last log entry if no leader confirms its state, and otherwise zero.
+	IsolatedSince(context.Context) time.Time
+}
+
 // tryEvery is how often a snapshot is restored as a check. The first one of a process always is.
 const tryEvery = day
 
@@ -114,6 +120,12 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	c, indexed := k.o.Member.(continued)
 	indexed = indexed && c.Continues(ctx)
 	name := Name{Cluster: k.o.Cluster, Incarnation: k.incarnation(), Member: k.o.ID, Time: k.o.Now().UTC().Truncate(time.Second)}
+	// The state of an isolated member is no newer than that, and must not outrank the backups of the others.
+	if m, ok := k.o.Member.(isolable); ok {
+		if since := m.IsolatedSince(ctx); !since.IsZero() && since.Before(name.Time) {
+			name.Time = since.UTC().Truncate(time.Second)
+		}
+	}
 	next := staged{name: name, at: time.Now(), after: newest}
 	var err error
 	if next.name.Revision, err = k.o.Member.Save(ctx, part); err != nil {

@@ -129,6 +129,14 @@ func (s backupSource) Save(ctx context.Context, path string) (int64, error) {
 	return found.StoreRevision, err
 }
 
+func (s backupSource) IsolatedSince(ctx context.Context) time.Time {
+	if s.member.Stuck() != 0 || s.member.Leader() != 0 && s.Sync(ctx) == nil {
+		return time.Time{}
+	}
+	e, _, _ := s.node.AppliedEntry(s.member.View().Applied) // its time is zero if it is unknown
+	return e.Time
+}
+
 func (s backupSource) Try(ctx context.Context, path, dir string) error {
 	err := s.member.TrySnapshot(ctx, path, dir)
 	if errors.Is(err, member.ErrSnapshotDiffers) {

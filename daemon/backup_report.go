@@ -22,7 +22,10 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 		if r.Stored.Command = backup.Command(b.host.Config.BackupTo) != ""; !r.Stored.Command {
 			location, _, _ := strings.Cut(b.host.Config.BackupTo, "?") // hosts may use different endpoints
 			r.Destination = strings.TrimRight(location, "/")
+		} else if r.Destination = "a command"; b.host.Config.RestoreFrom != "" {
+			r.Conflict = "--restore-from is still set, and a restore cannot read the newer backups of an exec: destination, so it would bring back the old state: remove --restore-from"
 		}
+		r.Keep = cmp.Or(b.host.Config.BackupKeep, backup.DefaultKeep)
 		r.Continuous = b.continuousReport(s.Last.Name)
 		return r
 	})

@@ -54,8 +54,8 @@ func endpoints(all []Member) (f Finding) {
 	for _, m := range all {
 		if m.Raft.GetReady() && first.Raft == nil {
 			first = m
-		} else if m.Raft.GetReady() && m.Raft.ClusterId != first.Raft.ClusterId {
-			f.add("%s belongs to cluster %s, but %s to cluster %s, so clients get different data from them: list the members of only one cluster", first.At, first.Raft.ClusterId, m.At, m.Raft.ClusterId)
+		} else if m.Raft.GetReady() && conclavepb.OtherCluster(m.Raft, first.Raft) {
+			f.add("%s and %s belong to different clusters, so clients get different data from them: list the members of only one cluster", first.At, m.At)
 		}
 		if m.NoReport != "" {
 			f.Unknown = fmt.Sprintf("%s serves clients but sent no report: %s", m.At, m.NoReport)

@@ -98,7 +98,7 @@ func (s *summary) totals() {
 			s.status.Revision = &revision
 		}
 	}
-	s.status.ClusterId = s.newest.GetClusterId()
+	s.status.ClusterId, s.status.Incarnation = s.newest.GetClusterId(), s.newest.GetIncarnation()
 	if memory := s.newest.GetMemory(); memory != nil {
 		s.status.Keys = new(memory.GetKeys())
 	}

@@ -18,7 +18,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 		e, _ := members.Get(id)
 		return e.Name
 	})
-	r.ClusterId = fmt.Sprintf("%x", m.cfg.ClusterID)
+	r.ClusterId, r.Incarnation = fmt.Sprintf("%x", m.cfg.ClusterID), m.View().Incarnation
 	if resp, err := m.Alarms(m.ctx); err == nil {
 		for _, a := range resp.Alarms {
 			r.Alarms = append(r.Alarms, fmt.Sprintf("%s of member %x", a.Alarm, a.MemberID))

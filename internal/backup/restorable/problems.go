@@ -127,6 +127,9 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 		case first.Backup.Destination != "" && b.Destination != "" && b.Destination != first.Backup.Destination:
 			a.add(settings, "%s backs up to %s, but %s to %s, so a change of the leader leaves gaps in both: set the same --backup-to on all members",
 				name(first), first.Backup.Destination, name(r), b.Destination)
+		case first.Backup.Keep != "" && b.Keep != "" && b.Keep != first.Backup.Keep:
+			a.add(settings, "%s and %s have different values of --backup-keep (%s; %s), so a change of the leader can delete backups: set the same value on all members",
+				name(first), name(r), first.Backup.Keep, b.Keep)
 		case keys != "" && b.EncryptedTo != "" && b.EncryptedTo != keys:
 			a.add(settings, "%s and %s have different keys in --backup-encrypt-to (%s; %s), so the key that decrypts a backup depends on the leader: set the same keys on all members",
 				name(first), name(r), keys, b.EncryptedTo)

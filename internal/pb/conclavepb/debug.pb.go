@@ -120,7 +120,9 @@ type RaftReport struct {
 	// Absent without --autopilot.
 	Autopilot *AutopilotReport `protobuf:"bytes,102,opt,name=autopilot,proto3" json:"autopilot,omitempty"`
 	// Versions up to 0.3.0 leave it out.
-	Conflicts     []*Conflict `protobuf:"bytes,103,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
+	Conflicts []*Conflict `protobuf:"bytes,103,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
+	// The incarnation ID of its cluster, if it has one. Versions up to 0.3.0 leave it out.
+	Incarnation   string `protobuf:"bytes,104,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -405,6 +407,13 @@ func (x *RaftReport) GetConflicts() []*Conflict {
 		return x.Conflicts
 	}
 	return nil
+}
+
+func (x *RaftReport) GetIncarnation() string {
+	if x != nil {
+		return x.Incarnation
+	}
+	return ""
 }
 
 // Conflict is a fault in the choice of hosts, such as another cluster in discovery, beside which a member
@@ -845,8 +854,10 @@ type BackupReport struct {
 	Continuous *ContinuousReport `protobuf:"bytes,11,opt,name=continuous,proto3" json:"continuous,omitempty"`
 	// Versions up to 0.3.0 leave it out.
 	Stored *StoredBackup `protobuf:"bytes,12,opt,name=stored,proto3" json:"stored,omitempty"`
-	// The directory or the URL in --backup-to. It is empty for a command, and up to version 0.3.0.
-	Destination   string `protobuf:"bytes,13,opt,name=destination,proto3" json:"destination,omitempty"`
+	// The directory or the URL in --backup-to. Versions up to 0.3.0 leave out this field and the next.
+	Destination string `protobuf:"bytes,13,opt,name=destination,proto3" json:"destination,omitempty"`
+	// Its --backup-keep.
+	Keep          string `protobuf:"bytes,14,opt,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -968,6 +979,13 @@ func (x *BackupReport) GetStored() *StoredBackup {
 func (x *BackupReport) GetDestination() string {
 	if x != nil {
 		return x.Destination
+	}
+	return ""
+}
+
+func (x *BackupReport) GetKeep() string {
+	if x != nil {
+		return x.Keep
 	}
 	return ""
 }
@@ -1908,7 +1926,7 @@ var File_debug_proto protoreflect.FileDescriptor
 const file_debug_proto_rawDesc = "" +
 	"\n" +
 	"\vdebug.proto\x12\x11conclave.debug.v1\x1a\x1cgoogle/api/annotations.proto\"\x13\n" +
-	"\x11RaftReportRequest\"\x95\v\n" +
+	"\x11RaftReportRequest\"\xb7\v\n" +
 	"\n" +
 	"RaftReport\x12\x1d\n" +
 	"\n" +
@@ -1954,7 +1972,8 @@ const file_debug_proto_rawDesc = "" +
 	"\x04zone\x18d \x01(\tR\x04zone\x12'\n" +
 	"\x0fleader_priority\x18e \x01(\x03R\x0eleaderPriority\x12@\n" +
 	"\tautopilot\x18f \x01(\v2\".conclave.debug.v1.AutopilotReportR\tautopilot\x129\n" +
-	"\tconflicts\x18g \x03(\v2\x1b.conclave.debug.v1.ConflictR\tconflicts\":\n" +
+	"\tconflicts\x18g \x03(\v2\x1b.conclave.debug.v1.ConflictR\tconflicts\x12 \n" +
+	"\vincarnation\x18h \x01(\tR\vincarnation\":\n" +
 	"\bConflict\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"\xc9\x01\n" +
@@ -1991,7 +2010,7 @@ const file_debug_proto_rawDesc = "" +
 	"RaftMemory\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12\x1f\n" +
 	"\vlimit_bytes\x18\x02 \x01(\x03R\n" +
-	"limitBytes\"\xe9\x03\n" +
+	"limitBytes\"\xfd\x03\n" +
 	"\fBackupReport\x12#\n" +
 	"\revery_seconds\x18\x01 \x01(\x01R\feverySeconds\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
@@ -2009,7 +2028,8 @@ const file_debug_proto_rawDesc = "" +
 	"continuous\x18\v \x01(\v2#.conclave.debug.v1.ContinuousReportR\n" +
 	"continuous\x127\n" +
 	"\x06stored\x18\f \x01(\v2\x1f.conclave.debug.v1.StoredBackupR\x06stored\x12 \n" +
-	"\vdestination\x18\r \x01(\tR\vdestination\"\xe1\x01\n" +
+	"\vdestination\x18\r \x01(\tR\vdestination\x12\x12\n" +
+	"\x04keep\x18\x0e \x01(\tR\x04keep\"\xe1\x01\n" +
 	"\fStoredBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x1f\n" +

@@ -180,7 +180,9 @@ type ClusterStatus struct {
 	// Sorted by name.
 	Members []*MemberStatus `protobuf:"bytes,11,rep,name=members,proto3" json:"members,omitempty"`
 	// Further facts, in the order in which to show them.
-	Details       []*StatusDetail `protobuf:"bytes,12,rep,name=details,proto3" json:"details,omitempty"`
+	Details []*StatusDetail `protobuf:"bytes,12,rep,name=details,proto3" json:"details,omitempty"`
+	// Unlike cluster_id, it differs between any two clusters. Empty if it is unknown.
+	Incarnation   string `protobuf:"bytes,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -297,6 +299,13 @@ func (x *ClusterStatus) GetDetails() []*StatusDetail {
 		return x.Details
 	}
 	return nil
+}
+
+func (x *ClusterStatus) GetIncarnation() string {
+	if x != nil {
+		return x.Incarnation
+	}
+	return ""
 }
 
 // StatusReason is a problem, or something that could not be checked.
@@ -1060,7 +1069,7 @@ const file_overview_proto_rawDesc = "" +
 	"\bfindings\x18\x03 \x03(\v2%.conclave.overview.v1.OverviewFindingR\bfindings\x12!\n" +
 	"\fcluster_name\x18\x04 \x01(\tR\vclusterName\x12;\n" +
 	"\x06status\x18\x05 \x01(\v2#.conclave.overview.v1.ClusterStatusR\x06status\x127\n" +
-	"\ahistory\x18\x06 \x01(\v2\x1d.conclave.overview.v1.HistoryR\ahistory\"\x8f\x04\n" +
+	"\ahistory\x18\x06 \x01(\v2\x1d.conclave.overview.v1.HistoryR\ahistory\"\xb1\x04\n" +
 	"\rClusterStatus\x12\x16\n" +
 	"\x06health\x18\x01 \x01(\tR\x06health\x12\x1a\n" +
 	"\bheadline\x18\x02 \x01(\tR\bheadline\x12<\n" +
@@ -1075,7 +1084,8 @@ const file_overview_proto_rawDesc = "" +
 	"\brevision\x18\n" +
 	" \x01(\x03H\x02R\brevision\x88\x01\x01\x12<\n" +
 	"\amembers\x18\v \x03(\v2\".conclave.overview.v1.MemberStatusR\amembers\x12<\n" +
-	"\adetails\x18\f \x03(\v2\".conclave.overview.v1.StatusDetailR\adetailsB\x15\n" +
+	"\adetails\x18\f \x03(\v2\".conclave.overview.v1.StatusDetailR\adetails\x12 \n" +
+	"\vincarnation\x18\r \x01(\tR\vincarnationB\x15\n" +
 	"\x13_failures_toleratedB\a\n" +
 	"\x05_keysB\v\n" +
 	"\t_revision\"T\n" +
