@@ -71,8 +71,9 @@ func (rep *reporter) overview(ctx context.Context) *conclavepb.OverviewResponse 
 	entries := m.View().Members.All()
 	reports := queryMembers(ctx, rep, entries, func() doctor.Member { return rep.report(m) }, fetchReport)
 	resp := &conclavepb.OverviewResponse{MemberId: hex(rep.host.ID.MemberID), ClusterName: clusterName(rep.host.Config)}
+	own := &conclavepb.RaftReport{ClusterId: hex(rep.host.ID.ClusterID), Incarnation: m.View().Incarnation}
 	for i, e := range entries {
-		if r := reports[i].Raft; r != nil && (r.MemberId != hex(e.ID) || r.ClusterId != hex(rep.host.ID.ClusterID)) {
+		if r := reports[i].Raft; r != nil && (r.MemberId != hex(e.ID) || conclavepb.OtherCluster(r, own)) {
 			reports[i] = doctor.Member{Err: fmt.Sprintf("another member responds at its address: %q (%s) of cluster %s", r.Name, r.MemberId, r.ClusterId)}
 		}
 		reports[i].At = cmp.Or(e.Name, hex(e.ID))

@@ -22,6 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/host"
 )
 
 func doctorCommand() *cli.Command {
@@ -171,7 +172,7 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 // replacesEtcd reports whether the package's data directory is unused, and a member runs under etcd's settings
 // instead. Advice about the package's settings could break that member.
 func replacesEtcd(dataDir, etcdDir, address string) bool {
-	if _, err := os.Stat(filepath.Join(dataDir, "member")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dataDir, "member")); !errors.Is(err, fs.ErrNotExist) || host.WaitingFor(dataDir) != "" {
 		return false
 	}
 	for _, pattern := range []string{"member", "*/member"} {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -85,13 +84,14 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		case <-enough:
 			return best.status
 		}
-		switch id, bestID := r.status.GetClusterId(), best.status.GetClusterId(); {
+		switch {
 		case r.status == nil:
 			failures = append(failures, r.failure)
-		case clusterID != "" && id != clusterID:
-		case id != "" && bestID != "" && id != bestID:
-			return doctor.Unobserved(fmt.Sprintf("%s belongs to cluster %s, but %s to cluster %s, so clients get different data from them: list the members of only one cluster",
-				best.endpoint, bestID, r.endpoint, id))
+		case clusterID != "" && r.status.GetClusterId() != clusterID:
+		case conclavepb.OtherCluster(r.status, best.status):
+			status := doctor.Unobserved(best.endpoint + " and " + r.endpoint + " belong to different clusters, so clients get different data from them: list the members of only one cluster")
+			status.Headline = "Unknown: the endpoints belong to different clusters"
+			return status
 		case accepts(best.status):
 		case accepts(r.status):
 			best, enough = r, time.After(othersWait)
