@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/member"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // moveRetryInterval is the delay before a failed change of this member's own peer URLs is tried again.
@@ -30,29 +31,39 @@ type mover struct {
 	plainPeers   atomic.Bool // see mayDialPlain
 }
 
+// vacateTimeouts is how long a member waits for another one to leave its new URLs, in election timeouts.
+const vacateTimeouts = 30
+
 // announceMove publishes this member's peer URLs if they differ from those of its last start, and retries
 // until the change is committed. So a change by "conclave member update" stays in effect until the flag
 // changes.
 func (mv *mover) announceMove() {
 	before := mv.host.Recorded().PeerURLs
-	if slices.Equal(mv.host.ID.PeerURLs, before) {
+	self, _ := mv.member.View().Members.Get(mv.host.ID.MemberID)
+	if slices.Equal(mv.host.ID.PeerURLs, before) && !slices.Contains(self.PeerURLs, mv.vacatedURL()) {
 		return
 	}
 	mv.log.Info().Strs("from", before).Strs("to", mv.host.ID.PeerURLs).
 		Msg("this member's peer URLs have changed; updating the cluster membership")
-	for {
+	// Members that exchange their addresses each wait for another one to free its own.
+	deadline := time.Now().Add(vacateTimeouts * mv.host.Config.ElectionTimeout)
+	for first := true; ; first = false {
 		err := mv.commitMove()
+		if first && errors.Is(err, member.ErrPeerURLExists) {
+			mv.log.Warn().Msg(`another member is listed with this member's new peer URLs; waiting for it to move. If it is gone, run "conclave member remove" for it`)
+		}
 		switch {
 		case err == nil:
 			mv.log.Info().Strs("peer-urls", mv.host.ID.PeerURLs).Msg("updated this member's peer URLs in the cluster")
 			return
 		case mv.ctx.Err() != nil:
 			return
-		case errors.Is(err, member.ErrPeerURLExists) && mv.host.FoundByAddress():
+		case errors.Is(err, member.ErrPeerURLExists) && (mv.host.FoundByAddress() || time.Now().Before(deadline) || !mv.holderRuns()):
 			if err = mv.relocate([]string{mv.vacatedURL()}); err == nil && wait.For(mv.ctx, moveRetryInterval) {
 				continue
 			}
 		case errors.Is(err, member.ErrPeerURLExists):
+			_ = mv.relocate(before) // fails if another member has taken them; the next start tries again
 			mv.fail(fmt.Errorf("--initial-advertise-peer-urls %s: another member of the cluster already uses one of these URLs (see conclave member list); specify this member's own URLs", strings.Join(mv.host.ID.PeerURLs, ",")))
 			return
 		}
@@ -61,6 +72,14 @@ func (mv *mover) announceMove() {
 			return
 		}
 	}
+}
+
+// holderRuns reports whether this member is connected to another one that is listed with its peer URLs.
+func (mv *mover) holderRuns() bool {
+	return slices.ContainsFunc(mv.member.View().Members.All(), func(m fsm.Member) bool {
+		holds := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(mv.host.ID.PeerURLs, u) })
+		return holds && connected(linkTo(mv.mesh.Peers(), m.ID))
+	})
 }
 
 // relocate changes this member's peer URLs in the cluster, unless it has them already.

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -240,6 +241,31 @@ func TestMembership_moved(t *testing.T) {
 	for _, m := range c.Members {
 		awaitURL(t, cl[0], m)
 	}
+	c.Stop()
+	one.ExchangeURLs(c.Members[1])
+	launchAll(c.Members...)
+	for _, m := range c.Members {
+		awaitURL(t, cl[0], m)
+	}
+}
+
+// A member waits at the address of a stopped one, and then returns to its own.
+func TestMembership_movedBack(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 3, testcluster.Options{})
+	cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
+	one.Stop()
+	other.Stop()
+	one.ExchangeURLs(other)
+	launchAll(one)
+	testkit.Until(t, "a placeholder URL", func() bool {
+		resp, err := cl.MemberList(within(t))
+		return err == nil && strings.Contains(fmt.Sprint(resp.Members), ".invalid")
+	})
+	one.Stop()
+	one.ExchangeURLs(other)
+	launchAll(one, other)
+	awaitURL(t, cl, one)
 }
 
 // awaitURL waits until the cluster knows a member's peer URL.

@@ -133,6 +133,14 @@ func (m *Member) Relocate() {
 	m.cluster.links.name(m.Index, addr)
 }
 
+// ExchangeURLs gives two stopped members each other's peer URL, for their next start.
+func (m *Member) ExchangeURLs(other *Member) {
+	m.PeerURL, other.PeerURL = other.PeerURL, m.PeerURL
+	for _, e := range []*Member{m, other} {
+		m.cluster.links.name(e.Index, strings.TrimPrefix(e.PeerURL, m.cluster.scheme+"://"))
+	}
+}
+
 // Drop forgets a member that was removed from the cluster, and stops it if it
 // still runs.
 func (c *Cluster) Drop(m *Member) {
