@@ -117,6 +117,9 @@ func (d *dev) removeAll(ctx context.Context) error {
 		return fmt.Errorf("--reset: %s is a member of this cluster and is still running; stop it first", stray)
 	}
 	for _, path := range d.dir.made(d.state.Members) {
+		if path == d.dir.programPath() { // this process may be running from it; prepare replaces it
+			continue
+		}
 		remove := os.Remove
 		if strings.HasSuffix(path, ".conclave") {
 			remove = os.RemoveAll
@@ -135,7 +138,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
 	}
 	for _, e := range entries {
-		if e.Name() != ".lock" {
+		if files, _ := os.ReadDir(d.dir.path(e.Name())); e.Name() != ".lock" && (d.dir.path(e.Name()) != d.dir.binPath() || len(files) > 1) {
 			d.out.line("", "not deleted, because conclave dev did not create it: %s", d.dir.path(e.Name()))
 		}
 	}

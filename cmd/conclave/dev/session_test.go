@@ -184,7 +184,7 @@ func checkReset(t *testing.T, dir devDir) {
 		t.Fatal(err)
 	}
 	left, err := os.ReadDir(string(dir))
-	if err != nil || len(left) != 1 || left[0].Name() != "notes" {
-		t.Errorf("left after --reset: %v, %v; want only the notes", left, err)
+	if err != nil || len(left) != 2 || left[0].Name() != "bin" || left[1].Name() != "notes" {
+		t.Errorf("left after --reset: %v, %v; want only the binary, which may be running, and the notes", left, err)
 	}
 }
