@@ -34,6 +34,9 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	if err := h.Load(); err != nil {
 		return err
 	}
+	if err := h.Dir.CheckLogFlag(h.ID); err != nil {
+		return err
+	}
 	if err := a.repairer.repairFiles(); err != nil {
 		// Readers use the intact copy, and fail themselves if there is none.
 		a.log.Warn().Err(err).Msg("cannot verify or repair a file of the data directory")

@@ -128,6 +128,28 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 	})
 }
 
+// recordStarted records that the member may vote from here on, and the client URLs for commands on this host.
+func (a *attempt) recordStarted() error {
+	if a.host.ID.Started && slices.Equal(a.host.Recorded().ClientURLs, a.host.ID.ClientURLs) {
+		return nil
+	}
+	// Only the record changes: other goroutines already read a.host.ID.
+	err := a.host.Record(func(id *datadir.Identity) { id.Started, id.ClientURLs = true, a.host.ID.ClientURLs })
+	if err != nil && a.host.ID.Started {
+		a.log.Warn().Err(err).Msg("cannot record the client URLs in the data directory; retrying at the next start")
+		return nil
+	}
+	return err
+}
+
+// recordLogOpened clears Identity.NewLog, because a later repair of the log may lose its owner.
+func (a *attempt) recordLogOpened() error {
+	if !a.host.Recorded().NewLog {
+		return nil
+	}
+	return a.host.Record(func(id *datadir.Identity) { id.NewLog = false })
+}
+
 // openState opens the state file and the log, and starts the member.
 func (a *attempt) openState(context.Context) error {
 	a.repairer.opening.Store(a.ranBefore)
@@ -141,13 +163,8 @@ func (a *attempt) openState(context.Context) error {
 	a.machine = machine
 	a.checkQuota(machine.Used())
 	a.table.Store(machine)
-	if !a.host.ID.Started || !slices.Equal(a.host.Recorded().ClientURLs, a.host.ID.ClientURLs) { // from here on the member may vote
-		// Only the record changes: other goroutines already read a.host.ID.
-		if err := a.host.Record(func(id *datadir.Identity) { id.Started, id.ClientURLs = true, a.host.ID.ClientURLs }); err != nil && !a.host.ID.Started {
-			return errors.Join(err, machine.Close())
-		} else if err != nil {
-			a.log.Warn().Err(err).Msg("cannot record the client URLs in the data directory; retrying at the next start")
-		}
+	if err := a.recordStarted(); err != nil {
+		return errors.Join(err, machine.Close())
 	}
 	a.repairer.opening.Store(true)
 	a.onClose("state file", a.closing("state file", machine.Close))
@@ -155,6 +172,8 @@ func (a *attempt) openState(context.Context) error {
 	a.member = member.New(a.memberConfig(), a.mesh, machine)
 	a.node, err = raftstore.Open(raftstore.Config{
 		Dir:                    a.host.Dir.WAL,
+		Owner:                  a.host.ID.Instance,
+		NewLog:                 a.host.Recorded().NewLog,
 		State:                  a.host.Dir.StatePath(),
 		SnapshotCount:          a.host.Config.SnapshotCount,
 		SnapshotCatchUpEntries: a.host.Config.SnapshotCatchUpEntries,
@@ -182,6 +201,9 @@ func (a *attempt) openState(context.Context) error {
 	}
 	a.onClose("member", a.member.Stop)
 	a.onClose("raft", a.closing("raft", a.node.Close))
+	if err := a.recordLogOpened(); err != nil {
+		return err
+	}
 	a.member.Start(a.node)
 	a.running.Store(a.member)
 	a.repairer.assistRepairs()

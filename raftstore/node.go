@@ -59,6 +59,10 @@ const DefaultSlowApply = 100 * time.Millisecond
 type Config struct {
 	// Dir is the directory of the log. It is created if needed.
 	Dir string
+	// Owner identifies the data directory of the Machine. Open records it in the log, and refuses the log of another one.
+	Owner string
+	// NewLog says that a log with entries but without an owner is not this member's either.
+	NewLog bool
 	// Self is this member's id.
 	Self uint64
 	// Mesh carries all messages; the Node installs its handlers on it.
@@ -171,6 +175,9 @@ func Open(cfg Config) (*Node, error) {
 }
 
 func open(cfg Config, logs *wal.Log) (*Node, error) {
+	if err := claimLog(cfg, logs); err != nil {
+		return nil, err
+	}
 	if err := bootstrap(logs, cfg.Machine, cfg.Bootstrap, cfg.Join); err != nil {
 		return nil, err
 	}

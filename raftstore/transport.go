@@ -29,7 +29,7 @@ const (
 const (
 	// appendTimeout bounds an append with entries, from sending to answer.
 	appendTimeout = 5 * time.Second
-	// byteTime is added to that for each byte outside a pipeline, so that a member catches up over a link of 1 Mbit/s.
+	// byteTime is added to that for each byte outside a pipeline, so that a member catches up over a slow link.
 	byteTime = 8 * time.Microsecond
 	// appendBytes bounds the entries of one append. A single larger entry may always be sent.
 	appendBytes = 4 << 20

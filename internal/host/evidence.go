@@ -32,7 +32,8 @@ func (h *Host) Evidence() start.Evidence {
 			Existing: c.InitialClusterState == config.ClusterStateExisting, Auto: c.InitialClusterState == config.ClusterStateAuto,
 			Consent: config.UsesConsent(*c), Autopilot: c.Autopilot, Rejoins: c.Autopilot && (c.ClusterSecretFile != "" || c.PeerTLS.Given()),
 			JoinToken: c.JoinTokenFile != "", Restore: c.RestoreFrom != "", RestoreIncarnation: c.RestoreIncarnation != "",
-			Timeout: c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,
+			OwnCertificates: c.ClusterSecretFile == "" && c.PeerTLS.Given(),
+			Timeout:         c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,
 		},
 		Dir: start.Directory{
 			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(),
@@ -50,7 +51,7 @@ func (h *Host) Evidence() start.Evidence {
 		e.Dir.Former = id.Recovered.Peers
 	}
 	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
-	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && !e.Settings.Consent {
+	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && (!e.Settings.Consent || c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs)) {
 		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag
 	}
 	e.Dir.Peers = slices.DeleteFunc(slices.Concat(id.Members, recorded.RejectedBy), func(m bootstrap.Member) bool { return m.ID == id.MemberID })

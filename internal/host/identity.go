@@ -59,7 +59,9 @@ func (h *Host) RecordStart() {
 	if h.Recorded().Starts == h.ID.Starts {
 		return
 	}
-	if err := h.Record(func(id *datadir.Identity) { id.Starts, id.Discovery = h.ID.Starts, h.ID.Discovery }); err != nil {
+	if err := h.Record(func(id *datadir.Identity) {
+		id.Starts, id.StartCount, id.Discovery, id.WALDir = h.ID.Starts, id.StartCount+1, h.ID.Discovery, h.Dir.ExternalLog()
+	}); err != nil {
 		h.Log.Warn().Err(err).Msg("cannot record this start in the data directory")
 	}
 }
@@ -125,6 +127,7 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 		Ancestors:    ancestors,
 		Starts:       h.StartID,
 		Discovery:    config.DiscoveryOf(h.Given),
+		WALDir:       h.Dir.ExternalLog(),
 		Unconfigured: config.PeerSourceOf(h.Given).Flag == "",
 	}
 	h.recorded = h.ID

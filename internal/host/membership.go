@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/conclave-kv/conclave/bootstrap"
@@ -16,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/storage/copies"
+	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -30,6 +31,12 @@ type membership struct {
 	start.Record
 	// DataDir identifies the record if the host's default name has changed with its address.
 	DataDir string `json:"data_dir,omitempty"`
+	// Instance, StartCount and PeerURLs are those of the data directory when it wrote the record.
+	Instance   string   `json:"instance,omitempty"`
+	StartCount uint64   `json:"start_count,omitempty"`
+	PeerURLs   []string `json:"peer_urls,omitempty"`
+	// Empty says that the member founded its cluster without any data of the ancestors.
+	Empty bool `json:"empty,omitempty"`
 }
 
 // MembershipPath returns the file with the record of a member name, or "" for a host without the
@@ -51,23 +58,29 @@ func (h *Host) Membership(name string) (*start.Record, error) {
 	return &m.Record, nil
 }
 
-// recordSince returns start.Directory.Since. An operator switches directories on purpose by a restore, a recovery,
-// the undo of a recovery, or a copy of the current directory.
-func (h *Host) recordSince() *start.Record {
+// RecordSince returns start.Directory.Since.
+func (h *Host) RecordSince() *start.Record {
 	m, _ := h.findMembership(h.ID.Name) // the member replaces a damaged record
-	if m == nil {
+	own, id := h.absoluteDataDir(), h.Recorded()
+	if m == nil || m.Empty && slices.Contains(m.Ancestors, id.Incarnation) { // for example, the host has booted once without its volume
 		return nil
 	}
-	own, id := h.absoluteDataDir(), h.Recorded()
-	other, _, _ := datadir.At(m.DataDir, "").Load()
-	undone := other.Started && id.Recovered != nil && m.DataDir == filepath.Join(own, id.Recovered.Kept)
-	undoes := other.Recovered != nil && own == filepath.Join(m.DataDir, other.Recovered.Kept)
-	isNew := !id.Started || id.Recovered != nil && id.Starts == ""
-	isCopy := other.Starts != "" && strings.Contains(id.Starts, copies.Current(other.Starts))
-	if m.DataDir == own || undone || m.Unused != "" && !isNew && !undoes && !isCopy {
+	sameInstance := m.Instance == id.Instance
+	if m.DataDir == own {
+		m.RolledBack = sameInstance && id.StartCount < m.StartCount
 		return &m.Record
 	}
-	return nil
+	// An operator switches directories on purpose by a move, a restore, a recovery or its undo.
+	moved := m.Instance == "" || sameInstance && id.StartCount >= m.StartCount
+	isNew := !id.Started || id.Recovered != nil && id.Starts == ""
+	undoes := filepath.Dir(own) == m.DataDir && strings.HasPrefix(filepath.Base(own), "before-recover-")
+	undone := id.Recovered != nil && m.DataDir == filepath.Join(own, id.Recovered.Kept)
+	beside := !bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) // such as a drill on other ports
+	if !undone && (moved || isNew || undoes || beside) {
+		return nil
+	}
+	m.Unused = m.DataDir // even if its disk is not mounted
+	return &m.Record
 }
 
 func (h *Host) findMembership(name string) (*membership, error) {
@@ -106,6 +119,12 @@ func (h *Host) absoluteDataDir() string {
 	return cmp.Or(path, h.Dir.Path)
 }
 
+func sameFile(a, b string) bool {
+	first, _ := os.Stat(a)
+	second, _ := os.Stat(b)
+	return os.SameFile(first, second) // false for nil
+}
+
 func readMembership(path string) (m membership, err error) {
 	raw, err := os.ReadFile(path)
 	if err == nil {
@@ -114,9 +133,18 @@ func readMembership(path string) (m membership, err error) {
 	return m, err
 }
 
-// SaveMembership writes the record to path, if it has changed.
+// SaveMembership writes the record to path, if it has changed. A drill on a member's host leaves the member's record alone.
 func (h *Host) SaveMembership(path string, members *fsm.Members) error {
-	now := membership{Record: start.Record{Cluster: h.Recorded().Cluster()}, DataDir: h.absoluteDataDir()}
+	id := h.Recorded()
+	now := membership{
+		Record: start.Record{Cluster: id.Cluster()}, DataDir: h.absoluteDataDir(), Instance: id.Instance, StartCount: id.StartCount, PeerURLs: h.ID.PeerURLs,
+		Empty: id.Origin == nil && id.Predecessor == "" && id.Recovered == nil && !id.Joining,
+	}
+	if old, err := readMembership(path); err == nil && old.DataDir != now.DataDir {
+		if pki.MemberRuns(old.DataDir) && !sameFile(old.DataDir, now.DataDir) || id.Origin != nil && id.Origin.Copy && datadir.HasMember(old.DataDir) {
+			return nil
+		}
+	}
 	for _, m := range members.All() {
 		if m.ID != h.ID.MemberID {
 			now.Peers = append(now.Peers, bootstrap.Member{ID: m.ID, PeerURLs: m.PeerURLs})

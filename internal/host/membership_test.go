@@ -133,3 +133,43 @@ func TestRecordRejection(t *testing.T) {
 		}
 	}
 }
+
+// The member has run from /data, and now starts from another directory.
+func TestRecordSince(t *testing.T) {
+	const record = `{"cluster_id":31,"incarnation":"i","data_dir":"/data","ancestors":["earlier"],"instance":"x","start_count":2,"peer_urls":["https://a:2380"],"empty":true}`
+	for name, tt := range map[string]struct {
+		change func(*datadir.Identity)
+		stale  bool
+	}{
+		"an old copy":                        {func(*datadir.Identity) {}, true},
+		"the moved directory":                {func(id *datadir.Identity) { id.StartCount = 2 }, false},
+		"a restore":                          {func(id *datadir.Identity) { id.Started = false }, false},
+		"a drill has run on other ports":     {func(id *datadir.Identity) { id.PeerURLs = []string{"https://a:12380"} }, false},
+		"an empty cluster has run meanwhile": {func(id *datadir.Identity) { id.Incarnation = "earlier" }, false},
+	} {
+		h := memberHost(t)
+		id := h.ID
+		id.Name, id.Started, id.Instance, id.PeerURLs = "a", true, "x", []string{"https://a:2380"}
+		tt.change(&id)
+		h.SetIdentity(id)
+		writeRecord(t, h.MembershipPath("a"), record)
+		if r := h.RecordSince(); (r != nil) != tt.stale || r != nil && r.Unused != "/data" {
+			t.Errorf("%s: got %+v", name, r)
+		}
+	}
+}
+
+func TestRecordSince_samePath(t *testing.T) {
+	for starts, want := range map[uint64]bool{0: true, 19: true, 20: false, 21: false} {
+		h := memberHost(t)
+		id := h.ID
+		id.Name, id.StartCount = "a", 20
+		h.SetIdentity(id)
+		must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members)))
+		id.StartCount = starts
+		h.SetIdentity(id)
+		if got := h.RecordSince().RolledBack; got != want {
+			t.Errorf("%d starts: got %t", starts, got)
+		}
+	}
+}

@@ -42,7 +42,7 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	}
 	h.addStart()
 	e := h.Evidence()
-	if e.Dir.Since = h.recordSince(); e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
+	if e.Dir.Since = h.RecordSince(); e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
 		e.Discovery = h.LookUp(ctx)
 	} else if len(e.Dir.MovedFrom) == 0 {
 		return e, nil

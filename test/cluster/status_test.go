@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host"
+	local "github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
@@ -52,7 +52,7 @@ func TestStatus_configuredAfterTheFirstStart(t *testing.T) {
 	configured = true
 	launchAll(m)
 	awaitStatus(t, m, "founded a cluster of its own before --initial-cluster was set")
-	if urls, _ := host.ClientURLs(m.Dir); !slices.Equal(urls, []string{moved}) {
+	if urls, _ := local.ClientURLs(m.Dir); !slices.Equal(urls, []string{moved}) {
 		t.Errorf("commands on this host would use %q", urls)
 	}
 }

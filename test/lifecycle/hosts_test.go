@@ -125,7 +125,7 @@ func (w *world) forgetMovedDirectory(h *host) {
 	})
 	w.halt(syscall.SIGTERM, h)
 	w.start(h)
-	if !h.process.ExitsWithin(w.timeout) || !strings.Contains(h.process.Output(), "is out of date") {
+	if !h.process.ExitsWithin(w.timeout) || !strings.Contains(h.process.Output(), "may be out of date") {
 		fail(durable, "%s starts from the directory that it has left:\n%s", h.name, testproc.Tail(h.process.Output(), 2))
 	}
 	w.sh("rm -r %s; mv %s %[1]s", h.dataDir(), moved)
@@ -133,7 +133,8 @@ func (w *world) forgetMovedDirectory(h *host) {
 }
 
 func (w *world) revertDirectory(h *host) {
-	w.sh("rm -r %s; mv %[1]s.copy %[1]s", h.dataDir())
+	// A record from a later start would stop the member. A snapshot of the whole machine has none.
+	w.sh("rm -r %s; mv %[1]s.copy %[1]s; rm -f %[2]s/membership/*", h.dataDir(), filepath.Dir(h.hostKey()))
 	h.hasCopy = false
 }
 

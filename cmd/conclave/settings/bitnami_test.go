@@ -72,3 +72,16 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 		}
 	}
 }
+
+// The variables from "member add" must keep a host from founding a cluster, even if a file hides the others.
+func TestSettings_existingBesideAFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "c.yaml")
+	for text, want := range map[string]string{"name: a\ndiscovery-config: {token: ''}": "existing", "initial-cluster-state: new": "new"} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := New(nil, []string{"ETCD_CONFIG_FILE=" + path, "ETCD_INITIAL_CLUSTER_STATE=existing"}); err != nil || s.Config.InitialClusterState != want {
+			t.Errorf("%s: %v, %+v", text, err, s)
+		}
+	}
+}

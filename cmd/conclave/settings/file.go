@@ -110,7 +110,8 @@ func (f *settingsFile) setKey(key string, value yaml.Node) error {
 	if lower := strings.ToLower(key); isFileKey(lower) { // etcd ignores the case
 		key = lower
 	}
-	if strings.EqualFold(key, "discovery-config") && len(value.Content) > 0 {
+	var discovery struct{ Token string }
+	if strings.EqualFold(key, "discovery-config") && (value.Decode(&discovery) != nil || discovery.Token != "") {
 		return errors.New("discovery-config is not supported: use the keys discovery-token, discovery-endpoints and so on, which have the names of the flags")
 	}
 	if section, ok := fileSections[key]; ok {
@@ -154,8 +155,8 @@ func (f *settingsFile) unknownKey(key string, value yaml.Node, section string, k
 		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsOdd))
 		return fmt.Errorf("%s%s: %s", place(f.text, 1, odd), strings.TrimFunc(key, textfile.IsOdd), textfile.Advice(odd))
 	}
-	if len(value.Content) > 0 { // a list or a section
-		value = *value.Content[0]
+	for _, item := range value.Content { // a list or a section
+		value.Value = cmp.Or(value.Value, item.Value)
 	}
 	where, like := "", key
 	if section != "" {

@@ -101,6 +101,8 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 		case sameEffect(name, value, s.Config):
 		case slices.Contains(restrictions, name) && !isDefault:
 			s.refusal = fmt.Errorf("%s restricts access, but with --config-file the server reads no other flags or variables: move the setting into %s", spelled, file)
+		case name == "initial-cluster-state" && value == daemon.ClusterStateExisting && s.given[name] == "":
+			s.Config.InitialClusterState = value // it only keeps an empty host from founding a second cluster
 		case isClientFlag(name) && strings.HasPrefix(spelled, "CONCLAVE_"):
 			shared = append(shared, spelled)
 		case !slices.Contains(lost, spelled):

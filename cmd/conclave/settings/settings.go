@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
+	"github.com/conclave-kv/conclave/internal/host"
 )
 
 // serverPrefixes are the prefixes of environment variables that set server
@@ -249,7 +250,12 @@ func (s *Settings) UseDefaultSecret(path string) {
 		return
 	}
 	// If the secret cannot be read, report it instead of starting without one.
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		s.Config.ClusterSecretFile = path
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return
 	}
+	if host.RunsInPlaintext(cmp.Or(s.Config.DataDir, cmp.Or(s.Config.Name, "default")+".conclave")) {
+		s.ignore(Ignoring([]string{path}, "the member in --data-dir uses plaintext, and a running cluster cannot switch to the built-in CA"), true)
+		return
+	}
+	s.Config.ClusterSecretFile = path
 }

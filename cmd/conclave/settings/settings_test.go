@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
 // flagValues gives every flag that reaches daemon.Config a value other than
@@ -259,8 +260,9 @@ func TestRefusedFlags_documented(t *testing.T) {
 func TestServerSettings_defaultSecret(t *testing.T) {
 	dir := t.TempDir()
 	secret := filepath.Join(dir, "cluster.secret")
-	if err := os.WriteFile(secret, nil, 0o600); err != nil {
-		t.Fatal(err)
+	plain := datadir.At(dir, "").Save(datadir.Identity{Started: true, PeerURLs: []string{"http://a:2380"}})
+	if err := os.WriteFile(secret, nil, 0o600); err != nil || plain != nil {
+		t.Fatal(err, plain)
 	}
 	for _, tt := range []struct {
 		name, path, want string
@@ -272,6 +274,7 @@ func TestServerSettings_defaultSecret(t *testing.T) {
 		{"another given", secret, "/other", []Given{{Name: "cluster-secret-file", Value: "/other"}}},
 		{"none wanted", secret, "", []Given{{Name: "cluster-secret-file", Value: ""}}},
 		{"certificates given", secret, "", []Given{{Name: "cert-file", Value: "c.pem"}}},
+		{"a plaintext member", secret, "", []Given{{Name: "data-dir", Value: dir}}},
 		{"self-signed ones", secret, secret, []Given{{Name: "auto-tls", Value: "true"}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

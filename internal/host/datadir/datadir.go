@@ -31,6 +31,10 @@ type Dir struct {
 // At returns the data directory at path without locking it. wal is --wal-dir, or empty.
 func At(path, wal string) *Dir {
 	wal = cmp.Or(strings.TrimRight(wal, "/"), wal) // a swap appends suffixes to get directories beside it
+	given, _ := filepath.Abs(wal)                  // it fails only without a working directory
+	if usual, err := filepath.Abs(filepath.Join(path, memberDir, "wal")); err == nil && given == usual {
+		wal = "" // the log moves with the member directory
+	}
 	return &Dir{Path: path, WAL: cmp.Or(wal, filepath.Join(path, memberDir, "wal")), walFlag: wal}
 }
 

@@ -43,6 +43,12 @@ type Identity struct {
 	// for a start at which the state is not open yet. See package copies.
 	Starts string             `json:"starts,omitempty"`
 	Copies []copies.Rejection `json:"copies,omitempty"`
+	// StartCount counts the starts since the first, so that the host's record can reveal an older copy.
+	StartCount uint64 `json:"start_count,omitempty"`
+	// WALDir is the absolute --wal-dir of the last start, if it had one.
+	WALDir string `json:"wal_dir,omitempty"`
+	// NewLog: a restore has created the log, and the member has not opened it yet.
+	NewLog bool `json:"new_log,omitempty"`
 	// RejectedAs is the start at which this directory was found to be a copy, until the cluster accepts it.
 	// RejectedBy are the cluster's members at that time.
 	RejectedAs string             `json:"rejected_as,omitempty"`

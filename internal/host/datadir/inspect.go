@@ -35,6 +35,9 @@ func Inspect(path, walDir string) (*conclavepb.RaftReport, error) {
 	if !ok {
 		return nil, fmt.Errorf("--data-dir %q contains no member: %s does not exist", path, d.identityPath())
 	}
+	if err := d.findLog(id); err != nil {
+		return nil, err
+	}
 	return d.Inspect(id)
 }
 

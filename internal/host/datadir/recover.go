@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -40,17 +41,33 @@ func (d *Dir) recoverySwap(kept string) swap {
 	}
 }
 
-// CheckRecoverable refuses a log directory that cannot be renamed.
-func (d *Dir) CheckRecoverable() error {
+// CheckRecoverable refuses the wrong log, and directories that cannot be renamed.
+func (d *Dir) CheckRecoverable(id Identity) error {
 	if d.walFlag != "" && isMountPoint(d.WAL) {
 		return fmt.Errorf("--wal-dir %q is a mount point and cannot be renamed: move its contents into a subdirectory, and use that as --wal-dir here and for the member", d.WAL)
+	}
+	return cmp.Or(d.CheckLogFlag(id), d.checkMovable(), d.findLog(id))
+}
+
+// checkMovable refuses a member directory that cannot be set aside as a whole. A mount would move with it, and
+// the next boot would mount the old files over the new ones.
+func (d *Dir) checkMovable() error {
+	for _, path := range []string{d.in(), filepath.Dir(d.StatePath()), d.in("wal")} {
+		if isMountPoint(path) {
+			return fmt.Errorf("--data-dir %q cannot be converted, because %s is a mount point, or a link to another file system. The directory is unchanged: replace that path "+
+				"by an ordinary directory with the same files. To keep the log on its own disk, use a subdirectory of that disk as --wal-dir", d.Path, path)
+		}
+	}
+	if inside, err := filepath.Rel(d.in(), d.WAL); err == nil && d.walFlag != "" && filepath.IsLocal(inside) {
+		return fmt.Errorf("--data-dir %q cannot be converted, because --wal-dir is inside %s: move the log to %s, and remove the flag", d.Path, d.in(), d.in("wal"))
 	}
 	return nil
 }
 
 func isMountPoint(path string) bool {
 	mounts, _ := os.ReadFile("/proc/self/mounts") // for a bind mount within one file system; only Linux has it
-	if absolute, err := filepath.Abs(path); err == nil && strings.Contains(string(mounts), " "+absolute+" ") {
+	absolute, _ := filepath.Abs(path)             // it fails only without a working directory
+	if resolved, err := filepath.EvalSymlinks(absolute); err == nil && strings.Contains(string(mounts), " "+strings.ReplaceAll(resolved, " ", `\040`)+" ") {
 		return true
 	}
 	var dir, parent syscall.Stat_t
@@ -76,7 +93,7 @@ func (d *Dir) Successor(id Identity, forced bool) Identity {
 	next := Identity{
 		Format: max(Format, id.Format), Instance: NewInstance(), Name: id.Name, Token: "recovered-" + NewInstance(),
 		PeerURLs: id.PeerURLs, ClientURLs: id.ClientURLs, Started: true, Forced: id.Forced,
-		Ancestors: id.Cluster().Lineage(), Discovery: id.Discovery,
+		WALDir: d.ExternalLog(), Ancestors: id.Cluster().Lineage(), Discovery: id.Discovery,
 		Recovered: &Succession{Member: id.MemberID, At: now, Kept: d.unusedKeptName(id.ClusterID)},
 	}
 	if id.Recovered != nil {
@@ -132,8 +149,8 @@ func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64
 		return found, fmt.Errorf("--data-dir %q: %w; run `conclave recover` on another survivor, or restore a backup", d.Path, err)
 	}
 	if err != nil {
-		return found, fmt.Errorf("--data-dir %q: %w; run `conclave recover` on another survivor, or, if this is the last one, create a cluster from its database alone: "+
-			"conclave snapshot restore %s --skip-hash-check --data-dir NEW", d.Path, err, d.StatePath())
+		return found, fmt.Errorf("--data-dir %q: %w; check --wal-dir, and that its disk is mounted. If the log is lost, run `conclave recover` on another survivor, or, if this is the last one, "+
+			"create a cluster from its database alone, without the newest writes: conclave snapshot restore %s --skip-hash-check --data-dir NEW", d.Path, err, d.StatePath())
 	}
 	if err := d.inheritCAs(staged.StatePath(), id.MemberID); err != nil {
 		return found, err

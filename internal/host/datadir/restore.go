@@ -191,7 +191,7 @@ func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, at func(offlin
 	}
 	suffix := at(found, &id)
 	id.Instance = NewInstance() + OriginMark + found.Origin[:originDigits] + suffix
-	id.Predecessor = found.Predecessor
+	id.Predecessor, id.NewLog = found.Predecessor, true
 	return found, staged.Save(id)
 }
 

@@ -81,7 +81,13 @@ func importLedger(cfg RestoreConfig, state string) (*ledger.View, error) {
 		if from, err = Open(cfg.RevocationsFrom, ""); err != nil {
 			return nil, err
 		}
-		err = errors.Join(offline.LedgerFromMember(state, from.StatePath(), from.WAL, cfg.Log), from.Close())
+		if id, found, _ := from.Load(); found { // the state and the log are enough
+			err = from.findLog(id)
+		}
+		if err == nil {
+			err = offline.LedgerFromMember(state, from.StatePath(), from.WAL, cfg.Log)
+		}
+		err = errors.Join(err, from.Close())
 	} else {
 		err = offline.LedgerFromSnapshot(state, cfg.RevocationsFrom)
 	}

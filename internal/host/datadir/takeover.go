@@ -1,11 +1,9 @@
 package datadir
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/rs/zerolog"
@@ -44,7 +42,10 @@ func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []boot
 	if s.committed() {
 		return s.finish()
 	}
-	if err := cmp.Or(d.checkOneDisk(), d.undoTakeOver(s)); err != nil {
+	if err := d.checkMovable(); err != nil {
+		return err
+	}
+	if err := d.undoTakeOver(s); err != nil {
 		return err
 	}
 	etcd, err := offline.OpenEtcd(d.StatePath(), d.WAL)
@@ -78,18 +79,6 @@ func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []boot
 	log.Info().Str("data-dir", d.Path).Str("member-id", hex(etcd.ID)).Str("cluster-id", hex(etcd.Cluster)).
 		Int64("revision", found.Revision).Int("keys", found.Keys).Str("kept", s.oldMember).
 		Msg("took over the data directory of an etcd; its files are kept")
-	return nil
-}
-
-// checkOneDisk refuses a member directory with parts on other disks. They would move to member.etcd, and the
-// next boot would mount them over the new files.
-func (d *Dir) checkOneDisk() error {
-	for _, path := range []string{d.in(), filepath.Dir(d.StatePath()), filepath.Join(d.in(), "wal")} {
-		if isMountPoint(path) {
-			return fmt.Errorf("--data-dir %q contains an etcd member, but %s is a mount point, or a link to another file system. The directory is unchanged: replace that mount or link "+
-				"by an ordinary directory with the same files. To keep the log on its own disk, use a subdirectory of that disk as --wal-dir", d.Path, path)
-		}
-	}
 	return nil
 }
 

@@ -115,6 +115,15 @@ func TestTakeOver_crashes(t *testing.T) {
 	}
 }
 
+func TestTakeOver_usualWALDirSpelledOut(t *testing.T) {
+	dir := etcdMember(t, "")
+	id, err := startOn(t, dir, filepath.Join(dir, "member", "wal")+"/", func(string) {})
+	if err != nil || !At(dir, "").HasLog() {
+		t.Fatalf("the new log is missing: %v", err)
+	}
+	whole(t, dir, "", id)
+}
+
 // whole fails unless the directory has the sample's member, and etcd's files.
 func whole(t *testing.T, dir, wal string, id Identity) {
 	t.Helper()

@@ -151,7 +151,7 @@ func (c *Candidate) found(ctx context.Context, step start.Step) (err error) {
 		if step.Action == start.Found {
 			c.h.Log.Warn().Str("file", r.Path).Str("cluster-id", hex(r.ClusterID)).Str("data-dir", c.h.Dir.Path).
 				Msg("this host has been a cluster member, but its data directory is empty; it founds a new, empty cluster only together with all planned members. " +
-					"To get the old data back instead, stop it and restore a backup into an empty data directory (conclave snapshot restore)")
+					"To get the old data back instead, stop it, and mount its volume, or restore a backup into an empty data directory (conclave snapshot restore)")
 		}
 	}
 	return c.h.Identify(plan, false, c.o.FirstState, ancestors)

@@ -22,7 +22,7 @@ import (
 // decide gathers the evidence about the other members, and returns start.Decide's step or refusal.
 func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options) (start.Step, error) {
 	*e = m.Evidence()
-	e.Dir.Former, e.Recovery = nil, &start.Recovery{SkipDiscovery: o.SkipDiscovery}
+	e.Dir.Since, e.Dir.Former, e.Recovery = m.RecordSince(), nil, &start.Recovery{SkipDiscovery: o.SkipDiscovery}
 	if step := start.Local(*e); step.Action == start.Refuse {
 		return step, step.Problem
 	}
@@ -74,7 +74,7 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 		case other.ClusterId != r.ClusterId:
 			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s; omit this survivor", path, other.ClusterId, m.Dir.Path, r.ClusterId)
 		case len(other.Troubles) > 0:
-			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor", path, troubles(other))
+			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor only if its log is lost, because it may have newer writes", path, troubles(other))
 		case other.MemberId != r.MemberId:
 			addSurvivor(e.Recovery, start.Survivor{Member: parseID(other.MemberId), Dir: path, Log: positionOf(other)})
 		}

@@ -95,7 +95,7 @@ type stoppedMember struct{ *host.Host }
 
 // recover does the work in the locked directory of the member.
 func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err error) {
-	if err := m.Dir.CheckRecoverable(); err != nil {
+	if err := m.Dir.CheckRecoverable(m.ID); err != nil {
 		return r, err
 	}
 	// Like any start, first finish a snapshot install that a crash has interrupted.

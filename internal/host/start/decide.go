@@ -15,7 +15,7 @@ var (
 	// memberRules are for a member that starts or runs; see member.go.
 	memberRules = []rule{staleDirectory, restoredForOthers, stopCopy, awaitAcceptance, leaveIfRemoved, yieldToSuccessor, stopIfMisplaced, explainRejection, resume}
 	// recoveryRules are for conclave recover; see recover.go.
-	recoveryRules = []rule{needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, recoverMember}
+	recoveryRules = []rule{staleDirectory, needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, recoverMember}
 )
 
 // Decide returns what a host does next.

@@ -41,6 +41,8 @@ type Settings struct {
 	// Rejoins: the host has credentials with which it can ask autopilot to add it again.
 	Rejoins   bool
 	JoinToken bool
+	// OwnCertificates: the peers use the operator's certificates, and not the built-in CA.
+	OwnCertificates bool
 	// Restore is set by --restore-from, and RestoreIncarnation by --restore-incarnation.
 	Restore, RestoreIncarnation bool
 	// Timeout is --discovery-timeout. NoPeerTimeout bounds a join while every address refuses connections.
@@ -136,6 +138,8 @@ type Record struct {
 	// Unused is the recorded data directory if that still contains the member, but --data-dir names another
 	// one.
 	Unused string `json:"unused,omitempty"`
+	// RolledBack says that --data-dir is the recorded directory, but lacks its latest starts.
+	RolledBack bool `json:"-"`
 }
 
 // Discovery is the answer of the discovery source.

@@ -44,16 +44,20 @@ func staleDirectory(e Evidence) Step {
 	replaced := slices.Contains(r.Ancestors, own.Incarnation)
 	var p Problem
 	switch {
-	case r.Unused != "" && (replaced || r.Is(own) || slices.Contains(own.Ancestors, r.Incarnation)):
-		p = problem(WrongData, "--data-dir %q is out of date: member %s has since run from %q", e.Dir.Path, e.Settings.Name, r.Unused).
-			or(FixSettings, "start it with --data-dir %s, and make that setting permanent", r.Unused)
+	case r.Unused != "" && (r.Is(own) || slices.ContainsFunc(r.Lineage(), func(id string) bool { return slices.Contains(own.Lineage(), id) })):
+		p = problem(WrongData, "--data-dir %q may be out of date: member %s has since run from %q", e.Dir.Path, e.Settings.Name, r.Unused).
+			or(FixSettings, "if clients have used that directory, make sure that it is mounted, use --data-dir %s, and make that setting permanent", r.Unused)
 	case r.Unused == "" && replaced:
-		p = problem(WrongData, "--data-dir %q is out of date: member %s has since belonged to a cluster that was restored or recovered from this one", e.Dir.Path, e.Settings.Name).
-			or(FixSettings, "check that the right volume is mounted")
+		p = problem(WrongData, "--data-dir %q may be out of date: member %s has since belonged to a cluster that replaced this one", e.Dir.Path, e.Settings.Name).
+			or(FixSettings, "if clients have used that cluster, mount its volume")
+	case r.RolledBack:
+		p = problem(WrongData, "--data-dir %q may be out of date: member %s has since run from a later copy at the same path", e.Dir.Path, e.Settings.Name).
+			or(FixSettings, "if that copy is on another volume, mount it").
+			or(SetAside, "if it is lost and the other members have a quorum, %s", e.joinAgain("conclave member readmit "+e.Settings.Name))
 	default:
 		return Step{}
 	}
-	return p.or(ForgetCluster, "only to return to this data on purpose, and lose the writes since, delete %s", r.Path).refuse()
+	return p.or(ForgetCluster, "if that was only a test, or you want to give up its writes, delete %s", r.Path).refuse()
 }
 
 // restoredForOthers refuses a directory that was restored for other members than discovery lists.
@@ -198,7 +202,7 @@ func stopIfMisplaced(e Evidence) Step {
 		return Step{}
 	}
 	return problem(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.Foreign, "; ")).
-		or(FixSettings, "specify this member's own directory").
+		or(FixSettings, "if those hosts have started without their data, stop them, and mount their volumes; otherwise specify this member's own directory").
 		or(SetAside, "to move this host to their cluster, %s; keep this directory, which may have writes that their cluster lacks", e.joinAgain(e.addCommand())).refuse()
 }
 
@@ -209,6 +213,10 @@ func explainRejection(e Evidence) Step {
 	isolated := !e.hasLeader() && !slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Member != e.Dir.Member })
 	if e.Dir.Content != Member || !isolated || len(rejecting) == 0 {
 		return Step{}
+	}
+	if e.Settings.OwnCertificates {
+		return problem(Rejected, "no member of this cluster responds, and this member is rejected at %s", describe(rejecting)).at(rejecting...).
+			or(FixSettings, "check the expiry, the names and the issuer of --peer-cert-file, and the --peer-trusted-ca-file of all members").wait(0)
 	}
 	return problem(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).at(rejecting...).
 		or(UnlistHosts, "if those hosts belong to another cluster, remove them from discovery, and start the members of this one").
@@ -294,7 +302,8 @@ func (e Evidence) stillAlone() []Problem {
 	}
 	return []Problem{problem(OtherCluster, "%s founded a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateSource).
 		or(StartOver, "if it has no data that you need, stop it, move --data-dir %q and the membership directory beside its host.key aside, and start it again", e.Dir.Path).
-		or(FixSettings, "to keep this cluster, add the other hosts with \"conclave member add\", or remove the setting")}
+		or(FixSettings, "to keep this cluster, remove the setting; or restart this member with --initial-advertise-peer-urls and --listen-peer-urls that other hosts can reach, "+
+			"and add those hosts with \"conclave member add\" and the settings that it prints")}
 }
 
 // unlisted names the running voters that discovery omits. Autopilot would remove such a voter soon after it

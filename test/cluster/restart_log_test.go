@@ -1,0 +1,45 @@
+package cluster_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+)
+
+// After a restore or a recovery, --wal-dir or a mount can still lead to the previous log.
+func TestRestart_logOfAnotherDirectory(t *testing.T) {
+	t.Parallel()
+	wal := ""
+	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.WalDir = wal }})
+	other := testcluster.Start(t, 1, testcluster.Options{}).Members[0]
+	m := c.Members[0]
+	m.Stop()
+	other.Stop()
+	wal = filepath.Join(other.Dir, "member", "wal")
+	m.Launch()
+	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "belongs to another data directory") {
+		t.Errorf("the start: %v", err)
+	}
+	if _, err := datadir.Inspect(m.Dir, wal); err == nil || !strings.Contains(err.Error(), "belongs to another data directory") {
+		t.Errorf("a command that only reads: %v", err)
+	}
+}
+
+func TestRestart_forgottenWALDir(t *testing.T) {
+	t.Parallel()
+	wal := filepath.Join(t.TempDir(), "wal")
+	m := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.WalDir = wal }}).Members[0]
+	m.Stop()
+	if r, err := datadir.Inspect(m.Dir, ""); err != nil || len(r.Troubles) > 0 {
+		t.Errorf("as a survivor: %v, %v", r, err)
+	}
+	wal = ""
+	m.Launch()
+	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "last ran with --wal-dir") {
+		t.Errorf("the start: %v", err)
+	}
+}
