@@ -37,8 +37,8 @@ func TestDamage_smallFiles(t *testing.T) {
 			launchAll(m)
 			for path, want := range good {
 				got, err := os.ReadFile(path)
-				if filepath.Base(path) == "identity.json" { // each start adds its ID
-					starts := regexp.MustCompile(`"starts": ".*"`)
+				if filepath.Base(path) == "identity.json" { // each start adds its ID, and is counted
+					starts := regexp.MustCompile(`"starts": ".*"|\s*"start_count": \d+,`)
 					got, want = starts.ReplaceAll(got, nil), starts.ReplaceAll(want, nil)
 				}
 				if !bytes.Equal(got, want) && filepath.Base(path) != "mirror.pb" { // a running member updates that
