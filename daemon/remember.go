@@ -22,9 +22,14 @@ func (a *attempt) incarnation() string {
 func (a *attempt) rememberCluster() {
 	incarnation, path := a.host.ID.Incarnation, a.host.MembershipPath(a.host.ID.Name)
 	var members *fsm.Members
+	hadLeader := false
 	for {
 		changed := a.member.Changed()
 		view := a.member.View()
+		leadership, leaderChanged := a.node.Leadership()
+		if leadership.Leader != 0 && !hadLeader {
+			hadLeader, members = true, nil
+		}
 		if incarnation == "" && view.Incarnation != "" {
 			if err := a.host.Record(func(id *datadir.Identity) { id.Incarnation = view.Incarnation }); err != nil {
 				a.log.Warn().Err(err).Msg("cannot record the incarnation ID in the data directory; retrying at the next start")
@@ -44,13 +49,14 @@ func (a *attempt) rememberCluster() {
 		a.repairer.rememberForRepair(view)
 		if _, listed := view.Members.Get(a.host.ID.MemberID); listed && path != "" && view.Members != members {
 			members = view.Members
-			if err := a.host.SaveMembership(path, members); err != nil {
+			if err := a.host.SaveMembership(path, members, hadLeader); err != nil {
 				a.warnNoMembership(err)
 				path = ""
 			}
 		}
 		select {
 		case <-changed:
+		case <-leaderChanged:
 		case <-a.ctx.Done():
 			return
 		}

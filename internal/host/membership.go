@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/storage/copies"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -134,14 +135,17 @@ func readMembership(path string) (m membership, err error) {
 }
 
 // SaveMembership writes the record to path, if it has changed. A drill on a member's host leaves the member's record alone.
-func (h *Host) SaveMembership(path string, members *fsm.Members) error {
+// So does a start from another used directory until it has had a leader: it may be the wrong one, and has no new writes.
+func (h *Host) SaveMembership(path string, members *fsm.Members, hadLeader bool) error {
 	id := h.Recorded()
 	now := membership{
 		Record: start.Record{Cluster: id.Cluster()}, DataDir: h.absoluteDataDir(), Instance: id.Instance, StartCount: id.StartCount, PeerURLs: h.ID.PeerURLs,
 		Empty: id.Origin == nil && id.Predecessor == "" && id.Recovered == nil && !id.Joining,
 	}
 	if old, err := readMembership(path); err == nil && old.DataDir != now.DataDir {
-		if pki.MemberRuns(old.DataDir) && !sameFile(old.DataDir, now.DataDir) || id.Origin != nil && id.Origin.Copy && datadir.HasMember(old.DataDir) {
+		drill := pki.MemberRuns(old.DataDir) && !sameFile(old.DataDir, now.DataDir) || id.Origin != nil && id.Origin.Copy && datadir.HasMember(old.DataDir)
+		usedBefore := id.Starts != copies.Current(id.Starts)
+		if drill || !hadLeader && usedBefore && old.Instance != id.Instance {
 			return nil
 		}
 	}

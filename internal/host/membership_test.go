@@ -68,7 +68,7 @@ func TestMembership_files(t *testing.T) {
 func TestMembership_renamedMember(t *testing.T) {
 	h := memberHost(t)
 	for _, name := range []string{"old", "new"} {
-		must(t, h.SaveMembership(h.MembershipPath(name), new(fsm.Members)))
+		must(t, h.SaveMembership(h.MembershipPath(name), new(fsm.Members), true))
 		if r, err := h.Membership("new"); err != nil || r == nil || r.ClusterID != 31 || r.Path != h.MembershipPath(name) {
 			t.Fatalf("saved as %s: got %+v, %v", name, r, err)
 		}
@@ -80,7 +80,7 @@ func TestMembership_renamedMember(t *testing.T) {
 
 func TestMembership_memberInAnotherDirectory(t *testing.T) {
 	h, other := memberHost(t), memberHost(t)
-	must(t, other.SaveMembership(h.MembershipPath("a"), new(fsm.Members)))
+	must(t, other.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 	for _, tt := range []struct{ removed, want string }{{"", other.Dir.Path}, {"yesterday", ""}} {
 		must(t, other.Record(func(id *datadir.Identity) { id.Started, id.Removed = true, tt.removed }))
 		if r, err := h.Membership("a"); err != nil || r.Unused != tt.want {
@@ -165,11 +165,34 @@ func TestRecordSince_samePath(t *testing.T) {
 		id := h.ID
 		id.Name, id.StartCount = "a", 20
 		h.SetIdentity(id)
-		must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members)))
+		must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 		id.StartCount = starts
 		h.SetIdentity(id)
 		if got := h.RecordSince().RolledBack; got != want {
 			t.Errorf("%d starts: got %t", starts, got)
+		}
+	}
+}
+
+// The member has run from /data. A start from another directory that fails must not make /data look out of date.
+func TestSaveMembership_anotherDirectory(t *testing.T) {
+	for name, tt := range map[string]struct {
+		instance, starts    string
+		hadLeader, replaces bool
+	}{
+		"used before, no leader":   {instance: "y", starts: "aa,bb"},
+		"used before, with leader": {instance: "y", starts: "aa,bb", hadLeader: true, replaces: true},
+		"just restored":            {instance: "y", starts: "aa", replaces: true},
+		"moved":                    {instance: "x", starts: "aa,bb,cc", replaces: true},
+	} {
+		h := memberHost(t)
+		id, path := h.ID, h.MembershipPath("a")
+		id.Instance, id.Starts = tt.instance, tt.starts
+		h.SetIdentity(id)
+		writeRecord(t, path, `{"cluster_id":31,"data_dir":"/data","instance":"x","start_count":2}`)
+		must(t, h.SaveMembership(path, new(fsm.Members), tt.hadLeader))
+		if m, err := readMembership(path); err != nil || (m.DataDir != "/data") != tt.replaces {
+			t.Errorf("%s: got %+v, %v", name, m, err)
 		}
 	}
 }
