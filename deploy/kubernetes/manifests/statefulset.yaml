@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: conclave
     app.kubernetes.io/version: "0.4.0"
   annotations:
-    checksum/pod: 6e15508fff78457f13ae233da853cbef935c5e1ba4f0869ff048743ea9e98db2 # tells the next upgrade whether it restarts pods
+    checksum/pod: ff925b7a76823dde02f6b12af4edb99e4e223457ccd9c0e5cc30ac57a6bd3cb5 # tells the next upgrade whether it restarts pods
 spec:
   replicas: 3
   serviceName: conclave-peers
