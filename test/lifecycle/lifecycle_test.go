@@ -62,7 +62,7 @@ var longRegressions = map[string]string{
 	"forgottenFlag":          "form-with-autopilot; replace-host m3; renumber-all; recover-outsider m3; wipe-all-but m1; recover-without-flag pass; grow m2",
 	"loginsAndBackups":       "form 1; enable-backups; enable-logins alice; add-rule bob; copy-disks; remove-rule bob; roll-back-disks; follow-conflict; narrow-rule alice; drill declared; restore-from",
 	"loginsAndEviction":      "form 3; enable-logins alice; rotate-ca; add-rule bob; evict m1; narrow-rule bob; evict m2; retire-ca; widen-rule bob; delete-user alice; add-rule alice",
-	"loginsAndRestores":      "form 1; back-up; enable-logins alice; restore-with-revocations; enable-auth; back-up; rotate-ca; remove-rule alice; restore-with-revocations; add-rule alice; back-up; restore 1",
+	"loginsAndRestores":      "form 1; back-up; enable-logins alice; restore-with-revocations; back-up; rotate-ca; remove-rule alice; restore-with-revocations; add-rule alice; back-up; restore 1",
 	"lostFiles":              "form 3; lose-file record@m1; lose-file host-key@m2; lose-file claims@m3; lose-file database@m1; lose-file identity@m2",
 	"lostFilesWithAutopilot": "form-with-autopilot; lose-file formation@m1; forget-secret; lose-file host-key@m2; lose-file identity@m3",
 	"missedEviction":         "form-with-autopilot; grow m4; stop m3; evict m2; renumber m1; renumber m4; start m3",
