@@ -34,6 +34,7 @@ type template struct {
 	dir     string
 	members []*member
 	images  map[*member][]diskdamage.Image // from oldest to newest; the last one is of the stopped member
+	records diskdamage.Image               // the hosts' membership records, which would reveal a reset
 	leader  *member                        // the last one
 
 	root, alice, revoked *tls.Config // nil for etcd
@@ -88,6 +89,7 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	halt(syscall.SIGTERM, slices.DeleteFunc(slices.Clone(t.members), func(m *member) bool { return m == t.leader })...)
 	halt(syscall.SIGTERM, t.leader)
 	t.takeImages()
+	t.records = got(diskdamage.ReadImage(filepath.Join(dir, "membership")))
 	return t
 }
 
@@ -108,6 +110,7 @@ func (t *template) shutDown() {
 
 // reset returns the members to the state of the template.
 func (t *template) reset() {
+	must(t.records.Write(filepath.Join(t.dir, "membership")))
 	for _, m := range t.members {
 		must(t.images[m][len(t.images[m])-1].Write(m.dir))
 		must(os.RemoveAll(m.dir + ".log"))
