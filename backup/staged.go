@@ -120,7 +120,7 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	c, indexed := k.o.Member.(continued)
 	indexed = indexed && c.Continues(ctx)
 	name := Name{Cluster: k.o.Cluster, Incarnation: k.incarnation(), Member: k.o.ID, Time: k.o.Now().UTC().Truncate(time.Second)}
-	// The state of an isolated member is no newer than that, and must not outrank the backups of the others.
+	// An isolated member dates its backup to when it lost contact, so that a restore prefers the others' newer backups.
 	if m, ok := k.o.Member.(isolable); ok {
 		if since := m.IsolatedSince(ctx); !since.IsZero() && since.Before(name.Time) {
 			name.Time = since.UTC().Truncate(time.Second)
