@@ -57,7 +57,7 @@ export RACE_FLAGS := -race -gcflags=golang.org/x/crypto/blowfish=-race=false
 # follower's address (raft.go:625) while replication copies the same struct without the lock
 # (replication.go:660). The reader uses only the ID, so the race is harmless. It cannot be avoided,
 # because released members read peer URLs from that address. The tests run in make test.
-RACE_SKIP := ^(TestPeers_fromHTTPToHTTPS(|Together|AsWithEtcd)|TestMembership_moved(|Back))$$
+RACE_SKIP := ^(TestPeers_fromHTTPToHTTPS(|Together|AsWithEtcd)|TestMembership_moved(|Back|TooLate))$$
 # This test makes thousands of writes in a row, so it is skipped as well.
 RACE_SKIP := $(RACE_SKIP)|^TestKube_contract$$
 

@@ -36,11 +36,11 @@ const vacateTimeouts = 30
 
 // announceMove publishes this member's peer URLs if they differ from those of its last start, and retries
 // until the change is committed. So a change by "conclave member update" stays in effect until the flag
-// changes.
+// changes. This member's table does not show whether the cluster has the URLs: it may be out of date, and
+// a change that the last process proposed may still be committed.
 func (mv *mover) announceMove() {
 	before := mv.host.Recorded().PeerURLs
-	self, _ := mv.member.View().Members.Get(mv.host.ID.MemberID)
-	if slices.Equal(mv.host.ID.PeerURLs, before) && !slices.Contains(self.PeerURLs, mv.vacatedURL()) {
+	if slices.Equal(mv.host.ID.PeerURLs, before) && !mv.host.Recorded().Moving {
 		return
 	}
 	mv.log.Info().Strs("from", before).Strs("to", mv.host.ID.PeerURLs).
@@ -59,7 +59,7 @@ func (mv *mover) announceMove() {
 		case mv.ctx.Err() != nil:
 			return
 		case errors.Is(err, member.ErrPeerURLExists) && (mv.host.FoundByAddress() || time.Now().Before(deadline) || !mv.holderRuns()):
-			if err = mv.relocate([]string{mv.vacatedURL()}); err == nil && wait.For(mv.ctx, moveRetryInterval) {
+			if err = mv.vacate(); err == nil && wait.For(mv.ctx, moveRetryInterval) {
 				continue
 			}
 		case errors.Is(err, member.ErrPeerURLExists):
@@ -82,22 +82,24 @@ func (mv *mover) holderRuns() bool {
 	})
 }
 
-// relocate changes this member's peer URLs in the cluster, unless it has them already.
+// relocate changes this member's peer URLs in the cluster.
 func (mv *mover) relocate(urls []string) error {
-	if self, ok := mv.member.View().Members.Get(mv.host.ID.MemberID); ok && slices.Equal(self.PeerURLs, urls) {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(mv.ctx, mv.host.Config.RequestTimeout())
 	defer cancel()
 	return mv.member.Relocate(ctx, urls)
 }
 
 func (mv *mover) commitMove() error {
+	if !mv.host.Recorded().Moving {
+		if err := mv.host.Record(func(id *datadir.Identity) { id.Moving = true }); err != nil {
+			return err
+		}
+	}
 	if err := mv.relocate(mv.host.ID.PeerURLs); err != nil {
 		return err
 	}
 	return mv.host.Record(func(id *datadir.Identity) {
-		id.PeerURLs, id.LeavesPlaintext = mv.host.ID.PeerURLs, mv.host.ID.LeavesPlaintext
+		id.PeerURLs, id.LeavesPlaintext, id.Moving = mv.host.ID.PeerURLs, mv.host.ID.LeavesPlaintext, false
 		if mv.host.FoundByAddress() {
 			id.Name = mv.host.ID.Name
 		}
@@ -138,11 +140,15 @@ func (mv *mover) readGivenPeers() {
 	}
 }
 
-// vacatedURL returns a placeholder peer URL, for use while this member's new address still belongs to another
-// member. It frees the old address, which that member may be waiting for.
-func (mv *mover) vacatedURL() string {
+// vacate gives this member a placeholder peer URL, while its new address still belongs to another member. That
+// frees the old address, which the other member may be waiting for.
+func (mv *mover) vacate() error {
 	scheme, _, _ := strings.Cut(mv.host.ID.PeerURLs[0], ":")
-	return scheme + "://" + hex(mv.host.ID.MemberID) + ".invalid:2380"
+	urls := []string{scheme + "://" + hex(mv.host.ID.MemberID) + ".invalid:2380"}
+	if self, _ := mv.member.View().Members.Get(mv.host.ID.MemberID); slices.Equal(self.PeerURLs, urls) {
+		return nil
+	}
+	return mv.relocate(urls)
 }
 
 // redial makes the mesh dial members at the URLs at which they have answered.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -265,6 +266,29 @@ func TestMembership_movedBack(t *testing.T) {
 	one.Stop()
 	one.ExchangeURLs(other)
 	launchAll(one, other)
+	awaitURL(t, cl, one)
+}
+
+// A member gives up a new address while there is no quorum. The cluster applies the change in its absence.
+func TestMembership_movedTooLate(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 3, testcluster.Options{})
+	cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
+	id := idOf(t, cl, one)
+	c.Stop()
+	one.ExchangeURLs(other)
+	one.Launch()
+	testkit.Until(t, "the record of the move", func() bool {
+		identity, _ := os.ReadFile(filepath.Join(one.Dir, "member", "identity.json"))
+		return strings.Contains(string(identity), `"moving"`)
+	})
+	one.Stop()
+	one.ExchangeURLs(other)
+	launchAll(c.Members[0], other)
+	if _, err := cl.MemberUpdate(within(t), id, []string{"http://127.0.0.1:" + testcluster.FreePorts(t, 1)[0]}); err != nil {
+		t.Fatal(err)
+	}
+	launchAll(one)
 	awaitURL(t, cl, one)
 }
 

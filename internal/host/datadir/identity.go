@@ -76,6 +76,8 @@ type Identity struct {
 	// alarm. Both are copies from the state, for a start at which that is unreadable.
 	FormerMembers []uint64 `json:"former_members,omitempty"`
 	Corrupt       bool     `json:"corrupt,omitempty"`
+	// Moving: the member may have proposed other peer URLs than PeerURLs, so its next start must publish its own.
+	Moving bool `json:"moving,omitempty"`
 	// LeavesPlaintext: the member changed from http to https, and others may not have done so
 	// yet.
 	LeavesPlaintext bool `json:"leaves_plaintext,omitempty"`
