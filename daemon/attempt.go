@@ -169,6 +169,7 @@ func (a *attempt) start(ctx context.Context) error {
 		{"damaged data to be repaired", a.repairer.repair},
 		{"the database and the log to be loaded", a.openState},
 		{"the audit log to be opened", a.openAudit},
+		{"the certificates to be loaded", a.security.resumeRenewal},
 		{"backups to be set up", a.backups.startBackups},
 		{"the client server to start", a.serve},
 		{"a leader", a.awaitReady},

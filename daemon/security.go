@@ -111,11 +111,22 @@ func (sec *security) knownMember(id uint64) bool {
 	return slices.ContainsFunc(sec.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == id })
 }
 
+// resumeRenewal calls startRenewal if the CAs exist already. It does not wait for the other members, which may
+// refuse the present certificates.
+func (sec *security) resumeRenewal(context.Context) error {
+	if _, formed := sec.member.View().Ledger.Generation(); formed {
+		sec.startRenewal()
+	}
+	return nil
+}
+
+// startRenewal starts the renewer, unless it runs. Revocations are enforced when it returns.
 func (sec *security) startRenewal() {
 	if sec.renewer == nil || sec.renewing {
 		return
 	}
 	sec.renewing = true
+	sec.renewer.Attach(pkiCluster{sec.attempt})
 	sec.work.Go(func() {
 		if err := sec.renewer.Run(sec.ctx, pkiCluster{sec.attempt}); err != nil && sec.ctx.Err() == nil {
 			sec.fail(err)

@@ -105,11 +105,6 @@ const readyPollInterval = 10 * time.Second
 // published its name and URLs and has caught up with the leader, and the client port has its
 // certificate.
 func (a *attempt) awaitReady(ctx context.Context) error {
-	// If the CAs exist already, do not wait for the other members before renewing certificates:
-	// they may refuse the present ones.
-	if _, formed := a.member.View().Ledger.Generation(); formed {
-		a.security.startRenewal()
-	}
 	again := time.Tick(readyPollInterval)
 	for {
 		changed, leader, links := a.member.Changed(), a.member.LeaderChanged(), a.mesh.Changed()

@@ -52,7 +52,7 @@ func hasLevel(c Cluster, level uint32) bool {
 	return ok && l.Level() >= level
 }
 
-// errJustFormed is the error of the certificate service before Run has started.
+// errJustFormed is the error of the certificate service before Attach.
 var errJustFormed = fmt.Errorf("%w: the cluster has just formed; ask another member", ErrNoIssuer)
 
 // view returns the newest ledger that this member has applied, nil before there is any.

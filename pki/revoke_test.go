@@ -53,6 +53,17 @@ func TestRevoke_clientOnEveryMember(t *testing.T) {
 	}
 }
 
+// A restarted member may admit clients before the goroutine of Run has started.
+func TestRevoke_enforcedBeforeRun(t *testing.T) {
+	w := newWorld(t)
+	members, _ := w.formed(1)
+	cert := issueTo(t, members[0], "alice")
+	revoke(t, members[0], &pb.RevokeRequest{User: "alice"})
+	restarted := w.start(members[0].o.Member, members[0].o.DataDir)
+	restarted.Attach(w.seat(restarted.o.Member))
+	pkitest.WantError(t, restarted.ClientRevoked([]*x509.Certificate{cert}), certificate.ErrRevoked)
+}
+
 func TestRevoke_userHasNewOnesOnly(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)

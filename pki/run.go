@@ -35,13 +35,17 @@ const (
 	lastRetry  = time.Minute
 )
 
+// Attach makes the Renewer enforce the cluster's ledger. Until then it accepts revoked certificates, so call
+// Attach before admitting clients. Run attaches its cluster too, but a caller cannot tell when.
+func (r *Renewer) Attach(cluster Cluster) { r.cluster.Store(new(withTrust(cluster))) }
+
 // Run maintains the PKI until ctx ends. If this member leads and the cluster has no CAs, it
 // creates them. Then it keeps this member's certificates, its copy of the CAs and its entry in
 // the ledger up to date. It logs failures and tries again. It returns ctx's error, or one that
 // wraps ErrStolenCAs. It must be called once.
 func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
+	r.Attach(cluster)
 	c := withTrust(cluster)
-	r.cluster.Store(&c)
 	var lock mirrorLock
 	defer lock.release()
 	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
