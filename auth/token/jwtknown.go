@@ -19,8 +19,9 @@ type verified struct {
 }
 
 type verifiedToken struct {
-	id  *auth.Identity
-	end time.Time
+	id          *auth.Identity
+	end         time.Time
+	incarnation string
 }
 
 func newVerified() *verified { return &verified{young: make(map[auth.TokenHash]verifiedToken)} }
@@ -29,27 +30,27 @@ func newVerified() *verified { return &verified{young: make(map[auth.TokenHash]v
 // the caller must not change it.
 func (j *JWT) Identify(token string) (*auth.Identity, error) { return j.IdentifyIn("", token) }
 
-// IdentifyIn is Identify for the tokens of IssueIn. Because of the cache, a JWT must serve only one cluster.
+// IdentifyIn is Identify for the tokens of IssueIn.
 func (j *JWT) IdentifyIn(incarnation, token string) (*auth.Identity, error) {
 	hash := Hash(token)
-	if id := j.known.find(hash); id != nil {
-		return id, nil
+	t := j.known.find(hash)
+	if t.id == nil {
+		c, err := j.claims(token)
+		if err != nil {
+			return nil, err
+		}
+		t = verifiedToken{id: &auth.Identity{User: *c.User, Revision: *c.Revision}, end: c.ExpiresAt.Time, incarnation: c.Incarnation}
+		j.known.add(hash, t)
 	}
-	c, err := j.claims(token)
-	if err != nil {
-		return nil, err
-	}
-	if c.Incarnation != "" && c.Incarnation != incarnation {
+	if t.incarnation != "" && t.incarnation != incarnation {
 		return nil, errIncarnation
 	}
-	id := &auth.Identity{User: *c.User, Revision: *c.Revision}
-	j.known.add(hash, verifiedToken{id: id, end: c.ExpiresAt.Time})
-	return id, nil
+	return t.id, nil
 }
 
-// find returns nil for an unknown or expired token. Tokens that were not used for a whole
+// find returns the zero value for an unknown or expired token. Tokens that were not used for a whole
 // generation are forgotten.
-func (v *verified) find(hash auth.TokenHash) *auth.Identity {
+func (v *verified) find(hash auth.TokenHash) verifiedToken {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	t, young := v.young[hash]
@@ -58,15 +59,14 @@ func (v *verified) find(hash auth.TokenHash) *auth.Identity {
 	}
 	switch {
 	case t.id == nil:
-		return nil
 	case !time.Now().Before(t.end):
 		delete(v.young, hash)
 		delete(v.old, hash)
-		return nil
+		return verifiedToken{}
 	case !young:
 		v.put(hash, t)
 	}
-	return t.id
+	return t
 }
 
 func (v *verified) add(hash auth.TokenHash, t verifiedToken) {

@@ -62,6 +62,20 @@ func TestJWT_known(t *testing.T) {
 	})
 }
 
+// A member's scope changes when its cluster gets an incarnation ID.
+func TestJWT_knownOnlyInItsIncarnation(t *testing.T) {
+	j := newHMAC(t, time.Hour)
+	text, err := j.IssueIn("one", "alice", 7)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, scope := range []string{"two", "one", "two"} {
+		if _, err := j.IdentifyIn(scope, text); (err == nil) != (scope == "one") {
+			t.Errorf("in incarnation %s: %v", scope, err)
+		}
+	}
+}
+
 func TestJWT_knownIsBounded(t *testing.T) {
 	j := newHMAC(t, time.Hour)
 	used := issue(t, j, "used")
