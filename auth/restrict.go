@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -59,6 +60,21 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	}
 	s.replace(next)
 	return changes
+}
+
+// Succeeds returns an error if v lacks changes of earlier, so that Restrict would undo them. The revision alone
+// does not show that: a cluster that was restored from an older backup counts it up with other changes.
+func (v *View) Succeeds(earlier *View) error {
+	if v.revision < earlier.revision {
+		return errors.New("it lacks changes to users or roles")
+	}
+	for _, name := range earlier.Users() {
+		old := earlier.users[name]
+		if u := v.users[name]; u != nil && u.credential <= old.credential && !bytes.Equal(u.password, old.password) {
+			return fmt.Errorf("it lacks the new password of user %q", name)
+		}
+	}
+	return nil
 }
 
 // AddsNothingTo reports whether v, the newest state of a cluster that was restored to a time, has no removals

@@ -112,3 +112,21 @@ func TestAddsNothingTo(t *testing.T) {
 		}
 	}
 }
+
+func TestSucceeds(t *testing.T) {
+	const monday, tuesday = "user al old", "role a; user al new"
+	for later, want := range map[string]string{
+		tuesday:                         "",
+		tuesday + "; role b":            "",
+		"role a; role b; user al newer": "",
+		"role a; role b":                "", // al was deleted
+		monday:                          "changes to users",
+		monday + "; role a; role b":     `password of user "al"`,
+		"role b; user al other":         `password of user "al"`,
+	} {
+		err := storeFrom(t, later).View().Succeeds(storeFrom(t, tuesday).View())
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", later, err, want)
+		}
+	}
+}

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"errors"
+	"fmt"
 
 	"go.etcd.io/bbolt"
 
@@ -37,8 +37,12 @@ func ReplaceLedger(path, newer string, now int64) error {
 			if err != nil {
 				return err
 			}
-			if later, err := auth.Open(from); err == nil && later.View().Revision() < users.View().Revision() {
-				return errors.New("it is not newer than the snapshot: it lacks changes to users or roles")
+			later, err := auth.Open(from)
+			if err != nil {
+				return err
+			}
+			if err := later.View().Succeeds(users.View()); err != nil {
+				return fmt.Errorf("it is not newer than the snapshot: %w", err)
 			}
 			_, err = restrictUsers(tx, from, false)
 			return err
