@@ -46,7 +46,7 @@ func accepts(status *conclavepb.ClusterStatus) bool {
 	return status.GetLeaderId() != "" && status.GetHealth() != doctor.Unavailable
 }
 
-// othersWait is how long bestStatus waits for the other endpoints once it has a good status.
+// othersWait is how long bestStatus waits for endpoints that a good status already covers.
 const othersWait = 300 * time.Millisecond
 
 // bestStatus queries the endpoints concurrently. It returns the first status of a cluster that
@@ -68,7 +68,7 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 				if !strings.HasPrefix(failure, "cannot connect to ") {
 					failure = endpoint + ": " + failure
 				}
-				results <- result{failure: failure}
+				results <- result{failure: failure, endpoint: endpoint}
 				return
 			}
 			results <- result{status: status, endpoint: endpoint}
@@ -77,7 +77,7 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 	var best result
 	var failures []string
 	var enough <-chan time.Time
-	for range endpoints {
+	for pending := slices.Clone(endpoints); len(pending) > 0; {
 		var r result
 		select {
 		case r = <-results:
@@ -88,15 +88,17 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		case r.status == nil:
 			failures = append(failures, r.failure)
 		case clusterID != "" && r.status.GetClusterId() != clusterID:
-		case conclavepb.OtherCluster(r.status, best.status):
+		case conclavepb.OtherCluster(r.status, best.status), cloned(r.status, best.status):
 			status := doctor.Unobserved(best.endpoint + " and " + r.endpoint + " belong to different clusters, so clients get different data from them: list the members of only one cluster")
 			status.Headline = "Unknown: the endpoints belong to different clusters"
 			return status
 		case accepts(best.status):
-		case accepts(r.status):
-			best, enough = r, time.After(othersWait)
-		case best.status.GetHealth() != doctor.Unavailable || len(best.status.GetMembers()) == 0:
+		case accepts(r.status), best.status.GetHealth() != doctor.Unavailable, len(best.status.GetMembers()) == 0:
 			best = r
+		}
+		i := slices.Index(pending, r.endpoint)
+		if pending = slices.Delete(pending, i, i+1); enough == nil && accepts(best.status) && covers(best.status, pending) {
+			enough = time.After(othersWait)
 		}
 	}
 	if best.status == nil {
@@ -104,6 +106,28 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		return doctor.Unobserved(failures...)
 	}
 	return best.status
+}
+
+// covers reports whether each endpoint is a client URL of a member. Any other one may belong to another cluster.
+func covers(status *conclavepb.ClusterStatus, endpoints []string) bool {
+	listed := map[string]bool{}
+	for _, m := range status.GetMembers() {
+		for _, u := range m.GetClientUrls() {
+			_, address, _ := strings.Cut(u, "://")
+			listed[u], listed[address] = true, true
+		}
+	}
+	return !slices.ContainsFunc(endpoints, func(e string) bool { return !listed[e] })
+}
+
+// cloned reports whether two clusters accept writes, and have no peer address in common. A clone has the IDs of its original.
+func cloned(a, b *conclavepb.ClusterStatus) bool {
+	if !accepts(a) || !accepts(b) || len(a.GetMembers()) == 0 || len(b.GetMembers()) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(a.GetMembers(), func(m *conclavepb.MemberStatus) bool {
+		return slices.ContainsFunc(b.GetMembers(), func(o *conclavepb.MemberStatus) bool { return slices.Equal(m.GetPeerUrls(), o.GetPeerUrls()) })
+	})
 }
 
 // statusAt returns the status as the member at endpoint sees it.
