@@ -5,14 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/conclave-kv/conclave/api"
-	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -180,35 +177,8 @@ func (rp *repairer) stageOptions() rebuild.Options {
 		Self: rp.host.ID.MemberID, Incarnation: rp.host.ID.Incarnation, Diverged: rp.host.ID.Diverged,
 		Mesh: rp.mesh, History: rp.repairs(), Remains: rp.remains.Value, Merge: rp.merge, Logger: rp.log,
 		Initial: rebuild.Membership{Conf: rp.host.ID.Configuration()}, Last: rp.from.damage.membership, Unseen: rp.unseen,
-		Restore: rp.restoreAdvice(), Checksums: rp.checksumLevel(), Corrupt: rp.corrupt(),
+		Restore: rp.host.RestoreAdvice(rp.security.renewer != nil), Checksums: rp.checksumLevel(), Corrupt: rp.corrupt(),
 	}
-}
-
-// restoreAdvice says how to make a new single-member cluster from this member's state file, at the same
-// address and with the same CAs.
-func (rp *repairer) restoreAdvice() string {
-	beside := func(dir string) string { return term.ShellQuote(absolute(dir) + ".restored") }
-	id := rp.host.ID
-	dirs := "--data-dir " + beside(rp.host.Dir.Path)
-	if rp.host.Config.WalDir != "" {
-		dirs += " --wal-dir " + beside(rp.host.Config.WalDir)
-	}
-	cas, revocations := "", ""
-	if rp.security.renewer != nil {
-		cas, revocations = " --keep-cas", ", so repeat any recent revocation of a certificate"
-	}
-	return fmt.Sprintf(`run "conclave snapshot restore %s --skip-hash-check%s --name %s --initial-cluster %s --initial-advertise-peer-urls %s %s", `+
-		"and start this member with %[6]s and its other flags unchanged; the last writes, which only the log had, are lost%s",
-		term.ShellQuote(absolute(rp.host.Dir.StatePath())), cas, term.ShellQuote(id.Name),
-		term.ShellQuote(id.Name+"="+strings.Join(id.PeerURLs, ","+id.Name+"=")), term.ShellQuote(strings.Join(id.PeerURLs, ",")), dirs, revocations)
-}
-
-// absolute returns a path that works from any directory, if possible.
-func absolute(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
-		return abs
-	}
-	return filepath.Clean(path)
 }
 
 // checksumLevel reports whether this member has ever been at fsm.ChecksumLevel. It needs no state file.

@@ -1,7 +1,6 @@
 package host
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -62,7 +61,7 @@ func (h *Host) Membership(name string) (*start.Record, error) {
 // RecordSince returns start.Directory.Since.
 func (h *Host) RecordSince() *start.Record {
 	m, _ := h.findMembership(h.ID.Name) // the member replaces a damaged record
-	own, id := h.absoluteDataDir(), h.Recorded()
+	own, id := absolute(h.Dir.Path), h.Recorded()
 	if m == nil || m.Empty && slices.Contains(m.Ancestors, id.Incarnation) { // for example, the host has booted once without its volume
 		return nil
 	}
@@ -76,7 +75,7 @@ func (h *Host) RecordSince() *start.Record {
 	isNew := !id.Started || id.Recovered != nil && id.Starts == ""
 	undoes := filepath.Dir(own) == m.DataDir && strings.HasPrefix(filepath.Base(own), "before-recover-")
 	undone := id.Recovered != nil && m.DataDir == filepath.Join(own, id.Recovered.Kept)
-	beside := !bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) // such as a drill on other ports
+	beside := !sameInstance && !bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) // such as a drill on other ports
 	if !undone && (moved || isNew || undoes || beside) {
 		return nil
 	}
@@ -92,7 +91,7 @@ func (h *Host) findMembership(name string) (*membership, error) {
 	for _, path := range append([]string{path}, h.renamedMemberships(path)...) {
 		switch m, err := readMembership(path); {
 		case err == nil:
-			if m.Path = path; m.DataDir != "" && m.DataDir != h.absoluteDataDir() && datadir.HasMember(m.DataDir) {
+			if m.Path = path; m.DataDir != "" && m.DataDir != absolute(h.Dir.Path) && datadir.HasMember(m.DataDir) {
 				m.Unused = m.DataDir
 			}
 			return &m, nil
@@ -108,16 +107,11 @@ func (h *Host) renamedMemberships(path string) (paths []string) {
 	entries, _ := os.ReadDir(filepath.Dir(path)) // it is missing before the first record
 	for _, e := range entries {
 		other := filepath.Join(filepath.Dir(path), e.Name())
-		if m, err := readMembership(other); err == nil && other != path && m.DataDir == h.absoluteDataDir() {
+		if m, err := readMembership(other); err == nil && other != path && m.DataDir == absolute(h.Dir.Path) {
 			paths = append(paths, other)
 		}
 	}
 	return paths
-}
-
-func (h *Host) absoluteDataDir() string {
-	path, _ := filepath.Abs(h.Dir.Path) // it fails only without a working directory
-	return cmp.Or(path, h.Dir.Path)
 }
 
 func sameFile(a, b string) bool {
@@ -139,7 +133,7 @@ func readMembership(path string) (m membership, err error) {
 func (h *Host) SaveMembership(path string, members *fsm.Members, hadLeader bool) error {
 	id := h.Recorded()
 	now := membership{
-		Record: start.Record{Cluster: id.Cluster()}, DataDir: h.absoluteDataDir(), Instance: id.Instance, StartCount: id.StartCount, PeerURLs: h.ID.PeerURLs,
+		Record: start.Record{Cluster: id.Cluster()}, DataDir: absolute(h.Dir.Path), Instance: id.Instance, StartCount: id.StartCount, PeerURLs: h.ID.PeerURLs,
 		Empty: id.Origin == nil && id.Predecessor == "" && id.Recovered == nil && !id.Joining,
 	}
 	if old, err := readMembership(path); err == nil && old.DataDir != now.DataDir {

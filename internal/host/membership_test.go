@@ -144,7 +144,8 @@ func TestRecordSince(t *testing.T) {
 		"an old copy":                        {func(*datadir.Identity) {}, true},
 		"the moved directory":                {func(id *datadir.Identity) { id.StartCount = 2 }, false},
 		"a restore":                          {func(id *datadir.Identity) { id.Started = false }, false},
-		"a drill has run on other ports":     {func(id *datadir.Identity) { id.PeerURLs = []string{"https://a:12380"} }, false},
+		"a drill has run on other ports":     {func(id *datadir.Identity) { id.Instance, id.PeerURLs = "y", []string{"https://a:12380"} }, false},
+		"an old copy with the old address":   {func(id *datadir.Identity) { id.PeerURLs = []string{"https://old:2380"} }, true},
 		"an empty cluster has run meanwhile": {func(id *datadir.Identity) { id.Incarnation = "earlier" }, false},
 	} {
 		h := memberHost(t)

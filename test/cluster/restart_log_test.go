@@ -42,4 +42,9 @@ func TestRestart_forgottenWALDir(t *testing.T) {
 	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "last ran with --wal-dir") {
 		t.Errorf("the start: %v", err)
 	}
+	wal = filepath.Join(t.TempDir(), "mistyped")
+	m.Launch()
+	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "check --wal-dir") {
+		t.Errorf("the start with another log: %v", err)
+	}
 }

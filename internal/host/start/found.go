@@ -21,9 +21,12 @@ func respectSilence(e Evidence) Step {
 	required := slices.Clone(e.Discovery.URLs)
 	for _, r := range records {
 		if r.Unused != "" {
-			return problem(WrongData, "%s has a member of cluster %x in %q, but runs with another --data-dir", e.holder(r), r.ClusterID, r.Unused).
-				or(FixSettings, "restart it with --data-dir %s", r.Unused).
-				or(SetAside, "only if you no longer want that data, move that directory aside").wait(0)
+			p := problem(WrongData, "%s has a member of cluster %x in %q, but runs with another --data-dir", e.holder(r), r.ClusterID, r.Unused).
+				or(FixSettings, "restart it with --data-dir %s", r.Unused)
+			if e.Settings.Restore {
+				p = p.or(FixSettings, "for a drill beside that member, use another --name")
+			}
+			return p.or(SetAside, "only if you no longer want that data, move that directory aside").wait(0)
 		}
 		required = append(required, urlsOf(r.Peers)...)
 	}
