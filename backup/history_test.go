@@ -175,5 +175,9 @@ func TestKeeper_isolatedMemberDatesItsBackup(t *testing.T) {
 		if name := runFor(t, o, time.Hour).Last.Name; !name.Time.Equal(since) {
 			t.Errorf("the backup is %s, want the time %s", name, since)
 		}
+		// One more may have changes from the same second.
+		if name := runFor(t, o, 10*day).Last.Name; name.Time.Sub(since) > time.Second {
+			t.Errorf("later backups have advanced to %s", name)
+		}
 	})
 }

@@ -23,7 +23,7 @@ type lossy interface {
 
 // isolable is a Member that takes snapshots even if it is cut off from its cluster.
 type isolable interface {
-	// IsolatedSince returns the time of its last log entry if no leader confirms its state, and otherwise zero.
+	// IsolatedSince returns a time at which its state was current, if no leader confirms that it still is, and otherwise zero.
 	IsolatedSince(context.Context) time.Time
 }
 
@@ -119,15 +119,12 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	}
 	c, indexed := k.o.Member.(continued)
 	indexed = indexed && c.Continues(ctx)
-	name := Name{Cluster: k.o.Cluster, Incarnation: k.incarnation(), Member: k.o.ID, Time: k.o.Now().UTC().Truncate(time.Second)}
-	// An isolated member dates its backup to when it lost contact, so that a restore prefers the others' newer backups.
-	if m, ok := k.o.Member.(isolable); ok {
-		if since := m.IsolatedSince(ctx); !since.IsZero() && since.Before(name.Time) {
-			name.Time = since.UTC().Truncate(time.Second)
-		}
+	date, err := k.date(ctx, newest)
+	if err != nil {
+		return err
 	}
+	name := Name{Cluster: k.o.Cluster, Incarnation: k.incarnation(), Member: k.o.ID, Time: date}
 	next := staged{name: name, at: time.Now(), after: newest}
-	var err error
 	if next.name.Revision, err = k.o.Member.Save(ctx, part); err != nil {
 		return fmt.Errorf("save a snapshot: %w", err)
 	}
@@ -155,6 +152,22 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 	}
 	k.setStaged(next)
 	return nil
+}
+
+var errIsolated = errors.New("this member is cut off from its cluster, and has received no changes since its last backup")
+
+// date returns the time in the name of a new snapshot. An isolated member uses the time at which it lost contact, so that
+// a restore prefers the others' newer backups. It takes no backup that nameFor would move past a later one.
+func (k *Keeper) date(ctx context.Context, newest Name) (time.Time, error) {
+	date := k.o.Now().UTC().Truncate(time.Second)
+	if m, ok := k.o.Member.(isolable); ok {
+		if since := m.IsolatedSince(ctx); !since.IsZero() && since.Before(date) {
+			if date = since.UTC().Truncate(time.Second); newest.Time.After(date) || k.Stats().Last.Name.Time.After(date) {
+				return date, errIsolated
+			}
+		}
+	}
+	return date, nil
 }
 
 // try restores a snapshot as a check, if the last check was long enough ago. It fails only if the keys

@@ -38,6 +38,7 @@ type attempt struct {
 	log      zerolog.Logger
 	registry *prometheus.Registry
 	status   *startStatus // what the start waits for
+	began    time.Time
 
 	ctx   context.Context // canceled when the attempt ends
 	work  sync.WaitGroup
@@ -92,7 +93,7 @@ var errAgain = errors.New("starting again")
 func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {
 	a := &attempt{
 		process: process, from: from, host: h, log: h.Log, registry: prometheus.NewRegistry(), status: newStartStatus(),
-		ready: make(chan struct{}), fatal: make(chan error, 1),
+		ready: make(chan struct{}), fatal: make(chan error, 1), began: time.Now(),
 	}
 	a.stepTimeout = stepTimeout(h.Config)
 	a.security, a.gate, a.mover, a.watcher = &security{attempt: a}, &gate{attempt: a}, &mover{attempt: a}, newWatcher(a)

@@ -133,8 +133,10 @@ func (s backupSource) IsolatedSince(ctx context.Context) time.Time {
 	if s.member.Stuck() != 0 || s.member.Leader() != 0 && s.Sync(ctx) == nil {
 		return time.Time{}
 	}
-	e, _, _ := s.node.AppliedEntry(s.member.View().Applied) // its time is zero if it is unknown
-	return e.Time
+	if e, _, _ := s.node.AppliedEntry(s.member.View().Applied); !e.Time.IsZero() {
+		return e.Time
+	}
+	return s.began // the entry came in a snapshot; backups run only once the member has caught up
 }
 
 func (s backupSource) Try(ctx context.Context, path, dir string) error {
