@@ -52,6 +52,9 @@ func TestAssess_pointAndProblems(t *testing.T) {
 			}
 		})
 	}
+	keeps := func(a, b string) []change {
+		return []change{each(func(r *report) { r.Backup.Keep = a }), leader(func(r *report) { r.Backup.Keep = b })}
+	}
 	var (
 		elected     = each(func(r *report) { r.LeaderSeconds = 2 })
 		unconfirmed = leader(func(r *report) { r.Backup.Stored.ConfirmedSeconds = nil })
@@ -80,6 +83,8 @@ func TestAssess_pointAndProblems(t *testing.T) {
 		{"a snapshot that waits is not in the store", []change{waiting}, "r7 10m0s recent, failing"},
 		{"incomplete", []change{each(func(r *report) { r.Backup.Stored.Incomplete = true })}, "r7 10m0s recent, incomplete"},
 		{"conflict", []change{leader(func(r *report) { r.Backup.Conflict = "x" })}, "r7 10m0s recent, conflict"},
+		{"different retention", keeps("7d,4w", "7d"), "r7 10m0s recent, settings"},
+		{"equal retention", keeps("7d,4w", "4w,7d"), "r7 10m0s recent"},
 		{"command", []change{stale, leader(func(r *report) { r.Backup.Stored.Command = true })}, "r7 10m0s command"},
 
 		{"segments", []change{ships(&continuous{Revision: 9, LagSeconds: 2})}, "r9 2s recent"},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -127,7 +128,7 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 		case first.Backup.Destination != "" && b.Destination != "" && b.Destination != first.Backup.Destination:
 			a.add(settings, "%s backs up to %s, but %s to %s, so a change of the leader leaves gaps in both: set the same --backup-to on all members",
 				name(first), first.Backup.Destination, name(r), b.Destination)
-		case first.Backup.Keep != "" && b.Keep != "" && b.Keep != first.Backup.Keep:
+		case first.Backup.Keep != "" && b.Keep != "" && keepOf(b) != keepOf(first.Backup):
 			a.add(settings, "%s and %s have different values of --backup-keep (%s; %s), so a change of the leader can delete backups: set the same value on all members",
 				name(first), name(r), first.Backup.Keep, b.Keep)
 		case keys != "" && b.EncryptedTo != "" && b.EncryptedTo != keys:
@@ -137,4 +138,10 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 			a.add(settings, "%s has no --backup-continuous, so no changes are shipped while it is the leader: start it with the same backup flags as %s", name(r), name(all[continuous]))
 		}
 	}
+}
+
+// keepOf returns a member's retention, which has several spellings.
+func keepOf(b *conclavepb.BackupReport) backup.Keep {
+	keep, _ := backup.ParseKeep(b.Keep) // the member has started with it
+	return keep
 }
