@@ -22,7 +22,7 @@ const etcdStopTimeouts = 10
 // TakeOver converts a data directory of etcd. It refuses while another member runs etcd: the two cannot
 // form a cluster, and etcd does not start from a converted directory.
 func (h *Host) TakeOver(ctx context.Context) error {
-	return h.Dir.TakeOver(h.Config.InitialClusterToken, h.Log, func(peers []bootstrap.Member, authentication bool) error {
+	return h.Dir.TakeOver(h.Config.InitialClusterToken, h.Given.AdvertisePeerURLs.Strings(), h.Log, func(peers []bootstrap.Member, authentication bool) error {
 		if !authentication && h.requiresAuthentication() {
 			return fmt.Errorf("--first-state and ETCD_ROOT_PASSWORD apply only to a new cluster, and the etcd in --data-dir %q has authentication disabled. "+
 				"The directory is unchanged: enable authentication with etcd first, or remove the setting", h.Dir.Path)

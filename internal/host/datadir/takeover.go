@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/storage/etcdwal"
 	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -32,9 +33,11 @@ func (d *Dir) NeedsTakeOver() bool {
 // created, and keeps etcd's files. It does nothing to other directories. After a crash, the next
 // call starts over or finishes the swap.
 //
+// token and advertised are --initial-cluster-token and --initial-advertise-peer-urls.
+//
 // Before it converts anything, it passes etcd's other members and whether etcd has authentication enabled to
 // allow, and returns its error.
-func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []bootstrap.Member, authentication bool) error) error {
+func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, allow func(peers []bootstrap.Member, authentication bool) error) error {
 	if !d.NeedsTakeOver() {
 		return nil
 	}
@@ -54,7 +57,7 @@ func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []boot
 	}
 	defer etcd.Close() //nolint:errcheck // it was only read
 	d.step("opened")
-	id := identityOfEtcd(etcd, token)
+	id := identityOfEtcd(etcd, token, advertised)
 	peers := slices.DeleteFunc(slices.Clone(id.Members), func(m bootstrap.Member) bool { return m.ID == etcd.ID })
 	if err := allow(peers, etcd.Authentication); err != nil {
 		return err
@@ -82,7 +85,7 @@ func (d *Dir) TakeOver(token string, log zerolog.Logger, allow func(peers []boot
 	return nil
 }
 
-func identityOfEtcd(etcd *offline.Etcd, token string) Identity {
+func identityOfEtcd(etcd *offline.Etcd, token string, advertised []string) Identity {
 	id := Identity{Format: Format, MemberID: etcd.ID, ClusterID: etcd.Cluster, Token: token}
 	for _, m := range etcd.Members {
 		id.Members = append(id.Members, bootstrap.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs})
@@ -92,6 +95,11 @@ func identityOfEtcd(etcd *offline.Etcd, token string) Identity {
 		if m.ID == etcd.ID {
 			id.Name, id.PeerURLs, id.ClientURLs = m.Name, slices.Sorted(slices.Values(m.PeerURLs)), m.ClientURLs
 		}
+	}
+	// etcd ignores --initial-advertise-peer-urls after its first start. The value from then must not count as a move,
+	// which would undo a "member update". A founder's ID shows whether it is that value.
+	if bootstrap.MemberID(advertised, token) == etcd.ID && config.AllSecure(advertised) == config.AllSecure(id.PeerURLs) {
+		id.PeerURLs = slices.Sorted(slices.Values(advertised))
 	}
 	return id
 }

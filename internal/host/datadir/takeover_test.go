@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -60,7 +61,7 @@ func startOn(t *testing.T, dir, wal string, done func(string)) (Identity, error)
 	}
 	defer d.Close() //nolint:errcheck // of a test
 	d.OnStep = done
-	if err := d.TakeOver("token", zerolog.Nop(), func([]bootstrap.Member, bool) error { return nil }); err != nil {
+	if err := d.TakeOver("token", nil, zerolog.Nop(), func([]bootstrap.Member, bool) error { return nil }); err != nil {
 		return Identity{}, err
 	}
 	id, ok, err := d.Load()
@@ -207,5 +208,17 @@ func TestTakeOver_refusals(t *testing.T) {
 				t.Errorf("left behind: %v", err)
 			}
 		})
+	}
+}
+
+// A start publishes the flag's URLs only if they differ from the recorded ones.
+func TestIdentityOfEtcd_afterMemberUpdate(t *testing.T) {
+	const first, updated = "http://first:2380", "http://updated:2380"
+	id := bootstrap.MemberID([]string{first}, "token")
+	etcd := &offline.Etcd{ID: id, Members: []fsm.Member{{ID: id, PeerURLs: []string{updated}}}}
+	for flag, want := range map[string]string{first: first, updated: updated, "http://new:2380": updated} {
+		if got := identityOfEtcd(etcd, "token", []string{flag}); got.PeerURLs[0] != want || got.Members[0].PeerURLs[0] != updated {
+			t.Errorf("with %s: got %+v", flag, got)
+		}
 	}
 }
