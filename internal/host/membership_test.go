@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -195,5 +196,23 @@ func TestSaveMembership_anotherDirectory(t *testing.T) {
 		if m, err := readMembership(path); err != nil || (m.DataDir != "/data") != tt.replaces {
 			t.Errorf("%s: got %+v, %v", name, m, err)
 		}
+	}
+}
+
+// A supervisor repeats a refused start. At another address, a start is recorded before the peers are asked.
+func TestPrepareResume_oldCopyStaysOld(t *testing.T) {
+	h := memberHost(t)
+	id := h.ID
+	id.Name, id.Started, id.Instance, id.Incarnation, id.StartCount = "a", true, "x", "i", 1
+	id.PeerURLs, id.ClientURLs = []string{"https://127.0.0.1:1"}, []string{"https://127.0.0.1:2"}
+	h.SetIdentity(id)
+	writeRecord(t, h.Dir.StatePath(), "state")
+	moved, err := config.ParseURLs("https://127.0.0.1:3")
+	must(t, err)
+	h.Given.AdvertisePeerURLs = moved
+	writeRecord(t, h.MembershipPath("a"), `{"incarnation":"i","data_dir":"/data","instance":"x","start_count":2}`)
+	e, err := h.PrepareResume(t.Context(), func(string) {})
+	if err != nil || !strings.Contains(start.Decide(e).Problem.Error(), "out of date") || h.Recorded().StartCount != 1 {
+		t.Errorf("step %+v after %d starts: %v", start.Decide(e), h.Recorded().StartCount, err)
 	}
 }

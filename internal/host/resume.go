@@ -42,7 +42,10 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	}
 	h.addStart()
 	e := h.Evidence()
-	if e.Dir.Since = h.RecordSince(); e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
+	if e.Dir.Since = h.RecordSince(); start.Local(e).Action == start.Refuse {
+		return e, nil // before the start is counted, or an old copy would catch up with the record by retrying
+	}
+	if e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
 		e.Discovery = h.LookUp(ctx)
 	} else if len(e.Dir.MovedFrom) == 0 {
 		return e, nil

@@ -13,9 +13,9 @@ var (
 	// blankRules are for a host without a member to resume; see join.go and found.go.
 	blankRules = []rule{useToken, keepRemovedData, joinIfAdded, awaitAddition, awaitMembers, respectSilence, found}
 	// memberRules are for a member that starts or runs; see member.go.
-	memberRules = []rule{staleDirectory, restoredForOthers, stopCopy, awaitAcceptance, leaveIfRemoved, yieldToSuccessor, stopIfMisplaced, explainRejection, resume}
+	memberRules = []rule{restoredForOthers, stopCopy, awaitAcceptance, leaveIfRemoved, yieldToSuccessor, stopIfMisplaced, explainRejection, resume}
 	// recoveryRules are for conclave recover; see recover.go.
-	recoveryRules = []rule{staleDirectory, needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, recoverMember}
+	recoveryRules = []rule{needDiscovery, stillRuns, unresolved, quorumLeft, newerSurvivor, recoverMember}
 )
 
 // Decide returns what a host does next.
@@ -57,7 +57,7 @@ func Local(e Evidence) Step {
 		return problem(WrongData, "--data-dir %q was initialized for a new, empty cluster", d.Path).
 			or(FixSettings, "move it aside to restore, or start without --restore-from").refuse()
 	}
-	return Step{}
+	return staleDirectory(e)
 }
 
 // RemovedText is etcd's message for a removed member.
