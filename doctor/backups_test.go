@@ -28,7 +28,7 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 		"lost data":     {plant: func(_ int, r *report) { r.Backup.Conflict = "an earlier cluster" }, problem: "an earlier cluster"},
 		"other backups": {plant: func(_ int, r *report) { r.Backup.Others = "another incarnation" }, note: "another incarnation"},
 		"two stores":    {plant: func(_ int, r *report) { r.Backup.Destination = r.Name }, problem: "m1 backs up to m1, but m2 to m2"},
-		"two policies":  {plant: func(_ int, r *report) { r.Backup.Keep = r.Name }, problem: "different values of --backup-keep"},
+		"two policies":  {plant: func(_ int, r *report) { r.Backup.Keep = r.MemberId + "d" }, problem: "different values of --backup-keep"},
 		"two keys":      {plant: func(_ int, r *report) { r.Backup.EncryptedTo = r.Name }, problem: "m1 and m2 have different keys"},
 		"shipping":      {plant: shipping(&conclavepb.ContinuousReport{LagSeconds: 6, UpkeepFailure: "locked"}), note: "cannot merge, delete or check segments: locked"},
 		"not shipping":  {plant: shipping(&conclavepb.ContinuousReport{LagSeconds: 3, Revision: 8, Failure: "bucket full"}), problem: "is 3s behind: bucket full"},

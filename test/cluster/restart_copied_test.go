@@ -43,6 +43,23 @@ func copyMember(m *member) *member {
 	return &c
 }
 
+// cloneHostKey returns the flags that put a copy on a host of its own. On the original's host, the membership
+// record beside the host key would refuse the copy before it meets the cluster.
+func cloneHostKey(m *member) []string {
+	if m.Cluster.Secret == "" {
+		return nil
+	}
+	path := filepath.Join(m.Home, "host.key")
+	key, err := os.ReadFile(filepath.Join(filepath.Dir(m.Cluster.Secret), "host.key"))
+	if err == nil {
+		err = os.WriteFile(path, key, 0o600)
+	}
+	if err != nil {
+		m.Cluster.T.Fatal(err)
+	}
+	return []string{"--host-key-file", path}
+}
+
 // Two processes with one identity could vote twice. While the member runs, a
 // copy of its data directory ends its start by itself, told where the member is,
 // and the member notices nothing. The copy stays rejected after the member
@@ -62,11 +79,12 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			original := g.Members[2]
 			original.Proc.Stop() // so that the copy is a whole one
 			twin := copyMember(original)
+			ownHost := cloneHostKey(twin)
 			original.Launch()
 			original.AwaitReady()
 			client := original.Client()
 
-			p := twin.Launch()
+			p := twin.Launch(ownHost...)
 			for ; p.Running(); time.Sleep(briskLoad) {
 				ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 				if _, err := client.Put(ctx, "k", "v"); err != nil {
@@ -81,16 +99,16 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			})
 			original.Proc.Kill()
 			for range 20 { // more than the starts that a data directory remembers
-				refusal(t, twin.Launch(), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
+				refusal(t, twin.Launch(ownHost...), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
 			}
 			g.Members[0].Proc.Kill()
 			g.Members[1].Proc.Kill()
-			refusal(t, twin.Launch(), "was rejected as a copy", "too few members respond")
+			refusal(t, twin.Launch(ownHost...), "was rejected as a copy", "too few members respond")
 			g.Members[0].Launch()
 			g.Members[1].Launch()
 			g.Members[1].AwaitReady()
 			g.Members[0].Retry("", conclave, "member", "accept-copy", original.Name)
-			twin.Launch()
+			twin.Launch(ownHost...)
 			began := time.Now()
 			twin.AwaitReady()
 			t.Logf("after the kill the copy served within %v", time.Since(began).Round(time.Millisecond))
