@@ -92,6 +92,10 @@ func TestLease_leaderChange(t *testing.T) {
 	}
 	old, to := leaderAndOther(t, members)
 	moveLeader(t, old, to)
+	// The new leader might not have applied the grant yet. A linearizable read waits for that.
+	if _, err := to.Range(limited(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
+		t.Fatal(err)
+	}
 	for to.View().KV.LeaseCount() > 0 {
 		if time.Since(renewed) > time.Minute {
 			t.Fatal("the lease has not ended under the new leader")
