@@ -20,7 +20,7 @@ import (
 // requested.
 func TestSnapshot_holdsWhatWasAcknowledged(t *testing.T) {
 	parallelUnlessShort(t)
-	all := startCluster(t, 3)
+	all := startSteadyCluster(t, 3) // during an election, a snapshot holds the local state
 	ctx := limited(t)
 	for i := range 20 {
 		from, to := all[i%3], all[(i+1)%3]
