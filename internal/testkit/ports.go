@@ -1,11 +1,13 @@
 package testkit
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"strconv"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -68,7 +70,7 @@ func takeBlock() bool {
 		if overlapsDev(first, first+blockPorts-1) {
 			continue
 		}
-		ln, err := net.Listen("tcp", loopback(first))
+		ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(first)))
 		if err != nil {
 			continue
 		}
@@ -85,18 +87,21 @@ func takeBlock() bool {
 // a reservation: N379 and N380, or their first two fallbacks.
 func overlapsDev(first, last int) bool { return first%1000 <= 400 && last%1000 >= 379 }
 
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
-
+// free reports whether a port can be bound for TCP and UDP. It keeps other goroutines from forking
+// meanwhile: a child would inherit the socket, and hold the port until its program starts. Package
+// net is not used, because it takes the same lock on macOS.
 func free(port int) bool {
-	addr := loopback(port)
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		return false
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	for _, kind := range []int{syscall.SOCK_STREAM, syscall.SOCK_DGRAM} {
+		socket, err := syscall.Socket(syscall.AF_INET, kind, 0)
+		if err != nil {
+			return false
+		}
+		err = syscall.Bind(socket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port})
+		if errors.Join(err, syscall.Close(socket)) != nil {
+			return false
+		}
 	}
-	defer ln.Close()
-	udp, err := net.ListenPacket("udp", addr)
-	if err != nil {
-		return false
-	}
-	return udp.Close() == nil
+	return true
 }

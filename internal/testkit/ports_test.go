@@ -2,10 +2,12 @@ package testkit_test
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -29,6 +31,26 @@ func TestReserve_twoProcesses(t *testing.T) {
 	for _, port := range theirs[:n] {
 		if slices.Contains(ours, port) {
 			t.Errorf("both have port %s", port)
+		}
+	}
+}
+
+// A child process that starts at the same time does not keep a port busy.
+func TestAddr_besideForks(t *testing.T) {
+	var forks sync.WaitGroup
+	t.Cleanup(forks.Wait)
+	forks.Go(func() {
+		for t.Context().Err() == nil {
+			_ = exec.CommandContext(t.Context(), "true").Run() // only the fork matters
+		}
+	})
+	for range 1000 {
+		ln, err := net.Listen("tcp", testkit.Addr(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := ln.Close(); err != nil {
+			t.Fatal(err)
 		}
 	}
 }
