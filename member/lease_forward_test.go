@@ -52,7 +52,7 @@ func TestRenewals_boundedQueue(t *testing.T) {
 // the connection breaks.
 func TestRenewals_begunGoOn(t *testing.T) {
 	parallelUnlessShort(t)
-	all := startCluster(t, 3)
+	all := startSteadyCluster(t, 3)
 	ctx := limited(t)
 	const n, rounds = 100, 6
 	ids := make([]int64, n)

@@ -26,13 +26,13 @@ func testMemberID(urls []string, salt string) uint64 {
 }
 
 // join starts a member that was added.
-func join(t testing.TB, ln net.Listener, id uint64, members []*pb.Member) *fixture {
+func join(t testing.TB, ln net.Listener, id uint64, members []*pb.Member, election time.Duration) *fixture {
 	t.Helper()
 	conf := &conclavepb.Configuration{}
 	for _, e := range members {
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: e.ID, PeerUrls: e.PeerURLs})
 	}
-	f := newFixture(t, id, ln, conf, testElection)
+	f := newFixture(t, id, ln, conf, election)
 	f.joins = true
 	f.begin(t)
 	return f
@@ -84,7 +84,7 @@ func grow(t testing.TB, f *fixture, learner bool) *fixture {
 	if got := row(resp.Members, resp.Member.ID); got == nil || got.IsLearner != learner || got.Name != "" || got.PeerURLs[0] != url {
 		t.Fatalf("added %v, listed %v", resp.Member, resp.Members)
 	}
-	added := join(t, ln, resp.Member.ID, resp.Members)
+	added := join(t, ln, resp.Member.ID, resp.Members, f.election)
 	awaitTable(t, f, "the name of the new member", hasStarted(added.ID()))
 	return added
 }
@@ -93,7 +93,7 @@ func grow(t testing.TB, f *fixture, learner bool) *fixture {
 // removed, the remaining members have all data.
 func TestMembership_growAndShrink(t *testing.T) {
 	parallelUnlessShort(t)
-	one := startCluster(t, 1)[0]
+	one := startSteadyCluster(t, 1)[0]
 	two := grow(t, one, false)
 	three := grow(t, two, true) // added through any member
 	awaitTable(t, three, "itself", func(members []*pb.Member) bool { return row(members, three.ID()) != nil })
