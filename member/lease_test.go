@@ -96,12 +96,7 @@ func TestLease_leaderChange(t *testing.T) {
 	if _, err := to.Range(limited(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
 		t.Fatal(err)
 	}
-	for to.View().KV.LeaseCount() > 0 {
-		if time.Since(renewed) > time.Minute {
-			t.Fatal("the lease has not ended under the new leader")
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Until(t, "the lease ends under the new leader", func() bool { return to.View().KV.LeaseCount() == 0 })
 	if d := time.Since(renewed); d < 3*time.Second {
 		t.Errorf("the lease ended %v after its renewal", d)
 	}
@@ -137,21 +132,12 @@ func TestLease_corruptAlarm(t *testing.T) {
 	if _, err := f.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: long.ID}); !errors.Is(err, ErrCorruptCluster) {
 		t.Errorf("a revocation: %v", err)
 	}
-	until := func(what string, cond func() bool) {
-		t.Helper()
-		for !cond() {
-			if ctx.Err() != nil {
-				t.Fatalf("waited too long for %s", what)
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-	}
-	until("the lease to be over", func() bool {
+	testkit.Until(t, "the lease to be over", func() bool {
 		left, _, err := f.lessor.Remaining(short.ID)
 		return err == nil && left < 0
 	})
 	applied, clock := f.View().Applied, f.View().KV.LeaseClock()
-	until("the clock", func() bool { return f.View().KV.LeaseClock() > clock+3000 })
+	testkit.Until(t, "the clock", func() bool { return f.View().KV.LeaseClock() > clock+3000 })
 	// One entry a second comes from the clock.
 	if n := f.View().Applied - applied; n > 6 {
 		t.Errorf("%d entries in 3 s", n)
@@ -168,7 +154,7 @@ func TestLease_corruptAlarm(t *testing.T) {
 		t.Errorf("the end of the lease: %v", err)
 	}
 	alarm(pb.AlarmRequest_DEACTIVATE)
-	until("the lease to end", func() bool { return f.View().KV.LeaseCount() == 1 })
+	testkit.Until(t, "the lease to end", func() bool { return f.View().KV.LeaseCount() == 1 })
 	if resp, err := f.Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil || resp.Count != 0 {
 		t.Errorf("its key: %v, %v", resp, err)
 	}
