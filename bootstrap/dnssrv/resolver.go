@@ -138,8 +138,12 @@ func (p policy) query(ctx context.Context, name string, qtype uint16) (*dns.Msg,
 	faults := make(map[string]string, len(p.servers)) // the last of each server
 	declined := make(map[string]bool, len(p.servers))
 	for range p.attempts {
-		for _, server := range p.servers {
-			reply, err := exchange(ctx, server, name, qtype, p)
+		for i, server := range p.servers {
+			turn := p
+			if end, ok := ctx.Deadline(); ok { // a silent server must leave time for the others
+				turn.timeout = min(p.timeout, time.Until(end)/time.Duration(len(p.servers)-i))
+			}
+			reply, err := exchange(ctx, server, name, qtype, turn)
 			if err == nil {
 				ok, fault := usable(reply)
 				if ok {

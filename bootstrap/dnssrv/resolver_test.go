@@ -186,6 +186,18 @@ func TestResolver_allServers(t *testing.T) {
 	}
 }
 
+// A peer's dial has no more time than resolv.conf gives to one server.
+func TestResolver_deadlineIsShared(t *testing.T) {
+	t.Parallel()
+	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	got, err := configured(t, "", "options timeout:30\n", misbehave(t, silent).addr, good.Addr()).LookupHost(ctx, "infra0.example.com")
+	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
+
 // "There is none" and "cannot tell" are different answers.
 func TestResolver_notFoundIsNotFailure(t *testing.T) {
 	t.Parallel()

@@ -27,8 +27,9 @@ const (
 	keyLifetime = 5 * time.Minute
 	// fetchInterval is the shortest pause between two fetches for a rule. Anybody can send a token with an unknown key.
 	fetchInterval = 10 * time.Second
-	// fetchTimeout bounds the discovery document and the key set together.
-	fetchTimeout = 5 * time.Second
+	// fetchTimeout bounds the discovery document and the key set together. While a name server is down, each of
+	// the two lookups takes five seconds.
+	fetchTimeout = 20 * time.Second
 	maxDocument  = 1 << 20 // bytes
 	maxKeys      = 100     // a token without a key ID is verified with each
 )
