@@ -33,6 +33,9 @@ var (
 	ErrFollowEnded = errors.New("this cluster has taken the place of the one that it followed")
 )
 
+// followedDeletionLevel is the feature level from which the deletion of a user at the source reaches the ledger.
+const followedDeletionLevel = 7
+
 // Following describes the cluster that this one copies, and how far the copy is.
 type Following struct {
 	Source uint64 // its id
@@ -125,7 +128,7 @@ func (m *Machine) applyFollow(index uint64, body []byte) Result {
 	case *conclavepb.FollowStep_Copied:
 		err = m.followCopied(&next, s.Copied)
 	case *conclavepb.FollowStep_Users:
-		err = m.auth.Import(s.Users)
+		err = m.followUsers(s.Users)
 	case *conclavepb.FollowStep_Switch:
 		err = next.move(conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL, conclavepb.FollowPhase_FOLLOW_PHASE_SWITCHING, s.Switch.GetBack())
 	case *conclavepb.FollowStep_End:
@@ -237,6 +240,22 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 		}
 	}
 	f.Newest = max(f.Newest, r.GetNewest())
+	return nil
+}
+
+// followUsers replaces the users and roles. A user who is gone loses the certificates, as in deleteUser.
+func (m *Machine) followUsers(r *conclavepb.FollowUsers) error {
+	before := m.auth.Current().Users()
+	err := m.auth.Import(r)
+	if err != nil || m.level < followedDeletionLevel {
+		return err
+	}
+	m.ledger.SetLevel(m.level)
+	for _, name := range before {
+		if m.auth.Current().User(name) == nil {
+			m.ledger.DeleteUser(name)
+		}
+	}
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 // A follower is a Machine that follows another cluster.
@@ -255,6 +256,33 @@ func TestFollow_users(t *testing.T) {
 		f = newFollower(t, path)
 	}
 	f.Close()
+}
+
+// The certificates of a user whom the source has deleted must not identify a later user of that name.
+func TestFollow_deletedUser(t *testing.T) {
+	users := func(names ...string) *conclavepb.FollowStep {
+		r := new(conclavepb.FollowUsers)
+		for _, name := range names {
+			user, _ := proto.Marshal(&authpb.User{Name: []byte(name)})
+			r.Users = append(r.Users, user)
+		}
+		return &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: r}}
+	}
+	b := []byte("x")
+	cas := &conclavepb.LedgerCommand{Kind: &conclavepb.LedgerCommand_CreateGeneration{CreateGeneration: &conclavepb.CreateGeneration{
+		Generation: &conclavepb.Generation{Number: 1, TrustDomain: "td", PeerCa: b, PeerCaCross: b, ClientCa: b, SealedPeerKey: b, SealedClientKey: b, Created: 1},
+	}}}
+	for level, want := range map[uint32]ledger.Status{followedDeletionLevel - 1: ledger.Valid, followedDeletionLevel: ledger.UserDeleted} {
+		f := newFollower(t, filepath.Join(t.TempDir(), "db"))
+		if err := errors.Join(f.ask(KindAttributes, attributes(1, level)), f.ask(KindFeatureLevel, &conclavepb.FeatureLevel{Level: level}), f.ask(KindLedger, cas)); err != nil {
+			t.Fatal(err)
+		}
+		f.must(begin, users("amy", "bob"), users("bob"), users("amy", "bob"))
+		if v := f.View().Ledger; v.Status(b, "amy") != want || v.Status(b, "bob") != ledger.Valid {
+			t.Errorf("level %d: amy's certificate has status %v, bob's %v", level, v.Status(b, "amy"), v.Status(b, "bob"))
+		}
+		f.Close()
+	}
 }
 
 // updates returns what a stream of watches has to deliver now: "+revision" or "-revision" for

@@ -45,7 +45,7 @@ func TestLoginRule_checkedWhenApplied(t *testing.T) {
 	}
 }
 
-// The users of a followed cluster are replaced without deleteUser, so a rule could outlast its user.
+// The source can delete a user and add the name again between two imports, so a rule could outlast its user.
 func TestLoginRule_refusedWhileFollowing(t *testing.T) {
 	f := newFollower(t, filepath.Join(t.TempDir(), "db"))
 	defer f.Close()
