@@ -41,12 +41,12 @@ type certificates struct {
 }
 
 func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
+	name := c.authn.certificateName(ctx)
 	return callIssuer(ctx, c, conclavepb.PKI_Issue_FullMethodName, r, func(ctx context.Context, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
 		by, err := c.callerOf(ctx, r)
 		if err != nil {
 			return nil, err
 		}
-		name := c.authn.certificateName(ctx)
 		resp, err := c.issueFor(ctx, by, r)
 		if err == nil && (c.callerRevoked(ctx) || c.authn.certificateName(ctx) != name) {
 			// The caller was revoked or deleted during the request, perhaps before the new certificate

@@ -142,14 +142,15 @@ func tokenOf(ctx context.Context) []string {
 // certificateIdentity returns the user that the certificate of a call names, nil if there is
 // none.
 func (i authenticator) certificateIdentity(ctx context.Context) *auth.Identity {
-	name := i.certificateName(ctx)
-	if name == "" {
+	chain, v := callerChain(ctx), i.backend.AuthView()
+	if len(chain) == 0 || i.certificateUser == nil {
 		return nil
 	}
-	if u := i.backend.AuthView().User(name); u != nil {
-		return u.Holder()
+	user, cert := i.certificateUser, chain[0]
+	if name := user(cert); name != "" {
+		return v.Certify(name, func() string { return user(cert) })
 	}
-	return &auth.Identity{User: name, Revision: auth.Certified}
+	return nil
 }
 
 // authenticateLongLived is authenticate for calls that may last until authentication is enabled.

@@ -39,9 +39,9 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 	switch {
 	case u == nil && r.who == administrator:
 		return ErrUserNotFound
-	case u == nil:
+	case u == nil, id.lapsed(u):
 		return ErrPermissionDenied
-	case id.Revision < u.identity.Revision:
+	case id.Revision < u.identity.Revision, id.stampedBefore(u):
 		return ErrOldRevision
 	case u.root:
 		return nil
@@ -70,7 +70,7 @@ func Reauthorize(v *View, id *Identity, method string, req any, leases Leases) e
 	}
 	u := v.users[id.User]
 	switch {
-	case u == nil:
+	case u == nil, id.lapsed(u):
 		return ErrPermissionDenied
 	case id.Revision < u.credential:
 		return ErrInvalidToken

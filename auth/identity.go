@@ -19,6 +19,49 @@ type Identity struct {
 	// Revision is Certified, or the auth revision of the last change of this user's permissions or
 	// credentials that the member knew when it checked the token.
 	Revision uint64
+
+	proof *proof // only from View.Certify
+}
+
+// proof ties a certificate to one user. The user may be deleted and added again while a request waits or a stream runs.
+type proof struct {
+	user  *User // when the request arrived; nil if there was none
+	names func() string
+}
+
+// Certify returns the identity of a request whose certificate names a user. Call it on a View that was obtained before
+// the name. names must return the name again for as long as the certificate identifies that user.
+func (v *View) Certify(name string, names func() string) *Identity {
+	certified := &struct { // one allocation
+		id Identity
+		p  proof
+	}{Identity{User: name, Revision: Certified}, proof{v.users[name], names}}
+	certified.id.proof = &certified.p
+	return &certified.id
+}
+
+// lapsed reports whether id is from a certificate that does not identify u.
+func (id *Identity) lapsed(u *User) bool {
+	return id.proof != nil && u != id.proof.user && id.proof.names() != id.User
+}
+
+// Stamp returns the Revision with which id goes into the log, where a certificate cannot be checked. For a certificate,
+// that is Certified minus the user's Credential, so that Authorize refuses it for a later user of the same name.
+// Members below feature level 7 would allow it.
+func (v *View) Stamp(id *Identity) uint64 {
+	switch u := v.users[id.User]; {
+	case id.proof == nil:
+		return id.Revision
+	case u == nil || id.lapsed(u):
+		return 0
+	default:
+		return Certified - u.credential
+	}
+}
+
+// stampedBefore reports whether id has a Revision from Stamp that is older than u's Credential.
+func (id *Identity) stampedBefore(u *User) bool {
+	return id.Revision != Certified && Certified-id.Revision < u.credential
 }
 
 type identityInContext struct{}

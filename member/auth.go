@@ -70,17 +70,24 @@ func authorize(ctx context.Context, v *fsm.View, method string, req any) error {
 
 // origin returns the caller in ctx in the form of the log.
 func (m *Member) origin(ctx context.Context) fsm.Origin {
-	if !m.View().Auth.Enabled() {
+	v := m.View()
+	if !v.Auth.Enabled() {
 		return fsm.Origin{}
 	}
-	if auth.IsMember(ctx) {
+	switch id := auth.FromContext(ctx); {
+	case auth.IsMember(ctx):
 		return fsm.ByMember
-	}
-	if id := auth.FromContext(ctx); id != nil {
+	case id == nil:
+		return fsm.Origin{}
+	case v.Level < stampLevel:
 		return fsm.Origin{User: id.User, AuthRevision: id.Revision}
+	default:
+		return fsm.Origin{User: id.User, AuthRevision: v.Auth.Stamp(id)}
 	}
-	return fsm.Origin{}
 }
+
+// stampLevel is the feature level from which all members understand auth.View.Stamp.
+const stampLevel = 7
 
 // methods maps the kinds of log entries to their gRPC methods, which select the authorization rules.
 var methods = map[fsm.Kind]string{

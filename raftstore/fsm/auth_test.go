@@ -171,6 +171,35 @@ func TestAuthorize_atApply(t *testing.T) {
 	}
 }
 
+// A lagging member accepts a certificate, and the request takes effect after its user was deleted and added again.
+func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
+	b := newAuthBed(t)
+	b.setUp()
+	name, lagging := "bob", b.m.View().Auth
+	id, put := lagging.Certify(name, func() string { return name }), &pb.PutRequest{Key: []byte("b/1")}
+	check := func(when string, allowed bool) {
+		t.Helper()
+		now := b.m.View().Auth
+		for what, err := range map[string]error{
+			"a request":                      auth.Authorize(now, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
+			"a stream":                       auth.Reauthorize(now, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
+			"an entry of the lagging member": b.as(Origin{User: "bob", AuthRevision: lagging.Stamp(id)}, KindPut, put).Err,
+			"an entry after catching up":     b.as(Origin{User: "bob", AuthRevision: now.Stamp(id)}, KindPut, put).Err,
+		} {
+			if (err == nil) != allowed {
+				t.Errorf("%s %s: %v", what, when, err)
+			}
+		}
+	}
+	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "a"})
+	check("after a change of roles", true)
+	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "bob"})
+	name = ""
+	b.must(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
+	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "b"})
+	check("after the user was added again", false)
+}
+
 // A member on which no client waits for the result denies a write too. Otherwise the members would diverge.
 func TestAuthorize_withoutWaitingClient(t *testing.T) {
 	b := newAuthBed(t)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -171,20 +172,33 @@ func TestRevoked_nameOfADeletedUser(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	addAlice := func() {
+	addUser := func(name string) {
 		t.Helper()
-		must(root.UserAdd(ctx, "alice", "secret"))
-		must(root.UserGrantRole(ctx, "alice", "root"))
+		must(root.UserAdd(ctx, name, "secret"))
+		must(root.UserGrantRole(ctx, name, "root"))
 	}
 	must(root.RoleAdd(ctx, "root"))
 	must(root.UserAdd(ctx, "root", "secret"))
 	must(root.UserGrantRole(ctx, "root", "root"))
-	addAlice()
+	addUser("alice")
 	must(root.AuthEnable(ctx))
 	must(alice.Get(ctx, "x"))
 	must(root.UserDelete(ctx, "alice"))
-	addAlice()
+	addUser("alice")
 	if _, err := alice.Get(ctx, "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 		t.Errorf("the certificate of the deleted user: %v", err)
+	}
+
+	// A watch ends too, although it never sees a state in which authentication is on and the user is missing.
+	addUser("bob")
+	events := secureClient(t, c, "bob").Watch(ctx, "x", clientv3.WithCreatedNotify())
+	must(nil, new(<-events).Err())
+	must(root.AuthDisable(ctx))
+	must(root.UserDelete(ctx, "bob"))
+	addUser("bob")
+	must(root.AuthEnable(ctx))
+	must(root.Put(ctx, "x", "secret"))
+	if got := <-events; !got.Canceled || len(got.Events) > 0 {
+		t.Errorf("the watch of the deleted user: %+v", got)
 	}
 }
