@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -73,6 +74,21 @@ var restrictions = []string{
 	"client-transport-security", "peer-transport-security", // sections of the file
 }
 
+// origins are the settings that decide where an empty member gets its cluster or its data. An empty member does
+// not start if it would ignore one, because it could found a second cluster or restore another state.
+var origins = []string{
+	"discovery", "discovery-srv", "discovery-token", "initial-cluster", "initial-cluster-state", "join-token-file",
+	"restore-from", "restore-to", "restore-incarnation", "restore-copy", "restore-dry-run",
+}
+
+// checkOrigin refuses to start an empty member that would ignore one of origins.
+func (s *Settings) checkOrigin() error {
+	if s.lostOrigin == "" || isDir(filepath.Join(s.Config.WithDefaults().DataDir, "member")) {
+		return nil
+	}
+	return fmt.Errorf("the data directory is empty, and a setting that chooses its cluster or data would be ignored: %s", s.lostOrigin)
+}
+
 // ignoreUnknown reports an unknown key or variable. If it resembles a restriction, the user relies on it, and
 // the member must not start.
 func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
@@ -80,13 +96,17 @@ func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
 		name = strings.TrimPrefix(name, prefix)
 	}
 	name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
+	resembles := func(flag string) bool { return typed.Misspells(name, flag) }
 	switch {
 	case slices.Contains([]string{"", "false", "null", "~"}, strings.ToLower(value)): // it asks for nothing
 		s.ignore(text, mistake)
-	case typed.Misspells(name, "root-password"), typed.Misspells(name, "root-password-file"):
+	case resembles("root-password"), resembles("root-password-file"):
 		s.refusal = fmt.Errorf("%s: unknown setting; for the password of root, set the variable %s", name, rootPassword)
-	case slices.ContainsFunc(restrictions, func(flag string) bool { return typed.Misspells(name, flag) }):
+	case slices.ContainsFunc(restrictions, resembles):
 		s.refusal = errors.New(strings.Replace(text, "ignoring ", "", 1) + " (it seems to restrict access, so correct or remove it)")
+	case slices.ContainsFunc(origins, resembles):
+		s.lostOrigin = strings.Replace(text, "ignoring ", "", 1)
+		s.ignore(text, mistake)
 	default:
 		s.ignore(text, mistake)
 	}
@@ -97,8 +117,13 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 	var lost, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
 		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile || value == "*"
+		if slices.Contains(origins, name) && !isDefault && s.given[name] == "" && name != "initial-cluster-state" {
+			s.lostOrigin = fmt.Sprintf("with --config-file, the server reads no other flags or variables; move %s into %s", spelled, file)
+		}
 		switch {
 		case sameEffect(name, value, s.Config):
+		case name == "restore-dry-run" && !isDefault:
+			s.refusal = fmt.Errorf("with --config-file, the server reads no other flags or variables, and would start instead of making a dry run: move %s into %s, or run it without the file", spelled, file)
 		case slices.Contains(restrictions, name) && !isDefault:
 			s.refusal = fmt.Errorf("%s restricts access, but with --config-file the server reads no other flags or variables: move the setting into %s", spelled, file)
 		case name == "initial-cluster-state" && value == daemon.ClusterStateExisting && s.given[name] == "":

@@ -31,7 +31,7 @@ func TestSettings_report(t *testing.T) {
 		{file: "proxy: 'off'", note: "ignoring unknown key proxy"},
 		{file: "audit-level: all", mistake: "ignoring --audit-level:"},
 		{file: "name: a", flags: "name=a backup-to=/b", env: "ETCD_DISCOVERY_PASSWORD=secret", mistake: "ignoring --backup-to, ETCD_DISCOVERY_PASSWORD: with --config-file"},
-		{file: "name: a", env: "CONCLAVE_DISCOVERY_SRV=x CONCLAVE_ENDPOINTS=y", note: "ignoring CONCLAVE_DISCOVERY_SRV:"},
+		{file: "discovery-srv: a", env: "CONCLAVE_DISCOVERY_SRV=x CONCLAVE_ENDPOINTS=y", note: "ignoring CONCLAVE_DISCOVERY_SRV:"},
 	} {
 		var flags []Given
 		for flag := range strings.FieldsSeq(c.flags) {
@@ -63,6 +63,35 @@ func TestDependents_areFlags(t *testing.T) {
 		for _, name := range d.flags {
 			if !Known(name) {
 				t.Errorf("there is no flag --%s", name)
+			}
+		}
+	}
+}
+
+// An empty member must not found a cluster because the setting that names its origin is ignored. A member with data starts.
+func TestSettings_ignoredOrigin(t *testing.T) {
+	for _, c := range []struct{ file, variable, refusal, refusalWithData string }{
+		{variable: "CONCLAVE_RESTORE_FROM=/backups", refusal: "move CONCLAVE_RESTORE_FROM into"},
+		{variable: "ETCD_DISCOVERY_SRV=example.com", refusal: "move ETCD_DISCOVERY_SRV into"},
+		{file: "restore-from: /backups", variable: "CONCLAVE_RESTORE_TO=10:42", refusal: "move CONCLAVE_RESTORE_TO into"},
+		{variable: "CONCLAVE_RESTORE_DRY_RUN=true", refusal: "dry run", refusalWithData: "dry run"},
+		{file: "restore_from: /backups", refusal: "did you mean restore-from?"},
+		{file: "initial_cluster_state: existing", refusal: "did you mean initial-cluster-state?"},
+		{file: "discovery-srv: example.com", variable: "ETCD_DISCOVERY_SRV=example.org"},
+		{variable: "ETCD_INITIAL_CLUSTER_STATE=new"},
+	} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, "c.yaml")
+		if err := os.WriteFile(path, []byte("data-dir: "+dir+"\n"+c.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []string{c.refusal, c.refusalWithData} {
+			_, err := New(nil, []string{"ETCD_CONFIG_FILE=" + path, c.variable})
+			if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
+				t.Errorf("%q with %s: got %v, want %q", c.file, c.variable, err, want)
+			}
+			if err := os.MkdirAll(filepath.Join(dir, "member"), 0o700); err != nil {
+				t.Fatal(err)
 			}
 		}
 	}

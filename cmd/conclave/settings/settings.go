@@ -38,6 +38,8 @@ type Settings struct {
 	meaningless []string
 	// refusal is about input that restricts access, and that would be ignored.
 	refusal error
+	// lostOrigin describes one of origins that is ignored.
+	lostOrigin string
 }
 
 // New reads flags and environment variables, or the configuration file if one is named. environ
@@ -53,6 +55,9 @@ func New(flags []Given, environ []string) (*Settings, error) {
 		return nil, err
 	}
 	s.useEtcds()
+	if err := s.checkOrigin(); err != nil {
+		return nil, err
+	}
 	if len(s.meaningless) > 0 {
 		s.ignore(meaninglessWarning(s.meaningless), false)
 	}

@@ -159,12 +159,12 @@ func TestServerSettings_threeWays(t *testing.T) {
 
 func TestServerSettings_warnings(t *testing.T) {
 	s, err := New(nil, []string{
-		"ETCD_INITAL_CLUSTER=x", "CONCLAVE_ENDPOINTS=y", "ETCD_UNSUPPORTED_ARCH=arm", "PATH=/bin",
+		"ETCD_SNAPSHOT_CONT=1", "CONCLAVE_ENDPOINTS=y", "ETCD_UNSUPPORTED_ARCH=arm", "PATH=/bin",
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "unrecognized environment variable ETCD_INITAL_CLUSTER; did you mean ETCD_INITIAL_CLUSTER?"
+	want := "unrecognized environment variable ETCD_SNAPSHOT_CONT; did you mean ETCD_SNAPSHOT_COUNT?"
 	if len(s.Warnings) != 1 || s.Warnings[0] != want {
 		t.Errorf("got %q, want only %q", s.Warnings, want)
 	}
