@@ -25,6 +25,9 @@ import (
 // member. It has one file for each member name, because members on one host may share it.
 const membershipDir = "membership"
 
+// maxFormer bounds membership.Former.
+const maxFormer = 64
+
 // membership is the file of a start.Record. After the loss of the data directory, it keeps the host from
 // founding a second cluster, and from joining another one.
 type membership struct {
@@ -35,6 +38,8 @@ type membership struct {
 	Instance   string   `json:"instance,omitempty"`
 	StartCount uint64   `json:"start_count,omitempty"`
 	PeerURLs   []string `json:"peer_urls,omitempty"`
+	// Former are the instances that this host had before it joined the same cluster again, the latest last.
+	Former []string `json:"former,omitempty"`
 	// Empty says that the member founded its cluster without any data of the ancestors.
 	Empty bool `json:"empty,omitempty"`
 }
@@ -65,9 +70,9 @@ func (h *Host) RecordSince() *start.Record {
 	if m == nil || m.Empty && slices.Contains(m.Ancestors, id.Incarnation) { // for example, the host has booted once without its volume
 		return nil
 	}
-	sameInstance := m.Instance == id.Instance
+	sameInstance, former := m.Instance == id.Instance, slices.Contains(m.Former, id.Instance)
 	if m.DataDir == own {
-		m.RolledBack = sameInstance && id.StartCount < m.StartCount
+		m.RolledBack = former || sameInstance && id.StartCount < m.StartCount
 		return &m.Record
 	}
 	// An operator switches directories on purpose by a move, a restore, a recovery or its undo.
@@ -75,7 +80,7 @@ func (h *Host) RecordSince() *start.Record {
 	isNew := !id.Started || id.Recovered != nil && id.Starts == ""
 	undoes := filepath.Dir(own) == m.DataDir && strings.HasPrefix(filepath.Base(own), "before-recover-")
 	undone := id.Recovered != nil && m.DataDir == filepath.Join(own, id.Recovered.Kept)
-	beside := !sameInstance && !bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) // such as a drill on other ports
+	beside := !sameInstance && !former && !bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) // such as a drill on other ports
 	if !undone && (moved || isNew || undoes || beside) {
 		return nil
 	}
@@ -135,6 +140,13 @@ func (h *Host) SaveMembership(path string, members *fsm.Members, hadLeader bool)
 	now := membership{
 		Record: start.Record{Cluster: id.Cluster()}, DataDir: absolute(h.Dir.Path), Instance: id.Instance, StartCount: id.StartCount, PeerURLs: h.ID.PeerURLs,
 		Empty: id.Origin == nil && id.Predecessor == "" && id.Recovered == nil && !id.Joining,
+	}
+	if old, _ := h.findMembership(h.ID.Name); old != nil { // a damaged record is replaced
+		now.Former = old.Former
+		rejoined := id.Joining && old.ClusterID == id.ClusterID && (id.Incarnation == "" || id.Incarnation == old.Incarnation)
+		if rejoined && old.Instance != "" && old.Instance != id.Instance {
+			now.Former = append(old.Former[max(0, len(old.Former)+1-maxFormer):], old.Instance)
+		}
 	}
 	if old, err := readMembership(path); err == nil && old.DataDir != now.DataDir {
 		drill := pki.MemberRuns(old.DataDir) && !sameFile(old.DataDir, now.DataDir) || id.Origin != nil && id.Origin.Copy && datadir.HasMember(old.DataDir)

@@ -216,3 +216,22 @@ func TestPrepareResume_oldCopyStaysOld(t *testing.T) {
 		t.Errorf("step %+v after %d starts: %v", start.Decide(e), h.Recorded().StartCount, err)
 	}
 }
+
+// A host that has lost its disk and rejoined must not return to a copy of an earlier directory.
+func TestRecordSince_afterRejoining(t *testing.T) {
+	h := memberHost(t)
+	become := func(instance string) {
+		id := h.ID
+		id.Name, id.Started, id.Joining, id.Instance = "a", true, true, instance
+		h.SetIdentity(id)
+	}
+	for _, instance := range []string{"first", "second", "third", "third"} {
+		become(instance)
+		must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
+	}
+	for instance, want := range map[string]bool{"first": true, "second": true, "third": false, "newer than the record": false} {
+		if become(instance); h.RecordSince().RolledBack != want {
+			t.Errorf("%s: got %+v", instance, h.RecordSince())
+		}
+	}
+}

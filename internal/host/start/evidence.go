@@ -138,7 +138,7 @@ type Record struct {
 	// Unused is the recorded data directory if that still contains the member, but --data-dir names another
 	// one.
 	Unused string `json:"unused,omitempty"`
-	// RolledBack says that --data-dir is the recorded directory, but lacks its latest starts.
+	// RolledBack says that --data-dir is the recorded directory, but lacks its latest starts, or the host has rejoined since.
 	RolledBack bool `json:"-"`
 }
 
