@@ -144,7 +144,8 @@ func (d *Dir) checkUnused() error {
 	}
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), "."+filepath.Base(d.identityPath())) {
-			return fmt.Errorf("--data-dir %q contains a member directory without a conclave identity, possibly from etcd; use another directory", d.Path)
+			return fmt.Errorf("--data-dir %q contains a member directory without a conclave identity, possibly from etcd; "+
+				"if etcd ran with --wal-dir, pass the same here; otherwise keep the directory, and use another one", d.Path)
 		}
 	}
 	return nil

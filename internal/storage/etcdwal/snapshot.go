@@ -12,6 +12,9 @@ import (
 	"strings"
 )
 
+// learnersField is the number of the learners in Raft's message ConfState.
+const learnersField = 2
+
 // A node is a directory or a key of etcd's v2 store.
 type node struct {
 	Value    string
@@ -50,6 +53,10 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 		return nil, 0, err
 	}
 	metadata, err := parse(snapshot.bytes(2))
+	var roles message
+	if err == nil {
+		roles, err = parse(metadata.bytes(1))
+	}
 	var store struct{ Root node }
 	if err == nil && len(snapshot.bytes(1)) > 0 {
 		err = json.Unmarshal(snapshot.bytes(1), &store)
@@ -60,6 +67,10 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 		fields := map[string]json.RawMessage{}
 		for _, attributes := range dir.Children {
 			bad = errors.Join(bad, json.Unmarshal([]byte(attributes.Value), &fields))
+		}
+		// Raft's configuration decides. In many versions of etcd, "member update" clears the attribute.
+		if slices.ContainsFunc(roles, func(f field) bool { return f.number == learnersField && f.value == id }) {
+			fields["isLearner"] = json.RawMessage("true")
 		}
 		if members[id], err = json.Marshal(fields); bad != nil || err != nil {
 			return nil, 0, fmt.Errorf("member %s: %w", name, errors.Join(bad, err))
