@@ -48,6 +48,30 @@ func WriteFiles(files ...File) error {
 	return syncDirs(all)
 }
 
+// ReplaceFiles is WriteFiles for files that exist. They keep their owners and modes.
+func ReplaceFiles(files ...File) error {
+	owners := make([]*syscall.Stat_t, len(files))
+	for i := range files {
+		info, err := os.Stat(files[i].Path)
+		if err != nil {
+			return err
+		}
+		files[i].Perm = info.Mode().Perm()
+		owners[i], _ = info.Sys().(*syscall.Stat_t)
+	}
+	if err := WriteFiles(files...); err != nil {
+		return err
+	}
+	for i, f := range files {
+		if o := owners[i]; o != nil && (int(o.Uid) != os.Geteuid() || int(o.Gid) != os.Getegid()) {
+			if err := os.Chown(f.Path, int(o.Uid), int(o.Gid)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // undo takes swaps back after err.
 func undo(done []*swap, err error) error {
 	for _, s := range slices.Backward(done) {

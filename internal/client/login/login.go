@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -47,13 +48,16 @@ type Certificate struct {
 }
 
 // Write stores the files. Without force, it replaces only those from an earlier login of the same user to the
-// same cluster: this login may have revoked them, and a restarted container finds them.
+// same cluster: this login may have revoked them, and a restarted container finds them. Those keep their owners and modes.
 func (c *Certificate) Write(out certificate.Output, force bool) error {
 	text, _ := os.ReadFile(out.Cert) // out.Write reports a file that exists
-	if old, err := certificate.FirstCertificate(text); err == nil && certificate.IsLogin(old) && certificate.IsLogin(c.Leaf) {
-		force = force || old.URIs[0].String() == c.Leaf.URIs[0].String()
+	old, err := certificate.FirstCertificate(text)
+	again := err == nil && certificate.IsLogin(old) && certificate.IsLogin(c.Leaf) && old.URIs[0].String() == c.Leaf.URIs[0].String()
+	files := []durable.File{{Path: out.Key, Data: c.KeyPEM}, {Path: out.Cert, Data: c.CertPEM}, {Path: out.CA, Data: c.CAPEM}}
+	if again && out.Check(c.CAPEM, true) == nil && durable.ReplaceFiles(files...) == nil {
+		return nil
 	}
-	return out.Write(c.CertPEM, c.KeyPEM, c.CAPEM, force)
+	return out.Write(c.CertPEM, c.KeyPEM, c.CAPEM, force || again) // a file may be missing, or have an owner that this user cannot set
 }
 
 // Login generates a key, and obtains a certificate for it. While no member can decide, it retries for up to

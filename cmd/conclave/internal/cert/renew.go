@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -205,26 +204,7 @@ func (r *certRenewal) replace(got issued, keyPEM []byte) error {
 	} else if ca := r.ca(); ca != "" {
 		files = append(files, durable.File{Path: ca, Data: got.caPEM})
 	}
-	owners := make([]*syscall.Stat_t, len(files))
-	for i := range files {
-		info, err := os.Stat(files[i].Path)
-		if err != nil {
-			return err
-		}
-		files[i].Perm = info.Mode().Perm()
-		owners[i], _ = info.Sys().(*syscall.Stat_t)
-	}
-	if err := durable.WriteFiles(files...); err != nil {
-		return err
-	}
-	for i, f := range files {
-		if o := owners[i]; o != nil && (int(o.Uid) != os.Geteuid() || int(o.Gid) != os.Getegid()) {
-			if err := os.Chown(f.Path, int(o.Uid), int(o.Gid)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return durable.ReplaceFiles(files...)
 }
 
 // encrypt encrypts a new key with the passphrase of the old one, if it has one.
