@@ -11,6 +11,12 @@ cluster-secret-file: /etc/conclave/cluster.secret
 # To use your own certificates, set these instead; see docs/ca.md.
 #cert-file: /etc/conclave/server.pem
 #key-file: /etc/conclave/server-key.pem
+#trusted-ca-file: /etc/conclave/ca.pem
+#client-cert-auth: true
+#peer-cert-file: /etc/conclave/peer.pem
+#peer-key-file: /etc/conclave/peer-key.pem
+#peer-trusted-ca-file: /etc/conclave/ca.pem
+#peer-client-cert-auth: true
 #key-passphrase-file: /run/credentials/conclave.service/key-passphrase
 
 # How the initial members find each other: use one of these two. With neither, this host forms a one-member cluster.
