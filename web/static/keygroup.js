@@ -102,6 +102,7 @@ async function revertAll(prefix, target, cluster, link, told) {
     result.skipped > 0 && ` Skipped ${keysOf(result.skipped)} that changed after the preview: ${names}.`,
     leasedNote(plan),
     result.written > 0 && [' To undo this, revert to ', h('a', {href: link(plan.base)}, 'revision ' + plan.base), '.'],
+    result.written > 0 && result.skipped > 0 && ' That would also revert the skipped keys.',
   );
 }
 
