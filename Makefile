@@ -271,6 +271,8 @@ TRUST_TIME       ?= 1h
 SEQUENCES        ?= 300
 FAULTS           ?= 600
 WEEKS            ?= 20
+BRANCH_SEQUENCES ?= 10000
+SHIPPER_SKIP     ?=
 FUZZ_TIME        ?= 30s
 FUZZ_DIRS        ?= .
 ROUNDS           ?= 300
@@ -354,8 +356,8 @@ mutations: ### Tests catch every planted bug; BUGS=NAME selects patches of test/
 
 backups: $(TOOLS)/seaweedfs/bin/weed ### Weeks of backups in fake time, a real S3 server, and as root a full disk
 	$(GO) test ./backup -count=1 -timeout 30m -v -weeks $(WEEKS) -seaweedfs $(abspath $<)
-	$(GO) test ./internal/backup/shipper -count=1 -timeout 30m -long
-	$(GO) test ./internal/backup/branch -count=1 -v -run '^TestModel$$' -sequences 10000
+	$(GO) test ./internal/backup/shipper -count=1 -timeout 30m -long -skip '$(SHIPPER_SKIP)'
+	$(GO) test ./internal/backup/branch -count=1 -v -run '^TestModel$$' -sequences $(BRANCH_SEQUENCES)
 
 restores: $(TOOLS)/seaweedfs/bin/weed ### --restore-from with a real S3 server: lost writes, 100 target times, 1 GiB (needs 30 GiB of disk)
 	$(GO) test ./internal/backup/restore -count=1 -timeout 0 -run '^TestDecide_simulation$$' -schedules $(SCHEDULES)
