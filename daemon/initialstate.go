@@ -118,6 +118,7 @@ func (g *gate) yieldToNewerPeer() {
 		empty = "this --data-dir"
 	}
 	g.fail(fmt.Errorf("--data-dir %q: %w: member %s is the newest, with %s, and this member, %s, has %s; "+
+		"if this member should have data, check --data-dir and that its disk is mounted. If a member has not started yet, start it first, because it may be newer still. Otherwise "+
 		"start this member with %s and --initial-cluster-state existing while the newest is running, so that it replicates the data from there",
 		g.host.Dir.Path, errOlderState, g.memberLabel(g.newerPeers.newest), g.newerPeers.state, g.memberLabel(g.host.ID.MemberID), datadir.InitialStateOf(g.host.ID.Instance), empty))
 }

@@ -120,12 +120,21 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 	if err := a.repairer.checkState(); err != nil {
 		return nil, err
 	}
-	return fsm.Open(fsm.Options{
+	machine, err := fsm.Open(fsm.Options{
 		Path: a.host.Dir.StatePath(), Quota: config.StateFileBound(a.host.Config),
 		PruneStep: member.PruneStep(a.host.Config.CompactionBatchLimit), PruneApart: true,
 		Checksums:       a.repairer.checksumLevel(),
 		HashCompactions: true, CompressValues: a.host.Config.CompressValues, Halted: a.fail, Losses: a.repairer.note.Losses, Log: a.log,
 	})
+	if err != nil {
+		return nil, err
+	}
+	if own, found := a.host.ID.Incarnation, machine.View().Incarnation; own != "" && found != "" && own != found {
+		return nil, errors.Join(fmt.Errorf("%s is the database of another cluster: its incarnation is %s, and this member's is %s. Put the member's own file back. "+
+			"If that is lost and the other members have a quorum, run \"conclave member readmit %s\" there, move --data-dir aside, and start with the flags that the command prints",
+			a.host.Dir.StatePath(), found, own, a.host.ID.Name), machine.Close())
+	}
+	return machine, nil
 }
 
 // recordStarted records that the member may vote from here on, and the client URLs for commands on this host.

@@ -1,12 +1,14 @@
 package cluster_test
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -26,6 +28,30 @@ func TestRestart_logOfAnotherDirectory(t *testing.T) {
 	}
 	if _, err := datadir.Inspect(m.Dir, wal); err == nil || !strings.Contains(err.Error(), "belongs to another data directory") {
 		t.Errorf("a command that only reads: %v", err)
+	}
+}
+
+// A backup tool, or an operator, has put back the database from before a restore. The log would be applied on top of it.
+func TestRestart_databaseOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	var dirs []*datadir.Dir
+	var m *testcluster.Member
+	for range 2 {
+		m = testcluster.Start(t, 1, testcluster.Options{}).Members[0]
+		dir := datadir.At(m.Dir, "")
+		testkit.Until(t, "the member has an incarnation ID", func() bool {
+			id, _, _ := dir.Load()
+			return id.Incarnation != ""
+		})
+		m.Stop()
+		dirs = append(dirs, dir)
+	}
+	if err := os.Rename(dirs[0].StatePath(), dirs[1].StatePath()); err != nil {
+		t.Fatal(err)
+	}
+	m.Launch()
+	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "is the database of another cluster") {
+		t.Errorf("the start: %v", err)
 	}
 }
 
