@@ -232,6 +232,11 @@ var memberDecisions = []decision{
 	{"half of the peers are foreign", leaderless, func(e *Evidence) { e.Running.Foreign = []string{"b"} }, Resume, "", 0},
 	{"certificate rejected", leaderless, func(e *Evidence) { e.Peers[0].Reach = Rejects }, Wait, Rejected, SetAside},
 	{"discovery lists another cluster", leaderless, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, theirs) }, Resume, OtherCluster, UnlistHosts},
+	{"the same cluster runs with other members", leaderless, func(e *Evidence) {
+		e.Running.HasLeader, e.Running.Voters, e.Discovery.URLs = true, abc, []string{urlB}
+		e.Peers[0] = serves(urlB, 4, ours)
+		e.Peers[0].Members = []bootstrap.Member{{ID: 4, PeerURLs: []string{urlB}}}
+	}, Resume, OtherCluster, StopHosts},
 	{"discovery omits a voter", leaderless, func(e *Evidence) { e.Running.Voters, e.Discovery.URLs = abc, []string{urlA, urlB} }, Resume, Unlisted, ListHosts},
 }
 

@@ -229,7 +229,27 @@ func resume(e Evidence) Step {
 	if e.Dir.Content == Damaged {
 		return Step{Action: Repair}
 	}
+	if split := e.split(); split != nil { // the advice for unlisted voters would publish the wrong half
+		return Step{Action: Resume, Conflicts: slices.Concat(split, e.otherClusters())}
+	}
 	return Step{Action: Resume, Conflicts: slices.Concat(e.otherClusters(), e.contested(), e.unlisted(), e.stillAlone())}
+}
+
+// split reports hosts that serve as this cluster, while neither side counts the other as members. Old copies of
+// removed members do that. Neither side stops, because each can have removed the other.
+func (e Evidence) split() []Problem {
+	has := func(members []bootstrap.Member, id uint64) bool {
+		return slices.ContainsFunc(members, func(m bootstrap.Member) bool { return m.ID == id })
+	}
+	apart := filter(e.Fellows(), func(p Peer) bool {
+		return p.Serving && p.runs() && !has(p.Members, e.Dir.Member) && !has(e.Dir.Peers, p.Member) && p.Member != e.Dir.Member
+	})
+	if !e.hasLeader() || len(apart) == 0 {
+		return nil
+	}
+	return []Problem{problem(OtherCluster, "this cluster also runs with other members, at %s. One side was started from old copies of removed members, and each may have writes that the other lacks: "+
+		"save a snapshot of each, and compare them with \"conclave snapshot diff\"", describe(apart)).at(apart...).
+		or(StopHosts, "stop the hosts that were started from old copies, and keep them out of discovery")}
 }
 
 // otherClusters names each other cluster that discovery lists, or that claims to succeed this one.
