@@ -80,7 +80,8 @@ func (h *Host) RecordSince() *start.Record {
 	isNew := !id.Started || id.Recovered != nil && id.Starts == ""
 	undoes := filepath.Dir(own) == m.DataDir && strings.HasPrefix(filepath.Base(own), "before-recover-")
 	undone := id.Recovered != nil && m.DataDir == filepath.Join(own, id.Recovered.Kept)
-	beside := !sameInstance && !former && !bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) // such as a drill on other ports
+	sameAddress := bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) || bootstrap.SpelledAlike(m.PeerURLs, id.PeerURLs) // now, or at its last start
+	beside := !sameInstance && !former && !sameAddress                                                                  // such as a drill on other ports
 	if !undone && (moved || isNew || undoes || beside) {
 		return nil
 	}

@@ -235,3 +235,16 @@ func TestRecordSince_afterRejoining(t *testing.T) {
 		}
 	}
 }
+
+// The directory from before a restore does not become a drill by starting on another port.
+func TestRecordSince_replacedDirectoryOnAnotherPort(t *testing.T) {
+	h := memberHost(t)
+	id := h.ID
+	id.Name, id.Started, id.PeerURLs = "a", true, []string{"https://a:2380"}
+	h.SetIdentity(id)
+	h.ID.PeerURLs = []string{"https://a:3380"}
+	writeRecord(t, h.MembershipPath("a"), `{"cluster_id":31,"incarnation":"restored","ancestors":["i"],"data_dir":"/data","instance":"x","peer_urls":["https://a:2380"]}`)
+	if r := h.RecordSince(); r == nil || r.Unused != "/data" {
+		t.Errorf("got %+v", r)
+	}
+}
