@@ -31,7 +31,22 @@ const progressEvery = 200 * time.Millisecond
 // History calls each with the events of the revisions from first to last, in order and with their
 // previous values, unless those are compacted. Error: *CompactedError.
 func (c *Cluster) History(ctx context.Context, keys Keys, first, last int64, each func([]*mvccpb.Event) error) error {
+	if err := c.checkProgress(ctx); err != nil {
+		return err
+	}
 	return c.replay(ctx, keys, first, last, true, each)
+}
+
+// checkProgress refuses an etcd that can report a watch's progress ahead of its events: the history would seem to end early.
+func (c *Cluster) checkProgress(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	status, _ := pb.NewMaintenanceClient(c.Client.ActiveConnection()).Status(ctx, &pb.StatusRequest{}) // later versions may require root
+	var minor, patch int
+	if n, _ := fmt.Sscanf(status.GetVersion(), "3.%d.%d", &minor, &patch); n == 2 && (minor < 4 || minor == 4 && patch < 31 || minor == 5 && patch < 13) {
+		return fmt.Errorf("etcd %s cannot tell where the history ends; this command requires conclave, or at least etcd 3.4.31 or 3.5.13", status.GetVersion())
+	}
+	return nil
 }
 
 // Events is History without the previous values.
