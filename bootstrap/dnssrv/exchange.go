@@ -81,7 +81,8 @@ func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dn
 			return nil, err
 		}
 		reply := new(dns.Msg)
-		if err == nil && reply.Unpack(packet) == nil && answers(reply, query) {
+		// A truncated response may end in the middle of a record.
+		if err == nil && (reply.Unpack(packet) == nil || reply.Truncated) && answers(reply, query) {
 			return reply, nil
 		}
 		if network != "udp" {
