@@ -52,7 +52,8 @@ func (s Source) Token(ctx context.Context) (string, error) {
 
 func (s Source) read(_ context.Context, out io.Writer) error {
 	if s.File == "-" {
-		s.File = "/dev/stdin"
+		_, err := io.Copy(out, os.Stdin) // a socket, or another user's pipe, cannot be opened again
+		return err
 	}
 	f, err := os.Open(s.File)
 	if err != nil {
