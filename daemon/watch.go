@@ -153,6 +153,9 @@ func (w *watcher) decideAgain(duplicate error, listed bool) {
 	}
 	if client, err := w.host.Client(w.host.ID.Plan()); err == nil { // otherwise the next round asks
 		w.host.Survey(w.ctx, client, &e, host.AsMember(e))
+		if !e.Running.HasLeader {
+			w.host.AskOwnName(w.ctx, client, &e)
+		}
 		client.Close()
 	}
 	if w.ctx.Err() == nil {

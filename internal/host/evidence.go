@@ -3,6 +3,7 @@ package host
 import (
 	"cmp"
 	"context"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -166,6 +168,21 @@ func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o 
 	}
 	asked.Wait()
 	e.Peers = peers
+}
+
+// AskOwnName adds to e.Peers another process that answers as this member at its host name. A clone keeps that name,
+// which still leads to the original.
+func (h *Host) AskOwnName(ctx context.Context, client *Client, e *start.Evidence) {
+	for _, u := range e.Settings.PeerURLs {
+		if net.ParseIP(doctor.HostOf(u)) != nil { // a clone cannot keep an address
+			continue
+		}
+		found := *e
+		found.Peers = []start.Peer{client.Ask(ctx, u, AsMember(*e).Request(u))}
+		if twin, ok := found.Twin(); ok {
+			e.Peers = append(e.Peers, twin)
+		}
+	}
 }
 
 // AsMember returns the options for a Survey by the member in the data directory.

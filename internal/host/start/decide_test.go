@@ -218,6 +218,10 @@ var memberDecisions = []decision{
 		e.Peers[0].Starts, e.Peers[0].Removed, e.Peers[0].Copies = "x", true, []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
 	}, Resume, "", 0},
 	{"duplicate without a leader", leaderless, func(e *Evidence) { e.Running.Duplicate = "ID in use" }, Refuse, Copy, AcceptCopy},
+	{"another process answers at the member's name", leaderless, func(e *Evidence) {
+		e.Peers[0] = serves(urlA, 1, ours)
+		e.Peers[0].Starts, e.Peers[0].Serving = "s2", false
+	}, Refuse, Copy, AcceptCopy},
 	{"duplicate with a leader", leaderless, func(e *Evidence) { e.Running.Duplicate, e.Running.HasLeader = "ID in use", true }, Resume, Copy, StopHosts},
 	{"removed meanwhile", leaderless, func(e *Evidence) {
 		e.Peers[0] = serves(urlB, 2, ours)

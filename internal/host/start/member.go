@@ -97,7 +97,7 @@ func stopCopy(e Evidence) Step {
 		step := e.isCopy(problem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
 		return step.rejectedBy(p, r.Copy)
 	}
-	if twin, ok := e.Twin(); ok && e.Running == nil && len(e.Dir.MovedFrom) > 0 {
+	if twin, ok := e.Twin(); ok && (e.Running == nil && len(e.Dir.MovedFrom) > 0 || e.isSelf(twin.URL) && !e.hasLeader()) {
 		step := e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
 		if twin.Serving { // the twin has seen this start's request, and its cluster will record the rejection
 			return step.rejectedBy(twin, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
