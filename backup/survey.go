@@ -71,6 +71,9 @@ func (k *Keeper) survey(ctx context.Context) (listing, error) {
 	if k.surveyed = time.Now(); err != nil || !l.known {
 		return l, err
 	}
+	l.own = slices.DeleteFunc(l.own, func(b Stored) bool { // a truncated backup counts as missing
+		return b.Name == last.Name && b.Size < last.Size || b.Size < k.record.Size && b.Name.String() == k.record.Name
+	})
 	if !last.At.IsZero() && !History(l.own).contains(last.Name) {
 		k.forget(last.Name)
 	}
@@ -104,7 +107,7 @@ func (k *Keeper) keepConfirming(ctx context.Context) (stop func()) {
 
 // forget stops counting a backup that is missing from the store.
 func (k *Keeper) forget(name Name) {
-	k.o.Log.Warn().Stringer("name", name).Msg("the newest backup is missing from the destination of --backup-to")
+	k.o.Log.Warn().Stringer("name", name).Msg("the newest backup is missing from the destination of --backup-to, or truncated")
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.missing = name

@@ -72,6 +72,7 @@ func TestKeeper_watches(t *testing.T) {
 		after("a claim", func() { m.due = true }, true)
 		after("a new branch", func() { m.id = "f" + m.id[1:] }, true)
 		after("a deletion", func() { os.Remove(filepath.Join(store.path, k.Stats().Last.Name.String())) }, true)
+		after("a truncation", func() { _ = os.Truncate(filepath.Join(store.path, k.Stats().Last.Name.String()), 1) }, true)
 		after("a refusal", func() { m.due, m.refusal = true, errSim }, false)
 		after("the start of a long snapshot", func() { m.due, m.refusal, m.saveTime = true, nil, 15*time.Minute }, false)
 		after("its end", func() {}, true)
