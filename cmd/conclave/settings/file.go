@@ -82,6 +82,8 @@ func (s *Settings) readFile(path string) error {
 		for key := range more {
 			if slices.Contains(restrictions, key) {
 				return fmt.Errorf("--config-file %s: %s follows a --- in the middle of the file, and would be ignored; move it before that line", path, key)
+			} else if slices.Contains(origins, key) {
+				s.lostOrigin = fmt.Sprintf("%s follows a --- in the middle of %s; move it before that line", key, path)
 			}
 		}
 		s.ignore(path+": ignoring the settings after a --- in the middle of the file; move them before it", true)

@@ -77,17 +77,20 @@ var restrictions = []string{
 // origins are the settings that decide where an empty member gets its cluster or its data. An empty member does
 // not start if it would ignore one, because it could found a second cluster or restore another state.
 var origins = []string{
-	"discovery", "discovery-srv", "discovery-token", "initial-cluster", "initial-cluster-state", "join-token-file",
+	"cluster-size", "discovery", "discovery-srv", "discovery-token", "initial-cluster", "initial-cluster-state", "join-token-file",
 	"restore-from", "restore-to", "restore-incarnation", "restore-copy", "restore-dry-run",
 }
 
 // checkOrigin refuses to start an empty member that would ignore one of origins.
 func (s *Settings) checkOrigin() error {
-	if s.lostOrigin == "" || isDir(filepath.Join(s.Config.WithDefaults().DataDir, "member")) {
+	if s.lostOrigin == "" || hasData(s.Config.WithDefaults().DataDir) {
 		return nil
 	}
 	return fmt.Errorf("the data directory is empty, and a setting that chooses its cluster or data would be ignored: %s", s.lostOrigin)
 }
+
+// hasData reports whether a directory has the files of a member of conclave or etcd.
+func hasData(dir string) bool { return isDir(filepath.Join(dir, "member", "snap")) }
 
 // ignoreUnknown reports an unknown key or variable. If it resembles a restriction, the user relies on it, and
 // the member must not start.
@@ -104,7 +107,7 @@ func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
 		s.refusal = fmt.Errorf("%s: unknown setting; for the password of root, set the variable %s", name, rootPassword)
 	case slices.ContainsFunc(restrictions, resembles):
 		s.refusal = errors.New(strings.Replace(text, "ignoring ", "", 1) + " (it seems to restrict access, so correct or remove it)")
-	case slices.ContainsFunc(origins, resembles):
+	case slices.ContainsFunc(origins, resembles), resembles("data-dir") && hasData(value):
 		s.lostOrigin = strings.Replace(text, "ignoring ", "", 1)
 		s.ignore(text, mistake)
 	default:
@@ -117,7 +120,8 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 	var lost, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
 		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile || value == "*"
-		if slices.Contains(origins, name) && !isDefault && s.given[name] == "" && name != "initial-cluster-state" {
+		isOrigin := slices.Contains(origins, name) && name != "initial-cluster-state" || name == "data-dir" && hasData(value)
+		if isOrigin && !isDefault && s.given[name] == "" {
 			s.lostOrigin = fmt.Sprintf("with --config-file, the server reads no other flags or variables; move %s into %s", spelled, file)
 		}
 		switch {

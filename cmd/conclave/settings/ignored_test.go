@@ -70,11 +70,18 @@ func TestDependents_areFlags(t *testing.T) {
 
 // An empty member must not found a cluster because the setting that names its origin is ignored. A member with data starts.
 func TestSettings_ignoredOrigin(t *testing.T) {
+	used := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(used, "member", "snap"), 0o700); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct{ file, variable, refusal, refusalWithData string }{
 		{variable: "CONCLAVE_RESTORE_FROM=/backups", refusal: "move CONCLAVE_RESTORE_FROM into"},
 		{variable: "ETCD_DISCOVERY_SRV=example.com", refusal: "move ETCD_DISCOVERY_SRV into"},
 		{file: "restore-from: /backups", variable: "CONCLAVE_RESTORE_TO=10:42", refusal: "move CONCLAVE_RESTORE_TO into"},
 		{variable: "CONCLAVE_RESTORE_DRY_RUN=true", refusal: "dry run", refusalWithData: "dry run"},
+		{file: "---\nrestore-from: /backups", refusal: "follows a ---"},
+		{file: "cluster_size: 3", refusal: "did you mean cluster-size?"},
+		{file: "data_dir: " + used, refusal: "did you mean data-dir?"},
 		{file: "restore_from: /backups", refusal: "did you mean restore-from?"},
 		{file: "initial_cluster_state: existing", refusal: "did you mean initial-cluster-state?"},
 		{file: "discovery-srv: example.com", variable: "ETCD_DISCOVERY_SRV=example.org"},
@@ -90,7 +97,7 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 			if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("%q with %s: got %v, want %q", c.file, c.variable, err, want)
 			}
-			if err := os.MkdirAll(filepath.Join(dir, "member"), 0o700); err != nil {
+			if err := os.MkdirAll(filepath.Join(dir, "member", "snap"), 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}
