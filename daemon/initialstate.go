@@ -96,7 +96,8 @@ func (g *gate) compareEtcdStates(h mesh.Hello) error {
 	case formed:
 		return fmt.Errorf("%s, like its cluster, which is older: to continue with the newer state, stop that cluster and start its members %s while %s is running", text, withEmptyDir, g.memberLabel(h.From))
 	case order == 0:
-		return fmt.Errorf("%s, and neither is newer: choose one, and start the other members %s while it is running", text, withEmptyDir)
+		return fmt.Errorf("%s, and neither is newer: choose one, and start the other members %s while it is running. "+
+			"One of them may be damaged, so if a majority has the same state, stop the others and start that majority", text, withEmptyDir)
 	case order < 0 && g.newerPeers.add(h.From, theirs):
 		g.work.Go(g.yieldToNewerPeer)
 	}
