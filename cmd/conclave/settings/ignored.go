@@ -98,7 +98,7 @@ func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
 	for _, prefix := range serverPrefixes {
 		name = strings.TrimPrefix(name, prefix)
 	}
-	name = strings.ToLower(strings.ReplaceAll(name, "_", "-"))
+	name = strings.TrimLeft(strings.ToLower(strings.ReplaceAll(name, "_", "-")), "-")
 	resembles := func(flag string) bool { return typed.Misspells(name, flag) }
 	switch {
 	case slices.Contains([]string{"", "false", "null", "~"}, strings.ToLower(value)): // it asks for nothing

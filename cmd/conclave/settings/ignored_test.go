@@ -80,6 +80,8 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 		{file: "restore-from: /backups", variable: "CONCLAVE_RESTORE_TO=10:42", refusal: "move CONCLAVE_RESTORE_TO into"},
 		{variable: "CONCLAVE_RESTORE_DRY_RUN=true", refusal: "dry run", refusalWithData: "dry run"},
 		{file: "---\nrestore-from: /backups", refusal: "follows a ---"},
+		{file: "---\ndata-dir: " + used, refusal: "follows a ---"},
+		{file: "--restore-from: /backups", refusal: "unknown key --restore-from"},
 		{file: "cluster_size: 3", refusal: "did you mean cluster-size?"},
 		{file: "data_dir: " + used, refusal: "did you mean data-dir?"},
 		{file: "restore_from: /backups", refusal: "did you mean restore-from?"},

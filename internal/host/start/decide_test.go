@@ -220,8 +220,12 @@ var memberDecisions = []decision{
 	{"duplicate without a leader", leaderless, func(e *Evidence) { e.Running.Duplicate = "ID in use" }, Refuse, Copy, AcceptCopy},
 	{"another process answers at the member's name", leaderless, func(e *Evidence) {
 		e.Peers[0] = serves(urlA, 1, ours)
-		e.Peers[0].Starts, e.Peers[0].Serving = "s2", false
+		e.Peers[0].Starts, e.Peers[0].Serving, e.Peers[0].QuorumAt = "s2", false, time.Unix(1, 0)
 	}, Refuse, Copy, AcceptCopy},
+	{"the member's name was pointed to an old copy", leaderless, func(e *Evidence) {
+		e.Peers[0] = serves(urlA, 1, ours)
+		e.Peers[0].Starts, e.Peers[0].Serving, e.Peers[0].QuorumAt, e.Running.QuorumAt = "s2", false, time.Unix(1, 0), time.Unix(2, 0)
+	}, Resume, Copy, StopHosts},
 	{"duplicate with a leader", leaderless, func(e *Evidence) { e.Running.Duplicate, e.Running.HasLeader = "ID in use", true }, Resume, Copy, StopHosts},
 	{"removed meanwhile", leaderless, func(e *Evidence) {
 		e.Peers[0] = serves(urlB, 2, ours)

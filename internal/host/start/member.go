@@ -97,7 +97,7 @@ func stopCopy(e Evidence) Step {
 		step := e.isCopy(problem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
 		return step.rejectedBy(p, r.Copy)
 	}
-	if twin, ok := e.Twin(); ok && (e.Running == nil && len(e.Dir.MovedFrom) > 0 || e.isSelf(twin.URL) && !e.hasLeader()) {
+	if twin, ok := e.Twin(); ok && (e.Running == nil && len(e.Dir.MovedFrom) > 0 || e.outdatedBy(twin)) {
 		step := e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
 		if twin.Serving { // the twin has seen this start's request, and its cluster will record the rejection
 			return step.rejectedBy(twin, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
@@ -108,6 +108,12 @@ func stopCopy(e Evidence) Step {
 		return e.isCopy(problem(Copy, "--data-dir %q: %s", e.Dir.Path, r.Duplicate))
 	}
 	return Step{}
+}
+
+// outdatedBy reports whether a twin answers at this member's own name, and has newer data. The name alone does not
+// decide, because it may have been pointed to an old copy.
+func (e Evidence) outdatedBy(twin Peer) bool {
+	return e.Running != nil && !e.Running.HasLeader && e.isSelf(twin.URL) && twin.QuorumAt.After(e.Running.QuorumAt)
 }
 
 // rejectedBy makes the copy record its rejection, unless the cluster has no other member that could lift it.
