@@ -36,7 +36,6 @@ func paceCollector(ctx context.Context) {
 		return
 	}
 	collected := make(chan struct{}, 1)
-	collected <- struct{}{}
 	announceCollections(ctx, collected)
 	alive := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	last := 100
@@ -56,16 +55,12 @@ func paceCollector(ctx context.Context) {
 	}
 }
 
-// announceCollections signals on c after each collection. The collector then cleans up
+// announceCollections signals on c now, and after each collection. The collector then cleans up
 // an object without references, and the cleanup makes the next such object.
 func announceCollections(ctx context.Context, c chan<- struct{}) {
 	type canary struct{ _ [16]byte }
-	var arm func(struct{})
-	arm = func(struct{}) {
-		wait.Signal(c)
-		if ctx.Err() == nil {
-			runtime.AddCleanup(&canary{}, arm, struct{}{})
-		}
+	wait.Signal(c)
+	if ctx.Err() == nil {
+		runtime.AddCleanup(&canary{}, func(c chan<- struct{}) { announceCollections(ctx, c) }, c)
 	}
-	runtime.AddCleanup(&canary{}, arm, struct{}{})
 }

@@ -135,32 +135,19 @@ func etcdProgramHelp(b *strings.Builder, app *cli.App) {
 
 // serverHelp prints the server's flags by group.
 func serverHelp(b *strings.Builder) {
-	group := ""
-	var rows []settings.Flag
-	flush := func() {
-		if len(rows) == 0 {
-			return
-		}
+	for flags := settings.Flags(); len(flags) > 0; {
+		group := flags[0].Group
 		fmt.Fprintf(b, "\n%s:\n", group)
 		table(b, func(row func(string, string)) {
-			for _, f := range rows {
-				usage := f.Usage
+			for ; len(flags) > 0 && flags[0].Group == group; flags = flags[1:] {
+				f := flags[0]
 				if f.Default != "" {
-					usage += " (default: " + f.Default + ")"
+					f.Usage += " (default: " + f.Default + ")"
 				}
-				row(serverFlag(f), usage)
+				row(serverFlag(f), f.Usage)
 			}
 		})
-		rows = nil
 	}
-	for _, f := range settings.Flags() {
-		if f.Group != group {
-			flush()
-			group = f.Group
-		}
-		rows = append(rows, f)
-	}
-	flush()
 	b.WriteString("\nFlags can also be set in the environment: --data-dir is CONCLAVE_DATA_DIR or ETCD_DATA_DIR.\n" +
 		"Set boolean flags with =, as in --pre-vote=false.\n")
 }
