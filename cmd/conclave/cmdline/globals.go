@@ -53,11 +53,11 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 		if len(names) > 0 && !slices.Contains(names, name) {
 			continue
 		}
-		given, preferred := root.IsSet(name), false // by a flag, by the variable before
+		given := root.IsSet(name)
 		for _, prefix := range globals.Prefixes {
 			key := globals.Variable(prefix, name)
 			value := os.Getenv(key)
-			if value == "" || preferred {
+			if value == "" {
 				continue
 			}
 			parsable, invalid := canonical(c.App, f, value)
@@ -74,11 +74,11 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 			if err := root.Set(name, parsable); err != nil {
 				return exit.Failf(exit.BadArgs, "invalid value %q for %s: %w", value, key, err)
 			}
-			preferred = true
 			if c.App.Metadata == nil {
 				c.App.Metadata = map[string]any{}
 			}
 			c.App.Metadata[sourceKey+name] = key
+			break // the first prefix is preferred
 		}
 	}
 	return nil
