@@ -70,20 +70,19 @@ func (u unsupported) refuse() error {
 	return exit.Failf(exit.BadFeature, "%s not supported as output format", u.format)
 }
 
-func (u unsupported) Get(*clientv3.GetResponse) error               { return u.refuse() }
-func (u unsupported) Put(*clientv3.PutResponse) error               { return u.refuse() }
-func (u unsupported) Del(*clientv3.DeleteResponse) error            { return u.refuse() }
-func (u unsupported) Txn(*clientv3.TxnResponse) error               { return u.refuse() }
-func (u unsupported) Watch(*clientv3.WatchResponse) error           { return u.refuse() }
-func (u unsupported) Leases(*clientv3.LeaseLeasesResponse) error    { return u.refuse() }
-func (u unsupported) MemberList(*clientv3.MemberListResponse) error { return u.refuse() }
-func (u unsupported) MemberAdd(*clientv3.MemberAddResponse) error   { return u.refuse() }
-func (u unsupported) Alarm(*clientv3.AlarmResponse) error           { return u.refuse() }
-func (u unsupported) EndpointHealth([]EndpointHealth) error         { return u.refuse() }
-func (u unsupported) EndpointStatus([]EndpointStatus) error         { return u.refuse() }
-func (u unsupported) EndpointHashKV([]EndpointHashKV) error         { return u.refuse() }
-func (u unsupported) RaftReports([]RaftAnswer) error                { return u.refuse() }
-func (u unsupported) WatchReports([]WatchAnswer) error              { return u.refuse() }
+func (u unsupported) Get(*clientv3.GetResponse) error             { return u.refuse() }
+func (u unsupported) Put(*clientv3.PutResponse) error             { return u.refuse() }
+func (u unsupported) Del(*clientv3.DeleteResponse) error          { return u.refuse() }
+func (u unsupported) Txn(*clientv3.TxnResponse) error             { return u.refuse() }
+func (u unsupported) Watch(*clientv3.WatchResponse) error         { return u.refuse() }
+func (u unsupported) Leases(*clientv3.LeaseLeasesResponse) error  { return u.refuse() }
+func (u unsupported) MemberAdd(*clientv3.MemberAddResponse) error { return u.refuse() }
+func (u unsupported) Alarm(*clientv3.AlarmResponse) error         { return u.refuse() }
+func (u unsupported) EndpointHealth([]EndpointHealth) error       { return u.refuse() }
+func (u unsupported) EndpointStatus([]EndpointStatus) error       { return u.refuse() }
+func (u unsupported) EndpointHashKV([]EndpointHashKV) error       { return u.refuse() }
+func (u unsupported) RaftReports([]RaftAnswer) error              { return u.refuse() }
+func (u unsupported) WatchReports([]WatchAnswer) error            { return u.refuse() }
 
 func (u unsupported) LeaseGrant(*clientv3.LeaseGrantResponse) error { return u.refuse() }
 func (u unsupported) LeaseRevoke(clientv3.LeaseID, *clientv3.LeaseRevokeResponse) error {
