@@ -128,10 +128,7 @@ const (
 // keys of each level and skips the others. If there are too many, it still finds their common
 // prefix, which the shell then completes.
 func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candidate, error) {
-	from, end := typed, clientv3.GetPrefixRangeEnd(typed)
-	if typed == "" {
-		from, end = "\x00", "\x00" // all keys
-	}
+	from, end := max(typed, "\x00"), clientv3.GetPrefixRangeEnd(typed)
 	var out []candidate
 	for {
 		resp, err := cl.Get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(keysAtOnce), clientv3.WithSerializable())

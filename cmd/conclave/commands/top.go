@@ -106,10 +106,7 @@ func runTop(c *cli.Context) error {
 		c.Context, restore = term.UntilQuit(c.Context, c.App.Reader)
 		defer restore()
 	}
-	for {
-		if !wait.For(c.Context, interval) {
-			return nil
-		}
+	for wait.For(c.Context, interval) {
 		after, now, err := fetchUsages(s, polled)
 		if c.Context.Err() != nil {
 			return nil //nolint:nilerr // the user has quit
@@ -128,6 +125,7 @@ func runTop(c *cli.Context) error {
 		}
 		before, began = after, now
 	}
+	return nil
 }
 
 // topMember is one URL of a member, with a connection that is reused.
