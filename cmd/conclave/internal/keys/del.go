@@ -53,9 +53,7 @@ func delOp(c *cli.Context) (clientv3.Op, error) {
 			waitBeforeRange(c)
 		}
 	}
-	if c.Bool("prev-kv") {
-		opts = append(opts, clientv3.WithPrevKV())
-	}
+	opts = appendOptions(opts, c, "prev-kv")
 	return clientv3.OpDelete(key, opts...), nil
 }
 

@@ -100,29 +100,14 @@ func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
 	if serializable {
 		opts = append(opts, clientv3.WithSerializable())
 	}
-	more, err := getOptions(c)
+	sort, err := sortOption(c)
 	if err != nil {
 		return GetRequest{}, err
 	}
-	req := GetRequest{Key: key, Opts: append(opts, more...)}
+	opts = append(opts, clientv3.WithLimit(c.Int64("limit")), sort)
+	req := GetRequest{Key: key, Opts: appendOptions(opts, c, "keys-only", "count-only")}
 	err = req.readRevisions(c)
 	return req, err
-}
-
-// getOptions reads the flags that select and order within the range.
-func getOptions(c *cli.Context) ([]clientv3.OpOption, error) {
-	sort, err := sortOption(c)
-	if err != nil {
-		return nil, err
-	}
-	opts := []clientv3.OpOption{clientv3.WithLimit(c.Int64("limit")), sort}
-	if c.Bool("keys-only") {
-		opts = append(opts, clientv3.WithKeysOnly())
-	}
-	if c.Bool("count-only") {
-		opts = append(opts, clientv3.WithCountOnly())
-	}
-	return opts, nil
 }
 
 var (

@@ -3,7 +3,6 @@ package keys
 import (
 	"context"
 	"errors"
-	"io"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -29,16 +28,21 @@ func runOp(c *cli.Context, op clientv3.Op) error {
 	})
 }
 
-// argOrStdin returns the i-th positional argument, or all of standard input.
-func argOrStdin(c *cli.Context, i int) (string, error) {
-	if i < c.NArg() {
-		return c.Args().Get(i), nil
+// flagOptions are the options of etcd's client that a boolean flag turns on.
+var flagOptions = map[string]clientv3.OpOption{
+	"prefix": clientv3.WithPrefix(), "prev-kv": clientv3.WithPrevKV(), "progress-notify": clientv3.WithProgressNotify(),
+	"keys-only": clientv3.WithKeysOnly(), "count-only": clientv3.WithCountOnly(),
+	"ignore-value": clientv3.WithIgnoreValue(), "ignore-lease": clientv3.WithIgnoreLease(),
+}
+
+// appendOptions appends the options of those flags that are true.
+func appendOptions(opts []clientv3.OpOption, c *cli.Context, flags ...string) []clientv3.OpOption {
+	for _, flag := range flags {
+		if c.Bool(flag) {
+			opts = append(opts, flagOptions[flag])
+		}
 	}
-	data, err := io.ReadAll(c.App.Reader)
-	if err != nil || len(data) == 0 {
-		return "", errors.New("no available argument and stdin")
-	}
-	return string(data), nil
+	return opts
 }
 
 // prefixOrFromKey turns --prefix and --from-key into a range.

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"errors"
+	"io"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
@@ -42,30 +43,19 @@ func putOp(c *cli.Context) (clientv3.Op, error) {
 	case ignoreValue && c.NArg() > 1:
 		return clientv3.Op{}, errors.New("put command needs only 1 argument when 'ignore-value' is set")
 	}
-	var value string
-	if !ignoreValue {
-		var err error
-		if value, err = argOrStdin(c, 1); err != nil {
+	value := c.Args().Get(1)
+	if c.NArg() == 1 && !ignoreValue {
+		data, err := io.ReadAll(c.App.Reader)
+		if err != nil || len(data) == 0 {
 			return clientv3.Op{}, usage
 		}
+		value = string(data)
 	}
 	id, err := leaseID(c.String("lease"))
 	if err != nil {
 		return clientv3.Op{}, err
 	}
-	var opts []clientv3.OpOption
-	if id != 0 {
-		opts = append(opts, clientv3.WithLease(id))
-	}
-	if c.Bool("prev-kv") {
-		opts = append(opts, clientv3.WithPrevKV())
-	}
-	if ignoreValue {
-		opts = append(opts, clientv3.WithIgnoreValue())
-	}
-	if c.Bool("ignore-lease") {
-		opts = append(opts, clientv3.WithIgnoreLease())
-	}
+	opts := appendOptions([]clientv3.OpOption{clientv3.WithLease(id)}, c, "prev-kv", "ignore-value", "ignore-lease")
 	return clientv3.OpPut(c.Args().First(), value, opts...), nil
 }
 

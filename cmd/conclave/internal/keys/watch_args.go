@@ -77,13 +77,7 @@ func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
 		}
 		req.opts = append(req.opts, clientv3.WithRange(args[1]))
 	}
-	for flag, option := range map[string]clientv3.OpOption{
-		"prefix": clientv3.WithPrefix(), "prev-kv": clientv3.WithPrevKV(), "progress-notify": clientv3.WithProgressNotify(),
-	} {
-		if c.Bool(flag) {
-			req.opts = append(req.opts, option)
-		}
-	}
+	req.opts = appendOptions(req.opts, c, "prefix", "prev-kv", "progress-notify")
 	var err error
 	req.at, err = session.At(c)
 	return req, err
