@@ -20,14 +20,14 @@ func leaseCommand() *cli.Command {
 		Name:  "lease",
 		Usage: "Manage leases",
 		Subcommands: []*cli.Command{
-			{Name: "grant", Usage: "Create a lease", ArgsUsage: "<ttl>", Action: runLeaseGrant,
+			{Name: "grant", Usage: "Create a lease", ArgsUsage: "<ttl>", Action: session.Args(1, "lease grant command needs TTL argument", runLeaseGrant),
 				Description: "The TTL is in seconds, or a duration such as 5m. The server raises a TTL that is shorter than a leader election."},
-			{Name: "revoke", Usage: "Revoke a lease", ArgsUsage: "<leaseID>", Action: runLeaseRevoke,
+			{Name: "revoke", Usage: "Revoke a lease", ArgsUsage: "<leaseID>", Action: withLease("lease revoke command needs 1 argument", runLeaseRevoke),
 				Description: "The keys that are attached to the lease are deleted."},
-			{Name: "timetolive", Usage: "Show the remaining TTL of a lease", ArgsUsage: "<leaseID>", Action: runLeaseTimeToLive,
+			{Name: "timetolive", Usage: "Show the remaining TTL of a lease", ArgsUsage: "<leaseID>", Action: withLease("lease timetolive command needs lease ID as argument", runLeaseTimeToLive),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "keys", Usage: "list the keys attached to the lease"}}},
 			{Name: "list", Usage: "List all active leases", Action: runLeaseList},
-			{Name: "keep-alive", Usage: "Keep a lease alive", ArgsUsage: "<leaseID>", Action: runLeaseKeepAlive,
+			{Name: "keep-alive", Usage: "Keep a lease alive", ArgsUsage: "<leaseID>", Action: withLease("lease keep-alive command needs lease ID as argument", runLeaseKeepAlive),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "once", Usage: "renew the lease once and exit"}}},
 		},
 	}
@@ -37,22 +37,21 @@ func leaseCommand() *cli.Command {
 // keep-alive --once. etcdctl exits with 0 here, which scripts mistake for a live lease.
 var errLeaseGone = exit.With(exit.BadConnection, exit.ErrSilent)
 
-// leaseArg reads the only argument of a command as a lease id.
-func leaseArg(c *cli.Context, usage string) (clientv3.LeaseID, error) {
-	if c.NArg() != 1 {
-		return 0, exit.Failf(exit.BadArgs, "%s", usage)
-	}
-	id, err := strconv.ParseInt(c.Args().First(), 16, 64)
-	if err != nil {
-		return 0, exit.Failf(exit.BadArgs, "bad lease ID arg (%w), expecting ID in Hex", err)
-	}
-	return clientv3.LeaseID(id), nil
+// withLease returns the action of a command whose only argument is a lease ID. usage is the error
+// for another number of arguments.
+func withLease(usage string, do func(context.Context, *session.Session, *clientv3.Client, clientv3.LeaseID) error) cli.ActionFunc {
+	return session.Args(1, usage, func(c *cli.Context) error {
+		id, err := strconv.ParseInt(c.Args().First(), 16, 64)
+		if err != nil {
+			return exit.Failf(exit.BadArgs, "bad lease ID arg (%w), expecting ID in Hex", err)
+		}
+		return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+			return do(ctx, s, cl, clientv3.LeaseID(id))
+		})
+	})
 }
 
 func runLeaseGrant(c *cli.Context) error {
-	if c.NArg() != 1 {
-		return exit.Failf(exit.BadArgs, "lease grant command needs TTL argument")
-	}
 	ttl, err := strconv.ParseInt(c.Args().First(), 10, 64)
 	if err != nil && cmdline.Strict(c.App) {
 		return exit.Failf(exit.BadArgs, "bad TTL (%w)", err)
@@ -72,39 +71,27 @@ func runLeaseGrant(c *cli.Context) error {
 	})
 }
 
-func runLeaseRevoke(c *cli.Context) error {
-	id, err := leaseArg(c, "lease revoke command needs 1 argument")
+func runLeaseRevoke(ctx context.Context, s *session.Session, cl *clientv3.Client, id clientv3.LeaseID) error {
+	resp, err := cl.Revoke(ctx, id)
 	if err != nil {
-		return err
+		return fmt.Errorf("failed to revoke lease (%w)", err)
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.Revoke(ctx, id)
-		if err != nil {
-			return fmt.Errorf("failed to revoke lease (%w)", err)
-		}
-		return s.Print.LeaseRevoke(id, resp)
-	})
+	return s.Print.LeaseRevoke(id, resp)
 }
 
-func runLeaseTimeToLive(c *cli.Context) error {
-	id, err := leaseArg(c, "lease timetolive command needs lease ID as argument")
+func runLeaseTimeToLive(ctx context.Context, s *session.Session, cl *clientv3.Client, id clientv3.LeaseID) error {
+	var opts []clientv3.LeaseOption
+	if s.CLI.Bool("keys") {
+		opts = append(opts, clientv3.WithAttachedKeys())
+	}
+	resp, err := cl.TimeToLive(ctx, id, opts...)
 	if err != nil {
+		return exit.With(exit.BadConnection, err)
+	}
+	if err := s.Print.LeaseTimeToLive(resp, s.CLI.Bool("keys")); err != nil || resp.TTL >= 0 {
 		return err
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		var opts []clientv3.LeaseOption
-		if c.Bool("keys") {
-			opts = append(opts, clientv3.WithAttachedKeys())
-		}
-		resp, err := cl.TimeToLive(ctx, id, opts...)
-		if err != nil {
-			return exit.With(exit.BadConnection, err)
-		}
-		if err := s.Print.LeaseTimeToLive(resp, c.Bool("keys")); err != nil || resp.TTL >= 0 {
-			return err
-		}
-		return errLeaseGone
-	})
+	return errLeaseGone
 }
 
 func runLeaseList(c *cli.Context) error {
@@ -120,21 +107,15 @@ func runLeaseList(c *cli.Context) error {
 	})
 }
 
-func runLeaseKeepAlive(c *cli.Context) error {
-	id, err := leaseArg(c, "lease keep-alive command needs lease ID as argument")
-	if err != nil {
-		return err
+func runLeaseKeepAlive(ctx context.Context, s *session.Session, cl *clientv3.Client, id clientv3.LeaseID) error {
+	if !s.CLI.Bool("once") {
+		return keepAlive(s.CLI.Context, s, cl, id)
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		if !c.Bool("once") {
-			return keepAlive(c.Context, s, cl, id)
-		}
-		resp, err := cl.KeepAliveOnce(ctx, id)
-		if err != nil {
-			return exit.With(exit.BadConnection, err)
-		}
-		return s.Print.LeaseKeepAlive(resp)
-	})
+	resp, err := cl.KeepAliveOnce(ctx, id)
+	if err != nil {
+		return exit.With(exit.BadConnection, err)
+	}
+	return s.Print.LeaseKeepAlive(resp)
 }
 
 // keepAlive renews a lease and prints each response, until the lease expires or is revoked.
