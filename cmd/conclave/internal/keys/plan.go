@@ -7,11 +7,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"os/signal"
 	"slices"
 	"strconv"
-	"syscall"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -91,7 +88,7 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 		if err := session.Confirm(c, j.verb+" "+printing.Count(plan.Writes(), "key")); err != nil {
 			return err
 		}
-		return j.apply(c.Context, plan)
+		return j.apply(plan)
 	})
 }
 
@@ -158,8 +155,8 @@ func (j *planJob) endList() {
 	j.listed = 0
 }
 
-func (j *planJob) apply(ctx context.Context, plan *revert.Plan) error {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+func (j *planJob) apply(plan *revert.Plan) error {
+	ctx, stop := session.Interruptible(j.CLI)
 	defer stop()
 	bar := term.NewProgress(io.Discard, "")
 	if plan.Writes() > revert.StepKeys {

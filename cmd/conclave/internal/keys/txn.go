@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -63,7 +62,11 @@ func runTxn(c *cli.Context) error {
 	defer cl.Close() //nolint:errcheck // the process exits next
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	return t.commit(ctx, s, cl)
+	resp, err := cl.Txn(ctx).If(t.compares...).Then(t.success...).Else(t.failures...).Commit()
+	if err != nil {
+		return err
+	}
+	return s.Print.Txn(resp)
 }
 
 // transaction is a transaction that was read from standard input.
@@ -123,12 +126,4 @@ func readBlock(in *term.Input, take func(string) error) error {
 			return err
 		}
 	}
-}
-
-func (t transaction) commit(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-	resp, err := cl.Txn(ctx).If(t.compares...).Then(t.success...).Else(t.failures...).Commit()
-	if err != nil {
-		return err
-	}
-	return s.Print.Txn(resp)
 }

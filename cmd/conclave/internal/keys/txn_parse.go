@@ -52,14 +52,11 @@ func splitQuoted(line string) ([]string, error) {
 		var word string
 		switch line[0] {
 		case '"':
-			quoted, err := strconv.QuotedPrefix(line)
-			if err != nil {
+			inner, rest, ok := cutQuoted(line)
+			if !ok {
 				return nil, fmt.Errorf("unterminated quote in: %s", line)
 			}
-			if word, err = strconv.Unquote(quoted); err != nil {
-				return nil, err
-			}
-			line = line[len(quoted):]
+			word, line = inner, rest
 		case '\'':
 			inner, rest, ok := strings.Cut(line[1:], "'")
 			if !ok {
