@@ -35,7 +35,10 @@ func runDefrag(c *cli.Context) error {
 	for i, ep := range targets {
 		start := time.Now()
 		done := term.Elapsed(c.App.ErrWriter, fmt.Sprintf("defragmenting %d of %d: %s", i+1, len(targets), ep))
-		err := defragment(s, ep)
+		err := s.At(c.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
+			_, err := cl.Defragment(ctx, ep)
+			return err
+		})
 		done()
 		took := time.Since(start)
 		if err != nil {
@@ -50,11 +53,4 @@ func runDefrag(c *cli.Context) error {
 		return exit.ErrSilent
 	}
 	return nil
-}
-
-func defragment(s *session.Session, endpoint string) error {
-	return s.At(s.CLI.Context, endpoint, func(ctx context.Context, cl *clientv3.Client) error {
-		_, err := cl.Defragment(ctx, endpoint)
-		return err
-	})
 }

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/urfave/cli/v2"
@@ -24,8 +25,5 @@ func runEndpointHashKV(c *cli.Context) error {
 		resp, err := cl.HashKV(ctx, ep, rev)
 		return printing.EndpointHashKV{Endpoint: ep, HashKV: resp}, err
 	})
-	if err := s.Print.EndpointHashKV(list); err != nil {
-		return err
-	}
-	return failed
+	return cmp.Or(s.Print.EndpointHashKV(list), failed)
 }

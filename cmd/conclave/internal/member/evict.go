@@ -277,13 +277,10 @@ const removeRetryInterval = 200 * time.Millisecond
 func removeEvicted(ctx context.Context, cl *clientv3.Client, id uint64) error {
 	for {
 		_, err := cl.MemberRemove(ctx, id)
-		switch {
-		case errors.Is(err, rpctypes.ErrMemberNotFound):
+		if errors.Is(err, rpctypes.ErrMemberNotFound) {
 			return nil
-		case !errors.Is(err, rpctypes.ErrUnhealthy):
-			return err
 		}
-		if !wait.For(ctx, removeRetryInterval) {
+		if !errors.Is(err, rpctypes.ErrUnhealthy) || !wait.For(ctx, removeRetryInterval) {
 			return err
 		}
 	}

@@ -61,7 +61,8 @@ func runRecover(c *cli.Context) error {
 		if c.Bool("yes") {
 			return nil
 		}
-		return confirmRecover(c, r)
+		return session.Stdin(c).Confirm(fmt.Sprintf("Continue only if the other members are permanently lost. Create a new cluster with %s as its only member? Type yes: ", r.Name),
+			"standard input is not a terminal; pass --yes if the other members are permanently lost")
 	}}
 	daemon.KeepFilesPrivate()
 	r, err := daemon.Recover(c.Context, recoverConfig(c), options, zerolog.Nop())
@@ -127,10 +128,4 @@ func printRecoveryPlan(w io.Writer, r daemon.Recovery) {
 	if r.Warning != "" {
 		fmt.Fprintln(w, r.Warning, "Another survivor may have these values; if there is one, consider recovering from it instead.")
 	}
-}
-
-// confirmRecover asks at a terminal.
-func confirmRecover(c *cli.Context, r daemon.Recovery) error {
-	return session.Stdin(c).Confirm(fmt.Sprintf("Continue only if the other members are permanently lost. Create a new cluster with %s as its only member? Type yes: ", r.Name),
-		"standard input is not a terminal; pass --yes if the other members are permanently lost")
 }
