@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/keys"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 func snapshotDiffCommand() *cli.Command {
@@ -75,22 +76,13 @@ func runSnapshotDiff(c *cli.Context) error {
 	return printDiff(s, before, scanCluster(s, cl))
 }
 
-// keyScan returns the next key in order, and nil after the last.
-type keyScan func() (*mvccpb.KeyValue, error)
-
-// diffRange returns the range of --prefix, or of all keys.
-func diffRange(s *session.Session) (key, end string) {
-	prefix := s.CLI.String("prefix")
-	return max(prefix, "\x00"), clientv3.GetPrefixRangeEnd(prefix)
-}
-
-func scanFile(s *session.Session, path string) (next keyScan, done func(), err error) {
+func scanFile(s *session.Session, path string) (next revert.Scan, done func(), err error) {
 	file, closeFile, err := openKeys(s.CLI, path, time.Time{})
 	if err != nil {
 		return nil, nil, err
 	}
-	key, end := diffRange(s)
-	scan, err := file.Scan([]byte(key), []byte(end))
+	span := revert.Prefix(s.CLI.String("prefix"))
+	scan, err := file.Scan([]byte(span.Key), []byte(span.End))
 	if err != nil {
 		closeFile()
 		return nil, nil, err
@@ -102,15 +94,15 @@ func scanFile(s *session.Session, path string) (next keyScan, done func(), err e
 const clusterPage = 256
 
 // scanCluster reads the keys of a cluster at the revision of the first response.
-func scanCluster(s *session.Session, cl *clientv3.Client) keyScan {
-	key, end := diffRange(s)
+func scanCluster(s *session.Session, cl *clientv3.Client) revert.Scan {
+	unread := revert.Prefix(s.CLI.String("prefix"))
 	var page []*mvccpb.KeyValue
 	rev, more := int64(0), true
 	return func() (*mvccpb.KeyValue, error) {
 		if len(page) == 0 && more {
 			ctx, cancel := s.Timeout()
 			defer cancel()
-			resp, err := cl.Get(ctx, key, clientv3.WithRange(end), clientv3.WithLimit(clusterPage), clientv3.WithRev(rev))
+			resp, err := cl.Get(ctx, unread.Key, clientv3.WithRange(unread.End), clientv3.WithLimit(clusterPage), clientv3.WithRev(rev))
 			if err != nil {
 				return nil, err
 			}
@@ -118,7 +110,7 @@ func scanCluster(s *session.Session, cl *clientv3.Client) keyScan {
 				rev = resp.Header.Revision
 			}
 			if more, page = resp.More, resp.Kvs; more {
-				key = string(page[len(page)-1].Key) + "\x00"
+				unread.Key = string(page[len(page)-1].Key) + "\x00"
 			}
 		}
 		if len(page) == 0 {
@@ -150,7 +142,7 @@ func compareKeys(a, b *mvccpb.KeyValue) (d difference, differs bool) {
 }
 
 // printDiff walks both sides in order and prints what differs.
-func printDiff(s *session.Session, before, after keyScan) error {
+func printDiff(s *session.Session, before, after revert.Scan) error {
 	var result error
 	a, errA := before()
 	b, errB := after()
