@@ -24,13 +24,6 @@ const (
 	devStatusTry  = time.Second
 )
 
-// devClients is one client for each member, with the certificate that the
-// pasted lines use.
-type devClients struct {
-	members []devMemberState
-	clients []*clientv3.Client // one each, same order
-}
-
 // awaitHealthy waits until every member answers a linearizable read. The first
 // certificate for a client can be made as soon as a member holds the CAs.
 func (d *dev) awaitHealthy(ctx context.Context) error {
@@ -105,7 +98,6 @@ func (d *dev) connect(ca *certificate.Authority) error {
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Certificate())
-	d.clients = &devClients{members: d.state.Members}
 	for _, m := range d.state.Members {
 		client, err := clientv3.New(clientv3.Config{
 			Endpoints: []string{m.clientURL()},
@@ -115,7 +107,7 @@ func (d *dev) connect(ca *certificate.Authority) error {
 		if err != nil {
 			return err
 		}
-		d.clients.clients = append(d.clients.clients, client)
+		d.clients = append(d.clients, client)
 	}
 	return nil
 }
@@ -162,7 +154,7 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 func (d *dev) awaitAnswers(ctx context.Context) error {
 	var answers []error
 	for {
-		latest := d.clients.readAll(ctx)
+		latest := d.readAll(ctx)
 		if ctx.Err() == nil || answers == nil {
 			answers = latest // cut short they would say no more than that
 		}
@@ -176,10 +168,10 @@ func (d *dev) awaitAnswers(ctx context.Context) error {
 }
 
 // readAll reads through every member at the same time, one goroutine each.
-func (c *devClients) readAll(ctx context.Context) []error {
-	errs := make([]error, len(c.clients))
+func (d *dev) readAll(ctx context.Context) []error {
+	errs := make([]error, len(d.clients))
 	var wg sync.WaitGroup
-	for i, client := range c.clients {
+	for i, client := range d.clients {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, devHealthTry)
 			defer cancel()
@@ -191,10 +183,10 @@ func (c *devClients) readAll(ctx context.Context) []error {
 }
 
 // leader returns the name of the leader. It asks one member after the other until one knows.
-func (c *devClients) leader(ctx context.Context) (string, error) {
+func (d *dev) leader(ctx context.Context) (string, error) {
 	var errs []error
-	for i, client := range c.clients {
-		name, err := leaderFrom(ctx, client, c.members[i].clientURL())
+	for i, client := range d.clients {
+		name, err := leaderFrom(ctx, client, d.state.Members[i].clientURL())
 		if err == nil {
 			return name, nil
 		}
@@ -231,16 +223,10 @@ func (d *dev) stopOrder() []string {
 	if d.clients == nil {
 		return order
 	}
-	leader, err := d.clients.leader(context.Background())
+	leader, err := d.leader(context.Background())
 	if err != nil {
 		return order
 	}
 	order = slices.DeleteFunc(order, func(name string) bool { return name == leader })
 	return append(order, leader)
-}
-
-func (c *devClients) close() {
-	for _, client := range c.clients {
-		_ = client.Close() // the members are gone
-	}
 }

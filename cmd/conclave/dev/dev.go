@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
@@ -62,8 +63,8 @@ type dev struct {
 	secret  *vault.Secret
 	dns     *dnssrv.Server
 	cluster *devCluster
-	clients *devClients
-	context string // its name; empty if it could not be saved
+	clients []*clientv3.Client // one for each member, with the certificate that the pasted lines use
+	context string             // its name; empty if it could not be saved
 	console *consoleproxy.Proxy
 }
 
@@ -128,8 +129,8 @@ func (d *dev) close(interrupt *devInterrupt) (err error) {
 	if d.cluster != nil {
 		d.cluster.stop(d.stopOrder(), interrupt.hurry)
 	}
-	if d.clients != nil {
-		d.clients.close()
+	for _, client := range d.clients {
+		_ = client.Close() // the members are gone
 	}
 	if d.dns != nil {
 		err = errors.Join(err, d.dns.Close())

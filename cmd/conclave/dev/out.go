@@ -35,7 +35,7 @@ func (o *devOut) write(s string) {
 
 // show prints the members and what to paste, and writes the env file.
 func (d *dev) show(ctx context.Context) error {
-	leader, err := d.clients.leader(ctx)
+	leader, err := d.leader(ctx)
 	if err != nil {
 		return fmt.Errorf("list the members: %w", err)
 	}
