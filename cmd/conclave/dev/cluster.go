@@ -1,7 +1,10 @@
 package dev
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -57,7 +60,8 @@ func (c *devCluster) start(name string, dir devDir, args []string) error {
 		name: name, program: dir.programPath(), args: args, log: dir.logPath(name),
 		quit: make(chan struct{}), stopped: make(chan struct{}),
 	}
-	if err := rotateLog(m.log, dir.oldLogPath(name)); err != nil {
+	// The log of the run before is kept beside the new one.
+	if err := os.Rename(m.log, dir.oldLogPath(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	p, err := startDevProcess(m.program, m.args, m.log)
@@ -167,14 +171,12 @@ func (c *devCluster) stop(order []string, hurry <-chan struct{}) {
 // stopProcess stops a member's process with SIGTERM, and with SIGKILL after the grace period.
 func (m *devMember) stopProcess(p *devProcess, out *devOut) {
 	began := time.Now()
-	grace := time.NewTimer(devGrace)
-	defer grace.Stop()
 	p.signal(syscall.SIGTERM)
 	select {
 	case <-p.exited:
 		out.line(m.name, "stopped in %s", time.Since(began).Round(10*time.Millisecond))
 		return
-	case <-grace.C:
+	case <-time.After(devGrace):
 		out.line(m.name, "did not stop within %s and was killed; last log message: %s", devGrace, lastMessage(m.log))
 	case <-m.hurry:
 		out.line(m.name, "killed")

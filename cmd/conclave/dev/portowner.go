@@ -41,15 +41,9 @@ func findPortOwner(port int) (portOwner, bool) {
 	if len(inodes) == 0 {
 		return portOwner{}, false
 	}
-	links, err := filepath.Glob("/proc/[0-9]*/fd/*")
-	if err != nil {
-		return portOwner{}, false
-	}
+	links, _ := filepath.Glob("/proc/[0-9]*/fd/*") // fails only for a malformed pattern
 	for _, link := range links {
-		target, err := os.Readlink(link)
-		if err != nil {
-			continue
-		}
+		target, _ := os.Readlink(link) // empty if it was closed meanwhile
 		inode, ok := strings.CutPrefix(target, "socket:[")
 		if ok && inodes[strings.TrimSuffix(inode, "]")] {
 			return describePortOwner(filepath.Dir(filepath.Dir(link)))

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 const (
@@ -125,22 +127,17 @@ func (d *dev) awaitPorts(ctx context.Context) error {
 func (d *dev) awaitStrays(ctx context.Context) *portOwner {
 	ctx, cancel := context.WithTimeout(ctx, devPortTimeout)
 	defer cancel()
-	tick := time.NewTicker(devPortPoll)
-	defer tick.Stop()
-	for said := false; ; said = true {
-		stray := d.findStray()
-		if stray == nil {
-			return nil
-		}
-		if !said {
-			d.out.line("waiting", "for process %d, a member from an earlier run, to exit", stray.pid)
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return stray
+	stray := d.findStray()
+	if stray == nil {
+		return nil
+	}
+	d.out.line("waiting", "for process %d, a member from an earlier run, to exit", stray.pid)
+	for range wait.Every(ctx, devPortPoll) {
+		if stray = d.findStray(); stray == nil {
+			break
 		}
 	}
+	return stray
 }
 
 // findStray finds a process that runs from dev's copy of the program and has

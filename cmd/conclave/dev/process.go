@@ -2,7 +2,6 @@ package dev
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"os/exec"
 	"syscall"
@@ -62,13 +61,4 @@ func (p *devProcess) describeExit() string {
 		return "exited unexpectedly"
 	}
 	return "exited unexpectedly: " + p.err.Error()
-}
-
-// rotateLog keeps the log of the run before beside the new one.
-func rotateLog(path, old string) error {
-	err := os.Rename(path, old)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }
