@@ -20,11 +20,9 @@ func caStatusCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "status",
 		Usage: "Show the cluster's CAs, their certificates, and the keys that protect them",
-		Action: func(c *cli.Context) error {
-			return requestTrust(c, func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
-				return pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady)
-			}, "")
-		},
+		Action: requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
+			return pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady)
+		}, ""),
 	}
 }
 
@@ -35,31 +33,29 @@ func caRetireCommand() *cli.Command {
 		Description: "Certificates signed by a retired CA are no longer trusted; the command lists them and asks for confirmation.\n" +
 			"Afterwards, clients whose ca.pem contains only the old CA no longer trust the members.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt"}},
-		Action: runCARetire,
+		Action: withoutArgs(runCARetire),
 	}
 }
 
-func runCARetire(c *cli.Context) error {
-	return withoutArgs(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		pki := pb.NewPKIClient(cl.ActiveConnection())
-		r, err := pki.RetireCA(ctx, &pb.RetireCARequest{Confirmed: c.Bool("yes")}, client.WaitForReady)
-		if err != nil {
+func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	pki := pb.NewPKIClient(cl.ActiveConnection())
+	r, err := pki.RetireCA(ctx, &pb.RetireCARequest{Confirmed: s.CLI.Bool("yes")}, client.WaitForReady)
+	if err != nil {
+		return ExplainError(err)
+	}
+	if !retired(r.GetTrust()) {
+		fmt.Fprintf(s.CLI.App.ErrWriter, "These certificates will no longer be trusted once their CAs are retired:\n%s", FormatList(r.GetCertificates()))
+		if err := session.Confirm(s.CLI, "retire the CAs"); err != nil {
+			return err
+		}
+		// The time spent at the prompt does not count against the request's timeout.
+		ctx, cancel := s.Timeout()
+		defer cancel()
+		if r, err = pki.RetireCA(ctx, &pb.RetireCARequest{Confirmed: true}, client.WaitForReady); err != nil {
 			return ExplainError(err)
 		}
-		if !retired(r.GetTrust()) {
-			fmt.Fprintf(c.App.ErrWriter, "These certificates will no longer be trusted once their CAs are retired:\n%s", FormatList(r.GetCertificates()))
-			if err := session.Confirm(c, "retire the CAs"); err != nil {
-				return err
-			}
-			// The time spent at the prompt does not count against the request's timeout.
-			ctx, cancel := s.Timeout()
-			defer cancel()
-			if r, err = pki.RetireCA(ctx, &pb.RetireCARequest{Confirmed: true}, client.WaitForReady); err != nil {
-				return ExplainError(err)
-			}
-		}
-		return printTrust(s, cl, r.GetTrust(), "")
-	})
+	}
+	return printTrust(s, cl, r.GetTrust(), "")
 }
 
 // retired reports whether only one generation of CAs is still trusted.
@@ -82,9 +78,9 @@ func FormatList(list []*pb.CertificateRecord) string {
 	return b.String()
 }
 
-// requestTrust sends a request that returns the cluster's CAs, and prints them and the next step.
-func requestTrust(c *cli.Context, ask func(context.Context, pb.PKIClient) (*pb.TrustResponse, error), next string) error {
-	return withoutArgs(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+// requestTrust returns an action that sends a request that returns the cluster's CAs, and prints them and the next step.
+func requestTrust(ask func(context.Context, pb.PKIClient) (*pb.TrustResponse, error), next string) cli.ActionFunc {
+	return withoutArgs(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		t, err := ask(ctx, pb.NewPKIClient(cl.ActiveConnection()))
 		if err != nil {
 			return ExplainError(err)

@@ -80,10 +80,7 @@ func printCA(c *cli.Context, text, dir string, ca *certificate.Authority) error 
 	})
 }
 
-// withoutArgs is session.WithClient for a command that takes no arguments.
-func withoutArgs(c *cli.Context, do func(context.Context, *session.Session, *clientv3.Client) error) error {
-	if err := session.NoArgs(c); err != nil {
-		return err
-	}
-	return session.WithClient(c, do)
+// withoutArgs returns the action of a command that takes no arguments and connects at once.
+func withoutArgs(do func(context.Context, *session.Session, *clientv3.Client) error) cli.ActionFunc {
+	return session.WithoutArgs(func(c *cli.Context) error { return session.WithClient(c, do) })
 }

@@ -82,12 +82,12 @@ func runRecoveryKeyNew(c *cli.Context) error {
 		return err
 	}
 	mayBeActive := false
-	err = requestTrust(c, func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
+	err = requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
 		var sentTo peer.Peer
 		t, err := pki.SetRecoveryKey(ctx, &pb.SetRecoveryKeyRequest{Recipient: k.Recipient()}, client.WaitForReady, grpc.Peer(&sentTo))
 		mayBeActive = err == nil || mayHaveApplied(sentTo, err)
 		return t, err
-	}, fmt.Sprintf("wrote %s (mode 0600): keep it offline, away from backups", out))
+	}, fmt.Sprintf("wrote %s (mode 0600): keep it offline, away from backups", out))(c)
 	switch {
 	case err == nil:
 		return nil

@@ -50,7 +50,7 @@ func joinTokenCommand() *cli.Command {
 				Name:        "list",
 				Usage:       "List join tokens, sorted by expiry",
 				Description: "A token is deleted one day after it expires. The certificate issued for it appears in conclave cert list.",
-				Action:      runJoinTokenList,
+				Action:      withoutArgs(runJoinTokenList),
 			},
 			{
 				Name:        "revoke",
@@ -169,26 +169,24 @@ func runJoinTokenCreate(c *cli.Context) error {
 	})
 }
 
-func runJoinTokenList(c *cli.Context) error {
-	return withoutArgs(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		r, err := pb.NewPKIClient(cl.ActiveConnection()).ListJoinTokens(ctx, &pb.ListJoinTokensRequest{}, client.WaitForReady)
-		if err != nil {
-			return ExplainError(err)
-		}
-		rows := tokenRows(r.GetTokens(), time.Now())
-		return s.Print.Report(printing.Report{
-			Text: func(w io.Writer) error {
-				for _, row := range rows[1:] {
-					if _, err := fmt.Fprintf(w, "%s, %s, until %s%s%s\n", row[0], row[1], row[2], comma(row[3]), comma(row[4])); err != nil {
-						return err
-					}
+func runJoinTokenList(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	r, err := pb.NewPKIClient(cl.ActiveConnection()).ListJoinTokens(ctx, &pb.ListJoinTokensRequest{}, client.WaitForReady)
+	if err != nil {
+		return ExplainError(err)
+	}
+	rows := tokenRows(r.GetTokens(), time.Now())
+	return s.Print.Report(printing.Report{
+		Text: func(w io.Writer) error {
+			for _, row := range rows[1:] {
+				if _, err := fmt.Fprintf(w, "%s, %s, until %s%s%s\n", row[0], row[1], row[2], comma(row[3]), comma(row[4])); err != nil {
+					return err
 				}
-				return nil
-			},
-			Screen: printing.List(tokenTable(r.GetTokens(), time.Now()), session.Advice(c.App, `No join tokens. Create one with "conclave join-token create --user NAME".`)),
-			Table:  rows,
-			Value:  printing.Regular(r),
-		})
+			}
+			return nil
+		},
+		Screen: printing.List(tokenTable(r.GetTokens(), time.Now()), session.Advice(s.CLI.App, `No join tokens. Create one with "conclave join-token create --user NAME".`)),
+		Table:  rows,
+		Value:  printing.Regular(r),
 	})
 }
 

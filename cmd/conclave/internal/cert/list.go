@@ -27,35 +27,33 @@ func certListCommand() *cli.Command {
 		Description: "Shows who requested each certificate (a user, a login rule, a member for itself, or the holder of the cluster secret),\n" +
 			"on which member it was issued, and when it was last used on any member, to the hour. Certificates that expired more\n" +
 			"than a day ago are not listed. On a terminal and in JSON, the login rules follow.",
-		Action: func(c *cli.Context) error {
-			return withoutArgs(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-				r, err := pb.NewPKIClient(cl.ActiveConnection()).List(ctx, &pb.ListRequest{}, client.WaitForReady)
-				if err != nil {
-					return withoutPKI(err)
-				}
-				rows := certificateRows(r.GetCertificates())
-				return s.Print.Report(printing.Report{
-					Text: func(w io.Writer) error {
-						for _, row := range rows[1:] {
-							if _, err := fmt.Fprintf(w, "%s, %s, %s, until %s%s, issued %s by %s, last seen %s, issued on %s\n",
-								row[0], row[1], row[2], row[3], comma(row[4]), row[5], row[6], row[7], row[8]); err != nil {
-								return err
-							}
+		Action: withoutArgs(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+			r, err := pb.NewPKIClient(cl.ActiveConnection()).List(ctx, &pb.ListRequest{}, client.WaitForReady)
+			if err != nil {
+				return withoutPKI(err)
+			}
+			rows := certificateRows(r.GetCertificates())
+			return s.Print.Report(printing.Report{
+				Text: func(w io.Writer) error {
+					for _, row := range rows[1:] {
+						if _, err := fmt.Fprintf(w, "%s, %s, %s, until %s%s, issued %s by %s, last seen %s, issued on %s\n",
+							row[0], row[1], row[2], row[3], comma(row[4]), row[5], row[6], row[7], row[8]); err != nil {
+							return err
 						}
-						return nil
-					},
-					Screen: func(w io.Writer) error {
-						err := printing.List(certificateTable(r.GetCertificates(), s.Names(cl), time.Now()), "No certificates.")(w)
-						if _, rules := loginRuleTables(r.GetLoginRules()); err == nil && len(r.GetLoginRules()) > 0 {
-							err = cmp.Or(term.Fprint(w, "\n"), rules.Print(w))
-						}
-						return err
-					},
-					Table: rows,
-					Value: printing.Regular(r),
-				})
+					}
+					return nil
+				},
+				Screen: func(w io.Writer) error {
+					err := printing.List(certificateTable(r.GetCertificates(), s.Names(cl), time.Now()), "No certificates.")(w)
+					if _, rules := loginRuleTables(r.GetLoginRules()); err == nil && len(r.GetLoginRules()) > 0 {
+						err = cmp.Or(term.Fprint(w, "\n"), rules.Print(w))
+					}
+					return err
+				},
+				Table: rows,
+				Value: printing.Regular(r),
 			})
-		},
+		}),
 	}
 }
 
@@ -128,9 +126,9 @@ func certCRLCommand() *cli.Command {
 		Usage: "Print the revocation lists of the cluster's CAs",
 		Description: "The lists are for other programs; members do not need them. They are valid for seven days: fetch them daily\n" +
 			"wherever a web server or proxy trusts the cluster's CA.",
-		Action: func(c *cli.Context) error {
+		Action: session.WithoutArgs(func(c *cli.Context) error {
 			asJSON := session.JSONFlag(c)
-			return withoutArgs(c, func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
+			return session.WithClient(c, func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
 				r, err := pb.NewPKIClient(cl.ActiveConnection()).RevocationList(ctx, &pb.RevocationListRequest{}, client.WaitForReady)
 				if err != nil {
 					return withoutPKI(err)
@@ -141,7 +139,7 @@ func certCRLCommand() *cli.Command {
 				_, err = c.App.Writer.Write(r.GetCrlPem())
 				return err
 			})
-		},
+		}),
 	}
 }
 

@@ -49,7 +49,7 @@ func loginRuleCommand() *cli.Command {
 				},
 				Action: runLoginRuleSet,
 			},
-			{Name: "list", Usage: "List login rules, with the number of their valid certificates", Action: runLoginRuleList},
+			{Name: "list", Usage: "List login rules, with the number of their valid certificates", Action: withoutArgs(runLoginRuleList)},
 			{
 				Name: "remove", Usage: "Remove a login rule and revoke its certificates", ArgsUsage: "<rule name>",
 				Action: session.WithArgs(1, "login-rule remove requires one name; see conclave login-rule list", runLoginRuleRemove),
@@ -125,26 +125,24 @@ func reportRuleChange(s *session.Session, verb, name string, r *pb.LoginRuleResp
 	return session.PrintResult(s.CLI, text+".\n", session.Fields{"name": name, "revoked_certificates": r.GetRevokedCertificates()})
 }
 
-func runLoginRuleList(c *cli.Context) error {
-	return withoutArgs(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		r, err := pb.NewPKIClient(cl.ActiveConnection()).ListLoginRules(ctx, &pb.ListLoginRulesRequest{}, client.WaitForReady)
-		if err != nil {
-			return ExplainError(err)
-		}
-		rows, table := loginRuleTables(r.GetLoginRules())
-		return s.Print.Report(printing.Report{
-			Text: func(w io.Writer) error {
-				for _, row := range rows[1:] {
-					if _, err := fmt.Fprintln(w, strings.Join(row, ", ")); err != nil {
-						return err
-					}
+func runLoginRuleList(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	r, err := pb.NewPKIClient(cl.ActiveConnection()).ListLoginRules(ctx, &pb.ListLoginRulesRequest{}, client.WaitForReady)
+	if err != nil {
+		return ExplainError(err)
+	}
+	rows, table := loginRuleTables(r.GetLoginRules())
+	return s.Print.Report(printing.Report{
+		Text: func(w io.Writer) error {
+			for _, row := range rows[1:] {
+				if _, err := fmt.Fprintln(w, strings.Join(row, ", ")); err != nil {
+					return err
 				}
-				return nil
-			},
-			Screen: printing.List(table, "No login rules. To create one, see conclave login-rule set --help."),
-			Table:  rows,
-			Value:  printing.Regular(r),
-		})
+			}
+			return nil
+		},
+		Screen: printing.List(table, "No login rules. To create one, see conclave login-rule set --help."),
+		Table:  rows,
+		Value:  printing.Regular(r),
 	})
 }
 

@@ -53,11 +53,9 @@ func secretCommand() *cli.Command {
 				Usage: "Remove the secret from a running cluster, so that hosts join only with tokens",
 				Description: "Fails while any member depends on the secret file. Afterwards, remove the file from all hosts and\n" +
 					"--cluster-secret-file from their settings. Use conclave cluster-secret rotate to create a new secret.",
-				Action: func(c *cli.Context) error {
-					return requestTrust(c, func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
-						return pki.ForgetSecret(ctx, &pb.ForgetSecretRequest{}, client.WaitForReady)
-					}, "next: remove the file from all hosts, and --cluster-secret-file from their settings")
-				},
+				Action: requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
+					return pki.ForgetSecret(ctx, &pb.ForgetSecretRequest{}, client.WaitForReady)
+				}, "next: remove the file from all hosts, and --cluster-secret-file from their settings"),
 			},
 		},
 	}
