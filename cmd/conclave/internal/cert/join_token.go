@@ -176,14 +176,9 @@ func runJoinTokenList(ctx context.Context, s *session.Session, cl *clientv3.Clie
 	}
 	rows := tokenRows(r.GetTokens(), time.Now())
 	return s.Print.Report(printing.Report{
-		Text: func(w io.Writer) error {
-			for _, row := range rows[1:] {
-				if _, err := fmt.Fprintf(w, "%s, %s, until %s%s%s\n", row[0], row[1], row[2], comma(row[3]), comma(row[4])); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
+		Text: rowLines(rows, func(row []string) string {
+			return fmt.Sprintf("%s, %s, until %s%s%s", row[0], row[1], row[2], comma(row[3]), comma(row[4]))
+		}),
 		Screen: printing.List(tokenTable(r.GetTokens(), time.Now()), session.Advice(s.CLI.App, `No join tokens. Create one with "conclave join-token create --user NAME".`)),
 		Table:  rows,
 		Value:  printing.Regular(r),

@@ -34,15 +34,10 @@ func certListCommand() *cli.Command {
 			}
 			rows := certificateRows(r.GetCertificates())
 			return s.Print.Report(printing.Report{
-				Text: func(w io.Writer) error {
-					for _, row := range rows[1:] {
-						if _, err := fmt.Fprintf(w, "%s, %s, %s, until %s%s, issued %s by %s, last seen %s, issued on %s\n",
-							row[0], row[1], row[2], row[3], comma(row[4]), row[5], row[6], row[7], row[8]); err != nil {
-							return err
-						}
-					}
-					return nil
-				},
+				Text: rowLines(rows, func(row []string) string {
+					return fmt.Sprintf("%s, %s, %s, until %s%s, issued %s by %s, last seen %s, issued on %s",
+						row[0], row[1], row[2], row[3], comma(row[4]), row[5], row[6], row[7], row[8])
+				}),
 				Screen: func(w io.Writer) error {
 					err := printing.List(certificateTable(r.GetCertificates(), s.Names(cl), time.Now()), "No certificates.")(w)
 					if _, rules := loginRuleTables(r.GetLoginRules()); err == nil && len(r.GetLoginRules()) > 0 {
@@ -54,6 +49,18 @@ func certListCommand() *cli.Command {
 				Value: printing.Regular(r),
 			})
 		}),
+	}
+}
+
+// rowLines prints a line for each row below the header.
+func rowLines(rows [][]string, line func(row []string) string) func(io.Writer) error {
+	return func(w io.Writer) error {
+		for _, row := range rows[1:] {
+			if _, err := fmt.Fprintln(w, line(row)); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 }
 
@@ -72,29 +79,34 @@ func certificateRows(list []*pb.CertificateRecord) [][]string {
 		if r.GetSeen() == 0 && r.GetWatched() {
 			seen = "never"
 		}
+		why, _ := certificateStatus(r, time.Now())
 		rows = append(rows, []string{
-			r.GetSerial(), cmp.Or(r.GetProfile(), unknown), r.GetSubject(), timeOrUnknown(r.GetNotAfter()), certificateStatus(r, time.Now()),
+			r.GetSerial(), cmp.Or(r.GetProfile(), unknown), r.GetSubject(), timeOrUnknown(r.GetNotAfter()), why,
 			timeOrUnknown(r.GetIssued()), cmp.Or(r.GetBy(), unknown), seen, issuedOn(r),
 		})
 	}
 	return rows
 }
 
-// certificateStatus says why the members do not accept a certificate as issued, "" if they do.
-func certificateStatus(r *pb.CertificateRecord, now time.Time) string {
+// certificateStatus says why the members do not accept a certificate as issued, "" if they do. short is
+// the status for a terminal, in a word or two.
+func certificateStatus(r *pb.CertificateRecord, now time.Time) (why string, short term.Text) {
+	const soonDivisor = 6 // half of the time in which a certificate is due for renewal
 	switch {
 	case r.GetRevoked() != 0:
-		return "revoked " + formatTime(r.GetRevoked())
+		return "revoked " + formatTime(r.GetRevoked()), term.Bad.Text("revoked")
 	case r.GetRejected() == "ca-retired":
-		return "its CA is retired"
+		return "its CA is retired", term.Bad.Text("CA retired")
 	case r.GetRejected() != "":
-		return "rejected since an eviction"
+		return "rejected since an eviction", term.Bad.Text("rejected")
 	case r.GetNotAfter() <= now.Unix():
-		return "expired"
+		return "expired", term.Bad.Text("expired")
 	case r.GetNameless():
-		return "its user was deleted"
+		return "its user was deleted", term.Warn.Text("user deleted")
+	case r.GetLoginRule() == "" && r.GetIssued() != 0 && r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())/soonDivisor:
+		return "", term.Warn.Text("expiring")
 	}
-	return ""
+	return "", term.Good.Text("valid")
 }
 
 // issuedOn returns the member on whose host a certificate was issued.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"strconv"
 	"strings"
@@ -132,14 +131,7 @@ func runLoginRuleList(ctx context.Context, s *session.Session, cl *clientv3.Clie
 	}
 	rows, table := loginRuleTables(r.GetLoginRules())
 	return s.Print.Report(printing.Report{
-		Text: func(w io.Writer) error {
-			for _, row := range rows[1:] {
-				if _, err := fmt.Fprintln(w, strings.Join(row, ", ")); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
+		Text:   rowLines(rows, func(row []string) string { return strings.Join(row, ", ") }),
 		Screen: printing.List(table, "No login rules. To create one, see conclave login-rule set --help."),
 		Table:  rows,
 		Value:  printing.Regular(r),

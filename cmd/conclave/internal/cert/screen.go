@@ -57,29 +57,10 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 		case seen != "" && now.Unix()-r.GetSeen() < hour: // recorded only to the hour
 			seen = "recently"
 		}
-		t.Row(name, r.GetProfile(), shortStatus(r, now), relative(r.GetNotAfter(), now), seen, r.GetBy(), host, r.GetSerial())
+		_, status := certificateStatus(r, now)
+		t.Row(name, r.GetProfile(), status, relative(r.GetNotAfter(), now), seen, r.GetBy(), host, r.GetSerial())
 	}
 	return t
-}
-
-// shortStatus is certificateStatus in a word or two.
-func shortStatus(r *pb.CertificateRecord, now time.Time) term.Text {
-	const soonDivisor = 6 // half of the time in which a certificate is due for renewal
-	switch {
-	case r.GetRevoked() != 0:
-		return term.Bad.Text("revoked")
-	case r.GetRejected() == "ca-retired":
-		return term.Bad.Text("CA retired")
-	case r.GetRejected() != "":
-		return term.Bad.Text("rejected")
-	case r.GetNotAfter() <= now.Unix():
-		return term.Bad.Text("expired")
-	case r.GetNameless():
-		return term.Warn.Text("user deleted")
-	case r.GetLoginRule() == "" && r.GetIssued() != 0 && r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())/soonDivisor:
-		return term.Warn.Text("expiring")
-	}
-	return term.Good.Text("valid")
 }
 
 // tokenTable is join-token list for a terminal.

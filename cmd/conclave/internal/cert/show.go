@@ -82,10 +82,7 @@ func readCertFile(c *cli.Context, path string) ([]byte, error) {
 func printCert(w io.Writer, d certificate.Description) {
 	line := func(name, value string) {
 		if value != "" {
-			if term.IsScreen(w) {
-				value = term.Escape(value)
-			}
-			fmt.Fprintf(w, "%-13s %s\n", name+":", value)
+			fmt.Fprint(w, term.Sprintf(w, "%-13s %s\n", name+":", value))
 		}
 	}
 	line("Subject", d.Subject)
