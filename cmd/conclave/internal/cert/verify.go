@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -58,18 +56,7 @@ func runCertVerify(c *cli.Context) error {
 	if err := readKeyFor(c, text, &e); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	offline, s, err := verifyOffline(c)
-	if err != nil {
-		return err
-	}
-	if offline {
-		err = readAuthorities(c, &e)
-	} else {
-		s, err = session.New(c)
-		if err == nil {
-			err = queryCluster(s, text, &e)
-		}
-	}
+	s, err := gatherEvidence(c, text, &e)
 	if err != nil {
 		return err
 	}
@@ -100,22 +87,26 @@ func readKeyFor(c *cli.Context, text []byte, e *verdict.Evidence) (err error) {
 	return nil
 }
 
-// verifyOffline reports whether --cacert is set without any flag that selects a cluster.
-func verifyOffline(c *cli.Context) (bool, *session.Session, error) {
-	given := func(name string) bool {
-		return c.IsSet(name) || slices.ContainsFunc(globals.Prefixes, func(prefix string) bool { return os.Getenv(globals.Variable(prefix, name)) != "" })
-	}
-	if !given("cacert") || slices.ContainsFunc([]string{"endpoints", "discovery-srv", "discovery-dns", "cert", globals.Context}, given) {
+// gatherEvidence queries the cluster, unless --cacert is set without any flag that selects one.
+func gatherEvidence(c *cli.Context, text []byte, e *verdict.Evidence) (*session.Session, error) {
+	if !session.Given(c, "cacert") || session.Given(c, "endpoints", "discovery-srv", "discovery-dns", "cert", globals.Context) {
 		if c.String("crl-file") != "" {
-			return false, nil, exit.Failf(exit.BadArgs, "--crl-file applies only to offline verification: omit it to use the cluster's lists, or pass --cacert without --endpoints and --cert")
+			return nil, exit.Failf(exit.BadArgs, "--crl-file applies only to offline verification: omit it to use the cluster's lists, or pass --cacert without --endpoints and --cert")
 		}
-		return false, nil, nil
+		s, err := session.New(c)
+		if err != nil {
+			return nil, err
+		}
+		return s, queryCluster(s, text, e)
 	}
 	if err := cmdline.ApplyEnvironment(c, "write-out", "hex", "cacert"); err != nil {
-		return false, nil, err
+		return nil, err
 	}
 	s, err := session.NewLocal(c)
-	return true, s, err
+	if err != nil {
+		return nil, err
+	}
+	return s, readAuthorities(c, e)
 }
 
 func readAuthorities(c *cli.Context, e *verdict.Evidence) (err error) {

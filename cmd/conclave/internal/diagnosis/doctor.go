@@ -111,7 +111,7 @@ func runDoctor(c *cli.Context) error {
 }
 
 func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
-	endpoints := c.IsSet("endpoints") || inEnvironment("endpoints") || c.IsSet(globals.Context)
+	endpoints := session.Given(c, "endpoints") || c.IsSet(globals.Context)
 	server, err := serverSettings(c, endpoints)
 	if err != nil {
 		return nil, err
@@ -193,10 +193,8 @@ func asClient(c *cli.Context, endpoints bool) bool {
 	if _, err := os.Stat(daemon.DefaultClusterSecretFile); err == nil {
 		return typed && !endpoints
 	}
-	return typed || !c.Bool("elsewhere") && slices.ContainsFunc(credentials, inEnvironment)
+	return typed || !c.Bool("elsewhere") && session.SetVariables(credentials...) != nil
 }
-
-func inEnvironment(flag string) bool { return session.SetVariables(flag) != nil }
 
 // onlyEndpoints reports whether endpoints were typed, and no other way to members.
 func onlyEndpoints(c *cli.Context) bool {

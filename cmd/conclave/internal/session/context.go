@@ -28,14 +28,14 @@ func SetVariables(flags ...string) (names []string) {
 	return names
 }
 
-// given reports whether any of the global flags is set, or its variable.
-func given(c *cli.Context, flags ...string) bool {
+// Given reports whether any of the global flags is set, or its variable.
+func Given(c *cli.Context, flags ...string) bool {
 	return slices.ContainsFunc(flags, c.IsSet) || SetVariables(flags...) != nil
 }
 
 // locationGiven reports whether a flag or a variable says where the cluster is.
 func locationGiven(c *cli.Context) bool {
-	return given(c, "endpoints", "discovery-srv", "discovery-dns")
+	return Given(c, "endpoints", "discovery-srv", "discovery-dns")
 }
 
 // explicitOnly is the key in the application's metadata that IgnoreCurrentContext sets.

@@ -34,7 +34,7 @@ func NewOrLocal(c *cli.Context) (*Session, error) {
 // not be implicit for others.
 func (s *Session) UseLocalMember() error {
 	hasCluster := s.Settings.Name != "" || locationGiven(s.CLI)
-	hasCredentials := given(s.CLI, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify")
+	hasCredentials := Given(s.CLI, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify")
 	if s.CLI.App.Name != cmdline.Conclave || hasCluster || hasCredentials {
 		return nil
 	}
