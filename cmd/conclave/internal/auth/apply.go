@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -42,7 +41,7 @@ func runApply(c *cli.Context) error {
 	if c.NArg() != 0 || name == "" {
 		return exit.Failf(exit.BadArgs, "apply command requires -f FILE and takes no arguments")
 	}
-	text, err := readSpec(c, name)
+	text, err := session.ReadInput(c, name, wanted.MaxFile+1) // one more byte detects a file that is too long
 	if err != nil {
 		return exit.With(exit.BadArgs, fmt.Errorf("-f: %w", err))
 	}
@@ -75,19 +74,6 @@ func runApply(c *cli.Context) error {
 			Value: printing.Regular(resp),
 		})
 	})
-}
-
-// readSpec reads at most one byte more than the size limit, which is enough to detect a file that is too long.
-func readSpec(c *cli.Context, name string) ([]byte, error) {
-	if name == "-" {
-		return io.ReadAll(io.LimitReader(c.App.Reader, wanted.MaxFile+1))
-	}
-	file, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close() //nolint:errcheck // it was only read
-	return io.ReadAll(io.LimitReader(file, wanted.MaxFile+1))
 }
 
 func printSteps(w io.Writer, steps []string, dryRun bool) error {

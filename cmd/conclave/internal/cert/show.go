@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -68,15 +67,7 @@ func runCertShow(c *cli.Context) error {
 }
 
 func readCertFile(c *cli.Context, path string) ([]byte, error) {
-	if path == "-" {
-		return io.ReadAll(io.LimitReader(c.App.Reader, maxCertFile))
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() //nolint:errcheck // only read
-	return io.ReadAll(io.LimitReader(f, maxCertFile))
+	return session.ReadInput(c, path, maxCertFile)
 }
 
 func printCert(w io.Writer, d certificate.Description) {

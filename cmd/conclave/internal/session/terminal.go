@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -21,6 +22,19 @@ func Stdin(c *cli.Context) *term.Input {
 		remember(c, key, in)
 	}
 	return in
+}
+
+// ReadInput reads up to limit bytes of a file, or of standard input if path is -.
+func ReadInput(c *cli.Context, path string, limit int64) ([]byte, error) {
+	if path == "-" {
+		return io.ReadAll(io.LimitReader(c.App.Reader, limit))
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close() //nolint:errcheck // it was only read
+	return io.ReadAll(io.LimitReader(file, limit))
 }
 
 // Confirm asks whether to do what was just described, unless --yes is set. action completes the
