@@ -47,7 +47,10 @@ func runStatus(c *cli.Context) error {
 	case c.Duration("interval") <= 0:
 		return exit.Failf(exit.BadArgs, "--interval must be greater than 0")
 	}
-	s, err := session.NewOrLocal(c)
+	s, err := session.New(c)
+	if err == nil {
+		err = s.UseLocalMember()
+	}
 	if err != nil {
 		return unknownHealth(err)
 	}

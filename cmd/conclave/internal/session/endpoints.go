@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,12 +36,10 @@ func (s *Session) findEndpoints() error {
 		if server != "" {
 			return exit.Failf(exit.BadArgs, "--discovery-srv-server %q requires --discovery-srv or --discovery-dns: specify the name to look up", server)
 		}
-		for _, ep := range s.Settings.Endpoints {
-			if ep == "" {
-				return exit.Failf(exit.BadArgs, "--endpoints contains an empty endpoint: use host:port, as in 127.0.0.1:2379")
-			}
-			s.Endpoints = append(s.Endpoints, ep)
+		if slices.Contains(s.Settings.Endpoints, "") {
+			return exit.Failf(exit.BadArgs, "--endpoints contains an empty endpoint: use host:port, as in 127.0.0.1:2379")
 		}
+		s.Endpoints = slices.Clone(s.Settings.Endpoints)
 		return nil
 	}
 	resolver, err := dnssrv.NewResolver(dnssrv.ResolverOptions{Server: server})

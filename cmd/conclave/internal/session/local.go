@@ -19,15 +19,6 @@ const (
 	usualDataDir     = "/var/lib/conclave"
 )
 
-// NewOrLocal is New followed by UseLocalMember.
-func NewOrLocal(c *cli.Context) (*Session, error) {
-	s, err := New(c)
-	if err != nil {
-		return nil, err
-	}
-	return s, s.UseLocalMember()
-}
-
 // UseLocalMember makes the session connect as root to the member that runs on this host, if no flag,
 // variable or context specifies a cluster or credentials, and that member requires a certificate from
 // the built-in CA. Only commands that change nothing and read no keys may call it: root access must
