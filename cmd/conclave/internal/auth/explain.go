@@ -70,15 +70,11 @@ func (b *roleCache) role(name string) (*clientv3.AuthRoleGetResponse, error) {
 	ctx, cancel := b.s.Timeout()
 	defer cancel()
 	resp, err := b.client.RoleGet(ctx, name)
-	switch {
-	case errors.Is(err, rpctypes.ErrRoleNotFound): // deleted meanwhile: it gives nothing
-		b.roles[name] = nil
-	case err != nil:
+	if err != nil && !errors.Is(err, rpctypes.ErrRoleNotFound) { // a role that was deleted meanwhile is nil, and gives nothing
 		return nil, err
-	default:
-		b.roles[name] = resp
 	}
-	return b.roles[name], nil
+	b.roles[name] = resp
+	return resp, nil
 }
 
 // each calls visit with the roles of every user.

@@ -18,10 +18,7 @@ import (
 // accessDetails returns the details of all users and roles. It returns nil for a server that does
 // not provide them; tables then have only names.
 func accessDetails(ctx context.Context, cl *clientv3.Client) *conclavepb.AccessListResponse {
-	r, err := conclavepb.NewAccessClient(cl.ActiveConnection()).List(ctx, &conclavepb.AccessListRequest{})
-	if err != nil {
-		return nil
-	}
+	r, _ := conclavepb.NewAccessClient(cl.ActiveConnection()).List(ctx, &conclavepb.AccessListRequest{})
 	return r
 }
 
