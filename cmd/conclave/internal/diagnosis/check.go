@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -187,7 +186,7 @@ func (k *check) printErrors(count map[string]int) bool {
 func loadOf[T any](c *cli.Context, loads map[string]T) (T, error) {
 	load, ok := loads[loadNames[c.String("load")]]
 	if !ok {
-		return load, exit.With(exit.BadFeature, errors.New("unknown load option "+c.String("load")+": use s, m, l or xl"))
+		return load, exit.Failf(exit.BadFeature, "unknown load option %s: use s, m, l or xl", c.String("load"))
 	}
 	return load, nil
 }

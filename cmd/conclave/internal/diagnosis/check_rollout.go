@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -48,25 +47,20 @@ func runCheckRollout(c *cli.Context) error {
 	if c.NArg() == 0 {
 		return exit.Failf(exit.BadArgs, "check rollout takes the metrics URLs of the members, as in http://m1:2381 http://m2:2381 http://m3:2381")
 	}
-	all := make([]rolloutMember, c.NArg())
-	for i, arg := range c.Args().Slice() {
+	for _, arg := range c.Args().Slice() {
 		if u, err := url.Parse(arg); err != nil || u.Scheme != "http" || u.Host == "" {
 			return exit.Failf(exit.BadArgs, "%q is not a metrics URL, such as http://m1:2381", arg)
 		}
-		all[i].url = strings.TrimSuffix(arg, "/")
 	}
-	var wg sync.WaitGroup
-	for i := range all {
-		wg.Go(func() { all[i].observe(c.Context) })
-	}
-	wg.Wait()
+	all := mapParallel(c.Args().Slice(), func(arg string) rolloutMember { return observeMember(c.Context, arg) })
 	if err := checkRollout(all, c.Bool("allow-more-members"), !c.Bool("no-restart")); err != nil {
 		return err
 	}
 	return session.PrintResult(c, "PASS: the rollout stops no member that the quorum depends on\n", session.Fields{"passed": true})
 }
 
-func (m *rolloutMember) observe(ctx context.Context) {
+func observeMember(ctx context.Context, metricsURL string) rolloutMember {
+	m := rolloutMember{url: strings.TrimSuffix(metricsURL, "/")}
 	ctx, cancel := context.WithTimeout(ctx, rolloutTimeout)
 	defer cancel()
 	get := func(path string) (body string, ok bool) {
@@ -86,6 +80,7 @@ func (m *rolloutMember) observe(ctx context.Context) {
 		m.members = strings.Count(text, "\netcd_network_known_peers{")
 		_, m.ready = get("/readyz")
 	}
+	return m
 }
 
 // checkRollout returns why a rollout must not start. The chart's conclave.checkRollout applies
