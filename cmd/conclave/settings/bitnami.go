@@ -43,13 +43,13 @@ func (s *Settings) readBitnami(environ []string, hasFile bool) (err error) {
 			return fmt.Errorf("Bitnami's etcd image would read %s, but conclave does not: set ETCD_CONFIG_FILE=%[1]s, or remove the file", path) //nolint:staticcheck // a name
 		}
 	}
-	s.Config.RootPassword, _ = getenv(environ, rootPassword)
-	if path, _ := getenv(environ, rootPassword+"_FILE"); path != "" {
+	s.Config.RootPassword = getenv(environ, rootPassword)
+	if path := getenv(environ, rootPassword+"_FILE"); path != "" {
 		if s.Config.RootPassword, err = textfile.ReadPassword(path); err != nil {
 			return fmt.Errorf("%s_FILE: %w", rootPassword, err)
 		}
 	}
-	none, _ := getenv(environ, allowNone)
+	none := getenv(environ, allowNone)
 	if none != "" && !isYes(none) && s.Config.RootPassword == "" {
 		return fmt.Errorf("%s=%s requires authentication, but %s is empty: set the password, or unset %[1]s", allowNone, none, rootPassword)
 	}

@@ -59,8 +59,7 @@ func sameEffect(name, value string, c daemon.Config) bool {
 // SetVariables returns the names of a server flag's variables that have a value.
 func SetVariables(environ []string, flag string) (out []string) {
 	for _, prefix := range serverPrefixes {
-		key := globals.Variable(prefix, flag)
-		if value, _ := getenv(environ, key); value != "" {
+		if key := globals.Variable(prefix, flag); getenv(environ, key) != "" {
 			out = append(out, key)
 		}
 	}
@@ -143,8 +142,7 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 	}
 	for _, name := range Taken() {
 		for _, key := range SetVariables(environ, name) {
-			value, _ := getenv(environ, key)
-			add(name, key, value)
+			add(name, key, getenv(environ, key))
 		}
 	}
 	if len(lost) > 0 {

@@ -155,9 +155,8 @@ func configFile(flags []Given, environ []string) (string, error) {
 func lookupEnv(environ []string, flag string) (value, key string, err error) {
 	for _, prefix := range serverPrefixes {
 		k := globals.Variable(prefix, flag)
-		v, ok := getenv(environ, k)
-		switch {
-		case !ok || v == "" || v == value:
+		switch v := getenv(environ, k); {
+		case v == "" || v == value:
 		case value != "":
 			return "", "", fmt.Errorf("%s=%q and %s=%q conflict: unset one of them", key, value, k, v)
 		default:
@@ -168,13 +167,13 @@ func lookupEnv(environ []string, flag string) (value, key string, err error) {
 }
 
 // getenv finds a variable in a list of KEY=VALUE; the last one counts.
-func getenv(environ []string, key string) (string, bool) {
+func getenv(environ []string, key string) string {
 	for _, kv := range slices.Backward(environ) {
 		if v, ok := strings.CutPrefix(kv, key+"="); ok {
-			return v, true
+			return v
 		}
 	}
-	return "", false
+	return ""
 }
 
 // readEnv applies the environment to what the flags left alone.
