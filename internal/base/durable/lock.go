@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -64,11 +65,7 @@ func (l *DirLock) Unlock() error {
 	l.f = nil
 	// Removed while still held: nobody can have locked this file meanwhile,
 	// and who opened it before sees in named that it lost its name.
-	err := os.Remove(f.Name())
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(os.Remove(f.Name()), f.Close())
 }
 
 // CloseLocked releases the flock of a file, and closes it. Closing alone is not enough: a child process that

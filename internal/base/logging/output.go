@@ -40,12 +40,10 @@ func Open(names []string, rotation *Rotation) (*Output, error) {
 		names = []string{"default"}
 	}
 	o := &Output{files: map[*outlet]io.Closer{}, color: DefaultFormat(names) == Text && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
-	seen := map[string]bool{}
-	for _, name := range names {
-		if seen[name] {
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
 			continue
 		}
-		seen[name] = true
 		if err := o.add(name, rotation); err != nil {
 			return nil, errors.Join(err, o.Close())
 		}

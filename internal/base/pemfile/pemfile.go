@@ -141,15 +141,12 @@ func First(content []byte, types ...string) ([]byte, error) {
 
 // starts are the places where lines begin a block.
 func starts(text []byte) (at []int) {
-	for from := 0; from < len(text); {
-		if bytes.HasPrefix(text[from:], begin) {
+	from := 0
+	for line := range bytes.Lines(text) {
+		if bytes.HasPrefix(line, begin) {
 			at = append(at, from)
 		}
-		next := bytes.IndexByte(text[from:], '\n')
-		if next < 0 {
-			break
-		}
-		from += next + 1
+		from += len(line)
 	}
 	return at
 }

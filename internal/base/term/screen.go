@@ -1,6 +1,7 @@
 package term
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -68,13 +69,7 @@ func Columns(w io.Writer) int {
 	if s == nil {
 		return 0
 	}
-	if s.width > 0 {
-		return s.width
-	}
-	if width := Width(s.out); width > 0 {
-		return width
-	}
-	return defaultWidth
+	return cmp.Or(s.width, Width(s.out), defaultWidth)
 }
 
 // Escape replaces control characters, including newlines and tabs, and invalid UTF-8 with Go's
