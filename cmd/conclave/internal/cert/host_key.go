@@ -82,13 +82,13 @@ func runRecoveryKeyNew(c *cli.Context) error {
 		return err
 	}
 	mayBeActive := false
-	err = requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
+	register := requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
 		var sentTo peer.Peer
 		t, err := pki.SetRecoveryKey(ctx, &pb.SetRecoveryKeyRequest{Recipient: k.Recipient()}, client.WaitForReady, grpc.Peer(&sentTo))
 		mayBeActive = err == nil || mayHaveApplied(sentTo, err)
 		return t, err
-	}, fmt.Sprintf("wrote %s (mode 0600): keep it offline, away from backups", out))(c)
-	switch {
+	}, fmt.Sprintf("wrote %s (mode 0600): keep it offline, away from backups", out))
+	switch err = register(c); {
 	case err == nil:
 		return nil
 	case mayBeActive:
