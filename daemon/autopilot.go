@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"strings"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/autopilot"
-	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -35,13 +33,7 @@ func (a *attempt) autopilotOptions() *autopilot.Options {
 	if !a.host.Config.Autopilot {
 		return nil
 	}
-	return &autopilot.Options{Seed: int(a.host.Config.ClusterSize), Discover: func() ([]string, error) {
-		urls, err := a.discovered.URLs()
-		if errors.Is(err, peerlist.ErrNoAnswer) {
-			err = autopilot.ErrLooking
-		}
-		return urls, err
-	}}
+	return &autopilot.Options{Seed: int(a.host.Config.ClusterSize), Discover: a.discovered.URLs}
 }
 
 // recordActions returns the function that counts and audits automatic changes.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -120,7 +120,7 @@ func (w *watcher) lookUp() bool {
 		return true
 	}
 	answer, err := w.discovered.Latest()
-	if errors.Is(err, peerlist.ErrNoAnswer) {
+	if errors.Is(err, autopilot.ErrLooking) {
 		return false
 	}
 	if w.discovery = host.Listed(w.host.Config, answer, err); w.host.LostAddress() && slices.ContainsFunc(w.discovery.URLs, host.IsLocal) {

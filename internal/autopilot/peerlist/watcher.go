@@ -2,19 +2,16 @@ package peerlist
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // lookupTimeout bounds one lookup. Cloud CLIs take several seconds.
 const lookupTimeout = 30 * time.Second
-
-// ErrNoAnswer means that no recent lookup has finished.
-var ErrNoAnswer = errors.New("discovery has not responded yet")
 
 // Watcher provides the latest answer of a source without blocking. It looks up only while
 // somebody calls Latest.
@@ -55,13 +52,13 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// Latest returns the result of the last lookup, and requests another one. The caller must not
-// change the answer.
+// Latest returns the result of the last lookup, and requests another one. The error is
+// autopilot.ErrLooking if no recent lookup has finished. The caller must not change the answer.
 func (w *Watcher) Latest() (bootstrap.Answer, error) {
 	wait.Signal(w.wanted)
 	r := w.latest.Load()
 	if r == nil || time.Now().After(r.expires) {
-		return bootstrap.Answer{}, ErrNoAnswer
+		return bootstrap.Answer{}, autopilot.ErrLooking
 	}
 	return r.answer, r.err
 }

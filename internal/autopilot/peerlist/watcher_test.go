@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/autopilot"
 )
 
 func TestWatcher(t *testing.T) {
@@ -33,10 +34,10 @@ func TestWatcher(t *testing.T) {
 				t.Fatalf("%s: got %q, %v after %d lookups", when, urls, err, n)
 			}
 		}
-		want("while nobody asks", time.Minute, ErrNoAnswer, 0)
+		want("while nobody asks", time.Minute, autopilot.ErrLooking, 0)
 		want("after a lookup", 0, nil, 1)
 		want("while a lookup hangs", 2*time.Second, nil, 2)
-		want("when the answer has expired", 2*time.Second, ErrNoAnswer, 2)
+		want("when the answer has expired", 2*time.Second, autopilot.ErrLooking, 2)
 		want("after the timeout", lookupTimeout-2500*time.Millisecond, context.DeadlineExceeded, 2)
 		want("after the next lookup", time.Second, nil, 3)
 	})

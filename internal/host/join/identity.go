@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
-	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -78,7 +78,7 @@ func (c *Candidate) awaitListing(ctx context.Context) error {
 		switch {
 		case err == nil:
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: strings.Join(answer.Missing, "; ")})
-		case !errors.Is(err, peerlist.ErrNoAnswer):
+		case !errors.Is(err, autopilot.ErrLooking):
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: err.Error()})
 		}
 		if limit := c.h.Config.DiscoveryTimeout; !c.h.Config.Autopilot && time.Since(begun) > limit {
