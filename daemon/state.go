@@ -57,7 +57,7 @@ func (a *attempt) startMesh(context.Context) error {
 		Instance:        a.host.ID.Instance,
 		Starts:          a.host.ID.Starts,
 		Incarnation:     a.incarnation,
-		Plan:            a.host.ID.PlanText(),
+		Plan:            a.host.ID.Plan().String(),
 		ServerTLS:       a.security.peerPortTLS(),
 		ClientTLS:       a.security.peerClient(),
 		Refusal:         a.security.refusal(),

@@ -12,18 +12,15 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
-const (
-	// noPeerTimeout is how long a host that only joins continues while no process listens at any peer's
-	// address, unless --discovery-timeout is set. etcd stops at once.
-	noPeerTimeout = 10 * time.Second
-	// LookupTimeout bounds one lookup in discovery. Cloud CLIs take several seconds.
-	LookupTimeout = 30 * time.Second
-)
+// noPeerTimeout is how long a host that only joins continues while no process listens at any peer's
+// address, unless --discovery-timeout is set. etcd stops at once.
+const noPeerTimeout = 10 * time.Second
 
 // Evidence returns the evidence from the settings and the data directory. It contacts no other host.
 func (h *Host) Evidence() start.Evidence {
@@ -39,7 +36,7 @@ func (h *Host) Evidence() start.Evidence {
 		},
 		Dir: start.Directory{
 			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(),
-			Cluster: recorded.Cluster(), Member: id.MemberID, Initial: id.PlanText(),
+			Cluster: recorded.Cluster(), Member: id.MemberID, Initial: id.Plan().String(),
 			Starts: id.Starts, Copies: recorded.Copies, RejectedAs: recorded.RejectedAs, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
 		},
 	}
@@ -130,7 +127,7 @@ func (h *Host) LookUp(ctx context.Context) start.Discovery {
 	if err != nil {
 		return Listed(c, bootstrap.Answer{}, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peerlist.LookupTimeout)
 	defer cancel()
 	answer, err := source.Lookup(ctx, bootstrap.Self{Name: h.ID.Name, PeerURLs: h.ID.PeerURLs})
 	return Listed(c, answer, err)

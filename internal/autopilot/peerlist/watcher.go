@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// lookupTimeout bounds one lookup. Cloud CLIs take several seconds.
-const lookupTimeout = 30 * time.Second
+// LookupTimeout bounds one lookup. Cloud CLIs take several seconds.
+const LookupTimeout = 30 * time.Second
 
 // Watcher provides the latest answer of a source without blocking. It looks up only while
 // somebody calls Latest.
@@ -43,7 +43,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		}
 		began := time.Now()
-		bounded, cancel := context.WithTimeout(ctx, lookupTimeout)
+		bounded, cancel := context.WithTimeout(ctx, LookupTimeout)
 		answer, err := w.source.Lookup(bounded, w.self)
 		cancel()
 		// The answer must last until the next one, which may take longer.

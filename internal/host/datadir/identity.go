@@ -114,9 +114,6 @@ func (id Identity) Cluster() start.Cluster {
 	return c
 }
 
-// PlanText returns the plan as shown to a member of another cluster.
-func (id Identity) PlanText() string { return id.Plan().String() }
-
 // Plan returns the initial members that the directory knows, or the members at the time when this
 // one was to join.
 func (id Identity) Plan() bootstrap.Plan {
