@@ -31,9 +31,8 @@ func (w *watcher) leave() {
 			w.log.Warn().Str("data-dir", w.host.Dir.Path).Msg("the data-dir used by this member must be removed.")
 		}
 		if w.host.Recorded().Started { // otherwise the directory may not be this member's yet
-			if err := w.host.Record(func(id *datadir.Identity) { id.Removed = time.Now().UTC().Format(time.RFC3339) }); err != nil {
-				w.log.Warn().Err(err).Msg("failed to record the removal in the data directory; the next start will query the peers again")
-			}
+			w.host.TryRecord(func(id *datadir.Identity) { id.Removed = time.Now().UTC().Format(time.RFC3339) },
+				"failed to record the removal in the data directory; the next start will query the peers again")
 		}
 		if wait.For(w.ctx, removalGrace) {
 			w.fail(start.RemovedMember(w.host.Evidence()))

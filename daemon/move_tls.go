@@ -71,8 +71,7 @@ func (mv *mover) finishTLSMigration() {
 		}
 		mv.plainPeers.Store(false)
 		mv.log.Info().Msg("all members use https for peer traffic; plaintext is now disabled")
-		if err := mv.host.Record(func(id *datadir.Identity) { id.LeavesPlaintext = false }); err != nil {
-			mv.log.Warn().Err(err).Msg("failed to record the completed migration to https in the data directory; the next start will check again")
-		}
+		mv.host.TryRecord(func(id *datadir.Identity) { id.LeavesPlaintext = false },
+			"failed to record the completed migration to https in the data directory; the next start will check again")
 	}
 }

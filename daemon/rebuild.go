@@ -75,9 +75,8 @@ func (rp *repairer) rememberForRepair(view *fsm.View) {
 	if len(former) == len(recorded.FormerMembers) && corrupt == recorded.Corrupt {
 		return
 	}
-	if err := rp.host.Record(func(id *datadir.Identity) { id.FormerMembers, id.Corrupt = former, corrupt }); err != nil {
-		rp.log.Warn().Err(err).Msg("cannot record the removed members and the alarm in the data directory; retrying")
-	}
+	rp.host.TryRecord(func(id *datadir.Identity) { id.FormerMembers, id.Corrupt = former, corrupt },
+		"cannot record the removed members and the alarm in the data directory; retrying")
 }
 
 // formerMembers returns which members the repair stage must refuse because they were removed, according

@@ -31,20 +31,17 @@ func (a *attempt) rememberCluster() {
 			hadLeader, members = true, nil
 		}
 		if incarnation == "" && view.Incarnation != "" {
-			if err := a.host.Record(func(id *datadir.Identity) { id.Incarnation = view.Incarnation }); err != nil {
-				a.log.Warn().Err(err).Msg("cannot record the incarnation ID in the data directory; retrying at the next start")
-			}
+			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation = view.Incarnation },
+				"cannot record the incarnation ID in the data directory; retrying at the next start")
 			incarnation, members = view.Incarnation, nil
 		}
 		if view.Level >= fsm.ChecksumLevel && a.host.Recorded().Format < datadir.ChecksumFormat {
-			if err := a.host.Record(func(id *datadir.Identity) { id.Format = datadir.ChecksumFormat }); err != nil {
-				a.log.Warn().Err(err).Msg("cannot record the new format in the data directory; retrying")
-			}
+			a.host.TryRecord(func(id *datadir.Identity) { id.Format = datadir.ChecksumFormat },
+				"cannot record the new format in the data directory; retrying")
 		}
 		if rejected := view.Members.Copies(); !slices.Equal(rejected, a.host.Recorded().Copies) {
-			if err := a.host.Record(func(id *datadir.Identity) { id.Copies = rejected }); err != nil {
-				a.log.Warn().Err(err).Msg("cannot record the rejected copies in the data directory; retrying")
-			}
+			a.host.TryRecord(func(id *datadir.Identity) { id.Copies = rejected },
+				"cannot record the rejected copies in the data directory; retrying")
 		}
 		a.repairer.rememberForRepair(view)
 		if _, listed := view.Members.Get(a.host.ID.MemberID); listed && path != "" && view.Members != members {

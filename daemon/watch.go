@@ -239,9 +239,8 @@ func (w *watcher) recordQuorum() {
 	if w.node.ReadIndex(ctx) != nil {
 		return // the leader that this member knows has no quorum
 	}
-	if err := w.host.Record(func(id *datadir.Identity) { id.QuorumAt = now }); err != nil {
-		w.log.Warn().Err(err).Msg("cannot record in the data directory that this cluster has continued; retrying")
-	}
+	w.host.TryRecord(func(id *datadir.Identity) { id.QuorumAt = now },
+		"cannot record in the data directory that this cluster has continued; retrying")
 }
 
 // logProblems logs the problems that the last round did not have.

@@ -37,6 +37,14 @@ func (h *Host) Record(change func(*datadir.Identity)) error {
 	return nil
 }
 
+// TryRecord is Record for a change without which the member can continue. It logs a failure as the caller's
+// warning.
+func (h *Host) TryRecord(change func(*datadir.Identity), warning string) {
+	if err := h.Record(change); err != nil {
+		h.Log.Warn().CallerSkipFrame(1).Err(err).Msg(warning)
+	}
+}
+
 // maxStarts bounds Identity.Starts.
 const maxStarts = 16
 
@@ -59,11 +67,9 @@ func (h *Host) RecordStart() {
 	if h.Recorded().Starts == h.ID.Starts {
 		return
 	}
-	if err := h.Record(func(id *datadir.Identity) {
+	h.TryRecord(func(id *datadir.Identity) {
 		id.Starts, id.StartCount, id.Discovery, id.WALDir = h.ID.Starts, id.StartCount+1, h.ID.Discovery, h.Dir.ExternalLog()
-	}); err != nil {
-		h.Log.Warn().Err(err).Msg("cannot record this start in the data directory")
-	}
+	}, "cannot record this start in the data directory")
 }
 
 // RecordRejection records start.Step.RejectedAs and RejectedBy. It drops the start IDs after the rejected one,
