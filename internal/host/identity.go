@@ -215,7 +215,7 @@ func (h *Host) plaintextMemberError() error {
 func (h *Host) CheckSchemes(plan bootstrap.Plan) error {
 	secure := plan.Secure || h.Config.ClusterSecretFile != ""
 	needsNoSecret := h.Config.JoinTokenFile != "" || !h.Fresh && h.hasPKI()
-	if secure && !needsNoSecret && !config.HasCertificate(h.Config.PeerTLS, h.Config.ClusterSecretFile) {
+	if secure && !needsNoSecret && !config.HasCertificate(h.Config.PeerTLS, h.Config.ClusterSecretFile != "") {
 		return fmt.Errorf("peer URL %s is https, but neither --cluster-secret-file nor --peer-cert-file is set; set one of them, or change the URL to http", strings.Join(plan.PeerURLs, ","))
 	}
 	for _, m := range plan.Members {

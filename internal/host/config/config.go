@@ -413,10 +413,10 @@ func (c Config) withDefaults(host Network) Config {
 		c.ListenPeerURLs = ListenURLs(c.AdvertisePeerURLs, host)
 	}
 	if len(c.ListenPeerURLs) == 0 {
-		c.ListenPeerURLs = localhostURLs(DefaultScheme(c.PeerTLS, c.builtInCAFile()), "2380")
+		c.ListenPeerURLs = localhostURLs(DefaultScheme(c.PeerTLS, c.BuiltInCA()), "2380")
 	}
 	if len(c.ListenClientURLs) == 0 {
-		c.ListenClientURLs = localhostURLs(DefaultScheme(c.ClientTLS, c.builtInCAFile()), "2379")
+		c.ListenClientURLs = localhostURLs(DefaultScheme(c.ClientTLS, c.BuiltInCA()), "2379")
 	}
 	// "Every address" does not say how others reach this member. If --initial-cluster does, use
 	// the member's own entry there.

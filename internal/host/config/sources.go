@@ -219,8 +219,8 @@ func srvSource(c Config, r *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
 		Resolver:     r,
 		Domain:       c.DiscoverySRV,
 		Name:         c.DiscoverySRVName,
-		Secure:       HasCertificate(c.PeerTLS, c.builtInCAFile()),
-		ClientSecure: HasCertificate(c.ClientTLS, c.builtInCAFile()),
+		Secure:       HasCertificate(c.PeerTLS, c.BuiltInCA()),
+		ClientSecure: HasCertificate(c.ClientTLS, c.BuiltInCA()),
 	}, nil
 }
 

@@ -49,13 +49,13 @@ func (t TLSFiles) Given() bool {
 }
 
 // HasCertificate reports whether the port has a certificate.
-func HasCertificate(t TLSFiles, secret string) bool {
-	return secret != "" || t.CertFile != "" || SelfSigned(t) || t.ACME.given()
+func HasCertificate(t TLSFiles, builtInCA bool) bool {
+	return builtInCA || t.CertFile != "" || SelfSigned(t) || t.ACME.given()
 }
 
 // DefaultScheme returns the scheme of default URLs. With AutoTLS it is http, as in etcd.
-func DefaultScheme(t TLSFiles, secret string) string {
-	if secret != "" || t.CertFile != "" || t.ACME.given() {
+func DefaultScheme(t TLSFiles, builtInCA bool) string {
+	if builtInCA || t.CertFile != "" || t.ACME.given() {
 		return "https"
 	}
 	return "http"
@@ -154,7 +154,7 @@ func (c Config) validateSNI() error {
 	switch {
 	case (c.SNICertFile == "") != (c.SNIKeyFile == ""):
 		return errors.New("--sni-cert-file and --sni-key-file require each other")
-	case c.SNICertFile != "" && !HasCertificate(c.ClientTLS, c.builtInCAFile()):
+	case c.SNICertFile != "" && !HasCertificate(c.ClientTLS, c.BuiltInCA()):
 		return errors.New("--sni-cert-file adds a second certificate, but the client port has no first one: use --cert-file instead")
 	}
 	return nil
@@ -178,11 +178,11 @@ func (c Config) validateVerification() error {
 		switch {
 		case len(flags) == 0:
 			continue
-		case !HasCertificate(p.files, c.builtInCAFile()):
+		case !HasCertificate(p.files, c.BuiltInCA()):
 			why = "has no certificate: set --" + p.prefix + "cert-file"
 		case p.verified.AutoTLS && !p.verified.ClientCertAuth:
 			why = "has a self-signed certificate: set --" + p.prefix + "cert-file and --" + p.prefix + "trusted-ca-file"
-		case len(p.urls) > 0 && p.urls.allPlain():
+		case p.urls.allPlain():
 			why = "has only http URLs: use https"
 		default:
 			continue
@@ -192,8 +192,15 @@ func (c Config) validateVerification() error {
 	return nil
 }
 
-// BuiltInCA reports whether the member gets its certificates from the built-in CA.
-func (c Config) BuiltInCA() bool { return c.builtInCAFile() != "" }
+// BuiltInCA reports whether the member gets its certificates from the built-in CA: it has the cluster
+// secret, a join token, or the certificates from an earlier start.
+func (c Config) BuiltInCA() bool {
+	if c.ClusterSecretFile != "" || c.JoinTokenFile != "" {
+		return true
+	}
+	_, err := os.Stat(filepath.Join(cmp.Or(c.DataDir, cmp.Or(c.Name, DefaultName)+".conclave"), "pki"))
+	return err == nil
+}
 
 // TLSVersions returns the range of TLS versions; a maximum of 0 means Go's choice. The values
 // must have passed Validate.
@@ -213,19 +220,6 @@ func tlsVersion(flag, s string) (uint16, error) {
 		return tls.VersionTLS13, nil
 	}
 	return 0, fmt.Errorf("--%s: unexpected TLS version %q (must be one of: TLS1.2, TLS1.3)", flag, s)
-}
-
-// builtInCAFile returns the file that makes the built-in CA protect this member: the cluster secret,
-// a join token, or the certificates from an earlier start. It is empty if that CA does not.
-func (c Config) builtInCAFile() string {
-	if file := cmp.Or(c.ClusterSecretFile, c.JoinTokenFile); file != "" {
-		return file
-	}
-	dir := filepath.Join(cmp.Or(c.DataDir, cmp.Or(c.Name, DefaultName)+".conclave"), "pki")
-	if _, err := os.Stat(dir); err != nil {
-		return ""
-	}
-	return dir
 }
 
 // credentialHostKey is the name of the host key among systemd's credentials.

@@ -205,10 +205,7 @@ func OnlyLocal(urls []string) bool {
 }
 
 // IsLocal reports whether a URL can be reached only from this host.
-func IsLocal(v url.URL) bool { return isLoopback(v.Hostname()) || IsSocket(v) }
-
-// isLoopback reports whether a host can be reached only from this one.
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
+func IsLocal(v url.URL) bool {
+	ip, err := netip.ParseAddr(v.Hostname())
+	return v.Hostname() == "localhost" || err == nil && ip.IsLoopback() || IsSocket(v)
 }

@@ -215,7 +215,7 @@ func (c Config) validateSchemes() error {
 		{"listen-metrics-urls", "--cert-file, --key-file", c.ListenMetricsURLs, c.ClientTLS},
 		{"listen-console-urls", "--cert-file, --key-file", c.ListenConsoleURLs, c.ClientTLS},
 	} {
-		if u, ok := FirstSecure(l.urls); ok && !HasCertificate(l.files, c.builtInCAFile()) {
+		if u, ok := FirstSecure(l.urls); ok && !HasCertificate(l.files, c.BuiltInCA()) {
 			return fmt.Errorf("--%s: TLS key/cert (%s) must be provided for url %s with HTTPS scheme, or set --cluster-secret-file to use the built-in CA", l.flag, l.cert, u.String())
 		}
 		if !strings.Contains(l.flag, "peer") {
@@ -287,9 +287,9 @@ func (c Config) Warnings() []string {
 		urls URLs
 		tls  bool
 	}{
-		{"--listen-peer-urls", filled.ListenPeerURLs, HasCertificate(c.PeerTLS, "")},
-		{"--listen-client-urls", filled.ListenClientURLs, HasCertificate(c.ClientTLS, c.ClusterSecretFile)},
-		{"--listen-client-http-urls", c.ListenClientHTTPURLs, HasCertificate(c.ClientTLS, c.ClusterSecretFile)},
+		{"--listen-peer-urls", filled.ListenPeerURLs, HasCertificate(c.PeerTLS, false)},
+		{"--listen-client-urls", filled.ListenClientURLs, HasCertificate(c.ClientTLS, c.ClusterSecretFile != "")},
+		{"--listen-client-http-urls", c.ListenClientHTTPURLs, HasCertificate(c.ClientTLS, c.ClusterSecretFile != "")},
 	} {
 		if u, ok := FirstPlain(l.urls); ok && l.tls {
 			out = append(out, fmt.Sprintf("%s %s is plaintext: certificates are ignored for it; use https to encrypt it", l.flag, u.String()))

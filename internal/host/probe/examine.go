@@ -212,7 +212,7 @@ func (e *Result) registered(a bootstrap.Answer, self bootstrap.Self, missing str
 // remotePeers returns the members that a source names to a host that is not a member.
 func (e *Result) remotePeers() (doctor.Peers, error) {
 	h := e.host
-	self := bootstrap.Self{Name: "doctor", PeerURLs: []string{config.DefaultScheme(h.Config.PeerTLS, h.Config.ClusterSecretFile) + "://localhost:2380"}}
+	self := bootstrap.Self{Name: "doctor", PeerURLs: []string{config.DefaultScheme(h.Config.PeerTLS, h.Config.ClusterSecretFile != "") + "://localhost:2380"}}
 	var answer bootstrap.Answer
 	if h.Config.InitialCluster != "" {
 		list, err := bootstrap.ParseRunningCluster(h.Config.InitialCluster)
