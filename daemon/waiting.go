@@ -27,19 +27,19 @@ const (
 type startStatus struct {
 	first, max time.Duration
 	// diagnose looks for the cause when a step takes very long. It may be nil.
-	diagnose  func(context.Context)
-	openEnded atomic.Bool // the wait may last indefinitely, as for a standby, so it is not diagnosed
+	diagnose    func(context.Context)
+	openEnded   atomic.Bool   // the wait may last indefinitely, as for a standby, so it is not diagnosed
+	stepChanged chan struct{} // tells logUntil that the next step has begun
 
-	mu          sync.Mutex
-	what        string
-	missing     string
-	since       time.Time
-	publish     func([]byte)  // may be nil
-	stepChanged chan struct{} // closed when the next step begins
+	mu      sync.Mutex
+	what    string
+	missing string
+	since   time.Time
+	publish func([]byte) // may be nil
 }
 
 func newStartStatus() *startStatus {
-	return &startStatus{first: firstWaitLog, max: maxWaitLog, stepChanged: make(chan struct{})}
+	return &startStatus{first: firstWaitLog, max: maxWaitLog, stepChanged: make(chan struct{}, 1)}
 }
 
 func (w *startStatus) setWaiting(what string) {
@@ -49,8 +49,7 @@ func (w *startStatus) setWaiting(what string) {
 		return
 	}
 	w.what, w.missing, w.since = what, "", time.Now()
-	close(w.stepChanged)
-	w.stepChanged = make(chan struct{})
+	wait.Signal(w.stepChanged)
 	w.publishLocked()
 }
 
@@ -84,7 +83,7 @@ func (w *startStatus) setMissing(missing string) {
 // over.
 func (w *startStatus) logUntil(ctx context.Context, done <-chan struct{}, log zerolog.Logger) {
 	backoff := wait.Backoff{Min: w.first, Max: w.max}
-	pause, changed := backoff.Next(), w.next()
+	pause := backoff.Next()
 	for {
 		select {
 		case <-time.After(pause):
@@ -93,21 +92,15 @@ func (w *startStatus) logUntil(ctx context.Context, done <-chan struct{}, log ze
 			if pause >= min(diagnoseAfter, w.max) && w.diagnose != nil && !w.openEnded.Load() {
 				w.diagnose(ctx)
 			}
-		case <-changed:
+		case <-w.stepChanged:
 			backoff.Reset()
-			pause, changed = backoff.Next(), w.next()
+			pause = backoff.Next()
 		case <-done:
 			return
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-func (w *startStatus) next() <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.stepChanged
 }
 
 func (w *startStatus) logOnce(log zerolog.Logger) {
