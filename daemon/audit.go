@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -54,18 +52,13 @@ func (a *attempt) openAudit(context.Context) error {
 }
 
 func (a *attempt) registerAudit() {
-	count := func(name, help string, of func(audit.Stats) uint64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(of(a.audit.Stats())) })
-	}
-	gauge := func(name, help string, of func(audit.Stats) uint64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(of(a.audit.Stats())) })
-	}
+	stats := a.audit.Stats
 	a.registry.MustRegister(
-		count("conclave_audit_records_total", "Number of records written to the audit log.", func(s audit.Stats) uint64 { return s.Written }),
-		count("conclave_audit_dropped_total", "Number of audit records dropped because the queue was full or a write failed.", func(s audit.Stats) uint64 { return s.Dropped }),
-		count("conclave_audit_write_failures_total", "Number of failed writes to the audit log.", func(s audit.Stats) uint64 { return s.Failures }),
-		gauge("conclave_audit_queue_records", "Number of audit records waiting to be written.", func(s audit.Stats) uint64 { return uint64(s.Waiting) }),
-		gauge("conclave_audit_anchored_record", "Sequence number of this member's newest audit record that is anchored in the cluster.", func(s audit.Stats) uint64 { return s.Anchored }),
+		counterFunc("conclave_audit_records_total", "Number of records written to the audit log.", func() uint64 { return stats().Written }),
+		counterFunc("conclave_audit_dropped_total", "Number of audit records dropped because the queue was full or a write failed.", func() uint64 { return stats().Dropped }),
+		counterFunc("conclave_audit_write_failures_total", "Number of failed writes to the audit log.", func() uint64 { return stats().Failures }),
+		gaugeFunc("conclave_audit_queue_records", "Number of audit records waiting to be written.", func() float64 { return float64(stats().Waiting) }),
+		gaugeFunc("conclave_audit_anchored_record", "Sequence number of this member's newest audit record that is anchored in the cluster.", func() float64 { return float64(stats().Anchored) }),
 	)
 }
 

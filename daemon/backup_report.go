@@ -83,9 +83,6 @@ func restorableMetrics(report func() *conclavepb.RaftReport) prometheus.Collecto
 }
 
 func (b *backups) registerBackups(k *backup.Keeper, every time.Duration) {
-	gauge := func(name, help string, of func(backup.Stats) float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return of(k.Stats()) })
-	}
 	stamp := func(at time.Time) float64 {
 		if at.IsZero() {
 			return 0
@@ -93,13 +90,12 @@ func (b *backups) registerBackups(k *backup.Keeper, every time.Duration) {
 		return float64(time.Now().Add(-time.Since(at)).UnixMilli()) / 1000 // the clock may have been set since
 	}
 	b.registry.MustRegister(
-		gauge("conclave_backup_interval_seconds", "Configured interval between backups (--backup-every).", func(backup.Stats) float64 { return every.Seconds() }),
-		gauge("conclave_backup_last_success_timestamp_seconds", "Unix time of the newest successful backup known to this member, or 0 if there is none.", func(s backup.Stats) float64 { return stamp(s.Last.At) }),
-		gauge("conclave_backup_last_size_bytes", "Size of the newest successful backup.", func(s backup.Stats) float64 { return float64(s.Last.Size) }),
-		gauge("conclave_backup_last_duration_seconds", "Duration of this member's last successful backup.", func(s backup.Stats) float64 { return s.Took.Seconds() }),
-		gauge("conclave_backup_last_restore_timestamp_seconds", "Unix time of this member's last test restore of a backup, or 0 if there was none.", func(s backup.Stats) float64 { return stamp(s.Tried) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "conclave_backup_failures_total", Help: "Number of failed backups on this member. Each is retried."},
-			func() float64 { return float64(k.Stats().Failures) }),
+		gaugeFunc("conclave_backup_interval_seconds", "Configured interval between backups (--backup-every).", every.Seconds),
+		gaugeFunc("conclave_backup_last_success_timestamp_seconds", "Unix time of the newest successful backup known to this member, or 0 if there is none.", func() float64 { return stamp(k.Stats().Last.At) }),
+		gaugeFunc("conclave_backup_last_size_bytes", "Size of the newest successful backup.", func() float64 { return float64(k.Stats().Last.Size) }),
+		gaugeFunc("conclave_backup_last_duration_seconds", "Duration of this member's last successful backup.", func() float64 { return k.Stats().Took.Seconds() }),
+		gaugeFunc("conclave_backup_last_restore_timestamp_seconds", "Unix time of this member's last test restore of a backup, or 0 if there was none.", func() float64 { return stamp(k.Stats().Tried) }),
+		counterFunc("conclave_backup_failures_total", "Number of failed backups on this member. Each is retried.", func() uint64 { return k.Stats().Failures }),
 	)
 }
 
@@ -121,16 +117,13 @@ func (b *backups) continuousReport(base backup.Name) *conclavepb.ContinuousRepor
 }
 
 func (b *backups) registerShipper(s *shipper.Shipper) {
-	counter := func(name, help string, of func(shipper.Stats) uint64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(of(s.Stats())) })
-	}
 	b.registry.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "conclave_backup_lag_seconds", Help: "Age of the oldest change that continuous backup cannot restore yet. It is 0 on members that do not ship changes."},
+		gaugeFunc("conclave_backup_lag_seconds", "Age of the oldest change that continuous backup cannot restore yet. It is 0 on members that do not ship changes.",
 			func() float64 { return s.Stats().Lag.Seconds() }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "conclave_backup_max_loss_seconds", Help: "Configured limit of the lag of continuous backup (--backup-max-loss)."},
+		gaugeFunc("conclave_backup_max_loss_seconds", "Configured limit of the lag of continuous backup (--backup-max-loss).",
 			config.BackupMaxLoss(b.host.Config).Seconds),
-		counter("conclave_backup_segments_total", "Number of segments that this member has shipped.", func(s shipper.Stats) uint64 { return s.Segments }),
-		counter("conclave_backup_segment_failures_total", "Number of failed attempts to ship a segment, and of damaged segments found.", func(s shipper.Stats) uint64 { return s.Failures }),
-		counter("conclave_backup_gaps_total", "Number of gaps in continuous backup that this member found. Each triggers a snapshot.", func(s shipper.Stats) uint64 { return s.Gaps }),
+		counterFunc("conclave_backup_segments_total", "Number of segments that this member has shipped.", func() uint64 { return s.Stats().Segments }),
+		counterFunc("conclave_backup_segment_failures_total", "Number of failed attempts to ship a segment, and of damaged segments found.", func() uint64 { return s.Stats().Failures }),
+		counterFunc("conclave_backup_gaps_total", "Number of gaps in continuous backup that this member found. Each triggers a snapshot.", func() uint64 { return s.Stats().Gaps }),
 	)
 }

@@ -7,6 +7,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
+func gaugeFunc(name, help string, value func() float64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
+}
+
+func counterFunc(name, help string, value func() uint64) prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
+}
+
 // processMetrics returns etcd's metrics of the process and of its feature gates.
 func processMetrics(c Config) []prometheus.Collector {
 	gates := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "etcd_server_feature_enabled",
@@ -31,8 +39,8 @@ func processMetrics(c Config) []prometheus.Collector {
 	}
 	return []prometheus.Collector{
 		gates,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "os_fd_used", Help: "The number of used file descriptors."}, usedFiles),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "os_fd_limit", Help: "The file descriptor limit."}, fileLimit),
+		gaugeFunc("os_fd_used", "The number of used file descriptors.", usedFiles),
+		gaugeFunc("os_fd_limit", "The file descriptor limit.", fileLimit),
 	}
 }
 
