@@ -156,11 +156,8 @@ func (s backupSource) Tell(ctx context.Context, g backup.Good) (newest backup.Go
 	if err != nil {
 		return newest
 	}
-	var mu sync.Mutex
 	s.askAll(ctx, kindBackup, payload, func(answer []byte) {
 		known, err := decodeBackup(answer)
-		mu.Lock()
-		defer mu.Unlock()
 		if err == nil && known.At.After(newest.At) {
 			newest = known
 		}
@@ -168,17 +165,20 @@ func (s backupSource) Tell(ctx context.Context, g backup.Good) (newest backup.Go
 	return newest
 }
 
-// askAll calls all other members, and passes their answers to use, concurrently.
+// askAll calls all other members concurrently, and passes their answers to use as they arrive, one at a time.
 func (s backupSource) askAll(ctx context.Context, kind mesh.Kind, payload []byte, use func(answer []byte)) {
 	ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
+	var mu sync.Mutex
 	for _, m := range s.member.View().Members.All() {
 		if m.ID == s.host.ID.MemberID {
 			continue
 		}
 		asked.Go(func() {
 			if answer, err := s.mesh.Call(ctx, m.ID, kind, payload); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
 				use(answer)
 			}
 		})

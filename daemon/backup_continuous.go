@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
@@ -131,10 +130,7 @@ func (s *segmentSource) Exchange(ctx context.Context, own shipper.Progress) (all
 	if err != nil {
 		return nil
 	}
-	var mu sync.Mutex
 	s.askAll(ctx, kindSegments, payload, func(answer []byte) {
-		mu.Lock()
-		defer mu.Unlock()
 		var p shipper.Progress
 		if _, err := binary.Decode(answer, binary.BigEndian, &p); err == nil {
 			all = append(all, p)
