@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"strings"
@@ -84,8 +85,5 @@ func (a *attempt) requestJoin(id uint64, name string, peerURLs []string) string 
 	}
 	valid := func() bool { return m.View().Ledger.HasUsableToken(id, a.host.Now().Unix()) }
 	m.RequestJoin(autopilot.Host{ID: id, Name: name, PeerURLs: peerURLs, Valid: valid})
-	if why := a.whyStandby(m, name); why != "" {
-		return why
-	}
-	return "waiting for the leader to add this host"
+	return cmp.Or(a.whyStandby(m, name), "waiting for the leader to add this host")
 }

@@ -39,17 +39,14 @@ func (sec *security) hostName(id uint64) string {
 	if !listed && !members.Removed(id) {
 		return ""
 	}
-	hex := fmt.Sprintf("%x", id)
-	var initial string
-	for _, m := range sec.host.ID.Members {
-		if m.ID == id && m.Name != hex {
-			initial = m.Name
-		}
+	initial := sec.host.ID.InitialName(id)
+	if initial == hex(id) {
+		initial = ""
 	}
 	former := members.Formers()[id]
 	urls := slices.Concat(current.PeerURLs, former.PeerURLs)
 	readmitted, _ := members.LastRemoved(func(f fsm.Former) bool { return f.Name != "" && slices.Equal(f.PeerURLs, urls) })
-	return cmp.Or(current.Name, former.Name, initial, readmitted.Name, hex)
+	return cmp.Or(current.Name, former.Name, initial, readmitted.Name, hex(id))
 }
 
 // checkNotRejoined refuses to evict a removed member whose host autopilot may have added again. That
