@@ -66,11 +66,7 @@ func (p *parser) limit(n *yaml.Node) error {
 	l := &conclavepb.Limit{}
 	subjects := 0
 	subject := func(what string, keep func(string)) field {
-		return field{what, func(n *yaml.Node) error {
-			var value string
-			if err := text(&value, "the "+what+" of a limit")(n); err != nil {
-				return err
-			}
+		return field{what, scalar("the "+what+" of a limit", func(n *yaml.Node, value string) error {
 			if value == "" && what != "prefix" || len(value) > maxLimitName {
 				return fault(n, "the %s of a limit must be 1 to %d bytes long, not %d", what, maxLimitName, len(value))
 			}
@@ -80,20 +76,15 @@ func (p *parser) limit(n *yaml.Node) error {
 			subjects++
 			keep(value)
 			return nil
-		}}
+		})}
 	}
 	number := func(what string, to *uint64, parse func(string) (uint64, error)) field {
-		return field{what, func(n *yaml.Node) error {
-			var value string
-			if err := text(&value, what)(n); err != nil {
-				return err
-			}
-			var err error
+		return field{what, scalar(what, func(n *yaml.Node, value string) (err error) {
 			if *to, err = parse(value); err != nil || *to == 0 {
 				return fault(n, "%s is %q; it must be a positive number", what, value)
 			}
 			return nil
-		}}
+		})}
 	}
 	decimal := func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 63) }
 	err := mapping(n, "a limit",

@@ -90,49 +90,55 @@ func keysOf(known []field) string {
 	return strings.Join(keys, ", ")
 }
 
-// list parses each element of a list. An empty value is an empty list.
-func list(n *yaml.Node, what string, each reader) error {
-	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
+// list reads each element of a list. An empty value is an empty list.
+func list(what string, each reader) reader {
+	return func(n *yaml.Node) error {
+		if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
+			return nil
+		}
+		if n.Kind != yaml.SequenceNode {
+			return fault(n, "%s must be a list", what)
+		}
+		for _, e := range n.Content {
+			if err := each(e); err != nil {
+				return err
+			}
+		}
 		return nil
 	}
-	if n.Kind != yaml.SequenceNode {
-		return fault(n, "%s must be a list", what)
-	}
-	for _, e := range n.Content {
-		if err := each(e); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
-// text reads a value as it is written, so that a name 007 stays one. Its errors do not contain
-// the value, which may be secret.
-func text(to *string, what string) reader {
+// scalar reads a value as it is written, so that a name 007 stays one, and passes it to use. Its own
+// errors do not contain the value, which may be secret.
+func scalar(what string, use func(n *yaml.Node, value string) error) reader {
 	return func(n *yaml.Node) error {
 		if n.Kind != yaml.ScalarNode || n.ShortTag() == "!!null" {
 			return fault(n, "%s must be a string", what)
 		}
-		*to = n.Value
-		if n.ShortTag() == "!!binary" && n.Decode(to) != nil {
+		value := n.Value
+		if n.ShortTag() == "!!binary" && n.Decode(&value) != nil {
 			return fault(n, "%s is not valid base64", what)
 		}
-		return nil
+		return use(n, value)
 	}
+}
+
+// text stores a scalar.
+func text(to *string, what string) reader {
+	return scalar(what, func(_ *yaml.Node, value string) error {
+		*to = value
+		return nil
+	})
 }
 
 // choice parses a value that must be one of a few, in upper or lower case.
 func choice[T any](to *T, what string, names []string, values map[string]T) reader {
-	return func(n *yaml.Node) error {
-		var given string
-		if err := text(&given, what)(n); err != nil {
-			return err
-		}
+	return scalar(what, func(n *yaml.Node, given string) error {
 		value, ok := values[strings.ToLower(given)]
 		if !ok {
 			return fault(n, "%s is %q; it must be %s", what, given, strings.Join(names, " or "))
 		}
 		*to = value
 		return nil
-	}
+	})
 }

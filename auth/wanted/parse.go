@@ -97,15 +97,15 @@ func (p *parser) file(n *yaml.Node) error {
 			authentication = true
 			return choice(&p.state.Authentication, "authentication", []string{"on", "off"}, switches)(n)
 		}},
-		field{"users", func(n *yaml.Node) error { return list(n, "users", p.user) }},
-		field{"roles", func(n *yaml.Node) error { return list(n, "roles", p.role) }},
+		field{"users", list("users", p.user)},
+		field{"roles", list("roles", p.role)},
 		field{"limits", func(n *yaml.Node) error {
 			p.state.HasLimits = true
-			return list(n, "limits", p.limit)
+			return list("limits", p.limit)(n)
 		}},
 		field{"login-rules", func(n *yaml.Node) error {
 			p.state.HasLoginRules = true
-			return list(n, "login-rules", p.loginRule)
+			return list("login-rules", p.loginRule)(n)
 		}},
 	)
 	if err != nil {
@@ -146,20 +146,17 @@ func checkVersion(n *yaml.Node) error {
 
 // name returns a reader for the name of a user or role, which must be unique.
 func (p *parser) name(to *string, kind string) reader {
-	return func(n *yaml.Node) error {
-		if err := text(to, "the name of a "+kind)(n); err != nil {
-			return err
+	return scalar("the name of a "+kind, func(n *yaml.Node, name string) error {
+		if name == "" || len(name) > maxName {
+			return fault(n, "the name of a %s must be 1 to %d bytes long, not %d", kind, maxName, len(name))
 		}
-		if *to == "" || len(*to) > maxName {
-			return fault(n, "the name of a %s must be 1 to %d bytes long, not %d", kind, maxName, len(*to))
-		}
-		id := kind + " " + *to
+		id := kind + " " + name
 		if line, ok := p.names[id]; ok {
-			return fault(n, "%s %q is already defined on line %d", kind, *to, line)
+			return fault(n, "%s %q is already defined on line %d", kind, name, line)
 		}
-		p.names[id] = n.Line
+		*to, p.names[id] = name, n.Line
 		return nil
-	}
+	})
 }
 
 func (p *parser) user(n *yaml.Node) error {
@@ -167,31 +164,23 @@ func (p *parser) user(n *yaml.Node) error {
 	certificate := false
 	err := mapping(n, "a user",
 		field{"name", p.name(&u.Name, "user")},
-		field{"password-hash", func(n *yaml.Node) error {
-			if err := text(&u.Hash, "password-hash")(n); err != nil {
-				return err
-			}
-			if !token.IsHash(u.Hash) {
+		field{"password-hash", scalar("password-hash", func(n *yaml.Node, hash string) error {
+			if !token.IsHash(hash) {
 				return fault(n, "password-hash is not a bcrypt hash, which has 60 characters and begins with $2")
 			}
+			u.Hash = hash
 			return nil
-		}},
+		})},
 		field{"password-file", text(&u.PasswordFile, "password-file")},
 		field{"certificate", choice(&certificate, "certificate", []string{"true", "false"}, switches)},
-		field{"roles", func(n *yaml.Node) error {
-			return list(n, "the roles of a user", func(n *yaml.Node) error {
-				var role string
-				if err := text(&role, "a role of a user")(n); err != nil {
-					return err
-				}
-				if slices.Contains(u.Roles, role) {
-					return fault(n, "the user has the role %q twice", role)
-				}
-				u.Roles = append(u.Roles, role)
-				p.needs = append(p.needs, need{role, n})
-				return nil
-			})
-		}},
+		field{"roles", list("the roles of a user", scalar("a role of a user", func(n *yaml.Node, role string) error {
+			if slices.Contains(u.Roles, role) {
+				return fault(n, "the user has the role %q twice", role)
+			}
+			u.Roles = append(u.Roles, role)
+			p.needs = append(p.needs, need{role, n})
+			return nil
+		}))},
 	)
 	switch {
 	case err != nil:
@@ -212,37 +201,29 @@ func (p *parser) role(n *yaml.Node) error {
 	var r Role
 	err := mapping(n, "a role",
 		field{"name", p.name(&r.Name, "role")},
-		field{"permissions", func(n *yaml.Node) error {
-			return list(n, "the permissions of a role", func(n *yaml.Node) error {
-				perm, err := permission(n)
-				if err != nil {
-					return err
-				}
-				if i := find(r.Permissions, perm); i >= 0 {
-					return fault(n, "the role has two permissions on %s; specify only one, such as readwrite", rangeText(perm))
-				}
-				r.Permissions = append(r.Permissions, perm)
-				return nil
-			})
-		}},
-		field{"rights", func(n *yaml.Node) error {
-			return list(n, "the rights of a role", func(n *yaml.Node) error {
-				var right string
-				if err := text(&right, "an entry of rights")(n); err != nil {
-					return err
-				}
-				switch right = lowerKeywords(right); {
-				case auth.CheckRight(right) != nil:
-					return fault(n, "unknown right %q; a role can have the rights %s, issue client NAMES max NUMBER, issue server HOSTS max NUMBER, and permissions on keys", right, strings.Join(auth.Rights, ", "))
-				case slices.Contains(r.Rights, right):
-					return fault(n, "the role has the right %q twice", right)
-				case slices.ContainsFunc(r.Rights, func(other string) bool { return auth.Replaces(right, other) }):
-					return fault(n, "the role has the right %q twice, with different limits; specify only one", right)
-				}
-				r.Rights = append(r.Rights, right)
-				return nil
-			})
-		}},
+		field{"permissions", list("the permissions of a role", func(n *yaml.Node) error {
+			perm, err := permission(n)
+			if err != nil {
+				return err
+			}
+			if i := find(r.Permissions, perm); i >= 0 {
+				return fault(n, "the role has two permissions on %s; specify only one, such as readwrite", rangeText(perm))
+			}
+			r.Permissions = append(r.Permissions, perm)
+			return nil
+		})},
+		field{"rights", list("the rights of a role", scalar("an entry of rights", func(n *yaml.Node, right string) error {
+			switch right = lowerKeywords(right); {
+			case auth.CheckRight(right) != nil:
+				return fault(n, "unknown right %q; a role can have the rights %s, issue client NAMES max NUMBER, issue server HOSTS max NUMBER, and permissions on keys", right, strings.Join(auth.Rights, ", "))
+			case slices.Contains(r.Rights, right):
+				return fault(n, "the role has the right %q twice", right)
+			case slices.ContainsFunc(r.Rights, func(other string) bool { return auth.Replaces(right, other) }):
+				return fault(n, "the role has the right %q twice, with different limits; specify only one", right)
+			}
+			r.Rights = append(r.Rights, right)
+			return nil
+		}))},
 	)
 	switch {
 	case err != nil:
@@ -291,29 +272,24 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 	err := mapping(n, "a permission",
 		field{"access", choice(&access, "access", []string{"read", "write", "readwrite"}, accesses)},
 		field{"key", place(text(&key, "key"))},
-		field{"prefix", place(func(n *yaml.Node) error {
-			if err := text(&key, "prefix")(n); err != nil {
-				return err
-			}
-			end = prefixEnd(key)
-			key = cmp.Or(key, openEnd) // the first key there is
+		field{"prefix", place(scalar("prefix", func(_ *yaml.Node, prefix string) error {
+			end = prefixEnd(prefix)
+			key = cmp.Or(prefix, openEnd) // the first key there is
 			return nil
-		})},
+		}))},
 		field{"range", place(func(n *yaml.Node) error {
 			var ends []string
-			err := list(n, "range", func(n *yaml.Node) error {
-				ends = append(ends, "")
-				return text(&ends[len(ends)-1], "a bound of a range")(n)
-			})
+			err := list("range", scalar("a bound of a range", func(_ *yaml.Node, bound string) error {
+				ends = append(ends, bound)
+				return nil
+			}))(n)
 			if err != nil {
 				return err
 			}
 			if len(ends) != 2 || ends[1] != "" && ends[1] <= ends[0] {
 				return fault(n, `range must be [FIRST, END]: the first key and a greater, exclusive end key, or "" for no upper bound`)
 			}
-			if key, end = ends[0], ends[1]; end == "" {
-				end = openEnd
-			}
+			key, end = ends[0], cmp.Or(ends[1], openEnd)
 			return nil
 		})},
 	)
