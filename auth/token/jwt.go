@@ -3,7 +3,6 @@ package token
 import (
 	"crypto"
 	"crypto/ecdsa"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"time"
@@ -53,13 +52,11 @@ func NewJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
 		}
 		j.sign, j.verify = priv, priv
 	case *jwt.SigningMethodECDSA:
-		err = j.keys(priv, pub, func(b []byte) (crypto.Signer, error) { return asSigner(jwt.ParseECPrivateKeyFromPEM(b)) },
-			func(b []byte) (crypto.PublicKey, error) { return jwt.ParseECPublicKeyFromPEM(b) })
+		err = setKeys(j, priv, pub, jwt.ParseECPrivateKeyFromPEM, jwt.ParseECPublicKeyFromPEM)
 	case *jwt.SigningMethodEd25519:
-		err = j.keys(priv, pub, edSigner, func(b []byte) (crypto.PublicKey, error) { return jwt.ParseEdPublicKeyFromPEM(b) })
+		err = setKeys(j, priv, pub, jwt.ParseEdPrivateKeyFromPEM, jwt.ParseEdPublicKeyFromPEM)
 	default:
-		err = j.keys(priv, pub, func(b []byte) (crypto.Signer, error) { return asSigner(jwt.ParseRSAPrivateKeyFromPEM(b)) },
-			func(b []byte) (crypto.PublicKey, error) { return jwt.ParseRSAPublicKeyFromPEM(b) })
+		err = setKeys(j, priv, pub, jwt.ParseRSAPrivateKeyFromPEM, jwt.ParseRSAPublicKeyFromPEM)
 	}
 	if err != nil {
 		return nil, err
@@ -79,25 +76,8 @@ func (j *JWT) restrict(audience string) {
 	j.parser = jwt.NewParser(append(j.rules(), jwt.WithAudience(audience))...)
 }
 
-// asSigner returns a key as a Signer, and nil if there is an error: a nil key in a Signer would
-// not be nil.
-func asSigner[T crypto.Signer](key T, err error) (crypto.Signer, error) {
-	if err != nil {
-		return nil, err
-	}
-	return key, nil
-}
-
-func edSigner(b []byte) (crypto.Signer, error) {
-	key, err := jwt.ParseEdPrivateKeyFromPEM(b)
-	if err != nil {
-		return nil, err
-	}
-	return key.(ed25519.PrivateKey), nil // the only one it returns
-}
-
-// keys sets the keys from a private key, a public one, or a pair.
-func (j *JWT) keys(priv, pub []byte, private func([]byte) (crypto.Signer, error), public func([]byte) (crypto.PublicKey, error)) error {
+// setKeys sets the keys of j from a private key, a public one, or a pair.
+func setKeys[Private, Public any](j *JWT, priv, pub []byte, private func([]byte) (Private, error), public func([]byte) (Public, error)) error {
 	if len(priv) == 0 && len(pub) == 0 {
 		return errNoKey
 	}
@@ -106,11 +86,9 @@ func (j *JWT) keys(priv, pub []byte, private func([]byte) (crypto.Signer, error)
 		if err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
-		key, err := public(text)
-		if err != nil {
+		if j.verify, err = public(text); err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
-		j.verify = key
 	}
 	if len(priv) == 0 {
 		return nil
@@ -119,14 +97,14 @@ func (j *JWT) keys(priv, pub []byte, private func([]byte) (crypto.Signer, error)
 	if err != nil {
 		return fmt.Errorf("priv-key: %w", err)
 	}
-	key, err := private(text)
-	if err != nil {
+	if j.sign, err = private(text); err != nil {
 		return fmt.Errorf("priv-key: %w", err)
 	}
-	if given, ok := j.verify.(interface{ Equal(crypto.PublicKey) bool }); ok && !given.Equal(key.Public()) {
+	own := j.sign.(crypto.Signer).Public() // the parsers return no other keys
+	if given, ok := j.verify.(interface{ Equal(crypto.PublicKey) bool }); ok && !given.Equal(own) {
 		return errKeyPair
 	}
-	j.sign, j.verify = key, key.Public()
+	j.verify = own
 	return nil
 }
 
