@@ -112,10 +112,7 @@ func grantOf(perms []*authpb.Permission) grant {
 
 // join merges the grants of several roles. A single one is returned as it is, not copied.
 func join(grants []grant) grant {
-	switch len(grants) {
-	case 0:
-		return grant{}
-	case 1:
+	if len(grants) == 1 {
 		return grants[0]
 	}
 	var read, write []span

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"encoding/base64"
 	"maps"
 	"slices"
@@ -169,12 +170,8 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) error {
 	if s.Current().users[r.GetName()] != nil {
 		return ErrUserExists
 	}
-	options := r.GetOptions()
-	if options == nil {
-		options = &authpb.UserAddOptions{}
-	}
-	u := &User{name: r.GetName(), options: options}
-	if !options.GetNoPassword() {
+	u := &User{name: r.GetName(), options: cmp.Or(r.GetOptions(), &authpb.UserAddOptions{})}
+	if u.HasPassword() {
 		hash, err := base64.StdEncoding.DecodeString(r.GetHashedPassword())
 		if err != nil {
 			return ErrNoPassword
