@@ -135,13 +135,11 @@ func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, at int64) {
 	skip := max(0, from-1) // a line that begins at from has its newline before it
 	b := bufio.NewReader(io.NewSectionReader(f, skip, min(size-skip, 2*lookBack)))
 	if at = skip; from > 0 {
-		cut, err := b.ReadSlice('\n')
-		for at += int64(len(cut)); errors.Is(err, bufio.ErrBufferFull); at += int64(len(cut)) {
-			cut, err = b.ReadSlice('\n')
-		}
+		cut, err := b.ReadBytes('\n')
 		if err != nil {
 			return r, size
 		}
+		at += int64(len(cut))
 	}
 	for { // a crash leaves lines that are cut
 		line, err := b.ReadBytes('\n')

@@ -89,9 +89,7 @@ func (q *queue) reservePlace(ctx context.Context, r *Record) error {
 			return err
 		}
 		if timeout == nil {
-			timer := time.NewTimer(stallTimeout)
-			defer timer.Stop()
-			timeout = timer.C
+			timeout = time.After(stallTimeout)
 		}
 		select {
 		case <-room:
