@@ -29,27 +29,18 @@ func RecordLogin(i *pb.Issued, rule *pb.LoginRule, now int64) ([]byte, error) {
 
 // LoginRule returns the login rule with this name, nil for none.
 func (v *View) LoginRule(name string) *pb.LoginRule {
-	if v == nil {
-		return nil
-	}
-	return v.rules[name]
+	return v.orEmpty().rules[name]
 }
 
 // LoginRules returns the login rules, ordered by name.
 func (v *View) LoginRules() []*pb.LoginRule {
-	if v == nil {
-		return nil
-	}
-	return slices.SortedFunc(maps.Values(v.rules), func(a, b *pb.LoginRule) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	return slices.SortedFunc(maps.Values(v.orEmpty().rules), func(a, b *pb.LoginRule) int { return cmp.Compare(a.GetName(), b.GetName()) })
 }
 
 // LoginRuleStatus is LoginRules with the number of certificates of each that are valid at the time now.
 func (v *View) LoginRuleStatus(now int64) (list []*pb.LoginRuleStatus) {
-	if v == nil {
-		return nil
-	}
 	counts := map[string]uint32{}
-	for _, i := range v.logins(now).valid {
+	for _, i := range v.orEmpty().logins(now).valid {
 		counts[i.GetLogin().GetRule()]++
 	}
 	for _, r := range v.LoginRules() {

@@ -21,10 +21,7 @@ func memberKey(id uint64) string { return fmt.Sprintf("%smember %x", separator, 
 // RevocationGeneration returns the number of the latest revocation or deletion of a user, 0 if there
 // was none.
 func (v *View) RevocationGeneration() (generation uint64) {
-	if v == nil {
-		return 0
-	}
-	for _, n := range v.noted {
+	for _, n := range v.orEmpty().noted {
 		generation = max(generation, n.GetNumber())
 	}
 	return generation

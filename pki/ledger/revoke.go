@@ -46,10 +46,7 @@ func (v *View) Status(serial []byte, user string) Status {
 
 // Revoked returns the revoked certificates by serial number.
 func (v *View) Revoked() map[string]*pb.Revoked {
-	if v == nil {
-		return nil
-	}
-	return v.revoked
+	return v.orEmpty().revoked
 }
 
 // revoke revokes one certificate, or all of a user or a member.

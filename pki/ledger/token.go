@@ -68,18 +68,12 @@ func TokenID(key []byte) []byte {
 
 // Token returns the join token with this id, nil for none.
 func (v *View) Token(id []byte) *pb.JoinToken {
-	if v == nil {
-		return nil
-	}
-	return v.tokens[string(id)]
+	return v.orEmpty().tokens[string(id)]
 }
 
 // Tokens returns the join tokens, ordered by expiry and then ID.
 func (v *View) Tokens() []*pb.JoinToken {
-	if v == nil {
-		return nil
-	}
-	return slices.SortedFunc(maps.Values(v.tokens), func(a, b *pb.JoinToken) int {
+	return slices.SortedFunc(maps.Values(v.orEmpty().tokens), func(a, b *pb.JoinToken) int {
 		return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), bytes.Compare(a.GetId(), b.GetId()))
 	})
 }

@@ -29,6 +29,16 @@ type View struct {
 	earliest int64                    // no recorded certificate expires before this
 }
 
+// emptyView is what a nil View reads as.
+var emptyView View
+
+func (v *View) orEmpty() *View {
+	if v == nil {
+		return &emptyView
+	}
+	return v
+}
+
 // Generation returns the running CAs, which sign new certificates. ok is false before the cluster has
 // any, and for a nil View.
 func (v *View) Generation() (g *pb.Generation, ok bool) {
@@ -41,55 +51,37 @@ func (v *View) Generation() (g *pb.Generation, ok bool) {
 
 // Generations returns all CAs that the cluster has ever had, the running ones last.
 func (v *View) Generations() []*pb.Generation {
-	if v == nil {
-		return nil
-	}
-	return slices.Clone(v.trust.GetGenerations())
+	return slices.Clone(v.Trust().GetGenerations())
 }
 
 // Certified returns the latest certificate of a member. ok is false if the member has never had one.
 func (v *View) Certified(id uint64) (m *pb.CertifiedMember, ok bool) {
-	if v == nil {
-		return nil, false
-	}
-	m, ok = v.members[id]
+	m, ok = v.orEmpty().members[id]
 	return m, ok
 }
 
 // Members returns the latest certificates of all members, ordered by id.
 func (v *View) Members() []*pb.CertifiedMember {
-	if v == nil {
-		return nil
-	}
-	return slices.SortedFunc(maps.Values(v.members), func(a, b *pb.CertifiedMember) int { return cmp.Compare(a.GetId(), b.GetId()) })
+	return slices.SortedFunc(maps.Values(v.orEmpty().members), func(a, b *pb.CertifiedMember) int { return cmp.Compare(a.GetId(), b.GetId()) })
 }
 
 // Issued returns the inventory, ordered by expiry and then serial number.
 func (v *View) Issued() []*pb.Issued {
-	if v == nil {
-		return nil
-	}
-	return slices.SortedFunc(maps.Values(v.issued), func(a, b *pb.Issued) int {
+	return slices.SortedFunc(maps.Values(v.orEmpty().issued), func(a, b *pb.Issued) int {
 		return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), bytes.Compare(a.GetSerial(), b.GetSerial()))
 	})
 }
 
 // Record returns the inventory's record of a certificate, nil if there is none.
 func (v *View) Record(serial []byte) *pb.Issued {
-	if v == nil {
-		return nil
-	}
-	return v.issued[string(serial)]
+	return v.orEmpty().issued[string(serial)]
 }
 
 // InInventory reports whether the inventory contains exactly this certificate (DER), and not only one
 // with the same serial number.
 func (v *View) InInventory(serial, der []byte) bool {
-	if v == nil {
-		return false
-	}
 	sum := sha256.Sum256(der)
-	return bytes.Equal(v.issued[string(serial)].GetSha256(), sum[:])
+	return bytes.Equal(v.Record(serial).GetSha256(), sum[:])
 }
 
 // Digest returns a hash of everything in the view. It is the same on members that run the same
