@@ -26,9 +26,7 @@ func Certify(m *pb.CertifiedMember, issued []*pb.Issued, now int64) ([]byte, err
 
 // Record returns the command that adds certificates to the inventory. now is in seconds since 1970.
 func Record(issued []*pb.Issued, now int64) ([]byte, error) {
-	return encode(&pb.LedgerCommand{Now: now, Kind: &pb.LedgerCommand_RecordIssued{
-		RecordIssued: &pb.RecordIssued{Issued: issued},
-	}})
+	return RecordWithin(issued, nil, 0, now)
 }
 
 // RecordWithin is Record with the limits of the user who issues the certificates. The command is

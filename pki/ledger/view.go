@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"maps"
@@ -123,10 +122,8 @@ func (v *View) Digest() [sha256.Size]byte {
 // hashMessage adds one message with its type and length.
 func hashMessage(h io.Writer, m proto.Message) {
 	b := mustMarshal(m)
-	var n [8]byte
-	binary.BigEndian.PutUint64(n[:], uint64(len(b)))
 	_, _ = io.WriteString(h, string(m.ProtoReflect().Descriptor().Name())) // a hash does not fail
-	_, _ = h.Write(n[:])
+	_, _ = h.Write(number(uint64(len(b))))
 	_, _ = h.Write(b)
 }
 
