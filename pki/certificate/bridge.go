@@ -12,15 +12,11 @@ import (
 // replaces that writer before the first signature, and passes everything to the logger of the latest
 // Renewer. Without a Renewer it drops the messages.
 var (
-	bridgeOnce   sync.Once
-	bridgeTarget atomic.Pointer[zerolog.Logger]
+	installBridge = sync.OnceFunc(func() { cfssllog.SetLogger(bridge{}) })
+	bridgeTarget  atomic.Pointer[zerolog.Logger]
 )
 
 type bridge struct{}
-
-func installBridge() {
-	bridgeOnce.Do(func() { cfssllog.SetLogger(bridge{}) })
-}
 
 // LogTo sends cfssl's messages to log, at a lower level than their own, since the important ones are
 // also returned as errors.

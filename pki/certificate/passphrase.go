@@ -31,12 +31,8 @@ var ErrKeyLocked = errors.New("the key is encrypted with a passphrase: specify t
 // unlock returns the text of a key file with its first key decrypted. It returns the text
 // unchanged if that key is not locked.
 func (p Passphrases) unlock(text []byte) ([]byte, error) {
-	first, err := pemfile.First(text, pemfile.Key)
-	if err != nil {
-		return text, nil //nolint:nilerr // the parsers that follow say what is wrong
-	}
-	block, _ := pem.Decode(first)
-	if !isLocked(block) {
+	block := lockedKey(text)
+	if block == nil {
 		return text, nil
 	}
 	phrases, content, err := p.read()
@@ -72,14 +68,7 @@ func (p Passphrases) read() (phrases []string, content []byte, err error) {
 }
 
 // KeyLocked reports whether the first key in a file is locked with a passphrase.
-func KeyLocked(text []byte) bool {
-	first, err := pemfile.First(text, pemfile.Key)
-	if err != nil {
-		return false
-	}
-	block, _ := pem.Decode(first)
-	return isLocked(block)
-}
+func KeyLocked(text []byte) bool { return lockedKey(text) != nil }
 
 // Lock is EncodeKey for a key that is in PEM already.
 func (p Passphrases) Lock(keyPEM []byte) ([]byte, error) {
@@ -90,10 +79,18 @@ func (p Passphrases) Lock(keyPEM []byte) ([]byte, error) {
 	return p.EncodeKey(key)
 }
 
-// isLocked reports whether a key is encrypted, in either form that openssl writes: PKCS#8 or RFC
-// 1421.
-func isLocked(b *pem.Block) bool {
-	return b.Type == "ENCRYPTED "+pemfile.Key || strings.HasSuffix(b.Type, pemfile.Key) && strings.Contains(b.Headers["Proc-Type"], "ENCRYPTED")
+// lockedKey returns the first key of a file if it is encrypted, in either form that openssl writes: PKCS#8
+// or RFC 1421. Otherwise it returns nil.
+func lockedKey(text []byte) *pem.Block {
+	first, err := pemfile.First(text, pemfile.Key)
+	if err != nil {
+		return nil // the parsers that follow say what is wrong
+	}
+	b, _ := pem.Decode(first)
+	if b.Type == "ENCRYPTED "+pemfile.Key || strings.Contains(b.Headers["Proc-Type"], "ENCRYPTED") {
+		return b
+	}
+	return nil
 }
 
 // openBlock decrypts a key. Its errors never quote the passphrase.

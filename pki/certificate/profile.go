@@ -52,11 +52,8 @@ func ParseProfile(s string) (Profile, error) {
 }
 
 func (p Profile) lifetime() time.Duration {
-	switch p {
-	case ProfileClient:
+	if p == ProfileClient {
 		return ClientLifetime
-	case profileCross:
-		return CALifetime
 	}
 	return MemberLifetime
 }
