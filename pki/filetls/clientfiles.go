@@ -29,7 +29,7 @@ func (f ClientFiles) Config() (*tls.Config, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair.get() }
+		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair() }
 	}
 	if f.CACert != "" {
 		pool, err := watchPool("--cacert", f.CACert, zerolog.Nop()).get()

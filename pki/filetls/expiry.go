@@ -11,29 +11,32 @@ import (
 // Expiry returns when this member's own certificates expire, the zero time for one that it does not
 // have.
 func (f *TLS) Expiry() (peer, server time.Time) {
-	end := func(s *side) time.Time {
-		if s == nil {
-			return time.Time{}
-		}
-		cert, err := s.pair.get()
-		if err != nil || cert.Leaf == nil {
-			return time.Time{}
-		}
-		return cert.Leaf.NotAfter
-	}
-	return end(f.peer), end(f.client)
+	return expiryOf(f.peer.leaf()), expiryOf(f.client.leaf())
 }
 
 // CAExpiry returns for each port when the last of its trusted CAs expires, the zero time if it has no CA
 // file.
 func (f *TLS) CAExpiry() (peer, client time.Time) {
-	end := func(ca *x509.Certificate) time.Time {
-		if ca == nil {
-			return time.Time{}
-		}
-		return ca.NotAfter
+	return expiryOf(f.peer.lastCA()), expiryOf(f.client.lastCA())
+}
+
+func expiryOf(cert *x509.Certificate) time.Time {
+	if cert == nil {
+		return time.Time{}
 	}
-	return end(f.peer.lastCA()), end(f.client.lastCA())
+	return cert.NotAfter
+}
+
+// leaf returns the port's own certificate, nil for none.
+func (s *side) leaf() *x509.Certificate {
+	if s == nil {
+		return nil
+	}
+	pair, err := s.pair()
+	if err != nil {
+		return nil
+	}
+	return pair.Leaf
 }
 
 // lastCA returns the CA that expires last among those that the port trusts, nil for none.
@@ -56,15 +59,9 @@ func (s *side) lastCA() (last *x509.Certificate) {
 
 // InUse returns this member's own certificates, and the CAs that it trusts.
 func (f *TLS) InUse() (out []*x509.Certificate) {
-	for _, s := range []*side{f.peer, f.client} {
-		if s == nil {
-			continue
-		}
-		if pair, err := s.pair.get(); err == nil && pair.Leaf != nil {
-			out = append(out, pair.Leaf)
-		}
-		if ca := s.lastCA(); ca != nil {
-			out = append(out, ca)
+	for _, cert := range []*x509.Certificate{f.peer.leaf(), f.peer.lastCA(), f.client.leaf(), f.client.lastCA()} {
+		if cert != nil {
+			out = append(out, cert)
 		}
 	}
 	return out

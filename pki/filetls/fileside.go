@@ -18,20 +18,14 @@ import (
 // side is one port: its files, each read again when changed.
 type side struct {
 	o    Port
-	pair certificates                       // presented when accepting
-	dial certificates                       // presented when dialling
+	pair getPair                            // presented when accepting
+	dial getPair                            // presented when dialling
 	cas  *watched[*x509.CertPool]           // nil: the system's
 	crl  *watched[*certificate.Revocations] // nil: none
 }
 
-type certificates interface {
-	get() (*tls.Certificate, error)
-}
-
-// sourced are the certificates of a Source.
-type sourced struct{ Source }
-
-func (s sourced) get() (*tls.Certificate, error) { return s.Certificate() }
+// getPair returns the current certificate with its key.
+type getPair func() (*tls.Certificate, error)
 
 // newSide reads the files of one port, whose flags begin with prefix. It returns nil for a plaintext
 // port.
@@ -72,7 +66,7 @@ func newSide(prefix, crlFlag string, o Port, all Options) (*side, error) {
 // readPairs reads the certificates of this port, or creates a self-signed one.
 func (s *side) readPairs(flag func(string) string, all Options) (err error) {
 	if s.o.Source != nil {
-		s.pair = sourced{s.o.Source}
+		s.pair = s.o.Source.Certificate
 		s.dial = s.pair
 		return nil
 	}
@@ -215,7 +209,7 @@ func watchPool(flag, path string, log zerolog.Logger) *watched[*x509.CertPool] {
 type pairFiles struct{ certFlag, cert, keyFlag, key string }
 
 // watchPair reads a certificate with its key.
-func watchPair(f pairFiles, passphrases certificate.Passphrases, log zerolog.Logger) (*watched[*tls.Certificate], error) {
+func watchPair(f pairFiles, passphrases certificate.Passphrases, log zerolog.Logger) (getPair, error) {
 	if f.cert == "" || f.key == "" {
 		return nil, fmt.Errorf("%s %q and %s %q: both are required", f.certFlag, f.cert, f.keyFlag, f.key)
 	}
@@ -226,7 +220,7 @@ func watchPair(f pairFiles, passphrases certificate.Passphrases, log zerolog.Log
 		},
 	}
 	_, err := w.get()
-	return w, err
+	return w.get, err
 }
 
 // PeerRevoked implements pki.Settings, by --peer-crl-file.

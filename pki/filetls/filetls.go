@@ -120,7 +120,7 @@ func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
 	c := f.base()
 	c.NextProtos = protos
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		cert, err := s.pair.get()
+		cert, err := s.pair()
 		if err != nil {
 			return nil, err
 		}
@@ -157,7 +157,7 @@ func (f *TLS) PeerClient(uint64) *tls.Config {
 		return nil
 	}
 	c := f.base()
-	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return f.peer.dial.get() }
+	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return f.peer.dial() }
 	if f.o.Peer.SelfSigned != nil {
 		c.InsecureSkipVerify = true // there is nothing to verify others' by
 		return c

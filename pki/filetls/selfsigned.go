@@ -50,7 +50,7 @@ type selfSigned struct {
 }
 
 // newSelfSigned reads the certificate, and creates one if there is no usable one. Errors name flag.
-func newSelfSigned(flag string, o SelfSigned, now func() time.Time, log zerolog.Logger) (*selfSigned, error) {
+func newSelfSigned(flag string, o SelfSigned, now func() time.Time, log zerolog.Logger) (getPair, error) {
 	s := &selfSigned{o: o, now: now, log: log}
 	if err := durable.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
@@ -64,7 +64,7 @@ func newSelfSigned(flag string, o SelfSigned, now func() time.Time, log zerolog.
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
 	if s.value, err = certificate.ParsePair(certPEM, keyPEM, ""); err == nil && !s.due() {
-		return s, nil
+		return s.get, nil
 	}
 	key, err := certificate.ParseKey(keyPEM)
 	if err != nil {
@@ -75,7 +75,7 @@ func newSelfSigned(flag string, o SelfSigned, now func() time.Time, log zerolog.
 	if err := s.renew(key); err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}
-	return s, nil
+	return s.get, nil
 }
 
 func (s *selfSigned) path(name string) string { return filepath.Join(s.o.Dir, name) }
