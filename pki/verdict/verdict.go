@@ -198,15 +198,10 @@ var usesOf = map[certificate.Profile]string{certificate.ProfileClient: "clients"
 // purposeOf returns the profile of a certificate, and its purpose in words. The profile is "" if the
 // certificate is valid for all profiles. The words are empty if it is valid for none.
 func purposeOf(cert *x509.Certificate) (certificate.Profile, string) {
-	server, client, any := false, false, len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0
-	for _, use := range cert.ExtKeyUsage {
-		server = server || use == x509.ExtKeyUsageServerAuth
-		client = client || use == x509.ExtKeyUsageClientAuth
-		any = any || use == x509.ExtKeyUsageAny
-	}
+	server, client := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth), slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 	var p certificate.Profile
 	switch {
-	case any:
+	case len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0, slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny):
 		return "", "any use"
 	case server && client:
 		p = certificate.ProfilePeer
