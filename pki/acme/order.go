@@ -180,12 +180,8 @@ func (o *finalizedOrder) request() ([]byte, error) {
 
 // refused reports whether the server may have counted a failed attempt against its limits.
 func refused(err error) bool {
-	var (
-		problem *rfc8555.Error
-		proof   validationError
-		order   *rfc8555.OrderError
-	)
-	clientError := errors.As(err, &problem) && problem.StatusCode < 500
-	orderFailed := errors.As(err, &proof) || errors.As(err, &order) || errors.Is(err, errUnusable)
-	return clientError || orderFailed
+	problem, answered := errors.AsType[*rfc8555.Error](err)
+	_, unproven := errors.AsType[validationError](err)
+	_, orderFailed := errors.AsType[*rfc8555.OrderError](err)
+	return answered && problem.StatusCode < 500 || unproven || orderFailed || errors.Is(err, errUnusable)
 }
