@@ -78,15 +78,11 @@ func KeyOf(t testing.TB, a *certificate.Authority) crypto.Signer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	key, err := x509.ParsePKCS8PrivateKey(der)
+	key, err := certificate.ParseKeyDER(der)
 	if err != nil {
 		t.Fatal(err)
 	}
-	signer, ok := key.(crypto.Signer)
-	if !ok {
-		t.Fatalf("a key of type %T", key)
-	}
-	return signer
+	return key
 }
 
 // WriteFile writes into a fresh temporary directory, 0600.
