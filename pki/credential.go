@@ -4,29 +4,29 @@ import (
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // credential is a certificate with its key, ready for TLS. It never changes.
 type credential struct {
-	tls     tls.Certificate // Leaf is set
+	key     crypto.Signer
+	chain   []*x509.Certificate // the leaf first
+	tls     tls.Certificate     // of both; Leaf is set
 	renewAt time.Time
 }
 
-// newCredential joins a chain, leaf first, and the leaf's key.
-func newCredential(key crypto.Signer, chain ...*x509.Certificate) *credential {
-	c := &credential{tls: tls.Certificate{PrivateKey: key, Leaf: chain[0]}, renewAt: certificate.RenewAt(chain[0])}
-	for _, cert := range chain {
-		c.tls.Certificate = append(c.tls.Certificate, cert.Raw)
+// newCredential joins a certificate, its key, and the CAs that are presented after it.
+func newCredential(key crypto.Signer, leaf *x509.Certificate, cas ...*x509.Certificate) *credential {
+	chain := append([]*x509.Certificate{leaf}, cas...)
+	return &credential{
+		key: key, chain: chain, renewAt: certificate.RenewAt(leaf),
+		tls: tls.Certificate{Certificate: rawOf(chain), PrivateKey: key, Leaf: leaf},
 	}
-	return c
 }
 
 func (c *credential) leaf() *x509.Certificate { return c.tls.Leaf }
@@ -48,19 +48,11 @@ func (c *credential) names(hosts []string) bool {
 
 // save writes chain and key to one file, 0600.
 func (c *credential) save(path string) error {
-	key, ok := c.tls.PrivateKey.(crypto.Signer)
-	if !ok {
-		return fmt.Errorf("key of type %T cannot be stored", c.tls.PrivateKey)
-	}
-	keyPEM, err := certificate.EncodeKey(key)
+	keyPEM, err := certificate.EncodeKey(c.key)
 	if err != nil {
 		return err
 	}
-	var text []byte
-	for _, der := range c.tls.Certificate {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: pemfile.Certificate, Bytes: der})...)
-	}
-	return durable.WriteChecked(path, append(text, keyPEM...), 0o600)
+	return durable.WriteChecked(path, append(certificate.EncodeCertificates(c.chain...), keyPEM...), 0o600)
 }
 
 // loadCredential reads what save wrote.
@@ -77,5 +69,5 @@ func loadCredential(path string) (*credential, error) {
 	if err != nil || !certificate.Matches(chain[0], key) {
 		return nil, fmt.Errorf("%s: the file does not contain a certificate and its private key", path)
 	}
-	return newCredential(key, chain...), nil
+	return newCredential(key, chain[0], chain[1:]...), nil
 }

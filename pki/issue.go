@@ -3,7 +3,6 @@ package pki
 import (
 	"bytes"
 	"cmp"
-	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -42,7 +41,7 @@ func issueCredential(a *certificate.Authority, req certificate.Request, chain ..
 	if err != nil {
 		return nil, err
 	}
-	return newCredential(key, append([]*x509.Certificate{cert}, chain...)...), nil
+	return newCredential(key, cert, chain...), nil
 }
 
 // renewalReason says why this member needs new certificates, "" if it does not.
@@ -117,19 +116,13 @@ func (r *Renewer) renew() error {
 // refreshChain replaces the chain of an unchanged certificate, since the cluster secret may have been
 // rotated after it was issued.
 func (k *keyring) refreshChain() {
-	if k.peer == nil || k.signerOf(k.peer.leaf()) != k.roots {
-		return
-	}
-	if key, ok := k.peer.tls.PrivateKey.(crypto.Signer); ok {
-		k.peer = newCredential(key, append([]*x509.Certificate{k.peer.leaf()}, peerChain(k.known)...)...)
+	if k.peer != nil && k.signerOf(k.peer.leaf()) == k.roots {
+		k.peer = newCredential(k.peer.key, k.peer.leaf(), peerChain(k.known)...)
 	}
 }
 
-// replaced reports whether there are newer CAs than those of this member's certificates.
+// replaced reports whether there are newer CAs than those of this member's certificates, which must exist.
 func (k *keyring) replaced() bool {
-	if k.peer == nil || k.server == nil {
-		return true
-	}
 	oldPeerCA := k.signerOf(k.peer.leaf()) != k.roots
 	return oldPeerCA || !bytes.Equal(k.server.leaf().AuthorityKeyId, serving(k.known).clientCA.SubjectKeyId)
 }

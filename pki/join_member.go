@@ -71,7 +71,7 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 		return err
 	}
 	by := serving(known)
-	first, second := newCredential(key, peer), newCredential(key, append([]*x509.Certificate{server}, certificate.Intermediates(by.clientCA, by.issuers)...)...)
+	first, second := newCredential(key, peer), newCredential(key, server, certificate.Intermediates(by.clientCA, by.issuers)...)
 	forKey := certificate.Matches(peer, key) && certificate.Matches(server, key)
 	if !forKey || !first.signedBy(known[len(known)-1].peer) || !second.signedBy(by.clientCA) {
 		return errors.New("the certificates in the response do not match the key or the CAs")
