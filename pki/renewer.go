@@ -178,7 +178,8 @@ func (r *Renewer) resume(m *pb.Mirror) error {
 	}
 	r.rememberDistrust(ring, ring)
 	r.warnRevivedSecret(ring)
-	ring.peer, ring.server = r.loadOwn(ring.known)
+	ring.peer = r.loadOwn(mirrorPeer, ring.known, func(g *roots) *x509.Certificate { return g.peer })
+	ring.server = r.loadOwn(mirrorServer, ring.known, func(g *roots) *x509.Certificate { return g.clientCA })
 	if ring.cas == nil && (ring.peer == nil || ring.server == nil) {
 		return r.lockedError(ring.trust)
 	}
@@ -219,38 +220,33 @@ func (r *Renewer) openRing(t *pb.Trust) (*keyring, error) {
 	return ring, nil
 }
 
-// loadOwn reads this member's certificates. It ignores those that do not match the CAs and the
-// member.
-func (r *Renewer) loadOwn(known []*roots) (peer, server *credential) {
-	load := func(name string, of func(*roots) *x509.Certificate) *credential {
-		c, err := loadCredential(mirrorPath(r.o.DataDir, name))
-		for _, g := range slices.Backward(known) {
-			if err == nil && c.signedBy(of(g)) {
-				return r.checkHolder(c, name)
-			}
-		}
-		if err == nil {
-			err = errors.New("not signed by a CA of this cluster")
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			r.o.Log.Warn().Err(err).Str("file", name).Msg("ignoring a stored certificate")
-		}
+// loadOwn reads one of this member's certificates, which the CA ca of any generation must have signed. It
+// returns nil if there is none, or if it does not match the CAs and the member.
+func (r *Renewer) loadOwn(name string, known []*roots, ca func(*roots) *x509.Certificate) *credential {
+	c, err := loadCredential(mirrorPath(r.o.DataDir, name))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
 		return nil
-	}
-	return load(mirrorPeer, func(g *roots) *x509.Certificate { return g.peer }), load(mirrorServer, func(g *roots) *x509.Certificate { return g.clientCA })
-}
-
-// checkHolder returns a stored certificate if it is this member's.
-func (r *Renewer) checkHolder(c *credential, name string) *credential {
-	n, err := certificate.NameOf(c.leaf())
-	if err == nil && (n.TrustDomain != r.trustDomain || n.Member != r.o.Member) {
-		err = fmt.Errorf("issued to %s of trust domain %s", n, n.TrustDomain)
+	case err != nil:
+	case !slices.ContainsFunc(known, func(g *roots) bool { return c.signedBy(ca(g)) }):
+		err = errors.New("not signed by a CA of this cluster")
+	default:
+		err = r.checkHolder(c)
 	}
 	if err != nil {
 		r.o.Log.Warn().Err(err).Str("file", name).Msg("ignoring a stored certificate")
 		return nil
 	}
 	return c
+}
+
+// checkHolder returns an error unless a stored certificate is this member's.
+func (r *Renewer) checkHolder(c *credential) error {
+	n, err := certificate.NameOf(c.leaf())
+	if err == nil && (n.TrustDomain != r.trustDomain || n.Member != r.o.Member) {
+		return fmt.Errorf("issued to %s of trust domain %s", n, n.TrustDomain)
+	}
+	return err
 }
 
 // TrustDomain returns the cluster's trust domain.

@@ -61,19 +61,17 @@ func (r *Renewer) verifyDialled(cs tls.ConnectionState, want uint64) error {
 // If it rejoins without that certificate, it has lost its data.
 func (r *Renewer) Refusal(cs tls.ConnectionState) error {
 	n, by, err := r.member(cs, x509.ExtKeyUsageClientAuth)
-	if err == nil && by == byRunning {
-		err = r.revoked(cs.PeerCertificates[0])
-	}
-	if err != nil || by == byRunning {
+	switch {
+	case err != nil:
 		return err
-	}
-	if !r.o.Known(n.Member) {
+	case by == byRunning:
+		return r.revoked(cs.PeerCertificates[0])
+	case !r.o.Known(n.Member):
 		return r.notMember(n)
+	case by == byAdmission:
+		return r.checkAdmission(n.Member)
 	}
-	if by != byAdmission {
-		return nil
-	}
-	return r.checkAdmission(n.Member)
+	return nil
 }
 
 // PeerID implements Settings.
@@ -91,10 +89,6 @@ func (r *Renewer) PeerID(cs tls.ConnectionState) (uint64, error) {
 	return n.Member, nil
 }
 
-func alreadyCertified(id uint64) error {
-	return wording.Refuse(certificate.ErrCertified, "member %x is already certified but rejoined without its certificate: start it with its own --data-dir or, if its data was lost, run \"conclave member readmit NAME\" with its name on the cluster, and start it with an empty data directory and --initial-cluster-state existing. If you have restored all voters, do neither: stop the members that were not restored", id)
-}
-
 func (r *Renewer) notMember(n certificate.Name) error {
 	return wording.Refuse(certificate.ErrNotMember, "%s is not a member of this cluster: add it first (member add), or start every member with the same --initial-cluster or discovery source", n)
 }
@@ -104,7 +98,7 @@ func (r *Renewer) notMember(n certificate.Name) error {
 func (r *Renewer) checkAdmission(id uint64) error {
 	view := r.view()
 	if _, ok := view.Certified(id); ok {
-		return alreadyCertified(id)
+		return wording.Refuse(certificate.ErrCertified, "member %x is already certified but rejoined without its certificate: start it with its own --data-dir or, if its data was lost, run \"conclave member readmit NAME\" with its name on the cluster, and start it with an empty data directory and --initial-cluster-state existing. If you have restored all voters, do neither: stop the members that were not restored", id)
 	}
 	if view == nil && r.ring.Load().roots != nil {
 		return wording.Refuse(certificate.ErrNotMember, "member %x presented an admission certificate while this member is still starting; the connection will be retried", id)
