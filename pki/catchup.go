@@ -113,12 +113,12 @@ func (l *mirrorLock) release() {
 }
 
 // barrier returns when this member has applied everything that was committed before the call.
-func (r *Renewer) barrier(ctx context.Context, c TrustCluster) error {
+func barrier(ctx context.Context, c TrustCluster) error {
 	cmd, err := ledger.Record(nil, 0)
 	if err != nil {
 		return err
 	}
-	return r.propose(ctx, c, cmd)
+	return propose(ctx, c.Propose, cmd)
 }
 
 // serveCommands writes the revocation generation to the data directory, answers CatchUp and records
@@ -129,7 +129,7 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 	}
 	waiting := mirrorFiles(r.o.DataDir, mirrorCatchUp)
 	if len(waiting) > 0 {
-		if err := r.barrier(ctx, c); err != nil {
+		if err := barrier(ctx, c); err != nil {
 			return err
 		}
 		if err := r.adopt(c.Ledger().Trust()); err != nil {

@@ -104,9 +104,5 @@ func (r *Renewer) recordKeptCaller(ctx context.Context, c TrustCluster, req *pb.
 	if !r.Names(cert) {
 		return fmt.Errorf("%w: --keep %x: this certificate was revoked, or its user was deleted", certificate.ErrRequest, cert.SerialNumber)
 	}
-	cmd, err := ledger.Record([]*pb.Issued{record(c, cert, certificate.ProfileClient, g.generation, bySecret)}, r.o.Now().Unix())
-	if err != nil {
-		return err
-	}
-	return r.propose(ctx, c, cmd)
+	return r.proposeRecords(ctx, c, []*pb.Issued{record(c, cert, certificate.ProfileClient, g.generation, bySecret)})
 }

@@ -159,14 +159,14 @@ func (r *Renewer) proposeRecords(ctx context.Context, c TrustCluster, list []*pb
 	if err != nil {
 		return err
 	}
-	return r.propose(ctx, c, cmd)
+	return propose(ctx, c.Propose, cmd)
 }
 
 // recordWithoutOrigins records notes below ledger.OriginLevel, where the ledger accepts every record.
 // So this member checks them against the revocations: before it proposes them, and again afterwards,
 // since a revocation may have been committed in between.
 func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, notes []*pb.Issued) error {
-	if err := r.barrier(ctx, c); err != nil {
+	if err := barrier(ctx, c); err != nil {
 		return err
 	}
 	before := c.Ledger()

@@ -58,9 +58,7 @@ func (r *Renewer) proposeRevoke(ctx context.Context, c TrustCluster, what *pb.Re
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	if err := c.ProposeTrust(ctx, cmd); err != nil {
+	if err := propose(ctx, c.ProposeTrust, cmd); err != nil {
 		return fmt.Errorf("enter the revocation into the ledger: %w", err)
 	}
 	return nil

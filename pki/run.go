@@ -164,7 +164,7 @@ func (r *Renewer) form(ctx context.Context, c TrustCluster) error {
 	if err != nil {
 		return err
 	}
-	if err := r.propose(ctx, c, cmd); err != nil {
+	if err := propose(ctx, c.Propose, cmd); err != nil {
 		return fmt.Errorf("replicate the cluster's CAs: %w", err)
 	}
 	r.o.Log.Info().Str("trust-domain", r.trustDomain).Uint64("generation", g.GetNumber()).
@@ -250,7 +250,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	if err != nil {
 		return err
 	}
-	if err := r.propose(ctx, c, cmd); err != nil {
+	if err := propose(ctx, c.Propose, cmd); err != nil {
 		return fmt.Errorf("record this member's certificate in the inventory: %w", err)
 	}
 	r.signalCertified()
@@ -264,8 +264,9 @@ func (r *Renewer) signalCertified() {
 	}
 }
 
-func (r *Renewer) propose(ctx context.Context, c TrustCluster, cmd []byte) error {
+// propose proposes a command within proposeTimeout. send is Propose or ProposeTrust of the cluster.
+func propose(ctx context.Context, send func(context.Context, []byte) error, cmd []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	return c.Propose(ctx, cmd)
+	return send(ctx, cmd)
 }

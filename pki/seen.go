@@ -112,9 +112,7 @@ func (r *Renewer) reportSightings(ctx context.Context, c TrustCluster, view *led
 	}
 	cmd, err := ledger.See(list)
 	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-		defer cancel()
-		err = c.ProposeTrust(ctx, cmd)
+		err = propose(ctx, c.ProposeTrust, cmd)
 	}
 	if err != nil {
 		r.o.Log.Debug().Err(err).Msg("cannot report which certificates are in use")

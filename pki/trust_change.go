@@ -105,56 +105,53 @@ const changeTries = 10
 func (r *Renewer) changeTrust(ctx context.Context, c TrustCluster, edit func(*trustDraft) error) error {
 	var err error
 	for range changeTries {
-		var seen *ledger.View
-		if seen, err = r.changeOnce(ctx, c, edit); !errors.Is(err, ledger.ErrConflict) {
+		view := c.Ledger()
+		if err = r.changeOnce(ctx, c, view, edit); !errors.Is(err, ledger.ErrConflict) {
 			return err
 		}
-		awaitLedger(ctx, c, seen, c.Capable(), time.Second)
+		awaitLedger(ctx, c, view, c.Capable(), time.Second)
 	}
 	return err
 }
 
-func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, edit func(*trustDraft) error) (*ledger.View, error) {
-	view := c.Ledger()
+func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, view *ledger.View, edit func(*trustDraft) error) error {
 	t := view.Trust()
 	if t == nil {
-		return view, fmt.Errorf("%w: the cluster has just formed", ErrNoIssuer)
+		return fmt.Errorf("%w: the cluster has just formed", ErrNoIssuer)
 	}
 	keys, err := r.keychain().Open(t)
 	if errors.Is(err, vault.ErrLocked) {
-		return view, fmt.Errorf("%w: %w on this member; ask another one (--endpoints)", ErrNoIssuer, err)
+		return fmt.Errorf("%w: %w on this member; ask another one (--endpoints)", ErrNoIssuer, err)
 	}
 	if err != nil {
-		return view, err
+		return err
 	}
 	d := &trustDraft{trust: t, keys: keys, change: new(pb.ChangeTrust), view: view}
 	if t.GetAdmission() == nil {
 		s, err := vault.ParseSecret(keys.GetSecret())
 		if err != nil {
-			return view, err
+			return err
 		}
 		d.change.Admission = &pb.Admission{Ca: s.Admission().Certificate().Raw, Since: r.o.Now().Unix()}
 	}
 	if err := edit(d); err != nil {
-		return view, err
+		return err
 	}
 	if d.openers == nil {
 		d.openers = r.openers(t, keys, view)
 	}
 	if len(d.openers) == 0 {
-		return view, fmt.Errorf("%w: no member has registered a host key yet: after a restore, start all founding members first", certificate.ErrRequest)
+		return fmt.Errorf("%w: no member has registered a host key yet: after a restore, start all founding members first", certificate.ErrRequest)
 	}
 	if d.change.Vault, err = vault.Seal(t.GetVault().GetNumber()+1, keys, d.openers); err != nil {
-		return view, err
+		return err
 	}
 	cmd, err := ledger.Change(d.change, r.o.Now().Unix())
 	if err != nil {
-		return view, err
+		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	if err := c.ProposeTrust(ctx, cmd); err != nil {
-		return view, fmt.Errorf("change the cluster's CAs or their keys: %w", err)
+	if err := propose(ctx, c.ProposeTrust, cmd); err != nil {
+		return fmt.Errorf("change the cluster's CAs or their keys: %w", err)
 	}
-	return view, nil
+	return nil
 }
