@@ -29,7 +29,8 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 			return nil, err
 		}
 	}
-	var plan evictionPlan
+	var eviction *pb.Eviction
+	var resp *pb.EvictResponse
 	c, err := i.change(ctx, func(d *trustDraft) (err error) {
 		m, ok := d.view.Certified(id)
 		traces := storesOrigins(*i.r.cluster.Load())
@@ -38,10 +39,10 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 				return err
 			}
 		}
-		if plan, err = i.r.planEviction(d.view, req); err != nil {
+		if eviction, resp, err = i.r.planEviction(d.view, req); err != nil {
 			return err
 		}
-		plan.response.AlreadyEvicted = m.GetEvicted()
+		resp.AlreadyEvicted = m.GetEvicted()
 		if m.GetEvicted() || !req.GetConfirmed() {
 			return errUnconfirmed
 		}
@@ -55,7 +56,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		i.r.closeAdmission(d)
 		openers := append([]*pb.Opener{}, i.r.openers(d.trust, d.keys, d.view)...) // nil would mean all of them
 		d.openers = slices.DeleteFunc(openers, func(o *pb.Opener) bool { return o.GetMember() == id })
-		return i.r.addEviction(ctx, d, plan.eviction)
+		return i.r.addEviction(ctx, d, eviction)
 	})
 	if err != nil && err != errUnconfirmed { //nolint:errorlint // it is returned as it is
 		return nil, err
@@ -65,12 +66,12 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	}
 	if req.GetConfirmed() {
 		// The caller's connection closes if its certificate is among them.
-		if err := i.r.revokeExposed(context.WithoutCancel(ctx), c, plan.eviction); err != nil {
+		if err := i.r.revokeExposed(context.WithoutCancel(ctx), c, eviction); err != nil {
 			return nil, fmt.Errorf("member %x is evicted, but some certificates from its host are still valid; run the command again: %w", id, err)
 		}
 	}
-	plan.response.Trust = i.r.trustStatus(c.Ledger())
-	return plan.response, nil
+	resp.Trust = i.r.trustStatus(c.Ledger())
+	return resp, nil
 }
 
 // addEviction adds as much of an eviction to a draft as the feature level allows.

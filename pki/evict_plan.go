@@ -11,18 +11,12 @@ import (
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// evictionPlan lists the effects of an eviction on the certificates of clients and servers.
-type evictionPlan struct {
-	eviction *pb.Eviction
-	response *pb.EvictResponse
-}
-
-// planEviction returns the consequences of a request. It returns an error if the request keeps a certificate
-// that cannot be kept, or if it is confirmed and would lock out its caller without the caller's consent.
-func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictionPlan, error) {
+// planEviction returns an eviction, and its effects on certificates. It returns an error if the request keeps a
+// certificate that cannot be kept, or if it is confirmed and would lock out its caller without the caller's consent.
+func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Eviction, *pb.EvictResponse, error) {
 	e, resp := &pb.Eviction{Host: r.hostOf(req.GetMember()), Aliases: r.aliases(view, req.GetMember()), Unidentified: r.unidentified(view)}, new(pb.EvictResponse)
 	if err := r.checkAliases(view, req.GetMember(), e.GetAliases()); err != nil {
-		return evictionPlan{}, err
+		return nil, nil, err
 	}
 	if e.GetHost().GetName() == "" {
 		e.Host.Name = ledger.HostName(req.GetName())
@@ -54,9 +48,9 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 		switch i := inventory[serial]; {
 		case serial == own && i == nil: // see recordKeptCaller
 		case i == nil:
-			return evictionPlan{}, fmt.Errorf("%w: --keep %s: the inventory has no certificate with this serial number; see conclave cert list", certificate.ErrRequest, serial)
+			return nil, nil, fmt.Errorf("%w: --keep %s: the inventory has no certificate with this serial number; see conclave cert list", certificate.ErrRequest, serial)
 		case i.GetMember() != 0, serial != own && len(i.GetSha256()) == 0, view.Revoked()[string(i.GetSerial())].GetAt() != 0:
-			return evictionPlan{}, fmt.Errorf("%w: --keep %s: this certificate cannot be kept, because it is revoked, belongs to a member, or was recorded without its hash", certificate.ErrRequest, serial)
+			return nil, nil, fmt.Errorf("%w: --keep %s: this certificate cannot be kept, because it is revoked, belongs to a member, or was recorded without its hash", certificate.ErrRequest, serial)
 		default:
 			e.Keep = append(e.Keep, i.GetSerial())
 		}
@@ -75,7 +69,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 		resp.Own = own
 	}
 	if resp.GetOwn() != "" && req.GetConfirmed() && !req.GetRevokeOwn() {
-		return evictionPlan{}, fmt.Errorf("%w: the eviction would revoke the certificate of this request, serial %s: use a certificate issued on another host, or set --keep or --revoke-own-certificate", certificate.ErrRequest, own)
+		return nil, nil, fmt.Errorf("%w: the eviction would revoke the certificate of this request, serial %s: use a certificate issued on another host, or set --keep or --revoke-own-certificate", certificate.ErrRequest, own)
 	}
 	for _, c := range validRecords(view, r.o.Now(), func(c *pb.CertificateRecord) bool { return c.GetMember() == 0 }) {
 		switch i := inventory[c.GetSerial()]; {
@@ -87,7 +81,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (evictio
 			resp.Revoked = append(resp.Revoked, c)
 		}
 	}
-	return evictionPlan{e, resp}, nil
+	return e, resp, nil
 }
 
 // recordKeptCaller adds the caller's certificate to the inventory if a confirmed request keeps it and

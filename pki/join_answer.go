@@ -224,7 +224,8 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	if err != nil {
 		return deny("%v", err)
 	}
-	t, err := j.token(ctx, *box, use, now)
+	awaitReplication(ctx, *box, func(v *ledger.View) bool { return v.Token(use.GetId()) != nil })
+	t, err := (*box).Ledger().UsableToken(use, now.Unix())
 	switch {
 	case t != nil && (!joinSignedBy(t.GetKey(), req) || (t.GetMember() != 0) != req.GetMember()): // the caller learns nothing about the token
 		return deny("the request is not signed by the token's key: copy the token file again")
@@ -281,12 +282,6 @@ func useOf(req *pb.JoinRequest) (*pb.JoinTokenUse, error) {
 	}
 	key := sha256.Sum256(csr.RawSubjectPublicKeyInfo)
 	return &pb.JoinTokenUse{Id: req.GetToken(), Key: key[:]}, nil
-}
-
-// token returns the token if it may be used in this way.
-func (j *Joins) token(ctx context.Context, c TrustCluster, use *pb.JoinTokenUse, now time.Time) (*pb.JoinToken, error) {
-	awaitReplication(ctx, c, func(v *ledger.View) bool { return v.Token(use.GetId()) != nil })
-	return c.Ledger().UsableToken(use, now.Unix())
 }
 
 // awaitReplication waits up to replicationTimeout until the ledger has something.

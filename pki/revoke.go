@@ -143,14 +143,10 @@ func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb
 		return nil, err
 	}
 	view, now := (*box).Ledger(), i.r.o.Now()
-	profile := map[string]string{}
-	for _, r := range view.Issued() {
-		profile[string(r.GetSerial())] = r.GetProfile()
-	}
 	list := func(ca *certificate.Authority, of func(profile string) bool) ([]byte, error) {
 		var entries []x509.RevocationListEntry
 		for serial, r := range view.Revoked() {
-			if p := profile[serial]; p != "" && !of(p) || longExpired(r.GetNotAfter(), now) {
+			if p := view.Record([]byte(serial)).GetProfile(); p != "" && !of(p) || longExpired(r.GetNotAfter(), now) {
 				continue
 			}
 			e := x509.RevocationListEntry{SerialNumber: new(big.Int).SetBytes(r.GetSerial()), RevocationTime: time.Unix(r.GetAt(), 0), ReasonCode: reasonUnspecified}
