@@ -2,12 +2,11 @@ package api
 
 import (
 	"context"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -32,29 +31,18 @@ func (s *overviewService) Show(ctx context.Context, r *conclavepb.OverviewReques
 	return resp, nil
 }
 
-// writes counts the clients' writes that this member has served.
-type writes struct{ count, nanoseconds atomic.Int64 }
-
-func (w *writes) done(took time.Duration) {
-	w.count.Add(1)
-	w.nanoseconds.Add(int64(took))
-}
-
-// isWrite reports whether requests of a method count as writes, unless they only read.
-func isWrite(method string) bool {
-	return method == pb.KV_Put_FullMethodName || method == pb.KV_DeleteRange_FullMethodName || method == pb.KV_Txn_FullMethodName
-}
-
 // Writes returns the number of clients' writes that this member has served since its start,
 // and the total time that they took.
 func (s *Server) Writes() (count uint64, took time.Duration) {
-	w := &s.metrics.writes
-	return uint64(w.count.Load()), time.Duration(w.nanoseconds.Load())
+	return s.served("Put", "DeleteRange", "Txn")
 }
 
 // Reads returns the number of clients' reads that this member has served since its start, and the
-// total time that they took. It sums up the request histogram, so reads need no further counter.
-func (s *Server) Reads() (count uint64, took time.Duration) {
+// total time that they took.
+func (s *Server) Reads() (count uint64, took time.Duration) { return s.served("Range", readonlyTxn) }
+
+// served sums up the request histogram for some types, so requests need no further counter.
+func (s *Server) served(types ...string) (count uint64, took time.Duration) {
 	series := make(chan prometheus.Metric)
 	go func() {
 		s.metrics.requests.Collect(series)
@@ -69,7 +57,7 @@ func (s *Server) Reads() (count uint64, took time.Duration) {
 		for _, l := range m.GetLabel() {
 			labels[l.GetName()] = l.GetValue()
 		}
-		if kind := labels["type"]; labels["success"] == "true" && (kind == "Range" || kind == readonlyTxn) {
+		if labels["success"] == "true" && slices.Contains(types, labels["type"]) {
 			count += m.GetHistogram().GetSampleCount()
 			took += time.Duration(m.GetHistogram().GetSampleSum() * float64(time.Second))
 		}

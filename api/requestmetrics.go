@@ -34,10 +34,9 @@ type requestTimes struct {
 	reads             bool // an error counts as a success for a write, but not for a read
 	succeeded, failed func() prometheus.Observer
 	readOnly          func() prometheus.Observer // for transactions that only read; nil for other methods
-	writes            *writes                    // nil for methods that write no keys
 }
 
-func newRequestTimes(vec *prometheus.HistogramVec, method string, all *writes) *requestTimes {
+func newRequestTimes(vec *prometheus.HistogramVec, method string) *requestTimes {
 	name, known := requestTypes[method]
 	if !known {
 		return nil
@@ -48,9 +47,6 @@ func newRequestTimes(vec *prometheus.HistogramVec, method string, all *writes) *
 	t := &requestTimes{reads: name == "Range", succeeded: series(name, "true"), failed: series(name, "false")}
 	if t.reads {
 		t.succeeded() // so a member without requests has the metric, too
-	}
-	if isWrite(method) {
-		t.writes = all
 	}
 	if name == "Txn" {
 		t.readOnly = series(readonlyTxn, "true")
@@ -67,9 +63,6 @@ func (t *requestTimes) done(req any, c codes.Code, took time.Duration) {
 		t.readOnly().Observe(took.Seconds())
 	default:
 		t.succeeded().Observe(took.Seconds())
-		if t.writes != nil {
-			t.writes.done(took)
-		}
 	}
 }
 

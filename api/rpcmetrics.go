@@ -29,7 +29,6 @@ type rpcMetrics struct {
 	requests                               *prometheus.HistogramVec
 	watches                                *watchTimes
 	canceled                               *prometheus.CounterVec // canceled watches, by cause
-	writes                                 writes
 
 	methods map[string]func() *methodMetrics // by full method name; does not change once calls are served
 
@@ -101,7 +100,7 @@ func (m *rpcMetrics) method(kind, service, name string) *methodMetrics {
 		started:     m.started.WithLabelValues(kind, service, name),
 		msgReceived: m.msgReceived.WithLabelValues(kind, service, name),
 		msgSent:     m.msgSent.WithLabelValues(kind, service, name),
-		requests:    newRequestTimes(m.requests, "/"+service+"/"+name, &m.writes),
+		requests:    newRequestTimes(m.requests, "/"+service+"/"+name),
 	}
 	if m.handling != nil {
 		mm.handling = m.handling.WithLabelValues(kind, service, name)
