@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
@@ -54,7 +55,7 @@ func (s *Server) newHTTP(h http.Handler) *http.Server {
 		ReadHeaderTimeout: s.opts.HeaderTimeout,
 		IdleTimeout:       s.opts.IdleTimeout,
 		MaxHeaderBytes:    maxRequestHeader,
-		ErrorLog:          log.New(httpLog{s.opts.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second})}, "", 0),
+		ErrorLog:          log.New(logging.DebugLines(s.opts.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second})), "", 0),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: int(s.opts.MaxStreams),
 			SendPingTimeout:      deadPeerTimeout,
@@ -147,12 +148,4 @@ func onlyGET(w http.ResponseWriter, r *http.Request) bool {
 	w.Header().Set("Allow", http.MethodGet)
 	http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
 	return false
-}
-
-// httpLog writes net/http's messages about clients to our log.
-type httpLog struct{ log zerolog.Logger }
-
-func (l httpLog) Write(p []byte) (int, error) {
-	l.log.Debug().Msg(strings.TrimSpace(string(p)))
-	return len(p), nil
 }
