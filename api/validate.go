@@ -64,14 +64,11 @@ func checkTxn(r *pb.TxnRequest, budget int) error {
 			return rpctypes.ErrGRPCEmptyKey
 		}
 	}
-	for _, op := range r.GetSuccess() {
-		if err := checkOp(op, budget-longest); err != nil {
-			return err
-		}
-	}
-	for _, op := range r.GetFailure() {
-		if err := checkOp(op, budget-longest); err != nil {
-			return err
+	for _, ops := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		for _, op := range ops {
+			if err := checkOp(op, budget-longest); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -60,21 +60,14 @@ func branchWrites(ops []*pb.RequestOp) ([]write, error) {
 
 // mergeAll merges sorted runs, pair by pair.
 func mergeAll(runs [][]write) []write {
-	for len(runs) > 1 {
-		kept := runs[:0]
-		for i := 0; i < len(runs); i += 2 {
-			if i+1 == len(runs) {
-				kept = append(kept, runs[i])
-				break
-			}
-			kept = append(kept, merge(runs[i], runs[i+1]))
-		}
-		runs = kept
-	}
-	if len(runs) == 0 {
+	switch len(runs) {
+	case 0:
 		return nil
+	case 1:
+		return runs[0]
 	}
-	return runs[0]
+	half := len(runs) / 2
+	return merge(mergeAll(runs[:half]), mergeAll(runs[half:]))
 }
 
 func merge(a, b []write) []write {
