@@ -11,14 +11,9 @@ import (
 
 // auditService is conclave's own Audit service.
 type auditService struct {
-	conclavepb.UnimplementedAuditServer
-	backend AuditBackend
-	log     *audit.Log // nil: no audit log
-}
-
-// Anchors returns what the cluster has recorded about a member's audit log.
-func (s *auditService) Anchors(ctx context.Context, r *conclavepb.AnchorsRequest) (*conclavepb.AnchorsResponse, error) {
-	return s.backend.Anchors(ctx, r)
+	conclavepb.UnsafeAuditServer
+	AuditBackend
+	log *audit.Log // nil: no audit log
 }
 
 // defaultRecords is how many records a request gets if it names no number.

@@ -33,9 +33,6 @@ var errTooManySnapshots = status.Error(codes.ResourceExhausted, "etcdserver: too
 // conclave does not build.
 var errResponseTooLarge = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d)", kv.MaxResponse)
 
-// errClientAPIVersion refuses a `client-api-version` that is not UTF-8.
-var errClientAPIVersion = rpctypes.ErrGRPCInvalidClientAPIVersion
-
 // errorTable is the only translation from conclave's errors to the gRPC errors that etcd
 // publishes. Clients classify errors by their exact text, and retry by code, so both are part
 // of the API. A test fails if an exported error of kv or member has no row.

@@ -118,7 +118,7 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	conclavepb.RegisterMembershipServer(to, cluster)
 	conclavepb.RegisterAccessServer(to, &accessService{builtInCA: o.Certificates != nil, backend: b, authn: authn, watches: watches})
 	conclavepb.RegisterDebugServer(to, &debugService{backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches})
-	conclavepb.RegisterAuditServer(to, &auditService{backend: b, log: o.Audit})
+	conclavepb.RegisterAuditServer(to, &auditService{AuditBackend: b, log: o.Audit})
 	conclavepb.RegisterSharesServer(to, &sharesService{LimitBackend: b, header: b.Header, meter: m})
 	conclavepb.RegisterUpgradeServer(to, &upgradeService{backend: b})
 	conclavepb.RegisterTimelineServer(to, &timelineService{backend: b})

@@ -191,7 +191,7 @@ func (i *interceptor) metadata(ctx context.Context, kind string) (needsLeader bo
 	version := unknownAPIVersion
 	if v := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataClientAPIVersionKey); len(v) > 0 {
 		if version = v[0]; !utf8.ValidString(version) {
-			return false, errClientAPIVersion
+			return false, rpctypes.ErrGRPCInvalidClientAPIVersion
 		}
 	}
 	i.metrics.request(kind, version)

@@ -22,14 +22,15 @@ func (h *handlers) serveReadyz(w http.ResponseWriter, r *http.Request) {
 }
 
 // service gives the checks access to the client API of this member.
-type service struct{ h *handlers }
+type service struct {
+	StatusBackend
+	h *handlers
+}
 
 func (s service) Read(ctx context.Context, serializable bool) error {
 	return s.h.read(ctx, serializable)
 }
-func (s service) Corrupt() bool           { return s.h.opts.Backend.Corrupt() }
-func (s service) Repairing() error        { return s.h.opts.Backend.Repairing() }
-func (s service) Stuck() time.Duration    { return s.h.opts.Backend.Stuck() }
+
 func (s service) Patience() time.Duration { return s.h.opts.ElectionTimeout }
 
 func (s service) Learner(ctx context.Context) (bool, error) {
@@ -54,7 +55,7 @@ func (h *handlers) probe(w http.ResponseWriter, r *http.Request, kind string, ch
 	var report strings.Builder
 	failed := false
 	for _, c := range checks {
-		err := c.Service(ctx, service{h})
+		err := c.Service(ctx, service{h.opts.Backend, h})
 		h.health.record(kind, c.Name, err)
 		if err == nil {
 			fmt.Fprintf(&report, "[+]%s ok\n", c.Name)

@@ -108,18 +108,3 @@ func (w *watchAuthorizer) checkStillAllowed(r kv.WatchReport, v *auth.View) erro
 	req := &pb.WatchCreateRequest{Key: []byte(r.Key), RangeEnd: []byte(r.End)}
 	return auth.Reauthorize(v, ownerOf(r), pb.Watch_Watch_FullMethodName, req, nil)
 }
-
-// wouldCancel returns how many watches would be canceled if v's permissions applied: those without a user, and
-// those with one.
-func (w *watchAuthorizer) wouldCancel(v *auth.View) (anonymous, denied int64) {
-	for r := range w.updates.Watches() {
-		switch {
-		case w.checkStillAllowed(r, v) == nil:
-		case ownerOf(r) == nil:
-			anonymous++
-		default:
-			denied++
-		}
-	}
-	return anonymous, denied
-}

@@ -45,11 +45,19 @@ func (o *openWatches) all() []*watchStream {
 	return slices.Collect(maps.Keys(o.streams))
 }
 
-// wouldCancel returns how many watches would be canceled if v's permissions applied.
+// wouldCancel returns how many watches would be canceled if v's permissions applied: those without a user, and
+// those with one.
 func (o *openWatches) wouldCancel(v *auth.View) (anonymous, denied int64) {
 	for _, w := range o.all() {
-		a, d := w.authz.wouldCancel(v)
-		anonymous, denied = anonymous+a, denied+d
+		for r := range w.updates.Watches() {
+			switch {
+			case w.authz.checkStillAllowed(r, v) == nil:
+			case ownerOf(r) == nil:
+				anonymous++
+			default:
+				denied++
+			}
+		}
 	}
 	return anonymous, denied
 }
