@@ -54,10 +54,7 @@ func (h *handlers) unhealthy(ctx context.Context, exclude []string, serializable
 		return "ALARM ERROR:" + errorText(err)
 	}
 	for _, a := range alarms.GetAlarms() {
-		switch name := a.GetAlarm().String(); {
-		case slices.Contains(exclude, name):
-		case a.GetAlarm() == pb.AlarmType_NONE:
-		default:
+		if name := a.GetAlarm().String(); a.GetAlarm() != pb.AlarmType_NONE && !slices.Contains(exclude, name) {
 			return "ALARM " + name
 		}
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync/atomic"
@@ -58,13 +59,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	record := i.audit.startRecord(info.FullMethod, req, start)
 	ctx, identifyErr := jsongateway.Identify(ctx)
 	needsLeader, err := i.metadata(ctx, "unary")
-	switch {
-	case identifyErr != nil:
-		err = identifyErr
-	case err != nil:
-	case decodeErr != nil:
-		err = decodeErr
-	default:
+	if err = cmp.Or(identifyErr, err, decodeErr); err == nil {
 		err = i.refusal(info.FullMethod, req, needsLeader)
 	}
 	if err == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -119,18 +120,12 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) {
 	spec := kv.Watch{
 		Key: r.GetKey(), End: r.GetRangeEnd(), Start: r.GetStartRevision(),
 		PrevKV: r.GetPrevKv(), Notify: r.GetProgressNotify(), Fragment: r.GetFragment(),
+		NoPut:    slices.Contains(r.GetFilters(), pb.WatchCreateRequest_NOPUT),
+		NoDelete: slices.Contains(r.GetFilters(), pb.WatchCreateRequest_NODELETE),
 	}
 	if len(spec.Key) == 0 {
 		spec.Key = []byte{0}
 		r.Key = spec.Key
-	}
-	for _, f := range r.GetFilters() {
-		switch f {
-		case pb.WatchCreateRequest_NOPUT:
-			spec.NoPut = true
-		case pb.WatchCreateRequest_NODELETE:
-			spec.NoDelete = true
-		}
 	}
 	if err := w.authz.create(ctx, r, spec); err != nil {
 		refused := kv.WatchReport{Key: string(spec.Key), End: string(spec.End), Revision: spec.Start}
