@@ -58,10 +58,7 @@ func (a *auditor) startRecord(method string, req any, start time.Time) *pendingR
 	}
 	c := pendingRecords.Get().(*pendingRecord)
 	c.by, c.record.Method, c.record.Time = a, method, start
-	c.level = auditLevel(method, req)
-	if req != nil {
-		c.describe(req)
-	}
+	c.describe(req)
 	return c
 }
 

@@ -162,8 +162,6 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 // issuerError maps an error of the issuer to a gRPC status.
 func issuerError(err error) error {
 	switch {
-	case errors.Is(err, errCallerRevoked):
-		return err
 	case errors.Is(err, certificate.ErrRequest), errors.Is(err, pki.ErrPeerProfile), errors.Is(err, ledger.ErrRejected):
 		return status.Errorf(codes.InvalidArgument, "%v: %v", ErrCertificateRequest, err)
 	case errors.Is(err, pki.ErrNoIssuer):

@@ -89,10 +89,7 @@ func (l *watchLog) cancel(ctx context.Context, cause cancelCause, r kv.WatchRepo
 	if owner := ownerOf(r); owner != nil {
 		e = e.Str("user", shortened(owner.User))
 	}
-	if err != nil {
-		e = e.Err(err)
-	}
-	e.Str("remote-addr", remoteAddr(ctx)).Msg("canceled a watch")
+	e.Err(err).Str("remote-addr", remoteAddr(ctx)).Msg("canceled a watch")
 }
 
 // logCanceled counts and logs a canceled watch, unless its client canceled it.
