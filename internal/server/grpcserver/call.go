@@ -125,10 +125,6 @@ func (c *call) run() {
 
 // drop forgets what was to be sent. conn.mu is held.
 func (c *call) drop() {
-	for _, b := range c.pending {
-		if b != nil {
-			b.Free()
-		}
-	}
+	c.pending.Free()
 	c.pending, c.left, c.taken, c.hasStatus = nil, 0, 0, false
 }

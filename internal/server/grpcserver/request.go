@@ -111,10 +111,7 @@ func (c *conn) parse(fields []hpack.HeaderField) *request {
 // find sets the method that is called, and the compressor.
 func (c *conn) find(r *request, path string) *refusal {
 	if r.method = c.methods[path]; r.method != nil {
-		if r.encoding == "" {
-			return nil
-		}
-		if r.compressor = encoding.GetCompressor(r.encoding); r.compressor == nil {
+		if r.compressor = encoding.GetCompressor(r.encoding); r.compressor == nil && r.encoding != "" {
 			return refuse(http.StatusOK, codes.Unimplemented, "grpc: Decompressor is not installed for grpc-encoding %q", r.encoding)
 		}
 		return nil

@@ -28,8 +28,7 @@ type Server struct {
 
 	mu       sync.Mutex
 	conns    map[*conn]struct{}
-	draining bool
-	over     bool
+	stopping bool           // no connection is added any more
 	running  sync.WaitGroup // connections, calls and workers
 }
 
@@ -134,7 +133,7 @@ func (s *Server) remove(c *conn) {
 func (s *Server) add(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.draining || s.over {
+	if s.stopping {
 		return false
 	}
 	s.conns[c] = struct{}{}
@@ -146,7 +145,7 @@ func (s *Server) add(c *conn) bool {
 // ended. Stop ends the wait.
 func (s *Server) GracefulStop() {
 	s.mu.Lock()
-	s.draining = true
+	s.stopping = true
 	for c := range s.conns {
 		c.drain()
 	}
@@ -158,7 +157,7 @@ func (s *Server) GracefulStop() {
 // Stop closes all connections, and cancels their calls. It waits for the handlers.
 func (s *Server) Stop() {
 	s.mu.Lock()
-	s.over = true
+	s.stopping = true
 	for c := range s.conns {
 		s.running.Go(func() {
 			c.mu.Lock()
