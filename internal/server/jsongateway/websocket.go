@@ -178,10 +178,7 @@ func (s *webSocket) send(message []byte) {
 	if len(message) == 0 {
 		return
 	}
-	allowed := s.limits.response
-	for size := len(message); size >= responseChunk; size -= responseChunk {
-		allowed += s.limits.response
-	}
+	allowed := time.Duration(1+len(message)/responseChunk) * s.limits.response
 	ctx, cancel := context.WithTimeout(s.gatewayCtx, allowed)
 	defer cancel()
 	if err := s.conn.Write(ctx, websocket.MessageText, message); err != nil {
