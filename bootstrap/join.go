@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -151,14 +152,10 @@ func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, own
 			return Plan{}, mismatchf("unmatched member while checking PeerURLs: member %x of the cluster has %s, which is not among the configured initial members (%s): %s",
 				e.ID, strings.Join(e.PeerURLs, ","), p, p.correction(ctx, hosts, running.Members, own))
 		}
-		m := Member{ID: e.ID, Name: e.Name, PeerURLs: e.PeerURLs}
-		if m.Name == "" {
-			m.Name = p.Members[at].Name
-		}
 		if i == own {
 			out.Self = e.ID
 		}
-		out.Members = append(out.Members, m)
+		out.Members = append(out.Members, Member{ID: e.ID, Name: cmp.Or(e.Name, p.Members[at].Name), PeerURLs: e.PeerURLs})
 	}
 	return out, nil
 }

@@ -145,9 +145,7 @@ func (f finder) members(ctx context.Context, size int, self bootstrap.Self) ([]r
 	if err != nil {
 		return nil, f.wrap("read the members", err)
 	}
-	if len(list) > size {
-		list = list[:size]
-	}
+	list = list[:min(len(list), size)]
 	if len(list) == size && f.at(list, self) < 0 && !f.looks.elsewhere {
 		return nil, f.refuse("discovery: cluster is full: its %d members are %s; to join them, run \"conclave member add\" on the cluster and start with --initial-cluster and --initial-cluster-state existing; for another cluster, create a new token",
 			size, values(list))

@@ -22,8 +22,8 @@ const (
 // every call. It tries all addresses, and starts each attempt a moment after the one before.
 // network is tcp, tcp4, tcp6 or unix.
 func (r *Resolver) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	var dialer net.Dialer
 	if !strings.HasPrefix(network, "tcp") {
-		var dialer net.Dialer
 		return dialer.DialContext(ctx, network, addr)
 	}
 	host, service, err := net.SplitHostPort(addr)
@@ -42,7 +42,6 @@ func (r *Resolver) DialContext(ctx context.Context, network, addr string) (net.C
 	if len(targets) == 0 {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s has no address for %s", host, network)}
 	}
-	var dialer net.Dialer
 	return race(ctx, targets, func(ctx context.Context, target string) (net.Conn, error) {
 		return dialer.DialContext(ctx, network, target)
 	})

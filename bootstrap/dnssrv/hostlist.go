@@ -61,11 +61,9 @@ func parseHostLines(list, domain, scheme string) ([]Member, error) {
 		}
 		members = append(members, m)
 	}
-	switch err := lines.Err(); {
-	case errors.Is(err, bufio.ErrTooLong):
+	switch {
+	case errors.Is(lines.Err(), bufio.ErrTooLong): // reading a string cannot fail otherwise
 		return nil, fmt.Errorf("line %d is too long: %s", number+1, hostLine)
-	case err != nil:
-		return nil, err
 	case len(members) == 0:
 		return nil, errors.New("no host is listed: " + hostLine)
 	}
