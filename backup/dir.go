@@ -162,9 +162,5 @@ func (d directory) Delete(ctx context.Context, name Name) error {
 }
 
 func (d directory) DeleteObject(_ context.Context, name string) error {
-	err := os.Remove(filepath.Join(d.path, name))
-	if errors.Is(err, os.ErrNotExist) { // as in S3
-		return nil
-	}
-	return err
+	return durable.Remove(filepath.Join(d.path, name)) // a missing file is no error, as in S3
 }

@@ -33,19 +33,13 @@ func selected(name, prefix, after string) bool {
 	return strings.HasPrefix(name, prefix) && name > after
 }
 
-func listAll(ctx context.Context, l lister, each func(name string, size int64)) error {
-	return l.ListFrom(ctx, namesBegin, "", func(name string, size int64) bool {
-		each(name, size)
-		return true
-	})
-}
-
 // snapshots returns the backups among the objects of a store.
 func snapshots(ctx context.Context, l lister) (out []Stored, err error) {
-	err = listAll(ctx, l, func(text string, size int64) {
+	err = l.ListFrom(ctx, namesBegin, "", func(text string, size int64) bool {
 		if name, ok := ParseName(text); ok && size > 0 {
 			out = append(out, Stored{Name: name, Size: size})
 		}
+		return true
 	})
 	return out, err
 }

@@ -17,7 +17,7 @@ func TestProviders_objects(t *testing.T) {
 			t.Fatalf("%v, with %d multipart uploads and %d downloads", err, m.started, m.downloads)
 		}
 		listed := map[string]int64{}
-		err := listAll(ctx, b, func(name string, size int64) { listed[name] = size })
+		err := b.ListFrom(ctx, namesBegin, "", func(name string, size int64) bool { listed[name] = size; return true })
 		if snapshots, _ := b.List(ctx); err != nil || listed[name] != int64(len(data)) || len(snapshots) > 0 {
 			t.Errorf("listed %v and the snapshots %v: %v", listed, snapshots, err)
 		}
