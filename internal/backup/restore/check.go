@@ -16,7 +16,7 @@ import (
 // result in the cluster's keys. Any other error means that the comparison failed.
 func Check(ctx context.Context, path string, from segment.Reader, segments segment.Run, want kv.Hash) (err error) {
 	end := segments.End()
-	c := &Cursor{from: from, window: segment.Window{Incarnation: end.Incarnation, Segments: segments, Last: segment.Point{Index: end.Last, Revision: end.Revision}}}
+	c := &Cursor{from: from, window: segment.Window{Segments: segments, Last: segment.Point{Index: end.Last, Revision: end.Revision}}}
 	if c.Replay, err = offline.OpenReplay(path); err != nil {
 		return err
 	}
