@@ -58,19 +58,14 @@ const (
 	clientPort = "use the client port (the server's --listen-client-urls, usually 2379), not the peer or metrics port"
 )
 
-func (h hints) dialing() *cause {
-	return &cause{reason: "no response", hint: "the host or its DNS server is down, or a firewall drops the traffic", provisional: true}
-}
-
-// unresponsive describes a server that has accepted the connection but sent nothing.
-func (h hints) unresponsive() *cause {
-	return &cause{reason: "connected, but the server does not respond", provisional: true,
+// The stages of a connection that has not failed for a definite reason.
+var (
+	dialing = &cause{reason: "no response", hint: "the host or its DNS server is down, or a firewall drops the traffic", provisional: true}
+	// unresponsive describes a server that has accepted the connection but sent nothing.
+	unresponsive = &cause{reason: "connected, but the server does not respond", provisional: true,
 		hint: "a starting member responds only once it has a quorum: see its log, or run conclave doctor on its host"}
-}
-
-func (h hints) disconnected() *cause {
-	return &cause{reason: "connection lost", hint: "see the server's log", provisional: true}
-}
+	disconnected = &cause{reason: "connection lost", hint: "see the server's log", provisional: true}
+)
 
 func (h hints) dialFailed(address string, err error) *cause {
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
@@ -143,27 +138,17 @@ func (h hints) handshakeFailed(err error) *cause {
 	return c
 }
 
-// alert returns the number of the TLS alert that a server sent (RFC 8446, section 6). crypto/tls
-// has no exported type for it.
-func alert(err error) (number uint64, ok bool) {
-	op, ok := errors.AsType[*net.OpError](err)
-	if !ok || op.Op != "remote error" {
-		return 0, false
-	}
-	v := reflect.ValueOf(op.Err)
-	if v.Kind() != reflect.Uint8 {
-		return 0, false
-	}
-	return v.Uint(), true
-}
-
 // rejected returns the cause if a TLS server refused the client, or nil.
 func (h hints) rejected(err error) *cause {
-	number, ok := alert(err)
-	if !ok {
+	op, ok := errors.AsType[*net.OpError](err)
+	if !ok || op.Op != "remote error" {
 		return nil
 	}
-	op, _ := errors.AsType[*net.OpError](err)
+	alert := reflect.ValueOf(op.Err) // crypto/tls has no exported type for the alert that a server sent
+	if alert.Kind() != reflect.Uint8 {
+		return nil
+	}
+	number := alert.Uint()
 	c := &cause{reason: "the server rejected the connection: " + op.Err.Error()}
 	aboutCertificates := number == 40 || 42 <= number && number <= 49 || number == 116 // RFC 8446, section 6
 	switch {

@@ -111,7 +111,7 @@ func (m *Monitor) dial(ctx context.Context, dial DialFunc, address string) (net.
 		m.byAddress[address] = to
 	}
 	m.mu.Unlock()
-	m.recordResult(to, m.hints.dialing())
+	m.recordResult(to, dialing)
 	network := "tcp"
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
 		network, address = "unix", strings.TrimPrefix(path, "//")
@@ -121,7 +121,7 @@ func (m *Monitor) dial(ctx context.Context, dial DialFunc, address string) (net.
 		m.recordResult(to, m.hints.dialFailed(address, err))
 		return nil, err
 	}
-	m.recordResult(to, m.hints.unresponsive())
+	m.recordResult(to, unresponsive)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.byConn[conn], to.listening = to, true
@@ -197,7 +197,7 @@ func (n *monitoredConn) Read(b []byte) (int, error) {
 			close(n.classified)
 		}
 	case err != nil:
-		n.monitor.recordResult(n.to, n.monitor.hints.disconnected())
+		n.monitor.recordResult(n.to, disconnected)
 	}
 	return size, err
 }

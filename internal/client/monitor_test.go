@@ -93,7 +93,7 @@ func TestMonitor_warnWhenRefusedLater(t *testing.T) {
 		want int
 	}{
 		{m1, nil, 0}, {m2, nil, 0}, {m1, refusal, 0}, {m2, &cause{reason: "connection refused"}, 1}, {m1, refusal, 1},
-		{m1, nil, 1}, {m1, hints{}.disconnected(), 1}, {m1, refusal, 2},
+		{m1, nil, 1}, {m1, disconnected, 1}, {m1, refusal, 2},
 	} {
 		if c.recordResult(step.to, step.why); len(warnings) != step.want || c.viable.Err() != nil {
 			t.Fatalf("step %d: warnings %v, want %d; given up: %v", i, warnings, step.want, c.viable.Err())
@@ -109,7 +109,7 @@ func TestMonitor_warningHasOnlyPermanentCauses(t *testing.T) {
 	m1, m2 := &endpointState{}, &endpointState{}
 	m.byAddress["m1:2379"], m.byAddress["m2:2379"] = m1, m2
 	m.recordResult(m1, nil)
-	m.recordResult(m2, hints{}.dialing())
+	m.recordResult(m2, dialing)
 	m.recordResult(m1, &cause{reason: "bad certificate", hint: "renew it", permanent: true})
 	if want := "cannot reconnect to m1:2379 (bad certificate); renew it"; warning != want {
 		t.Errorf("got %q, want %q", warning, want)
