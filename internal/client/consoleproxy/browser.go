@@ -40,11 +40,8 @@ func (p *Proxy) OpenBrowser() error {
 	return nil
 }
 
-// removeLauncher deletes the file of OpenBrowser. The caller holds p.mu.
+// removeLauncher deletes the file of OpenBrowser, if there is one. The caller holds p.mu.
 func (p *Proxy) removeLauncher() error {
-	if p.launcher == "" {
-		return nil
-	}
 	if err := os.RemoveAll(p.launcher); err != nil {
 		return err
 	}
