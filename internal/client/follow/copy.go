@@ -81,10 +81,14 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 		return fmt.Errorf("%w: the snapshot is at revision %d, but the new cluster is at %d", errCompacted, from.Revision, st.GetRevision())
 	}
 	// Users come first, so that no key is readable without the permissions that the source requires.
-	for _, part := range []func(context.Context, *conclavepb.FollowStatusResponse) error{c.users, c.leases, c.records} {
-		if err := part(ctx, st); err != nil {
-			return err
-		}
+	if err := c.sendUsers(ctx, from); err != nil {
+		return err
+	}
+	if err := c.leases(ctx, st); err != nil {
+		return err
+	}
+	if err := c.records(ctx, st); err != nil {
+		return err
 	}
 	if err := c.finishCopy(ctx, from.Compacted); err != nil {
 		return err
@@ -182,10 +186,6 @@ func (r *replicator) downloadSnapshot(ctx context.Context, to io.Writer) error {
 	return nil
 }
 
-func (c *copier) users(ctx context.Context, _ *conclavepb.FollowStatusResponse) error {
-	return c.sendUsers(ctx, c.from)
-}
-
 // sendUsers replaces the cluster's users and roles with those of a snapshot.
 func (r *replicator) sendUsers(ctx context.Context, from *offline.Source) error {
 	_, err := r.proposeStep(ctx, &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: from.Users()}})
@@ -255,7 +255,7 @@ func (c *copier) sendUpTo(ctx context.Context, last int64) error {
 		if err := c.sendRecords(ctx, records); err != nil {
 			return err
 		}
-		c.progress.showCopy(c.main, c.from.Revision)
+		c.progress.update(fmt.Sprintf("Copying: revision %d of %d", c.main, c.from.Revision))
 	}
 }
 

@@ -103,7 +103,7 @@ func (r *replicator) refreshLeaseTTLs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	granted, err := (&reconciler{replicator: r}).leaseTTLs(ctx, st.GetLeases())
+	granted, err := r.leaseTTLs(ctx, st.GetLeases())
 	if err != nil {
 		return err
 	}

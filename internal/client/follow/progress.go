@@ -66,10 +66,6 @@ func (p *reporter) fprintf(to io.Writer, format string, args ...any) {
 	fmt.Fprintf(to, format+"\n", args...)
 }
 
-func (p *reporter) showCopy(revision, total int64) {
-	p.update(fmt.Sprintf("Copying: revision %d of %d", revision, total))
-}
-
 func (p *reporter) show() {
 	replicated, newest := p.replicated.Load(), p.newest.Load()
 	lag := max(newest-replicated, 0)

@@ -139,13 +139,8 @@ func (r *reconciler) syncCompaction(ctx context.Context, st *conclavepb.FollowSt
 	if ok, err := readable(gone); ok || err != nil {
 		return err
 	}
-	for first := newest; ; {
-		if first-gone <= 1 {
-			if first > st.GetRevision() { // not replicated yet
-				return nil
-			}
-			return r.send(ctx, &conclavepb.FollowFeed{Compact: first})
-		}
+	first := newest
+	for first-gone > 1 {
 		middle := gone + (first-gone)/2
 		switch ok, err := readable(middle); {
 		case err != nil:
@@ -156,6 +151,10 @@ func (r *reconciler) syncCompaction(ctx context.Context, st *conclavepb.FollowSt
 			gone = middle
 		}
 	}
+	if first > st.GetRevision() { // not replicated yet
+		return nil
+	}
+	return r.send(ctx, &conclavepb.FollowFeed{Compact: first})
 }
 
 // syncLeases makes the cluster's leases match the source's.
@@ -207,7 +206,7 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 }
 
 // leaseTTLs fetches the granted TTLs from the source. It omits leases that no longer exist.
-func (r *reconciler) leaseTTLs(ctx context.Context, ids []int64) (granted []*conclavepb.FollowLease, err error) {
+func (r *replicator) leaseTTLs(ctx context.Context, ids []int64) (granted []*conclavepb.FollowLease, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex

@@ -149,10 +149,9 @@ func (r *relay) serve(ctx context.Context, address string) {
 		start := time.Now()
 		err := r.serveOnce(ctx, address)
 		r.recordAddress(address, streamState{err: err})
-		if time.Since(start) > reconnectDelay { // reconnect immediately: clients are waiting
-			continue
+		if time.Since(start) <= reconnectDelay { // otherwise reconnect immediately: clients are waiting
+			wait.For(ctx, reconnectDelay)
 		}
-		wait.For(ctx, reconnectDelay)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
