@@ -59,7 +59,11 @@ func Run(ctx context.Context, o Options) error {
 		var counting sync.WaitGroup
 		defer counting.Wait()
 		defer cancel()
-		counting.Go(func() { m.reportCounts(ctx, o.Count) })
+		counting.Go(func() {
+			for range wait.Every(ctx, countInterval) {
+				o.Count(m.written.Load())
+			}
+		})
 		err := m.run(ctx)
 		return errors.Join(err, m.saveState())
 	})
@@ -342,11 +346,4 @@ func (m *mirror) write(ctx context.Context, b *batch) error {
 	m.written.Add(int64(len(b.ops)))
 	*b = batch{}
 	return nil
-}
-
-// reportCounts periodically reports the number of writes, until ctx is done.
-func (m *mirror) reportCounts(ctx context.Context, report func(int64)) {
-	for range wait.Every(ctx, countInterval) {
-		report(m.written.Load())
-	}
 }

@@ -94,7 +94,9 @@ func (m *mirror) verifyDestination(ctx context.Context, sourceRevision int64) er
 func (m *mirror) verifyKeys(ctx context.Context) error {
 	if m.previous != nil {
 		if err := m.verifyDigest(ctx, m.previous.Revision, m.previous.Digest); errors.Is(err, rpctypes.ErrCompacted) {
-			m.warnUnverified(m.previous.Source, m.previous.Revision)
+			if m.previous.Source.Incarnation == "" {
+				fmt.Fprintf(m.stderr, "Warning: cannot verify that the source was not restored: it has no incarnation ID, and has compacted revision %d\n", m.previous.Revision)
+			}
 		} else if err != nil {
 			return err
 		}
@@ -122,12 +124,6 @@ func (m *mirror) verifyKeys(ctx context.Context) error {
 		}
 		return nil
 	})
-}
-
-func (m *mirror) warnUnverified(source client.Identity, revision int64) {
-	if source.Incarnation == "" {
-		fmt.Fprintf(m.stderr, "Warning: cannot verify that the source was not restored: it has no incarnation ID, and has compacted revision %d\n", revision)
-	}
 }
 
 func (m *mirror) verifyDigest(ctx context.Context, revision int64, want uint64) error {
