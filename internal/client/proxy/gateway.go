@@ -64,9 +64,9 @@ type gateway struct {
 	endpoints []*gatewayEndpoint
 	retry     time.Duration
 	dial      client.DialFunc
-	addr      net.Addr      // of the listener
-	tls       *tls.Config   // verifies endpoints; nil: they are not verified
-	guard     *clusterGuard // nil: none
+	addr      net.Addr    // of the listener
+	tls       *tls.Config // verifies endpoints; nil: they are not verified
+	guard     *clusterGuard
 	log       zerolog.Logger
 	next      atomic.Uint64 // round-robin position
 	work      sync.WaitGroup
@@ -94,11 +94,8 @@ func (g *gateway) run(ctx context.Context, ln net.Listener) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = ln.Close() })()
-	g.addr = ln.Addr()
 	g.work.Go(func() { g.retryFailed(ctx) })
-	if g.guard != nil {
-		g.work.Go(func() { g.guard.run(ctx, clusterCheckInterval) })
-	}
+	g.work.Go(func() { g.guard.run(ctx, clusterCheckInterval) })
 	for {
 		in, err := ln.Accept()
 		switch {

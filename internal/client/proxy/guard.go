@@ -91,11 +91,8 @@ func (g *clusterGuard) run(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// err returns why clients are rejected, or nil. g may be nil.
+// err returns why clients are rejected, or nil.
 func (g *clusterGuard) err() error {
-	if g == nil {
-		return nil
-	}
 	if err := g.mixed.Load(); err != nil {
 		return *err
 	}

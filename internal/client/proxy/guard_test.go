@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/client"
 )
 
 func loopbackListener(t *testing.T) net.Listener {
@@ -31,6 +33,7 @@ func loopbackListener(t *testing.T) net.Listener {
 }
 
 func serveGateway(t *testing.T, g *gateway, ln net.Listener) {
+	g.addr, g.guard = ln.Addr(), &clusterGuard{cluster: new(client.Options), endpoints: func() []string { return nil }}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { g.run(ctx, ln) })
