@@ -7,8 +7,6 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
-
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // How many bytes a request takes in addition to its keys and values, by etcd's estimate.
@@ -16,26 +14,6 @@ const (
 	putOverhead   = 256
 	leaseOverhead = 64
 )
-
-// A spaceHost is the member whose space is watched.
-type spaceHost interface {
-	View() *fsm.View
-	Leader() uint64
-	RaiseAlarm(ctx context.Context, t pb.AlarmType, member uint64) error
-	ClearAlarm(ctx context.Context, t pb.AlarmType, member uint64) error
-	linearize(ctx context.Context) error
-	refusedByAlarm(msg proto.Message) error
-	connectedSince(member uint64) (since time.Time, connected bool)
-	withTimeout(ctx context.Context) (context.Context, context.CancelFunc)
-	// usedBytes returns the bytes that count against the quota: those in use in the state file,
-	// and those that wait to be written to it.
-	usedBytes() int64
-	// diskLow reports whether a disk of this member is nearly full, and diskFull whether a disk
-	// of any member is. lowDisk describes this member's full disk.
-	diskLow() bool
-	diskFull() bool
-	lowDisk() string
-}
 
 // space enforces the quota. The member is full when the used part of its state file plus its unwritten
 // changes reaches the quota, or when one of its disks is nearly full. It then raises the alarm NOSPACE, and
@@ -45,9 +23,7 @@ type spaceHost interface {
 // Each member decides for itself, because state files differ. The size of the file does not count, because a
 // compaction does not shrink it, and must help at once.
 type space struct {
-	host    spaceHost
-	ctx     context.Context // ends when the member stops
-	id      uint64          // this member's
+	m       *Member
 	log     zerolog.Logger
 	quota   int64         // in bytes; below 0: none
 	raising chan struct{} // held while the alarm is being raised
@@ -60,18 +36,14 @@ type space struct {
 
 func newSpace(m *Member) *space {
 	return &space{
-		host: m, ctx: m.ctx, id: m.cfg.ID, log: m.cfg.Log,
+		m: m, log: m.cfg.Log,
 		quota: m.quota(), raising: make(chan struct{}, 1), times: defaultSpaceTimes, away: map[uint64]time.Time{},
 	}
 }
 
+// usedBytes returns the bytes that count against the quota: those in use in the state file,
+// and those that wait to be written to it.
 func (m *Member) usedBytes() int64 { return m.machine.Used() + m.proposer.Unapplied() }
-
-func (m *Member) diskLow() bool { return m.node.LowSpace() }
-
-func (m *Member) diskFull() bool { return m.node.Full() }
-
-func (m *Member) lowDisk() string { return m.node.LowDisk() }
 
 // check refuses a request that adds data when there is no space, or that an alarm forbids. Such a
 // request would be refused when it is applied too, but by then it takes space in the log.
@@ -83,10 +55,10 @@ func (s *space) check(ctx context.Context, msg proto.Message) error {
 	switch {
 	case n == 0:
 		return nil
-	case s.quota >= 0 && s.host.usedBytes()+n >= s.quota:
+	case s.quota >= 0 && s.m.usedBytes()+n >= s.quota:
 		s.raise(ctx)
 		return ErrNoSpace
-	case s.host.diskFull(): // of other members too, before they have raised the alarm
+	case s.m.node.Full(): // of other members too, before they have raised the alarm
 		return ErrNoSpace
 	}
 	return nil
@@ -95,13 +67,13 @@ func (s *space) check(ctx context.Context, msg proto.Message) error {
 // checkAlarms refuses a request that an alarm forbids. A client may learn that the alarm was cleared before
 // this member does, so checkAlarms catches up and checks again before it refuses.
 func (s *space) checkAlarms(ctx context.Context, msg proto.Message) error {
-	if s.host.refusedByAlarm(msg) == nil {
+	if s.m.refusedByAlarm(msg) == nil {
 		return nil
 	}
-	if err := s.host.linearize(ctx); err != nil {
+	if err := s.m.linearize(ctx); err != nil {
 		return err
 	}
-	return s.host.refusedByAlarm(msg)
+	return s.m.refusedByAlarm(msg)
 }
 
 func (m *Member) refusedByAlarm(msg proto.Message) error {
@@ -126,18 +98,18 @@ func (s *space) raise(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	used := s.host.usedBytes()
-	if _, raised := s.host.View().Alarms.Get(pb.AlarmType_NOSPACE, s.id); !raised {
+	used := s.m.usedBytes()
+	if _, raised := s.m.View().Alarms.Get(pb.AlarmType_NOSPACE, s.m.cfg.ID); !raised {
 		s.log.Warn().Int64("used-bytes", used).Int64("quota-bytes", s.quota).Msg("out of space, rejecting writes: " + s.remedy())
 	}
-	if err := s.host.RaiseAlarm(ctx, pb.AlarmType_NOSPACE, s.id); err != nil {
+	if err := s.m.RaiseAlarm(ctx, pb.AlarmType_NOSPACE, s.m.cfg.ID); err != nil {
 		s.log.Warn().Err(err).Int64("used-bytes", used).Int64("quota-bytes", s.quota).Msg("failed to raise the NOSPACE alarm")
 	}
 }
 
 // remedy tells an operator what to do about a full member.
 func (s *space) remedy() string {
-	if low := s.host.lowDisk(); low != "" {
+	if low := s.m.node.LowDisk(); low != "" {
 		return low + "; free up disk space"
 	}
 	return "the database has reached --quota-backend-bytes; delete unneeded keys and compact, or restart the members with a higher quota"

@@ -26,8 +26,8 @@ var defaultSpaceTimes = spaceTimes{look: time.Second, roomy: 10 * time.Second, a
 
 // watch raises and clears the alarm until the member stops.
 func (s *space) watch() {
-	for range wait.Every(s.ctx, s.times.look) {
-		ctx, cancel := s.host.withTimeout(s.ctx)
+	for range wait.Every(s.m.ctx, s.times.look) {
+		ctx, cancel := s.m.withTimeout(s.m.ctx)
 		s.updateAlarms(ctx, time.Now())
 		cancel()
 	}
@@ -36,7 +36,7 @@ func (s *space) watch() {
 // updateAlarms raises or clears this member's alarm. As the leader it also clears alarms of
 // members that cannot do it themselves.
 func (s *space) updateAlarms(ctx context.Context, now time.Time) {
-	view, id := s.host.View(), s.id
+	view, id := s.m.View(), s.m.cfg.ID
 	alarm, raised := view.Alarms.Get(pb.AlarmType_NOSPACE, id)
 	full, roomy := s.state()
 	switch self, is := view.Members.Get(id); {
@@ -53,7 +53,7 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	case now.Sub(s.roomy) >= s.times.roomy:
 		s.clear(ctx, id, "space is available again")
 	}
-	if s.host.Leader() == id && !full {
+	if s.m.Leader() == id && !full {
 		s.lookAfterOthers(ctx, view, now)
 	} else {
 		clear(s.away)
@@ -63,13 +63,13 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 // state reports whether this member is full, and whether it is roomy: at least a twentieth of the quota is
 // free. In between it is neither, so that the alarm does not flap.
 func (s *space) state() (full, roomy bool) {
-	if s.host.diskLow() {
+	if s.m.node.LowSpace() {
 		return true, false
 	}
 	if s.quota < 0 {
 		return false, true
 	}
-	used := s.host.usedBytes()
+	used := s.m.usedBytes()
 	return used >= s.quota, used < s.quota-s.quota/20
 }
 
@@ -77,14 +77,14 @@ func (s *space) state() (full, roomy bool) {
 // long.
 func (s *space) lookAfterOthers(ctx context.Context, view *fsm.View, now time.Time) {
 	for _, a := range view.Alarms.All() {
-		if a.Type != pb.AlarmType_NOSPACE || !a.Own || a.Member == s.id {
+		if a.Type != pb.AlarmType_NOSPACE || !a.Own || a.Member == s.m.cfg.ID {
 			continue
 		}
 		if _, is := view.Members.Get(a.Member); !is {
 			s.clear(ctx, a.Member, "the member was removed")
 			continue
 		}
-		if _, up := s.host.connectedSince(a.Member); up {
+		if _, up := s.m.connectedSince(a.Member); up {
 			delete(s.away, a.Member)
 			continue
 		}
@@ -98,13 +98,13 @@ func (s *space) lookAfterOthers(ctx context.Context, view *fsm.View, now time.Ti
 }
 
 func (s *space) clear(ctx context.Context, member uint64, why string) {
-	err := s.host.ClearAlarm(ctx, pb.AlarmType_NOSPACE, member)
+	err := s.m.ClearAlarm(ctx, pb.AlarmType_NOSPACE, member)
 	if err == nil {
 		s.log.Info().Uint64("member", member).Msg("cleared the NOSPACE alarm: " + why)
 		delete(s.away, member)
 		return
 	}
-	if s.ctx.Err() == nil {
+	if s.m.ctx.Err() == nil {
 		s.log.Warn().Err(err).Uint64("member", member).Msg("failed to clear the NOSPACE alarm; retrying")
 	}
 }
