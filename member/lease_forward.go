@@ -9,7 +9,6 @@ import (
 
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/lease"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 const (
@@ -27,27 +26,13 @@ var errMalformed = errors.New("malformed request of a member")
 
 // renewals sends renewals to the leader, many in one call. Waiting renewals of the same lease are combined.
 type renewals struct {
-	host    renewalHost
+	m       *Member
 	timeout time.Duration // of a request
 
 	mu     sync.Mutex
 	queue  []*renewal // that no call has taken
 	queued map[renewing]*renewal
 	calls  int
-}
-
-// A renewalHost is the member that renewals work for.
-type renewalHost interface {
-	// otherLeader returns the id of the leader, 0 if that is this member or not known.
-	otherLeader() uint64
-	// callLeader calls the leader, and ends the call when another member leads.
-	callLeader(ctx context.Context, leader uint64, kind mesh.Kind, payload []byte) ([]byte, error)
-	// renewSlowly renews a lease at the leader, even if leadership changes meanwhile.
-	renewSlowly(ctx context.Context, id int64) (ttl int64, err error)
-	// withTimeout returns ctx with the timeout of a request.
-	withTimeout(ctx context.Context) (context.Context, context.CancelFunc)
-	// goUntilStop runs f on a goroutine that Stop waits for. f ends when ctx does.
-	goUntilStop(f func(ctx context.Context))
 }
 
 // renewing identifies a renewal by its lease and the leader that is asked.
@@ -96,7 +81,7 @@ type begun struct {
 // call with others.
 func (f *renewals) start(ctx context.Context, id int64) *begun {
 	b := &begun{ctx: ctx, until: time.Now().Add(f.timeout), id: id, done: make(chan struct{})}
-	if leader := f.host.otherLeader(); leader == 0 {
+	if leader := f.m.Leader(); leader == 0 || leader == f.m.cfg.ID {
 		f.renewApart(b)
 	} else if err := f.enqueueFor(renewing{leader, id}, b); err != nil {
 		b.err = err
@@ -117,10 +102,10 @@ func (f *renewals) enqueueFor(what renewing, b *begun) error {
 }
 
 func (f *renewals) renewApart(b *begun) {
-	f.host.goUntilStop(func(context.Context) {
+	f.m.proposer.Go(func() {
 		ctx, cancel := context.WithDeadline(b.ctx, b.until)
 		defer cancel()
-		b.ttl, b.err = f.host.renewSlowly(ctx, b.id)
+		b.ttl, b.err = f.m.renewSlowly(ctx, b.id)
 		close(b.done)
 	})
 }
@@ -142,19 +127,19 @@ func (f *renewals) enqueue(what renewing) (*renewal, error) {
 	f.queue = append(f.queue, r)
 	if f.calls < renewCalls {
 		f.calls++
-		f.host.goUntilStop(f.run)
+		f.m.proposer.Go(f.run)
 	}
 	return r, nil
 }
 
 // run sends renewals to the leader until none waits.
-func (f *renewals) run(ctx context.Context) {
+func (f *renewals) run() {
 	for {
 		batch := f.nextCall()
 		if len(batch) == 0 {
 			return
 		}
-		f.call(ctx, batch)
+		f.call(batch)
 	}
 }
 
@@ -177,14 +162,14 @@ func (f *renewals) nextCall() []*renewal {
 	return batch
 }
 
-func (f *renewals) call(ctx context.Context, batch []*renewal) {
-	ctx, cancel := f.host.withTimeout(ctx)
+func (f *renewals) call(batch []*renewal) {
+	ctx, cancel := f.m.withTimeout(f.m.ctx)
 	defer cancel()
 	var request []byte
 	for _, r := range batch {
 		request = appendIDs(request, r.id)
 	}
-	answer, err := f.host.callLeader(ctx, batch[0].leader, kindLeaseRenew, request)
+	answer, err := f.m.callLeader(ctx, batch[0].leader, kindLeaseRenew, request)
 	var ttls []int64
 	if err == nil {
 		if ttls, err = decodeIDs(answer); err == nil && len(ttls) != len(batch) {

@@ -53,14 +53,3 @@ func (h leaseHost) ReplicateExpiry(ctx context.Context, term uint64, ids []int64
 	}
 	return err
 }
-
-// otherLeader, callLeader, renewSlowly, withTimeout and goUntilStop make the Member a
-// renewalHost.
-func (m *Member) otherLeader() uint64 {
-	if leader := m.Leader(); leader != m.cfg.ID {
-		return leader
-	}
-	return 0
-}
-
-func (m *Member) goUntilStop(f func(ctx context.Context)) { m.proposer.Go(func() { f(m.ctx) }) }

@@ -210,7 +210,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.created = now
 	m.saved.Store(&m.created)
-	m.renewals.host, m.renewals.timeout = m, cfg.RequestTimeout
+	m.renewals.m, m.renewals.timeout = m, cfg.RequestTimeout
 	m.lessor = lease.New(leaseHost{m})
 	m.proposer = newProposer(m)
 	m.committer = newCommitter(m)
