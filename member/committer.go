@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 const (
@@ -29,12 +28,7 @@ const (
 // transaction. The log has already made them durable, and a restart replays it from that position. The
 // committer sleeps while there is nothing to write.
 type committer struct {
-	ctx      context.Context // ends when the member stops
-	machine  *fsm.Machine
-	fatal    func(error)                                      // ends the process
-	prune    func(records uint64) (removed uint64, more bool) // Member.prune
-	lowSpace func() bool                                      // the disk is nearly full
-	wrote    func(took time.Duration, ok bool)
+	m *Member
 
 	work  chan struct{} // something is to be written
 	full  chan struct{} // so many changes wait that a commit is due
@@ -50,21 +44,7 @@ type committer struct {
 
 func newCommitter(m *Member) *committer {
 	return &committer{
-		ctx: m.ctx, machine: m.machine, fatal: func(err error) { m.cfg.Fatal(err) },
-		prune: func(records uint64) (uint64, bool) {
-			if m.prunesApart() {
-				return 0, false
-			}
-			return m.prune(records)
-		},
-		lowSpace: func() bool { return m.started.Load() && m.node.LowSpace() },
-		wrote: func(took time.Duration, ok bool) {
-			m.metrics.countCommit(took, m.machine.LastCommit())
-			if ok {
-				m.compactions.committed(took)
-			}
-		},
-		work: make(chan struct{}, 1), full: make(chan struct{}, 1),
+		m: m, work: make(chan struct{}, 1), full: make(chan struct{}, 1),
 		stuck: commitStuck, write: m.machine.Commit, committed: make(chan struct{}),
 	}
 }
@@ -72,7 +52,7 @@ func newCommitter(m *Member) *committer {
 // kick is called after each publication; it never blocks.
 func (c *committer) kick() {
 	wait.Signal(c.work)
-	if _, due := c.machine.Pending(); due {
+	if _, due := c.m.machine.Pending(); due {
 		wait.Signal(c.full)
 	}
 }
@@ -92,24 +72,27 @@ func (c *committer) run() {
 	for {
 		select {
 		case <-c.work:
-		case <-c.ctx.Done():
+		case <-c.m.ctx.Done():
 			return
 		}
 		timer.Reset(pause)
 		select {
 		case <-timer.C:
 		case <-c.full:
-		case <-c.ctx.Done():
+		case <-c.m.ctx.Done():
 			return
 		}
 		start := time.Now()
-		removed, more := c.prune(c.pace.next(c.machine.Backlog()))
+		removed, more := uint64(0), false
+		if !c.m.prunesApart() {
+			removed, more = c.m.prune(c.pace.next(c.m.machine.Backlog()))
+		}
 		if err := c.commit(); err != nil {
-			c.fatal(err)
+			c.m.cfg.Fatal(err)
 			return
 		}
 		c.announce()
-		c.pace.committed(removed, c.machine.LastChanged())
+		c.pace.committed(removed, c.m.machine.LastChanged())
 		if pause = commitInterval; more { // pruning uses at most half of the time
 			pause = min(time.Since(start), commitInterval)
 			wait.Signal(c.work)
@@ -120,22 +103,29 @@ func (c *committer) run() {
 // commit writes what was applied. A hanging write cannot be canceled, so a timer ends the process.
 func (c *committer) commit() error {
 	// The backlog includes what another goroutine is committing. write waits for that, too.
-	if c.machine.Backlog() == 0 {
+	if c.m.machine.Backlog() == 0 {
 		return nil
 	}
 	if c.lowSpace() {
-		c.machine.EndBackups("the disk of this member is nearly full, and snapshots keep space")
+		c.m.machine.EndBackups("the disk of this member is nearly full, and snapshots keep space")
 	}
 	hangs := time.AfterFunc(c.stuck, func() {
-		c.fatal(fmt.Errorf("a write to the state file %s has been blocked for %v: the disk is not responding; repair it, then restart this member", c.machine.Path(), c.stuck))
+		c.m.cfg.Fatal(fmt.Errorf("a write to the state file %s has been blocked for %v: the disk is not responding; repair it, then restart this member", c.m.machine.Path(), c.stuck))
 	})
 	defer hangs.Stop()
 	start := time.Now()
 	err := c.write()
-	c.took.Store(int64(time.Since(start)))
-	c.wrote(c.last(), err == nil)
+	took := time.Since(start)
+	c.took.Store(int64(took))
+	c.m.metrics.countCommit(took, c.m.machine.LastCommit())
+	if err == nil {
+		c.m.compactions.committed(took)
+	}
 	return err
 }
+
+// lowSpace reports whether the disk is nearly full.
+func (c *committer) lowSpace() bool { return c.m.started.Load() && c.m.node.LowSpace() }
 
 // last returns how long the last commit took.
 func (c *committer) last() time.Duration { return time.Duration(c.took.Load()) }
@@ -160,7 +150,7 @@ func (c *committer) await(ctx context.Context, holds func() bool) error {
 		case <-committed:
 		case <-ctx.Done():
 			return contextError(ctx)
-		case <-c.ctx.Done():
+		case <-c.m.ctx.Done():
 			return ErrStopped
 		}
 	}

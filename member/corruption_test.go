@@ -85,7 +85,7 @@ func reopen(t *testing.T, f *fixture) {
 	t.Cleanup(func() { machine.Close() })
 	f.machine = machine
 	machine.SetSink(sink{f.Member})
-	f.committer.machine, f.committer.write, f.compactions.machine = machine, machine.Commit, machine
+	f.committer.write, f.compactions.machine = machine.Commit, machine
 }
 
 // prefill writes records into a state file that no member has opened.

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
-	"time"
 
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -135,7 +134,6 @@ func TestCommitter_waitsForAnotherCommit(t *testing.T) {
 			runtime.Gosched()
 		}
 		c := newCommitter(m.Member)
-		c.wrote = func(time.Duration, bool) {}
 		err := c.commit()
 		synced, _ := m.machine.Synced().Position()
 		if err := errors.Join(err, <-other); err != nil || synced < applied {
