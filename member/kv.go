@@ -49,22 +49,12 @@ func rangeOf(ctx context.Context, v *fsm.View, r *pb.RangeRequest, budget *kv.Bu
 
 // Put writes one key.
 func (m *Member) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
-	resp, err := write[*pb.PutResponse](ctx, m, fsm.KindPut, r)
-	if err != nil {
-		return nil, err
-	}
-	m.fillHeader(resp.Header)
-	return resp, nil
+	return write[*pb.PutResponse](ctx, m, fsm.KindPut, r)
 }
 
 // DeleteRange deletes keys.
 func (m *Member) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
-	resp, err := write[*pb.DeleteRangeResponse](ctx, m, fsm.KindDeleteRange, r)
-	if err != nil {
-		return nil, err
-	}
-	m.fillHeader(resp.Header)
-	return resp, nil
+	return write[*pb.DeleteRangeResponse](ctx, m, fsm.KindDeleteRange, r)
 }
 
 // Txn runs a transaction. A transaction that only reads needs no entry in the log. It is
@@ -72,12 +62,7 @@ func (m *Member) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb
 func (m *Member) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	readOnly, serializable := readsOnly(r)
 	if !readOnly {
-		resp, err := write[*pb.TxnResponse](ctx, m, fsm.KindTxn, r)
-		if err != nil {
-			return nil, err
-		}
-		m.fillHeader(resp.Header)
-		return resp, nil
+		return write[*pb.TxnResponse](ctx, m, fsm.KindTxn, r)
 	}
 	if err := m.awaitReadable(ctx, serializable); err != nil {
 		return nil, err
@@ -108,8 +93,8 @@ func (m *Member) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 		if err != nil {
 			return nil, err
 		}
+		m.fillHeader(resp.Header) // the term may have changed meanwhile
 	}
-	m.fillHeader(resp.Header)
 	return resp, nil
 }
 

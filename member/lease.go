@@ -44,7 +44,7 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		} else if err != nil {
 			return nil, err
 		}
-		m.fillHeader(resp.Header)
+		m.fillHeader(resp.Header) // the term may have changed meanwhile
 		return resp, nil
 	}
 }
@@ -58,12 +58,7 @@ func (m *Member) minLeaseTTL() int64 {
 
 // LeaseRevoke revokes a lease and deletes its keys in one revision.
 func (m *Member) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	resp, err := write[*pb.LeaseRevokeResponse](ctx, m, fsm.KindLeaseRevoke, r)
-	if err != nil {
-		return nil, err
-	}
-	m.fillHeader(resp.Header)
-	return resp, nil
+	return write[*pb.LeaseRevokeResponse](ctx, m, fsm.KindLeaseRevoke, r)
 }
 
 // LeaseRenew renews a lease for its whole TTL. TTL 0 in the response means that the lease does

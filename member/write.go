@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -11,7 +12,7 @@ import (
 // write runs a client's write to keys or leases: first this member's checks, then
 // proposal.Proposer.Replicate, which returns when this member has applied the request.
 // Changes to users and roles use changeAuth instead.
-func write[T any](ctx context.Context, m *Member, kind fsm.Kind, msg proto.Message) (T, error) {
+func write[T interface{ GetHeader() *pb.ResponseHeader }](ctx context.Context, m *Member, kind fsm.Kind, msg proto.Message) (T, error) {
 	var none T
 	if m.cfg.MaxRequestBytes > 0 && proto.Size(msg) > m.cfg.MaxRequestBytes {
 		return none, ErrRequestTooLarge
@@ -26,5 +27,7 @@ func write[T any](ctx context.Context, m *Member, kind fsm.Kind, msg proto.Messa
 	if err != nil {
 		return none, err
 	}
-	return resp.(T), nil
+	out := resp.(T)
+	m.fillHeader(out.GetHeader())
+	return out, nil
 }
