@@ -82,17 +82,13 @@ func (m *Member) changeAlarm(ctx context.Context, kind fsm.Kind, r *pb.AlarmRequ
 	return out, nil
 }
 
-// alarmCollector is etcd's metric of alarms: 1 for each raised alarm.
-type alarmCollector struct{ machine *fsm.Machine }
-
 var alarmsDesc = prometheus.NewDesc("etcd_debugging_server_alarms",
 	"Alarms for every member in cluster. 1 for 'server_id' label with current ID. 2 for 'alarm_type' label with type of this alarm",
 	[]string{"server_id", "alarm_type"}, nil)
 
-func (a alarmCollector) Describe(out chan<- *prometheus.Desc) { out <- alarmsDesc }
-
-func (a alarmCollector) Collect(out chan<- prometheus.Metric) {
-	for _, e := range a.machine.View().Alarms.All() {
+// collectAlarms sends etcd's metric of alarms: 1 for each raised alarm.
+func (m *Member) collectAlarms(out chan<- prometheus.Metric) {
+	for _, e := range m.View().Alarms.All() {
 		out <- prometheus.MustNewConstMetric(alarmsDesc, prometheus.GaugeValue, 1, strconv.FormatUint(e.Member, 16), e.Type.String())
 	}
 }

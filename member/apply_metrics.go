@@ -23,19 +23,15 @@ var applyNames = map[fsm.Kind]string{
 	fsm.KindRoleGrantPermission: "AuthRoleGrantPermission", fsm.KindRoleRevokePermission: "AuthRoleRevokePermission",
 }
 
-// applyCollector is etcd's metric of how long it takes to apply requests.
-type applyCollector struct{ machine *fsm.Machine }
-
 var applyDesc = prometheus.NewDesc("etcd_server_apply_duration_seconds",
 	"The latency distributions of v2 apply called by backend.", []string{"version", "op", "success"}, nil)
 
-func (applyCollector) Describe(out chan<- *prometheus.Desc) { out <- applyDesc }
-
-// Collect sends the histograms of all kinds that were applied at least once.
-func (f applyCollector) Collect(out chan<- prometheus.Metric) {
+// collectApplied sends etcd's metric of how long it takes to apply requests, for all kinds that were
+// applied at least once.
+func (m *Member) collectApplied(out chan<- prometheus.Metric) {
 	for kind, name := range applyNames {
 		for _, refused := range []bool{false, true} {
-			if count, sum, within := f.machine.Stats().Of(kind, refused).Read(); count > 0 {
+			if count, sum, within := m.machine.Stats().Of(kind, refused).Read(); count > 0 {
 				out <- prometheus.MustNewConstHistogram(applyDesc, count, sum, within, "v3", name, strconv.FormatBool(!refused))
 			}
 		}

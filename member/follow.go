@@ -105,14 +105,9 @@ func (m *Member) FollowKeys(ctx context.Context, send func(*conclavepb.FollowKey
 var behindDesc = prometheus.NewDesc("conclave_follow_behind_revisions",
 	"Replication lag behind the source cluster in revisions, as last reported by conclave follow. Absent if this cluster is not a replica.", nil, nil)
 
-// followCollector is the metric of how far this member is behind the followed cluster.
-type followCollector struct{ machine *fsm.Machine }
-
-func (f followCollector) Describe(out chan<- *prometheus.Desc) { out <- behindDesc }
-
-// Collect sends nothing if this cluster follows no other one.
-func (f followCollector) Collect(out chan<- prometheus.Metric) {
-	if view := f.machine.View(); !view.Following.Ended() {
+// collectBehind sends how far this member is behind the followed cluster, if there is one.
+func (m *Member) collectBehind(out chan<- prometheus.Metric) {
+	if view := m.View(); !view.Following.Ended() {
 		out <- prometheus.MustNewConstMetric(behindDesc, prometheus.GaugeValue, float64(max(view.Following.Newest-view.KV.Rev(), 0)))
 	}
 }

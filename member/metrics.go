@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/internal/base/version"
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // memberMetrics are the member's metrics, with etcd's names and help texts. Only those that
@@ -55,7 +54,9 @@ func newMemberMetrics(m *Member) *memberMetrics {
 		Help: "The latency distributions of txn.Range", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 20)}, []string{"success"})
 	own.ranges = [2]prometheus.Observer{ranges.WithLabelValues("true"), ranges.WithLabelValues("false")}
 	reg.MustRegister(ranges, own.defragging, own.promotions, own.promotionsFailed,
-		applyCollector{m.machine}, clusterVersion{m.machine}, alarmCollector{m.machine}, watchCollector{m.machine}, followCollector{m.machine},
+		collect(m.collectApplied, applyDesc), collect(m.collectClusterVersion, clusterVersionDesc),
+		collect(m.collectAlarms, alarmsDesc), collect(m.collectBehind, behindDesc),
+		collect(m.collectWatches, watchStreamsDesc, watchersDesc, slowWatchersDesc, pendingDesc, eventsDesc),
 		constant("etcd_server_id", "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", fmt.Sprintf("%x", m.cfg.ID)),
 		constant("etcd_server_version", "Which version is running. 1 for 'server_version' label with current version.", "server_version", version.EtcdServer),
 		constant("etcd_server_go_version", "Which Go version server is running with. 1 for 'server_go_version' label with current version.", "server_go_version", runtime.Version()),
@@ -169,17 +170,12 @@ func promotionReason(err error) string {
 	}
 }
 
-// clusterVersion is etcd's metric of the cluster version. It is absent until the version is
-// decided.
-type clusterVersion struct{ machine *fsm.Machine }
-
 var clusterVersionDesc = prometheus.NewDesc("etcd_cluster_version",
 	"Which version is running. 1 for 'cluster_version' label with current cluster version", []string{"cluster_version"}, nil)
 
-func (c clusterVersion) Describe(out chan<- *prometheus.Desc) { out <- clusterVersionDesc }
-
-func (c clusterVersion) Collect(out chan<- prometheus.Metric) {
-	if v := c.machine.View().ClusterVersion; v != "" {
+// collectClusterVersion sends etcd's metric of the cluster version, once that is decided.
+func (m *Member) collectClusterVersion(out chan<- prometheus.Metric) {
+	if v := m.View().ClusterVersion; v != "" {
 		out <- prometheus.MustNewConstMetric(clusterVersionDesc, prometheus.GaugeValue, 1, minor(v))
 	}
 }
@@ -203,6 +199,22 @@ func gauge(name, help string, f func() float64) prometheus.Collector {
 
 func counter(name, help string, f func() float64) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, f)
+}
+
+// A collector describes its metrics even while it has none to send.
+type collector struct {
+	prometheus.CollectorFunc
+	descs []*prometheus.Desc
+}
+
+func collect(f prometheus.CollectorFunc, descs ...*prometheus.Desc) prometheus.Collector {
+	return &collector{f, descs}
+}
+
+func (c *collector) Describe(out chan<- *prometheus.Desc) {
+	for _, d := range c.descs {
+		out <- d
+	}
 }
 
 func constant(name, help, label, value string) prometheus.Collector {

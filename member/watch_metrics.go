@@ -1,12 +1,6 @@
 package member
 
-import (
-	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/conclave-kv/conclave/raftstore/fsm"
-)
-
-type watchCollector struct{ machine *fsm.Machine }
+import "github.com/prometheus/client_golang/prometheus"
 
 func watchDesc(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc("etcd_debugging_mvcc_"+name, help, nil, nil)
@@ -20,15 +14,9 @@ var (
 	eventsDesc       = watchDesc("events_total", "Total number of events sent by this member.")
 )
 
-func (f watchCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{watchStreamsDesc, watchersDesc, slowWatchersDesc, pendingDesc, eventsDesc} {
-		out <- d
-	}
-}
-
-// Collect sends all metrics as of the same moment.
-func (f watchCollector) Collect(out chan<- prometheus.Metric) {
-	now := f.machine.Hub().Stats()
+// collectWatches sends all metrics of watches as of the same moment.
+func (m *Member) collectWatches(out chan<- prometheus.Metric) {
+	now := m.machine.Hub().Stats()
 	for d, value := range map[*prometheus.Desc]int{
 		watchStreamsDesc: now.Streams, watchersDesc: now.Watches, slowWatchersDesc: now.Behind, pendingDesc: now.Pending,
 	} {
