@@ -105,21 +105,15 @@ type compactions struct {
 }
 
 func newCompactions(m *Member) *compactions {
-	histogram := func(name, help string, start float64, count int) prometheus.Histogram {
-		return prometheus.NewHistogram(prometheus.HistogramOpts{
-			Namespace: "etcd_debugging", Subsystem: "mvcc", Name: name, Help: help,
-			Buckets: prometheus.ExponentialBuckets(start, 2, count),
-		})
-	}
 	c := &compactions{
 		machine: m.machine, log: m.cfg.Log, hash: make(chan struct{}, 1), due: make(chan struct{}, 1),
-		indexPause: histogram("index_compaction_pause_duration_milliseconds", "Bucketed histogram of index compaction pause duration.", 0.5, 14),
-		diskPause:  histogram("db_compaction_pause_duration_milliseconds", "Bucketed histogram of db compaction pause duration.", 1, 13),
-		total:      histogram("db_compaction_total_duration_milliseconds", "Bucketed histogram of db compaction total duration.", 100, 14),
+		indexPause: m.histogram("etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds", "Bucketed histogram of index compaction pause duration.", 0.5, 14),
+		diskPause:  m.histogram("etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds", "Bucketed histogram of db compaction pause duration.", 1, 13),
+		total:      m.histogram("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds", "Bucketed histogram of db compaction total duration.", 100, 14),
 		last: prometheus.NewGauge(prometheus.GaugeOpts{Name: "etcd_debugging_mvcc_db_compaction_last",
 			Help: "The unix time of the last db compaction. Resets to 0 on start."}),
 	}
-	m.cfg.Registry.MustRegister(c.indexPause, c.diskPause, c.total, c.last,
+	m.cfg.Registry.MustRegister(c.last,
 		counter("etcd_debugging_mvcc_db_compaction_keys_total", "Total number of db keys compacted.",
 			func() float64 { return float64(c.machine.Pruned()) }))
 	c.compacted() // the last stop may have interrupted the removal of history
