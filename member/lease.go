@@ -39,7 +39,7 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		if err != nil {
 			return nil, err
 		}
-		if resp.TTL, err = m.coverGrant(ctx, resp.ID); errors.Is(err, kv.ErrLeaseNotFound) {
+		if resp.TTL, _, err = m.askTTL(ctx, resp.ID, ttlCovered); errors.Is(err, kv.ErrLeaseNotFound) {
 			return nil, ErrTimeoutLeaderFail // the next leader found it expired; the client can try again
 		} else if err != nil {
 			return nil, err
@@ -112,7 +112,7 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	if _, found := view.Lease(r.ID); !found {
 		return resp, nil
 	}
-	left, granted, err := m.askTTL(ctx, r.ID)
+	left, granted, err := m.askTTL(ctx, r.ID, ttlNow)
 	switch {
 	case errors.Is(err, kv.ErrLeaseNotFound), err == nil && left < 0:
 		return resp, nil

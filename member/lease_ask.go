@@ -116,28 +116,14 @@ func (m *Member) renewSlowly(ctx context.Context, id int64) (ttl int64, err erro
 	return ttl, err
 }
 
-// coverGrant waits until the next leader would keep a new lease for its TTL, and returns how
-// many seconds are left. Usually there is nothing to wait for. If the replicated clock is late,
-// as on a slow disk or beside long leases only, it takes another entry.
-func (m *Member) coverGrant(ctx context.Context, id int64) (left int64, err error) {
-	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
-		if leader == m.cfg.ID {
-			left, err = m.lessor.AwaitGrant(ctx, id)
-		} else {
-			left, _, err = m.remoteTTL(ctx, leader, id, ttlCovered)
-		}
-		return err
-	})
-	return left, err
-}
-
 // askTTL returns how many seconds a lease has left, and its TTL. left is -1 if the lease has expired.
-func (m *Member) askTTL(ctx context.Context, id int64) (left, ttl int64, err error) {
+// what is ttlNow or ttlCovered.
+func (m *Member) askTTL(ctx context.Context, id, what int64) (left, ttl int64, err error) {
 	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
 		if leader == m.cfg.ID {
-			left, ttl, err = m.lessor.Remaining(id)
+			left, ttl, err = m.localTTL(ctx, id, what)
 		} else {
-			left, ttl, err = m.remoteTTL(ctx, leader, id, ttlNow)
+			left, ttl, err = m.remoteTTL(ctx, leader, id, what)
 		}
 		return err
 	})
@@ -146,9 +132,22 @@ func (m *Member) askTTL(ctx context.Context, id int64) (left, ttl int64, err err
 
 // A kindLeaseTTL call has the lease's id and one of these numbers.
 const (
-	ttlNow     = 0 // answer at once
-	ttlCovered = 1 // answer once the next leader would keep the new lease for its TTL
+	// ttlNow is answered at once.
+	ttlNow = 0
+	// ttlCovered is answered once the next leader would keep the new lease for its TTL. Usually there is
+	// nothing to wait for. If the replicated clock is late, as on a slow disk or beside long leases only,
+	// it takes another entry.
+	ttlCovered = 1
 )
+
+// localTTL is remoteTTL on the leader.
+func (m *Member) localTTL(ctx context.Context, id, what int64) (left, ttl int64, err error) {
+	if what != ttlCovered {
+		return m.lessor.Remaining(id)
+	}
+	left, err = m.lessor.AwaitGrant(ctx, id)
+	return left, 0, err
+}
 
 // remoteTTL asks the leader how many seconds a lease has left, and for its TTL. With ttlCovered
 // the TTL is 0.
@@ -176,14 +175,9 @@ func (m *Member) handleLeaseTTL(ctx context.Context, _ uint64, payload []byte) (
 	if err != nil || len(ids) != 2 {
 		return nil, errMalformed
 	}
-	var left, ttl int64
-	if ids[1] == ttlCovered {
-		ctx, cancel := m.withTimeout(ctx)
-		defer cancel()
-		left, err = m.lessor.AwaitGrant(ctx, ids[0])
-	} else {
-		left, ttl, err = m.lessor.Remaining(ids[0])
-	}
+	ctx, cancel := m.withTimeout(ctx)
+	defer cancel()
+	left, ttl, err := m.localTTL(ctx, ids[0], ids[1])
 	switch {
 	case errors.Is(err, kv.ErrLeaseNotFound):
 		return nil, &mesh.CallError{Code: codeNoLease, Text: err.Error()}
