@@ -25,14 +25,9 @@ import (
 // ErrSnapshotDiffers: the keys in a snapshot differ from those of the members.
 var ErrSnapshotDiffers = errors.New("the keys in the snapshot differ from those of the members")
 
-const (
-	// backupPiece is how many bytes are written between two syncs. A larger sync would delay
-	// those of the log.
-	backupPiece = 4 << 20
-	// backupMargin is how many bytes must stay free on the disk beside a copy of the state, for
-	// the log and the state file.
-	backupMargin = defrag.Margin
-)
+// backupPiece is how many bytes are written between two syncs. A larger sync would delay
+// those of the log.
+const backupPiece = 4 << 20
 
 // SaveSnapshot writes a snapshot to a new file, at half the speed of the disk, and checks it as
 // InspectSnapshot does. The file may lack lost values, see fsm.Backup.MakeBackup. After an error it removes the file.
@@ -98,7 +93,7 @@ func (m *Member) copyGently(ctx context.Context, to *os.File, from Snapshot) err
 func checkFreeSpace(path string, size int64) error {
 	dir := filepath.Dir(path)
 	free, err := durable.Free(dir)
-	if need := size + size/8 + backupMargin; err == nil && free < need {
+	if need := size + size/8 + defrag.Margin; err == nil && free < need {
 		err = fmt.Errorf("a backup needs %s on the disk of %s for a copy of the database, but only %s are free; free up disk space", humanize.Bytes(uint64(need)), dir, humanize.Bytes(uint64(free)))
 	}
 	return err

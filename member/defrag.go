@@ -43,26 +43,23 @@ func newDefragmenter(m *Member) *defrag.Defragmenter {
 }
 
 // defragHost is the Member as its defrag.Defragmenter sees it.
-type defragHost struct{ m *Member }
-
-func (h defragHost) Leader() uint64 { return h.m.Leader() }
+type defragHost struct{ *Member }
 
 func (h defragHost) AskTurn(ctx context.Context, leader uint64, request []byte) error {
-	_, err := h.m.mesh.Call(ctx, leader, kindDefragTurn, request)
+	_, err := h.mesh.Call(ctx, leader, kindDefragTurn, request)
 	return err
 }
 
 func (h defragHost) DiskBusy() bool {
-	m := h.m
-	slow := m.committer.last() > busyCommit || m.node.Stuck() > busyCommit
-	return slow || m.machine.Backlog() > busyBacklog || m.node.Full()
+	slow := h.committer.last() > busyCommit || h.node.Stuck() > busyCommit
+	return slow || h.machine.Backlog() > busyBacklog || h.node.Full()
 }
 
-func (h defragHost) SnapshotsRead() bool { return h.m.snapshots.Load() > 0 }
+func (h defragHost) SnapshotsRead() bool { return h.snapshots.Load() > 0 }
 
-func (h defragHost) Defragmenting(active bool) { h.m.metrics.defragging.Set(truth(active)) }
+func (h defragHost) Defragmenting(active bool) { h.metrics.defragging.Set(truth(active)) }
 
-func (h defragHost) Defragmented(took time.Duration) { h.m.metrics.defrags.Observe(took.Seconds()) }
+func (h defragHost) Defragmented(took time.Duration) { h.metrics.defrags.Observe(took.Seconds()) }
 
 // handleDefragTurn gives another member its turn, or ends it, as the leader.
 func (m *Member) handleDefragTurn(_ context.Context, from uint64, request []byte) ([]byte, error) {

@@ -189,7 +189,6 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	if cfg.SameURL == nil {
 		cfg.SameURL = func(a, b string) bool { return a == b }
 	}
-	now := time.Now()
 	m := &Member{
 		cfg:       cfg,
 		mesh:      mesh,
@@ -208,7 +207,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 		tokens:    newUsedTokens(),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.created = now
+	m.created = time.Now()
 	m.saved.Store(&m.created)
 	m.renewals.m, m.renewals.timeout = m, cfg.RequestTimeout
 	m.lessor = lease.New(leaseHost{m})

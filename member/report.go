@@ -19,10 +19,8 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 		return e.Name
 	})
 	r.ClusterId, r.Incarnation = fmt.Sprintf("%x", m.cfg.ClusterID), m.View().Incarnation
-	if resp, err := m.Alarms(m.ctx); err == nil {
-		for _, a := range resp.Alarms {
-			r.Alarms = append(r.Alarms, fmt.Sprintf("%s of member %x", a.Alarm, a.MemberID))
-		}
+	for _, a := range m.View().Alarms.All() {
+		r.Alarms = append(r.Alarms, fmt.Sprintf("%s of member %x", a.Type, a.Member))
 	}
 	r.Corrupt, r.Integrity, r.Autopilot = m.Corrupt(), m.integrityReport(), m.AutopilotReport()
 	saved := m.saved.Load()

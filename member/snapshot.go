@@ -81,7 +81,7 @@ func (m *Member) openSnapshot(ctx context.Context) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &snapshot{Backup: b, ended: m.snapshotEnded, begun: time.Now(), unconfirmed: unconfirmed}, nil
+	return &snapshot{Backup: b, m: m, begun: time.Now(), unconfirmed: unconfirmed}, nil
 }
 
 // flush waits until the state file has everything that was applied before the call.
@@ -154,7 +154,7 @@ func (t turns) release() { <-t }
 // snapshot is a Snapshot for a client. It counts against maxSnapshots until it is closed.
 type snapshot struct {
 	*fsm.Backup
-	ended  func(*snapshot) // called once, by Close
+	m      *Member
 	begun  time.Time
 	read   atomic.Int64
 	closed sync.Once
@@ -175,16 +175,14 @@ func (s *snapshot) Read(p []byte) (int, error) {
 
 func (s *snapshot) Version() string { return version.Storage }
 
+// Close counts the snapshot. One that was read to its end was saved.
 func (s *snapshot) Close() error {
-	s.closed.Do(func() { s.ended(s) })
+	s.closed.Do(func() {
+		s.m.snapshots.Add(-1)
+		s.m.metrics.snapshots.Observe(time.Since(s.begun).Seconds())
+		if !s.staged && s.read.Load() == s.Size() {
+			s.m.saved.Store(&s.begun)
+		}
+	})
 	return s.Backup.Close()
-}
-
-// snapshotEnded counts a snapshot that was closed. One that was read to its end was saved.
-func (m *Member) snapshotEnded(s *snapshot) {
-	m.snapshots.Add(-1)
-	m.metrics.snapshots.Observe(time.Since(s.begun).Seconds())
-	if !s.staged && s.read.Load() == s.Size() {
-		m.saved.Store(&s.begun)
-	}
 }
