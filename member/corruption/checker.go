@@ -88,10 +88,7 @@ func (c *Checker) Run(ctx context.Context) {
 // compareOften compares, as the leader, until ctx ends.
 func (c *Checker) compareOften(ctx context.Context) {
 	compacted := time.Tick(c.cfg.CompactedEvery)
-	var newest <-chan time.Time
-	if c.cfg.NewestEvery > 0 {
-		newest = time.Tick(c.cfg.NewestEvery)
-	}
+	newest := time.Tick(c.cfg.NewestEvery) // nil for 0
 	for {
 		select {
 		case <-compacted:

@@ -39,10 +39,9 @@ var verifiedField = protowire.AppendVarint(protowire.AppendTag(nil, 7000, protow
 // it.
 type hasher struct {
 	host        Host
-	turn        chan struct{} // held while hashing
-	checksummed func() bool   // Config.Checksummed
+	checksummed func() bool // Config.Checksummed
 
-	mu     sync.Mutex
+	turn   chan struct{} // held while hashing; guards recent
 	recent []verifiedHash
 }
 
@@ -72,14 +71,13 @@ func (h *hasher) hash(ctx context.Context, revision int64, fresh bool) (verified
 		return verifiedHash{}, fsm.ErrCopying
 	}
 	if err == nil {
-		h.remember(sum)
+		h.recent = append(h.recent, sum)
+		h.recent = h.recent[max(0, len(h.recent)-keepHashes):]
 	}
 	return sum, err
 }
 
 func (h *hasher) known(revision int64) (verifiedHash, bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	compacted := h.host.View().KV.CompactRev()
 	for _, r := range h.recent {
 		if r.Revision == revision && r.CompactRev == compacted {
@@ -87,13 +85,6 @@ func (h *hasher) known(revision int64) (verifiedHash, bool) {
 		}
 	}
 	return verifiedHash{}, false
-}
-
-func (h *hasher) remember(sum verifiedHash) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.recent = append(h.recent, sum)
-	h.recent = h.recent[max(0, len(h.recent)-keepHashes):]
 }
 
 // HashAll asks all members at the same time for the hash of their history up to a revision. With
