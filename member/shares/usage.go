@@ -30,18 +30,14 @@ type Counts struct {
 	Took                   time.Duration // of all requests together
 }
 
-func (c *Counts) add(o Counts) {
+// Plus returns the sum of two.
+func (c Counts) Plus(o Counts) Counts {
 	c.Reads += o.Reads
 	c.Writes += o.Writes
 	c.Refused += o.Refused
 	c.BytesIn += o.BytesIn
 	c.BytesOut += o.BytesOut
 	c.Took += o.Took
-}
-
-// Plus returns the sum of two.
-func (c Counts) Plus(o Counts) Counts {
-	c.add(o)
 	return c
 }
 

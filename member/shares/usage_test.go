@@ -41,7 +41,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 	}
 	var sum Counts
 	for i, c := range callers {
-		sum.add(c.Counts)
+		sum = sum.Plus(c.Counts)
 		if i > 0 && i < 11 && c.Reads != rounds/10 && c.Of != (Caller{}) {
 			t.Errorf("place %d has %s with %d reads", i, c.Of, c.Reads)
 		}
