@@ -183,13 +183,8 @@ func (h *History) Summary() Summary {
 }
 
 // recent returns the incidents within Window, on either side of now: the clock may have been wrong.
-func (h *History) recent() (times []time.Time) {
-	for _, t := range h.data.Incidents {
-		if time.Since(t).Abs() < Window {
-			times = append(times, t)
-		}
-	}
-	return times
+func (h *History) recent() []time.Time {
+	return slices.DeleteFunc(slices.Clone(h.data.Incidents), func(t time.Time) bool { return time.Since(t).Abs() >= Window })
 }
 
 // save writes the file. A failure must not undo a repair, so it is only logged.
