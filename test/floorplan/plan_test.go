@@ -106,11 +106,11 @@ const (
 // lines. The numbers are meant to fall. If you raise one, say in the commit message why the new code
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
-	"api":           6700,
+	"api":           6600,
 	"bench":         9200,
 	"daemon":        5600,
 	"kv":            9300,
-	"member":        6100,
+	"member":        6000,
 	"pki":           5600,
 	"raftstore":     9600,
 	"raftstore/fsm": 7800,

@@ -97,6 +97,7 @@ func newGRPCProxy(o GRPCOptions) (*grpcProxy, error) {
 	// The proxy's login is only for its own requests. Clients authenticate themselves.
 	cfg.Username, cfg.Password, cfg.Token = "", "", ""
 	cfg.AutoSyncInterval, cfg.PermitWithoutStream = o.AutoSyncInterval, o.PermitWithoutStream
+	cfg.DialOptions = append(cfg.DialOptions, grpc.WithNoProxy())
 	if o.Cluster.Dialer != nil {
 		cfg.DialOptions = append(cfg.DialOptions, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			return o.Cluster.Dialer(ctx, "tcp", address)
