@@ -21,7 +21,7 @@ const (
 func lastMessage(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
-		return "none (cannot read the log: " + err.Error()
+		return "none (cannot read the log: " + err.Error() + ")"
 	}
 	defer f.Close() //nolint:errcheck // only read
 	if info, err := f.Stat(); err == nil && info.Size() > maxLogTail {

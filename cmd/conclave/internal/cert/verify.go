@@ -42,7 +42,7 @@ func certVerifyCommand() *cli.Command {
 }
 
 func runCertVerify(c *cli.Context) error {
-	e := verdict.Evidence{Now: time.Now(), Passphrases: certificate.Passphrases(c.String("key-passphrase-file"))}
+	e := verdict.Evidence{Now: time.Now(), Passphrases: session.Passphrases(c)}
 	if p := c.String("profile"); p != "" {
 		var err error
 		if e.For, err = certificate.ParseProfile(p); err != nil {
