@@ -162,7 +162,8 @@ func TestTakeOver_differentStates(t *testing.T) {
 	g.Launch()
 	for _, m := range older {
 		m.Proc.AwaitExit(serveTimeout)
-		contains(t, m.Name, tail(m.Proc.Output(), 1), "--data-dir", newest.Name+" (", "is the newest, with etcd revision 3", "has etcd revision 2",
+		lines := strings.Split(strings.TrimSpace(m.Proc.Output()), "\n") // tail would shorten the error
+		contains(t, m.Name, lines[len(lines)-1], "--data-dir", "because it may be newer", newest.Name+" (", "is the newest, with etcd revision 3", "has etcd revision 2",
 			"a new, empty --data-dir and --initial-cluster-state existing")
 		m.DataDir += ".empty"
 	}
