@@ -26,6 +26,7 @@ func pointOf(b backup.Stored) Point { return Point{b.Index, b.Revision, b.Time} 
 // Window is a period in which every revision can be restored. A snapshot that no segment continues
 // is a window too.
 type Window struct {
+	Cluster     uint64
 	Incarnation string
 	// Bases are the snapshots that a replay can start from, oldest first. There is at least one.
 	Bases []backup.Stored
@@ -66,7 +67,7 @@ func (c Catalog) windows() (all []Window) {
 			}
 			continue
 		}
-		w := Window{Incarnation: b.Incarnation, Bases: []backup.Stored{b}, First: pointOf(b), Last: pointOf(b)}
+		w := Window{Cluster: b.Cluster, Incarnation: b.Incarnation, Bases: []backup.Stored{b}, First: pointOf(b), Last: pointOf(b)}
 		if at >= 0 && runs[at].End().Last > b.Index {
 			end := runs[at].End()
 			w.Segments = runs[at][slices.IndexFunc(runs[at], func(s Stored) bool { return s.Last > b.Index }):]
