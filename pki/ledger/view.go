@@ -28,7 +28,7 @@ type View struct {
 	earliest int64                    // no recorded certificate expires before this
 }
 
-// emptyView is what a nil View reads as.
+// emptyView has no records. The methods of a nil View use it.
 var emptyView View
 
 func (v *View) orEmpty() *View {
