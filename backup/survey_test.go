@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"filippo.io/age"
 	"github.com/rs/zerolog"
 )
 
@@ -49,7 +50,12 @@ func TestKeeper_watches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := directory{path: t.TempDir()}
 		m := &watched{alone: alone{simMember: simMember{sim: &simulation{begun: time.Now()}}}, store: store, id: "0123456789abcdef0123456789abcdef"}
+		key, err := age.GenerateX25519Identity()
+		if err != nil {
+			t.Fatal(err)
+		}
 		k := New(Options{
+			To:    []age.Recipient{key.Recipient()},
 			Store: store, Member: m, Every: 24 * time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 			Incarnation: func() (id string) { m.do(func() { id = m.id }); return id },
 		})
@@ -72,7 +78,12 @@ func TestKeeper_watches(t *testing.T) {
 		after("a claim", func() { m.due = true }, true)
 		after("a new branch", func() { m.id = "f" + m.id[1:] }, true)
 		after("a deletion", func() { os.Remove(filepath.Join(store.path, k.Stats().Last.Name.String())) }, true)
-		after("a truncation", func() { _ = os.Truncate(filepath.Join(store.path, k.Stats().Last.Name.String()), 1) }, true)
+		after("the loss of one byte", func() {
+			path := filepath.Join(store.path, k.Stats().Last.Name.String())
+			if info, err := os.Stat(path); err != nil || os.Truncate(path, info.Size()-1) != nil {
+				t.Errorf("cannot truncate %s: %v", path, err)
+			}
+		}, true)
 		after("a refusal", func() { m.due, m.refusal = true, errSim }, false)
 		after("the start of a long snapshot", func() { m.due, m.refusal, m.saveTime = true, nil, 15*time.Minute }, false)
 		after("its end", func() {}, true)

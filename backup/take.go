@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"filippo.io/age"
@@ -124,6 +125,7 @@ func (k *Keeper) put(ctx context.Context, name Name, l listing) (Good, error) {
 	return Good{Name: name, Size: size, At: k.staged.at, Settings: k.settings}, nil
 }
 
+// upload returns the size of the stored object, which encryption makes larger than the snapshot.
 func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) {
 	file, err := os.Open(k.staged.path)
 	if err != nil {
@@ -149,8 +151,14 @@ func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) 
 			return 0, err
 		}
 	}
-	if err := k.o.Store.Put(ctx, name, from, info.Size()); err != nil {
+	var sent atomic.Int64
+	counted := readerFunc(func(p []byte) (int, error) {
+		n, err := from.Read(p)
+		sent.Add(int64(n))
+		return n, err
+	})
+	if err := k.o.Store.Put(ctx, name, counted, info.Size()); err != nil {
 		return 0, fmt.Errorf("store %s: %w", name, caused(ctx, err))
 	}
-	return info.Size(), nil
+	return sent.Load(), nil
 }
