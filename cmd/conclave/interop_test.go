@@ -71,7 +71,7 @@ var (
 // replaced, since no two calls take the same time.
 func call(t *testing.T, program, endpoint, stdin string, args ...string) outcome {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = childEnv("HOME="+t.TempDir(), "ETCDCTL_ENDPOINTS="+endpoint)

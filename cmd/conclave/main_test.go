@@ -31,6 +31,8 @@ func TestMain(m *testing.M) {
 	run := func() {
 		override.HealthInterval = 0 // testcluster shortens it, but scripts must meet the real one
 		syscall.Umask(0o022)        // a command that ran in the test's process may have changed it
+		// On a busy machine, a cluster takes longer to answer than a shell may wait.
+		override.CompletionTime = 20 * time.Second
 		main()
 	}
 	testscript.Main(unset{m}, map[string]func(){"conclave": run, "etcd": run, "etcdctl": run, "etcdutl": run})

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
@@ -55,7 +57,7 @@ func runCandidates(c *cli.Context) error {
 		return exit.ErrSilent
 	}
 	typed.program = c.App.Name
-	ctx, cancel := context.WithTimeout(c.Context, candidatesTime)
+	ctx, cancel := context.WithTimeout(c.Context, cmp.Or(override.CompletionTime, candidatesTime))
 	defer cancel()
 	found, known := candidates(ctx, c.App, typed)
 	if !known {

@@ -1,11 +1,12 @@
-// Package override lets tests replace constants that have no flag, before they start members in
-// their own process. Zero means the default. The package owns no goroutine.
+// Package override lets tests replace constants that have no flag, before they start members or
+// commands in their own process. Zero means the default. The package owns no goroutine.
 package override
 
 import "time"
 
-// See SegmentBytes in wal.Options, and HealthInterval in member.Config.
+// See SegmentBytes in wal.Options, HealthInterval in member.Config, and candidatesTime in commands.
 var (
 	LogSegmentBytes int
 	HealthInterval  time.Duration
+	CompletionTime  time.Duration
 )
