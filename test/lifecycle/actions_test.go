@@ -58,6 +58,7 @@ var actions = []action{
 		when: ifHost(func(m *model, h *host) bool { return h.hasData() && !h.hasCopy && m.size() > 2 })},
 	{name: "forget-moved-directory", weight: 3, targets: hostNames, do: onHost((*world).forgetMovedDirectory),
 		when: ifHost(func(m *model, h *host) bool { return h.up() && h.record != nil && m.allUp() })},
+	{name: "return-former-directory", weight: 4, targets: hostNames, do: onHost((*world).returnFormerDirectory), when: ifHost((*model).mayDamage)},
 	{name: "roll-back", weight: 150, targets: hostNames, do: onHost((*world).rollBack),
 		when: ifHost(func(m *model, h *host) bool { return h.hasCopy && m.othersUp(h) })},
 	{name: "roll-back-all-but-paused", weight: 4, targets: hostNames, when: ifHost(allOfThreeUp),
@@ -131,7 +132,8 @@ var actions = []action{
 	{name: "revoke", weight: 10, mixed: true, targets: users[:2], do: (*world).revoke, when: ifValidCert},
 	{name: "revoke-user", weight: 3, targets: users, do: (*world).revokeUser, when: ifValidCert},
 	{name: "delete-user", weight: 10, targets: users[:2], do: (*world).deleteUser, when: ifValidCert},
-	{name: "enable-auth", weight: 3, mixed: true, do: func(w *world, _ string) { w.ctl("", "auth", "enable"); w.auth = true },
+	{name: "delete-user-unseen", weight: 3, targets: users[:2], do: (*world).deleteUserUnseen, when: ifQuorum},
+	{name: "enable-auth", weight: 3, mixed: true, do: (*world).enableAuth,
 		when: func(m *model, _ string) bool { return m.quorum() && !m.auth }},
 
 	// Login rules.
@@ -157,6 +159,8 @@ var actions = []action{
 	{name: "back-up", weight: 5, mixed: true, do: (*world).backUp, when: ifQuorum},
 	{name: "restore", weight: 5, repairs: true, targets: []string{"1", "3"}, do: (*world).restore,
 		when: func(m *model, _ string) bool { return m.backup != nil }},
+	{name: "restore-then-former-database", weight: 10, do: (*world).restoreThenFormerDatabase,
+		when: func(m *model, _ string) bool { return m.backup != nil && m.upgraded && m.quorum() }},
 	{name: "restore-keep-cas", weight: 10, repairs: true, targets: []string{"1", "3"}, do: (*world).restoreWithSecret,
 		when: func(m *model, _ string) bool { return m.mayKeepCAs() && m.backup.secret != "" }},
 	{name: "restore-on-same-hosts", weight: 6, repairs: true, do: (*world).restoreWithHostKeys,

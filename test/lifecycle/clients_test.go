@@ -7,6 +7,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -96,6 +98,23 @@ func (c *client) keys(h *host) (map[string]bool, error) {
 // read makes the smallest linearizable request that needs a permission.
 func (c *client) read(h *host) error {
 	return c.call(h, "kv/range", map[string]any{"key": []byte(keyPrefix)}, &struct{}{})
+}
+
+// watch returns the stream of a watch once it is created. Reading fails after the timeout. The client is used up.
+func (c *client) watch(h *host, key string, timeout time.Duration) (io.ReadCloser, error) {
+	c.Timeout = timeout
+	request := fmt.Sprintf(`{"create_request": {"key": %q}}`, base64.StdEncoding.EncodeToString([]byte(key)))
+	resp, err := c.Post(h.ClientURL+"/v3/watch", "application/json", strings.NewReader(request))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", h.name, err)
+	}
+	var first struct {
+		Result struct{ Created, Canceled bool }
+	}
+	if err := json.NewDecoder(resp.Body).Decode(&first); err != nil || !first.Result.Created || first.Result.Canceled {
+		return nil, errors.Join(fmt.Errorf("%s refuses the watch: %s", h.name, resp.Status), err, resp.Body.Close())
+	}
+	return resp.Body, nil
 }
 
 // ready reports whether /readyz of h succeeds within the timeout.

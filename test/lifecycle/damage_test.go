@@ -20,7 +20,7 @@ func (w *world) damage(target string) {
 	part, name, _ := strings.Cut(target, "@")
 	h := w.host(name)
 	w.eventually(available, func() error { // checksums are added in the background
-		if state, err := os.ReadFile(w.path(h.dataDir() + "/member/snap/db")); err != nil || !bytes.Contains(state, []byte(digestBucket)) {
+		if state, err := os.ReadFile(w.path(h.database())); err != nil || !bytes.Contains(state, []byte(digestBucket)) {
 			return errors.Join(err, errors.New(h.name+" has no checksums"))
 		}
 		return nil

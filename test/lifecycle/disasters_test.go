@@ -64,6 +64,40 @@ func (w *world) restore(size string) {
 	}
 }
 
+// restoreThenFormerDatabase restores the backup, and then starts the new member with the old cluster's database file.
+func (w *world) restoreThenFormerDatabase(string) {
+	old, restored := w.via(nil), w.hosts[0]
+	w.awaitIncarnation(old)
+	index := w.raftIndex(old)
+	w.halt(syscall.SIGTERM, old)
+	w.sh("mv %s former.db", old.database())
+	w.restore("1")
+	w.settle()
+	w.awaitIncarnation(restored)
+	// A database that is ahead of the log would be refused for that reason. The writers may have added a few entries.
+	for w.raftIndex(restored) < index+20 {
+		w.await(w.writers.put)
+	}
+	w.refusedInPlace(restored, restored.database(), "former.db", "database of another cluster")
+}
+
+func (w *world) raftIndex(h *host) uint64 {
+	var status struct {
+		RaftIndex uint64 `json:",string"`
+	}
+	w.eventually(available, func() error { return w.writers.client.Load().call(h, "maintenance/status", struct{}{}, &status) })
+	return status.RaftIndex
+}
+
+func (w *world) awaitIncarnation(h *host) {
+	w.eventually(available, func() error {
+		if w.jsonField(h.identityFile(), "incarnation") == "" {
+			return errors.New(h.name + " has no incarnation ID")
+		}
+		return nil
+	})
+}
+
 func (w *world) restoreWithSecret(size string) { w.restoreCAs(w.firstHosts(size, w.backup.secret)) }
 func (w *world) restoreWithHostKeys(string)    { w.restoreCAs(w.backupHosts()) }
 

@@ -5,7 +5,7 @@
 //  1. Every acknowledged write is readable, unless a restore or a recovery announced its loss.
 //  2. At most one cluster accepts writes.
 //  3. A revoked certificate stays rejected, unless a restore or a recovery announced otherwise,
-//     and a valid certificate works.
+//     and a valid certificate works. A deleted user's watch ends.
 //  4. If the documented prerequisites exist, the documented commands and the printed remedies
 //     succeed, and the cluster serves.
 //  5. Neither doctor nor /readyz reports success while clients cannot work.

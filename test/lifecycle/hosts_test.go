@@ -124,12 +124,50 @@ func (w *world) forgetMovedDirectory(h *host) {
 		return nil
 	})
 	w.halt(syscall.SIGTERM, h)
-	w.start(h)
-	if !h.process.ExitsWithin(w.timeout) || !strings.Contains(h.process.Output(), "may be out of date") {
-		fail(durable, "%s starts from the directory that it has left:\n%s", h.name, testproc.Tail(h.process.Output(), 2))
-	}
+	w.refusedStart(h, outOfDate)
 	w.sh("rm -r %s; mv %s %[1]s", h.dataDir(), moved)
 	w.start(h)
+}
+
+const outOfDate = "may be out of date"
+
+// refusedStart starts h with old data. It must exit, and give the reason.
+func (w *world) refusedStart(h *host, reason string) {
+	w.start(h)
+	if !h.process.ExitsWithin(w.timeout) || !strings.Contains(h.process.Output(), reason) {
+		fail(durable, "%s starts with old data, and does not exit with %q:\n%s", h.name, reason, testproc.Tail(h.process.Output(), 2))
+	}
+}
+
+// refusedInPlace stops h, and puts old data in the place of path for one start.
+func (w *world) refusedInPlace(h *host, path, old, reason string) {
+	w.halt(syscall.SIGTERM, h)
+	w.sh("mv %s %[1]s.own; mv %s %[1]s", path, old)
+	w.refusedStart(h, reason)
+	w.sh("rm -r %s; mv %[1]s.own %[1]s", path)
+	w.start(h)
+}
+
+// returnFormerDirectory readmits a member with an empty disk, and then starts it with the disk that it had before.
+// No other member is there to tell it.
+func (w *world) returnFormerDirectory(h *host) {
+	former := h.dataDir() + ".former"
+	w.halt(syscall.SIGTERM, h)
+	w.sh("mv %s %s", h.dataDir(), former)
+	w.readmit(h)
+	w.settle()
+	w.eventually(available, func() error {
+		if w.jsonField(h.recordFile(), "instance") != w.jsonField(h.identityFile(), "instance") {
+			return errors.New("the record does not name the new instance")
+		}
+		return nil
+	})
+	others := w.all(func(o *host) bool { return o.up() && o != h })
+	w.halt(syscall.SIGTERM, others...)
+	w.refusedInPlace(h, h.dataDir(), former, outOfDate)
+	for _, o := range others {
+		w.start(o)
+	}
 }
 
 func (w *world) revertDirectory(h *host) {
@@ -193,7 +231,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 		return nil
 	})
 	keeper.started = false
-	kept := strings.Fields(w.run("", "snapshot", "get", keeper.dataDir()+"/member/snap/db", "--prefix", keyPrefix, "--keys-only"))
+	kept := strings.Fields(w.run("", "snapshot", "get", keeper.database(), "--prefix", keyPrefix, "--keys-only"))
 	for _, wr := range forgotten {
 		if !slices.Contains(kept, wr.Key) {
 			fail(durable, "%s has discarded the only copy of %s", keeper.name, wr.Key)

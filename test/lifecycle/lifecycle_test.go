@@ -60,6 +60,8 @@ var longRegressions = map[string]string{
 	"backupsRolledBack":      "form 3; enable-backups; issue alice; copy-disks; move-backups; revoke alice; roll-back-disks; copy-disks; roll-back-disks; follow-conflict",
 	"clonesWithAutopilot":    "form-with-autopilot; clone-two m1; stop m1; start-clones; start m1; start-clones; separate-clone m1",
 	"forgottenFlag":          "form-with-autopilot; replace-host m3; renumber-all; recover-outsider m3; wipe-all-but m1; recover-without-flag pass; grow m2",
+	"formerData":             "form 3; return-former-directory m2; back-up; restore-then-former-database",
+	"formerUser":             "form 3; delete-user-unseen alice; enable-logins bob; delete-user-unseen bob",
 	"loginsAndBackups":       "form 1; enable-backups; enable-logins alice; add-rule bob; copy-disks; remove-rule bob; roll-back-disks; follow-conflict; narrow-rule alice; drill declared; restore-from",
 	"loginsAndEviction":      "form 3; enable-logins alice; rotate-ca; add-rule bob; evict m1; narrow-rule bob; evict m2; retire-ca; widen-rule bob; delete-user alice; add-rule alice",
 	"loginsAndRestores":      "form 1; back-up; enable-logins alice; restore-with-revocations; back-up; rotate-ca; remove-rule alice; restore-with-revocations; add-rule alice; back-up; restore 1",

@@ -3,7 +3,10 @@
 package lifecycle_test
 
 import (
+	"bytes"
 	"fmt"
+	"io"
+	"os"
 	"strings"
 )
 
@@ -74,6 +77,11 @@ func (w *world) revokeUser(user string) {
 	w.everRevoked[user] = true
 }
 
+func (w *world) enableAuth(string) {
+	w.ctl("", "auth", "enable")
+	w.auth = true
+}
+
 // deleteUser also creates a new user with the same name, whom the old certificates must not name.
 func (w *world) deleteUser(user string) {
 	w.ctl("user name not found", "user", "delete", user)
@@ -82,6 +90,29 @@ func (w *world) deleteUser(user string) {
 	w.changeRule(user, noRule)
 	w.mark(orphaned, func(c *cert) bool { return c.user == user })
 	w.everRevoked[user] = true
+}
+
+// deleteUserUnseen replaces a user while authentication is disabled. A watch of the old user then never sees a state
+// in which it lacks the permission, and must end all the same.
+func (w *world) deleteUserUnseen(user string) {
+	const key = keyPrefix + "watched"
+	w.enableAuth("")
+	w.issueOnline(user)
+	c, h := w.certs[len(w.certs)-1], w.via(nil)
+	var watch io.ReadCloser
+	w.eventually(validWorks, func() (err error) {
+		watch, err = w.newClient(c, true).watch(h, key, w.timeout)
+		return err
+	})
+	defer watch.Close()
+	w.record("# keep a watch of %s open on %s with %s", key, h.name, c.file())
+	w.ctl("", "auth", "disable")
+	w.deleteUser(user)
+	w.enableAuth("")
+	w.ctl("", "put", key, "secret")
+	if rest, err := io.ReadAll(watch); os.IsTimeout(err) || bytes.Contains(rest, []byte(`"events"`)) {
+		fail(revocation, "%s continues the watch of %s: %s", h.name, c.file(), rest)
+	}
 }
 
 func (w *world) rotateCA(string) {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -54,10 +55,12 @@ func newAddresses() testproc.URLs {
 	return urls
 }
 
-func (h *host) recordFile() string { return h.name + "/etc/membership/" + h.name + ".json" }
-func (h *host) dataDir() string    { return h.name + "/data" }
-func (h *host) secretFile() string { return h.name + "/etc/cluster.secret" }
-func (h *host) hostKey() string    { return h.name + "/etc/host.key" }
+func (h *host) recordFile() string   { return h.name + "/etc/membership/" + h.name + ".json" }
+func (h *host) dataDir() string      { return h.name + "/data" }
+func (h *host) identityFile() string { return h.dataDir() + "/member/identity.json" }
+func (h *host) database() string     { return h.dataDir() + "/member/snap/db" }
+func (h *host) secretFile() string   { return h.name + "/etc/cluster.secret" }
+func (h *host) hostKey() string      { return h.name + "/etc/host.key" }
 
 func (h *host) hasExited() bool { return !h.process.Running() }
 
@@ -93,6 +96,16 @@ func (w *world) path(name string) string { return filepath.Join(w.dir, name) }
 func (w *world) exists(name string) bool {
 	_, err := os.Stat(w.path(name))
 	return err == nil
+}
+
+// jsonField returns a string from the object at the start of a file, or "" if it has none.
+func (w *world) jsonField(file, name string) string {
+	text, err := os.ReadFile(w.path(file))
+	must(err)
+	var fields map[string]any
+	must(json.NewDecoder(bytes.NewReader(text)).Decode(&fields))
+	value, _ := fields[name].(string)
+	return value
 }
 
 func (w *world) record(format string, args ...any) {
