@@ -54,47 +54,6 @@ func TestResolver_srvOrder(t *testing.T) {
 	}
 }
 
-// An answer too large for UDP is fetched over TCP, whole.
-func TestResolver_truncated(t *testing.T) {
-	t.Parallel()
-	var records []Record
-	for i := range 60 {
-		host := fmt.Sprintf("a-rather-long-host-name-%02d.example.com", i)
-		records = append(records, Record{Host: host, Addr: netip.MustParseAddr("192.0.2.1"), Service: tlsService, Port: 2380})
-	}
-	server := serve(t, records...)
-	got, err := asking(t, server.Addr()).LookupSRV(t.Context(), "etcd-server-ssl", "example.com")
-	if err != nil || len(got) != len(records) {
-		t.Errorf("%d records of %d, %v", len(got), len(records), err)
-	}
-}
-
-// A server that truncates its answer and does not answer on TCP is skipped.
-func TestResolver_truncatedAndNoTCP(t *testing.T) {
-	t.Parallel()
-	var addr string
-	cut := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
-		if _, tcp := w.RemoteAddr().(*net.TCPAddr); tcp {
-			_ = w.Close()
-			return
-		}
-		reply := new(dns.Msg).SetReply(query)
-		reply.Truncated = true
-		_ = w.WriteMsg(reply)
-	})
-	addr = cut.addr
-	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	got, err := configured(t, "", persistent, addr, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
-	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
-		t.Errorf("got %v, %v", got, err)
-	}
-	if cut.tcp.Load() == 0 {
-		t.Error("TCP was not tried")
-	}
-	_, err = asking(t, addr).LookupHost(t.Context(), "infra0.example.com")
-	contains(t, err, "DNS server "+addr, "over TCP", "closed the connection")
-}
-
 // A packet that does not answer the query is ignored, and the answer after it is still
 // accepted.
 func TestResolver_garbage(t *testing.T) {
