@@ -111,10 +111,15 @@ func (a *attempt) resume(ctx context.Context) error {
 
 // refuse returns the error with which a member exits.
 func (a *attempt) refuse(step start.Step) error {
-	if step.RejectedAs != "" {
-		if err := a.host.RecordRejection(step.RejectedAs, step.RejectedBy); err != nil {
-			a.log.Warn().Err(err).Msg("cannot record the rejection in the data directory")
-		}
+	var err error
+	switch {
+	case step.RejectedAs != "":
+		err = a.host.RecordRejection(step.RejectedAs, step.RejectedBy)
+	case step.Problem.Cause == start.Superseded && a.host.Recorded().Started:
+		err = a.host.Dir.MarkSuperseded(step.Problem.Error())
+	}
+	if err != nil {
+		a.log.Warn().Err(err).Msg("cannot record in the data directory why this member exits")
 	}
 	return step.Problem
 }

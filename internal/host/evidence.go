@@ -35,7 +35,7 @@ func (h *Host) Evidence() start.Evidence {
 			Timeout:         c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,
 		},
 		Dir: start.Directory{
-			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(),
+			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(), Superseded: h.Dir.Superseded(),
 			Cluster: recorded.Cluster(), Member: id.MemberID, Initial: id.Plan().String(),
 			Starts: id.Starts, Copies: recorded.Copies, RejectedAs: recorded.RejectedAs, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
 		},

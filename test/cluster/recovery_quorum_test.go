@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -370,6 +371,39 @@ func TestRecover_wayBack(t *testing.T) {
 	r := recovered(t, m, daemon.RecoverOptions{})
 	m.Dir = r.Kept
 	launchAll(c.Members...)
+}
+
+// A supervisor restarts the old members while the new cluster is down. They must not form a quorum again.
+func TestRecover_oldMembersStayStopped(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+	c.Stop()
+	survivor, old, unaware := c.Members[0], c.Members[1], c.Members[2]
+	file := filepath.Join(old.Dir, "member", "superseded")
+	expect := func(err error, want string) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want %q", err, want)
+		}
+	}
+	recovered(t, survivor, daemon.RecoverOptions{})
+	launchAll(survivor)
+	old.Launch()
+	expect(old.AwaitEnd(), "was recovered without it")
+
+	survivor.Stop()
+	old.Launch()
+	expect(old.AwaitEnd(), file)
+	expect(second(daemon.Recover(t.Context(), old.Config(), daemon.RecoverOptions{}, zerolog.Nop())), file)
+	expect(second(daemon.Recover(t.Context(), unaware.Config(), daemon.RecoverOptions{Survivors: []string{old.Dir}}, zerolog.Nop())), file)
+	if text, err := os.ReadFile(file); !strings.Contains(string(text), survivor.PeerURL) {
+		t.Errorf("the file does not name the new cluster: %q, %v", text, err)
+	}
+
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	launchAll(old, unaware)
 }
 
 // --force-new-cluster acts once for a data directory.

@@ -68,11 +68,14 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 		}
 	}
 	for _, path := range directories {
+		superseded := datadir.At(path, "").Superseded()
 		switch other, err := datadir.Inspect(path, ""); {
 		case err != nil:
 			return fmt.Errorf("--survivor: %w", err)
 		case other.ClusterId != r.ClusterId:
 			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s; omit this survivor", path, other.ClusterId, m.Dir.Path, r.ClusterId)
+		case superseded != "":
+			return fmt.Errorf("--survivor %q: the cluster has already been recovered; %s says where the new cluster was seen; %s", path, superseded, start.AdviceForgetSuccessor)
 		case len(other.Troubles) > 0:
 			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor only if its log is lost, because it may have newer writes", path, troubles(other))
 		case other.MemberId != r.MemberId:

@@ -48,6 +48,8 @@ func Local(e Evidence) Step {
 		return Step{Action: TakeOver}
 	case d.Content == Removed && !mayRejoin:
 		return RemovedMember(e).refuse()
+	case d.Superseded != "":
+		return supersededEarlier(e)
 	case e.Recovery != nil: // the refusals below apply only to a start
 	case d.Content == Lost:
 		return problem(WrongData, "--data-dir %q has lost the database of member %s (%x), and its log", d.Path, s.Name, d.Member).
@@ -69,8 +71,10 @@ func RemovedMember(e Evidence) Problem {
 	if e.Dir.RemovedAt != "" {
 		p.Reason += " (recorded at " + e.Dir.RemovedAt + ")"
 	}
-	return p.or(SetAside, "to use this host again, %s. If it was evicted, reinstall the host first, and add it with --join-token", e.joinAgain(e.addCommand()))
+	return p.or(SetAside, "to use this host again, %s. %s", e.joinAgain(e.addCommand()), adviceEvicted)
 }
+
+const adviceEvicted = "If the host was evicted, reinstall it first, and add it with --join-token"
 
 func (e Evidence) addCommand() string {
 	return "conclave member add " + cmp.Or(e.Settings.Name, "NAME") + " --peer-urls=" + cmp.Or(strings.Join(e.Settings.PeerURLs, ","), "URL")

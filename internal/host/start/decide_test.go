@@ -217,6 +217,10 @@ var memberDecisions = []decision{
 		e.Dir.Copies, e.Peers[0] = []copies.Rejection{{Member: 2, Copy: "x", Original: "y"}}, serves(urlB, 2, ours)
 		e.Peers[0].Starts, e.Peers[0].Removed, e.Peers[0].Copies = "x", true, []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
 	}, Resume, "", 0},
+	{"a rejected copy of this member serves", leaderless, func(e *Evidence) {
+		e.Dir.Copies, e.Peers[0] = []copies.Rejection{{Member: 1, Copy: "x", Original: "s1"}}, serves(urlB, 1, ours)
+		e.Running.HasLeader, e.Peers[0].Starts = true, "x"
+	}, Resume, Copy, StopHosts},
 	{"duplicate without a leader", leaderless, func(e *Evidence) { e.Running.Duplicate = "ID in use" }, Refuse, Copy, AcceptCopy},
 	{"another process answers at the member's name", leaderless, func(e *Evidence) {
 		e.Peers[0] = serves(urlA, 1, ours)
@@ -236,6 +240,10 @@ var memberDecisions = []decision{
 	{"continued since the recovery", leaderless, func(e *Evidence) {
 		e.Running.QuorumAt, e.Peers[0] = recoveredAt.Add(time.Second), successor()
 	}, Resume, Superseded, SetOthersAside},
+	{"superseded earlier, and old members serve", member, func(e *Evidence) {
+		e.Dir.Superseded, e.Peers[0] = "superseded", serves(urlB, 2, ours)
+	}, Refuse, Superseded, ForgetSuccessor},
+	{"recovering a member that was superseded", recovering, func(e *Evidence) { e.Dir.Superseded = "superseded" }, Refuse, Superseded, ForgetSuccessor},
 	{"all peers are foreign", leaderless, func(e *Evidence) { e.Running.Foreign = []string{"b", "c"} }, Refuse, OtherCluster, SetAside},
 	{"half of the peers are foreign", leaderless, func(e *Evidence) { e.Running.Foreign = []string{"b"} }, Resume, "", 0},
 	{"certificate rejected", leaderless, func(e *Evidence) { e.Peers[0].Reach = Rejects }, Wait, Rejected, SetAside},

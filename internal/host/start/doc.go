@@ -14,6 +14,7 @@
 //   - A host belongs to one cluster, and to its successors.
 //     It joins another one only if an operator has added it there.
 //   - A cluster that has had a quorum since a recovery is not stopped by that recovery.
+//   - A member that a recovery has stopped stays stopped until an operator overrides that.
 //   - A copy of a member stops, and the original does not. The copy cannot start until the cluster accepts it.
 //   - A forgotten flag hides neither a running cluster from a recovery, nor a data directory from
 //     the founders. It does not return a member to an older directory either.

@@ -85,6 +85,8 @@ type Directory struct {
 	Copies []copies.Rejection
 	// RejectedAs is Step.RejectedAs of an earlier start, unless the member has resumed since.
 	RejectedAs string
+	// Superseded is the file which records that a recovery has stopped this member, or "" if there is none.
+	Superseded string
 	// MovedFrom has the peer URLs of the member's last start, if they have changed since.
 	MovedFrom []string
 	// Discovery is the flag with which the member last found its peers, without the dashes.

@@ -52,6 +52,9 @@ func (w *world) local(h *host) start.Evidence {
 	e.Dir.Cluster, e.Dir.Member = w.identity(d.cluster, d.log.complete), uint64(d.member)
 	e.Dir.Starts, e.Dir.Copies = text(d.clone), d.log.copies()
 	e.Dir.Peers = slices.DeleteFunc(d.log.members(), func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
+	if d.successor != 0 {
+		e.Dir.Superseded = "superseded"
+	}
 	if d.addr != h.addr {
 		e.Dir.MovedFrom = d.addr.urls()
 	}
@@ -99,7 +102,9 @@ func (w *world) asRunning(h *host) start.Evidence {
 		switch p := w.at(s.addr); {
 		case p == nil || p.phase != running:
 		case p.disk.cluster != h.disk.cluster:
-			e.Running.Foreign = append(e.Running.Foreign, s.addr.name())
+			if s.member != h.disk.member { // a member does not dial its own former address
+				e.Running.Foreign = append(e.Running.Foreign, s.addr.name())
+			}
 		case h.hasLeader && s.voter:
 			e.Running.Voters = append(e.Running.Voters, s.asMember())
 		}

@@ -101,7 +101,9 @@ func (w *world) watch(h *host) {
 }
 
 func (w *world) exit(h *host, p start.Problem) {
-	w.checkExit(h, p)
+	if w.checkExit(h, p); p.Cause == start.Superseded {
+		h.disk.successor = w.at(addressOf(p.URLs[0])).disk.cluster
+	}
 	h.enter(exited)
 }
 

@@ -20,6 +20,7 @@ const (
 	continuedStopped
 	copyRuns
 	supersededRuns
+	supersededResumes
 	recoveredBesideQuorum
 	conflictUnreported
 	neverSettles
@@ -40,6 +41,7 @@ func (v violation) String() string {
 		continuedStopped:       "a recovery has stopped a member whose cluster has continued since",
 		copyRuns:               "a rejected copy keeps running",
 		supersededRuns:         "a member keeps running beside the cluster that was recovered from its own",
+		supersededResumes:      "a member that a recovery has stopped runs again, without an operator",
 		recoveredBesideQuorum:  "a member was recovered although its cluster or a successor has a quorum",
 		conflictUnreported:     "two clusters serve, and no member reports it",
 		neverSettles:           "the hosts never stop changing",
@@ -156,16 +158,21 @@ func (w *world) checkRecovery(h *host) {
 func (w *world) checkSettled() {
 	split, seen := false, false
 	for h := range w.all() {
+		if h.phase == running && h.disk.successor != 0 {
+			w.violate(supersededResumes)
+		}
 		for p := range w.all() {
 			if h.phase == running && p.hasLeader && w.sees(h, p) {
 				w.checkPair(h, p)
 			}
-			if h.hasLeader && p.hasLeader && w.hasData(h) && w.hasData(p) && h.disk.cluster != p.disk.cluster {
+			twoClusters := h.hasLeader && w.hasData(h) && w.hasData(p) && h.disk.cluster != p.disk.cluster
+			ownQuorum := h != p && h.runs(p.disk.cluster) && h.disk.member == p.disk.member && h.disk.peers() == 0
+			if p.hasLeader && (twoClusters || ownQuorum) {
 				split, seen = true, seen || w.sees(h, p)
 			}
 		}
 	}
-	if split && !seen { // after a recovery while the other members were down
+	if split && !seen { // after a recovery while the other members were down, or a copy of a stopped single member
 		w.exempt(outOfSight)
 	}
 }

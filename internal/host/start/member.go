@@ -197,6 +197,18 @@ func yieldToSuccessor(e Evidence) Step {
 	return p.refuse()
 }
 
+// AdviceForgetSuccessor follows a sentence that names the file Directory.Superseded.
+const AdviceForgetSuccessor = "only if all members of the new cluster are lost or permanently stopped, and you give up its writes and revocations, delete that file"
+
+// supersededEarlier refuses a member that yieldToSuccessor has stopped. Otherwise a supervisor would restart the
+// old members until the successor was silent once. No peer can prove that the successor is gone, so an operator decides.
+func supersededEarlier(e Evidence) Step {
+	return problem(Superseded, "--data-dir %q: this member's cluster was recovered without it; %s says where the new cluster was seen", e.Dir.Path, e.Dir.Superseded).
+		or(StartHosts, "if the new cluster is down, start its members").
+		or(ForgetSuccessor, AdviceForgetSuccessor).
+		or(SetAside, "to add this host to the new cluster, %s; keep this directory, which may have writes that the new cluster lacks. %s", e.joinAgain(e.addCommand()), adviceEvicted).refuse()
+}
+
 // stopIfMisplaced stops a starting member if most of its peers belong to another cluster, and none to its own.
 func stopIfMisplaced(e Evidence) Step {
 	r := e.Running
@@ -304,7 +316,7 @@ func (e Evidence) otherClusters() (all []Problem) {
 	return all
 }
 
-// contested names the members that run twice, if the cluster cannot tell which process is the original.
+// contested names the members that run twice, if the cluster cannot stop either process.
 func (e Evidence) contested() (all []Problem) {
 	var names []string
 	if r := e.Running; r != nil {
@@ -317,6 +329,14 @@ func (e Evidence) contested() (all []Problem) {
 	for _, name := range slices.Compact(names) {
 		all = append(all, problem(Copy, "two processes run as member %s, and the cluster has not rejected either of them", name).
 			or(StopHosts, "find the host that has a copy of that member's data directory in the members' logs, and stop it"))
+	}
+	// A copy of a cluster's only member is its own quorum. It serves if it starts while the original is down.
+	for _, p := range filter(e.Peers, func(p Peer) bool { return p.Serving && p.Is(e.Dir.Cluster) && p.Member == e.Dir.Member }) {
+		if _, rejected := copies.Find(e.Dir.Copies, p.Member, p.Starts); rejected {
+			all = append(all, problem(Copy, "a copy of member %s serves at %s, although this process has rejected it. Each may have writes that the other lacks: "+
+				"save a snapshot of each, and compare them with \"conclave snapshot diff\"", e.Settings.Name, p.URL).at(p).
+				or(StopHosts, "stop one of them permanently, and keep it out of discovery"))
+		}
 	}
 	return all
 }

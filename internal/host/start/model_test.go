@@ -20,7 +20,9 @@ type scenario struct {
 	hosts     int
 	// formed: the hosts have founded their cluster. Otherwise events also interrupt them after each round.
 	formed bool
-	events int
+	// recovered: the last host was then recovered while the others were down, and they have met it since.
+	recovered bool
+	events    int
 	// script, if set, is the only sequence of events.
 	script []string
 }
@@ -31,6 +33,8 @@ var scenarios = []scenario{
 	{name: "autopilot at the first start", autopilot: true, hosts: 3, events: 2},
 	{name: "static list", hosts: 3, formed: true, events: 3},
 	{name: "static list at the first start", hosts: 3, events: 2},
+	{name: "autopilot after a recovery", autopilot: true, hosts: 3, formed: true, recovered: true, events: 2},
+	{name: "static list after a recovery", hosts: 3, formed: true, recovered: true, events: 2},
 }
 
 // TestModel runs Decide in every state that up to five hosts reach within a number of events. Between two
@@ -84,6 +88,16 @@ func (s scenario) firstState() world {
 	}
 	if s.formed {
 		w.settle(forward, map[world]bool{})
+	}
+	if s.recovered {
+		for h := range w.all() {
+			h.enter(off)
+		}
+		w.recover(&w.hosts[s.hosts-1], true)
+		for i := s.hosts - 1; i >= 0; i-- {
+			w.hosts[i].enter(booting)
+			w.settle(forward, map[world]bool{})
+		}
 	}
 	return w
 }

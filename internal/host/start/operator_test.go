@@ -136,6 +136,12 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 		} else if p.Cause == start.OtherCluster {
 			w.moveHost(h, w.at(addressOf(p.URLs[0])))
 		}
+	case start.ForgetSuccessor:
+		if !w.any(func(p *host) bool {
+			return w.hasData(p) && w.clusters[p.disk.cluster].recovered&setOf(h.disk.cluster) != 0
+		}) {
+			h.disk.successor = 0
+		}
 	case start.KeepStopped:
 		w.retire(h)
 	case start.StopHosts:

@@ -72,6 +72,7 @@ const (
 	RestoreBackup                  // start the hosts with --restore-from, if all disks are lost
 	AllowRestore                   // remove --initial-cluster-state existing and formation.json, if all disks are lost
 	ForgetCluster                  // delete the records, if the cluster was deleted or the host is to leave it
+	ForgetSuccessor                // delete Directory.Superseded, if the recovered cluster is lost or abandoned
 	StartOver                      // empty all data directories, if no cluster has ever served
 	KeepStopped                    // leave this copy stopped, or make it a separate cluster
 	AcceptCopy                     // stop the original, and run conclave member accept-copy

@@ -102,6 +102,8 @@ type disk struct {
 	clone    uint8   // stands for the start ID; 0 unless it is a clone
 	quorumAt clusterRef
 	log      replica
+	// successor is the cluster that has stopped this member, or 0.
+	successor clusterRef
 }
 
 // replica is the replicated state.
