@@ -406,6 +406,21 @@ func TestRecover_oldMembersStayStopped(t *testing.T) {
 	launchAll(old, unaware)
 }
 
+// The survivor has a new address, which an old member knows only from --initial-cluster.
+func TestRecover_survivorHasMoved(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 3, testcluster.Options{})
+	c.Stop()
+	survivor, old := c.Members[0], c.Members[1]
+	recovered(t, survivor, daemon.RecoverOptions{})
+	survivor.PeerURL = "http://127.0.0.1:" + testkit.Ports(t, 1)[0]
+	launchAll(survivor)
+	old.Launch()
+	if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") {
+		t.Errorf("the old member said %v", err)
+	}
+}
+
 // --force-new-cluster acts once for a data directory.
 func TestForceNewCluster_once(t *testing.T) {
 	t.Parallel()

@@ -229,6 +229,8 @@ type Running struct {
 	QuorumAt time.Time
 	// Voters are the voters that are running.
 	Voters []bootstrap.Member
+	// Dialed are the URLs that --initial-cluster has for Directory.Peers now. The member dials them too.
+	Dialed []string
 	// Foreign has an error for each of Directory.Peers whose address leads to another cluster.
 	Foreign []string
 	// Duplicate is the error with which the peers keep refusing this process because another one has its ID,
@@ -250,6 +252,9 @@ func (e Evidence) Blank() bool {
 // and those that it or another host has on record. Call it with the Peers of the previous round.
 func (e Evidence) Targets() []string {
 	urls := slices.Concat(e.Discovery.URLs, e.Dir.MovedFrom, urlsOf(e.Dir.Peers), urlsOf(e.Dir.Former))
+	if e.Running != nil {
+		urls = append(urls, e.Running.Dialed...)
+	}
 	if e.Blank() {
 		for _, r := range e.records() {
 			urls = append(urls, urlsOf(r.Peers)...)

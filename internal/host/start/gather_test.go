@@ -97,6 +97,8 @@ func (w *world) asRunning(h *host) start.Evidence {
 	e.Running = &start.Running{Ready: h.ready, HasLeader: h.hasLeader, QuorumAt: h.disk.quorumAt.createdAt().Add(time.Second)}
 	if w.autopilot {
 		e.Discovery = w.discovery()
+	} else if h.disk.peers() != 0 {
+		e.Running.Dialed = w.discovery().URLs
 	}
 	for _, s := range h.disk.log.seats {
 		switch p := w.at(s.addr); {

@@ -162,7 +162,8 @@ func (w *world) checkSettled() {
 			w.violate(supersededResumes)
 		}
 		for p := range w.all() {
-			if h.phase == running && p.hasLeader && w.sees(h, p) {
+			dials := h.disk.peers() != 0 && w.listed.has(p.addr) // also with a static list
+			if h.phase == running && p.hasLeader && (w.sees(h, p) || dials) {
 				w.checkPair(h, p)
 			}
 			twoClusters := h.hasLeader && w.hasData(h) && w.hasData(p) && h.disk.cluster != p.disk.cluster

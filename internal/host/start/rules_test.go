@@ -30,7 +30,7 @@ var witnesses = map[string]struct {
 	"found":            {autopilot, nil, deadEnd},
 	"stopCopy":         {autopilot, []string{"clone a"}, copyRuns},
 	"leaveIfRemoved":   {standby, []string{"stop a", "renumber b", "renumber c", "start a"}, deadEnd},
-	"yieldToSuccessor": {autopilot, []string{"stop a", "stop b", "recover c", "start a"}, supersededRuns},
+	"yieldToSuccessor": {static, []string{"stop a", "stop b", "recover c", "renumber c", "start a"}, supersededRuns},
 	"resume":           {autopilot, []string{"stop a"}, neverSettles},
 	"needDiscovery":    {autopilot, []string{"stop a", "renumber b", "renumber c", "recover without the discovery flag a"}, recoveredBesideQuorum},
 	"stillRuns":        {autopilot, []string{"stop a", "stop b", "recover c", "recover b"}, recoveredBesideQuorum},
