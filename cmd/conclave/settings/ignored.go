@@ -76,7 +76,8 @@ var restrictions = []string{
 // origins are the settings that decide where an empty member gets its cluster or its data. An empty member does
 // not start if it would ignore one, because it could found a second cluster or restore another state.
 var origins = []string{
-	"cluster-size", "discovery", "discovery-srv", "discovery-token", "initial-cluster", "initial-cluster-state", "join-token-file",
+	"cluster-size", "discovery", "discovery-dns", "discovery-exec", "discovery-srv", "discovery-token",
+	"initial-cluster", "initial-cluster-state", "join-token-file",
 	"restore-from", "restore-to", "restore-incarnation", "restore-copy", "restore-dry-run",
 }
 

@@ -82,6 +82,8 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 		{file: "---\nrestore-from: /backups", refusal: "follows a ---"},
 		{file: "---\ndata-dir: " + used, refusal: "follows a ---"},
 		{file: "--restore-from: /backups", refusal: "unknown key --restore-from"},
+		{variable: "CONCLAVE_DISCOVERY_DNS=example.com", refusal: "move CONCLAVE_DISCOVERY_DNS into"},
+		{file: "discovery_exec: list-hosts", refusal: "did you mean discovery-exec?"},
 		{file: "cluster_size: 3", refusal: "did you mean cluster-size?"},
 		{file: "data_dir: " + used, refusal: "did you mean data-dir?"},
 		{file: "restore_from: /backups", refusal: "did you mean restore-from?"},
