@@ -68,7 +68,7 @@ func TestWithLoginRules_steps(t *testing.T) {
 	const (
 		set      = `set login rule "ci": user "app" for repository_id=0074 from https://issuer.example`
 		remove   = `remove login rule "ci", and revoke its certificates`
-		recreate = `delete user "app", to recreate it with another authentication method`
+		recreate = `delete user "app", to recreate it with another authentication method; its certificates stop working`
 		add      = `add user "app", who logs in with a password`
 	)
 	withPassword := func(file string) string { return strings.Replace(file, "certificate: true", "password-hash: "+hash, 1) }

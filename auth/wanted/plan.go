@@ -127,7 +127,7 @@ func (p *planner) addUsers() error {
 				return ErrRootLogin
 			}
 			// Whether a user has a password cannot be changed.
-			p.addStep(&pb.AuthUserDeleteRequest{Name: u.Name}, "delete user %q, to recreate it with another authentication method", u.Name)
+			p.addStep(&pb.AuthUserDeleteRequest{Name: u.Name}, "delete user %q, to recreate it with another authentication method; its certificates stop working", u.Name)
 			p.addUser(u)
 			u.Roles = append(slices.Clone(there.Roles()), u.Roles...) // only prune takes any
 			slices.Sort(u.Roles)

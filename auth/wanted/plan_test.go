@@ -145,7 +145,7 @@ func TestPlan_steps(t *testing.T) {
 	changed := []string{
 		`grant role "app" read on prefix "/app/", replacing readwrite`,
 		`change the password of user "root"`,
-		`delete user "alice", to recreate it with another authentication method`,
+		`delete user "alice", to recreate it with another authentication method; its certificates stop working`,
 		`add user "alice", who logs in with a password`,
 		`grant user "alice" the role "app"`,
 		`grant user "alice" the role "log"`,
