@@ -180,7 +180,6 @@ func (w *watcher) evidence() start.Evidence {
 		entry, self := bootstrap.Member{ID: p.ID, Name: p.Name, PeerURLs: p.PeerURLs}, p.ID == e.Dir.Member
 		if !self {
 			e.Dir.Peers = append(e.Dir.Peers, entry)
-			e.Running.Dialed = append(e.Running.Dialed, w.mover.givenPeers[w.nameOf(p.ID)]...)
 		}
 		runningVoter := !p.Learner && (self || connected(linkTo(peers, p.ID)))
 		if runningVoter && e.Running.HasLeader && config.DiscoveryOf(w.host.Given).Flag != "" {

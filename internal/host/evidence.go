@@ -49,6 +49,12 @@ func (h *Host) Evidence() start.Evidence {
 	if id.Recovered != nil {
 		e.Dir.Former = id.Recovered.Peers
 	}
+	listed, _ := bootstrap.ParseRunningCluster(h.Given.InitialCluster) // a start reports an invalid list
+	for _, p := range listed {
+		if p.Name != e.Settings.Name {
+			e.Settings.InitialPeers = append(e.Settings.InitialPeers, p.PeerURLs...)
+		}
+	}
 	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
 	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && (!e.Settings.Consent || c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs)) {
 		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag

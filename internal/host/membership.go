@@ -78,7 +78,7 @@ func (h *Host) RecordSince() *start.Record {
 	// An operator switches directories on purpose by a move, a restore, a recovery or its undo.
 	moved := m.Instance == "" || sameInstance && id.StartCount >= m.StartCount
 	isNew := !id.Started || id.Recovered != nil && id.Starts == ""
-	undoes := filepath.Dir(own) == m.DataDir && strings.HasPrefix(filepath.Base(own), "before-recover-")
+	undoes := filepath.Dir(own) == m.DataDir && datadir.IsKept(own)
 	undone := id.Recovered != nil && m.DataDir == filepath.Join(own, id.Recovered.Kept)
 	sameAddress := bootstrap.SpelledAlike(m.PeerURLs, h.ID.PeerURLs) || bootstrap.SpelledAlike(m.PeerURLs, id.PeerURLs) // now, or at its last start
 	beside := !sameInstance && !former && !sameAddress                                                                  // such as a drill on other ports

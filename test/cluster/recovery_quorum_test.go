@@ -406,19 +406,31 @@ func TestRecover_oldMembersStayStopped(t *testing.T) {
 	launchAll(old, unaware)
 }
 
-// The survivor has a new address, which an old member knows only from --initial-cluster.
+// The survivor has a new address, which the old members know only from --initial-cluster.
 func TestRecover_survivorHasMoved(t *testing.T) {
 	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
+	force := false
+	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
 	c.Stop()
-	survivor, old := c.Members[0], c.Members[1]
-	recovered(t, survivor, daemon.RecoverOptions{})
+	refused := func(m *testcluster.Member, want string) {
+		t.Helper()
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", m.Name, err, want)
+		}
+	}
+	survivor := c.Members[0]
+	r := recovered(t, survivor, daemon.RecoverOptions{})
 	survivor.PeerURL = "http://127.0.0.1:" + testkit.Ports(t, 1)[0]
 	launchAll(survivor)
-	old.Launch()
-	if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") {
-		t.Errorf("the old member said %v", err)
-	}
+	refused(c.Members[1], "was recovered without it")
+
+	force = true
+	refused(c.Members[2], "has already been recovered")
+	survivor.Stop()
+	refused(c.Members[2], "superseded")
+	survivor.Dir = r.Kept
+	refused(survivor, "remove the flag to undo the recovery")
 }
 
 // --force-new-cluster acts once for a data directory.

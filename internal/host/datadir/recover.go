@@ -28,6 +28,9 @@ const (
 	keptPrefix = "before-recover-"
 )
 
+// IsKept reports whether path has the name of a directory that a recovery has kept.
+func IsKept(path string) bool { return strings.HasPrefix(filepath.Base(path), keptPrefix) }
+
 // recoverBump is by how much the revision is raised. Clients may have seen revisions that are
 // lost. A new revision must not be mistaken for one of them.
 const recoverBump = 1_000_000_000

@@ -36,6 +36,9 @@ func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options)
 		return start.Step{}, fmt.Errorf("cannot check whether the other members are running: %w", err)
 	}
 	step := start.Decide(*e)
+	if step.Problem.Cause == start.Superseded { // a supervisor repeats --force-new-cluster until the successor is silent
+		return step, errors.Join(step.Problem, m.Dir.MarkSuperseded(step.Problem.Error()))
+	}
 	if step.Action != start.Recover {
 		return step, step.Problem
 	}

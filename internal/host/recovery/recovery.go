@@ -54,7 +54,7 @@ type Result struct {
 // Recover turns a stopped member, whose cluster has lost its quorum permanently, into a new
 // cluster with one member. cfg has its directories, and the certificates for requests to the
 // other members. Recover refuses if a majority still exists, or if another survivor has a newer
-// log. Unless it returns nil, the member stays as it was. After a crash, the next start or the
+// log. Unless it returns nil, the member's data is unchanged. After a crash, the next start or the
 // next Recover finishes the work or begins again.
 func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logger) (r Result, err error) {
 	h, err := host.New(cfg, log)
@@ -151,6 +151,8 @@ func Force(ctx context.Context, h *host.Host) error {
 		m.Log.Warn().Str("data-dir", m.Dir.Path).Str("acted", m.ID.Forced).
 			Msg("ignoring --force-new-cluster: it was already applied to this data directory; remove the flag")
 		return nil
+	case datadir.IsKept(m.Dir.Path):
+		return fmt.Errorf("--force-new-cluster would recover --data-dir %q a second time; remove the flag to undo the recovery, or run \"conclave recover\" to repeat it", m.Dir.Path)
 	}
 	r, err := m.recover(ctx, Options{forced: true})
 	if start.CauseOf(err) == start.OnlyVoter {

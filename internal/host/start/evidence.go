@@ -33,6 +33,8 @@ type Evidence struct {
 type Settings struct {
 	Name     string
 	PeerURLs []string
+	// InitialPeers are the other members' URLs in --initial-cluster. They may be newer than Directory.Peers.
+	InitialPeers []string
 	// Existing and Auto report that --initial-cluster-state is "existing" or "auto".
 	Existing, Auto bool
 	// Consent: founding needs the consent of all founders, as with --cluster-size.
@@ -229,8 +231,6 @@ type Running struct {
 	QuorumAt time.Time
 	// Voters are the voters that are running.
 	Voters []bootstrap.Member
-	// Dialed are the URLs that --initial-cluster has for Directory.Peers now. The member dials them too.
-	Dialed []string
 	// Foreign has an error for each of Directory.Peers whose address leads to another cluster.
 	Foreign []string
 	// Duplicate is the error with which the peers keep refusing this process because another one has its ID,
@@ -252,8 +252,8 @@ func (e Evidence) Blank() bool {
 // and those that it or another host has on record. Call it with the Peers of the previous round.
 func (e Evidence) Targets() []string {
 	urls := slices.Concat(e.Discovery.URLs, e.Dir.MovedFrom, urlsOf(e.Dir.Peers), urlsOf(e.Dir.Former))
-	if e.Running != nil {
-		urls = append(urls, e.Running.Dialed...)
+	if e.Running != nil || e.Recovery != nil {
+		urls = append(urls, e.Settings.InitialPeers...)
 	}
 	if e.Blank() {
 		for _, r := range e.records() {

@@ -98,7 +98,7 @@ func (w *world) asRunning(h *host) start.Evidence {
 	if w.autopilot {
 		e.Discovery = w.discovery()
 	} else if h.disk.peers() != 0 {
-		e.Running.Dialed = w.discovery().URLs
+		e.Settings.InitialPeers = w.discovery().URLs
 	}
 	for _, s := range h.disk.log.seats {
 		switch p := w.at(s.addr); {

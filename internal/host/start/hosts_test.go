@@ -377,6 +377,9 @@ func (w *world) recover(h *host, withFlag bool) start.Step {
 	h.enter(booting)
 	w.elect()
 	step := start.Decide(w.asRecovering(h, withFlag))
+	if p := step.Problem; p.Cause == start.Superseded && h.disk.successor == 0 {
+		h.disk.successor = w.at(addressOf(p.URLs[0])).disk.cluster
+	}
 	if step.Action != start.Recover {
 		return step
 	}
