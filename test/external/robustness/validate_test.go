@@ -8,10 +8,13 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"runtime"
 	"runtime/metrics"
 	"slices"
+	"strconv"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -40,7 +43,22 @@ type limits struct {
 	heap uint64 // bytes, of the whole process
 }
 
-var searchLimits = limits{time: 2 * time.Minute, heap: 2 << 30}
+// Most searches need little memory, but about one in 60 needs several GiB.
+var searchLimits = limits{time: 4 * time.Minute, heap: max(2<<30, hostMemory()/2)}
+
+// hostMemory returns the bytes of memory that this process may use, or 0 if that is unknown.
+func hostMemory() uint64 {
+	var info syscall.Sysinfo_t
+	if syscall.Sysinfo(&info) != nil {
+		return 0
+	}
+	total := uint64(info.Totalram) * uint64(info.Unit)  //nolint:unconvert // the type depends on the architecture
+	text, _ := os.ReadFile("/sys/fs/cgroup/memory.max") // only in a container
+	if limit, err := strconv.ParseUint(string(bytes.TrimSpace(text)), 10, 64); err == nil {
+		return min(total, limit)
+	}
+	return total
+}
 
 // A verdict is the result of validating a history.
 type verdict struct {
