@@ -121,7 +121,7 @@ func barrier(ctx context.Context, c TrustCluster) error {
 	return propose(ctx, c.Propose, cmd)
 }
 
-// serveCommands writes the revocation generation to the data directory, answers CatchUp and records
+// serveCommands writes the revocations to the data directory, answers CatchUp and records
 // the notes.
 func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 	if r.o.ReadOnly {
@@ -136,7 +136,12 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 			return err
 		}
 	}
-	if err := saveGeneration(r.o.DataDir, c.Ledger().RevocationGeneration()); err != nil {
+	view := c.Ledger()
+	if err := saveRevoked(r.o.DataDir, view, r.revokedSaved); err != nil {
+		return fmt.Errorf("save the revoked serial numbers: %w", err)
+	}
+	r.revokedSaved = view
+	if err := saveGeneration(r.o.DataDir, view.RevocationGeneration()); err != nil {
 		return fmt.Errorf("save the revocation generation: %w", err)
 	}
 	if err := removeAll(waiting); err != nil {

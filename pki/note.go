@@ -87,10 +87,10 @@ func removeAll(paths []string) error {
 	return nil
 }
 
-// copyNotes copies the notes and the revocation generation to a data directory that continues the
+// copyNotes copies the notes and the revocations to a data directory that continues the
 // history of another one.
 func copyNotes(from, to string) error {
-	for _, path := range mirrorFiles(from, mirrorNote) {
+	for _, path := range append(mirrorFiles(from, mirrorNote), mirrorFiles(from, mirrorSerials)...) {
 		b, err := durable.ReadChecked(path)
 		if err == nil {
 			err = durable.WriteChecked(mirrorPath(to, filepath.Base(path)), b, 0o644)

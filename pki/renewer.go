@@ -15,6 +15,7 @@ import (
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
@@ -83,8 +84,9 @@ type Renewer struct {
 	certified chan struct{} // closed by Run: see Certified
 
 	// Only Run's goroutine uses these.
-	hostKeyFailed bool      // already logged
-	unsealed      time.Time // since when the vault lacks an opener; zero: it does not
+	revokedSaved  *ledger.View // whose revocations are in the data directory
+	hostKeyFailed bool         // already logged
+	unsealed      time.Time    // since when the vault lacks an opener; zero: it does not
 }
 
 // keyring has everything that a handshake needs. It is immutable, and replaced as a whole.

@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// Seed writes the CAs and the revocation generation of a restored state to the data directory of a
+// Seed writes the CAs and the revocations of a restored state to the data directory of a
 // new member. The member then issues its certificates with any key that opens the CAs, and needs no
 // admission certificate.
 func Seed(dataDir string, member uint64, view *ledger.View) error {
@@ -26,7 +26,7 @@ func Seed(dataDir string, member uint64, view *ledger.View) error {
 	if err := saveMirror(dataDir, member, view.Trust(), known); err != nil {
 		return err
 	}
-	return saveGeneration(dataDir, view.RevocationGeneration())
+	return errors.Join(saveRevoked(dataDir, view, nil), saveGeneration(dataDir, view.RevocationGeneration()))
 }
 
 // RevokedBy returns the certificates that a file from `conclave cert crl` revokes, and the time

@@ -61,6 +61,20 @@ func (w *world) revoke(user string) {
 	c := w.validCert(user)
 	w.ctl("already", "cert", "revoke", c.file())
 	w.cluster.certs[c] = revoked
+	w.refusedRenewal(c)
+}
+
+// refusedRenewal runs the renewal timers that were forgotten when a certificate lost its access.
+func (w *world) refusedRenewal(c *cert) {
+	if c == nil || c.branch != "" || w.mixed() {
+		return
+	}
+	h, renew := w.via(nil), []string{"cert", "renew", "--force", c.file()}
+	for _, args := range [][]string{as(w.admin, h, renew...), append(renew, "--data-dir", h.dataDir(), "--host-key-file", h.hostKey())} {
+		if _, err := w.try(args...); err == nil {
+			fail(revocation, "%s was renewed", c.file())
+		}
+	}
 }
 
 func (w *world) revokeUser(user string) {
@@ -88,6 +102,7 @@ func (w *world) deleteUser(user string) {
 	w.ctl("user name already exists", "user", "add", user, "--no-password")
 	w.ctl("", "user", "grant-role", user, "app")
 	w.changeRule(user, noRule)
+	w.refusedRenewal(w.renewableCert(user))
 	w.mark(orphaned, func(c *cert) bool { return c.user == user })
 	w.everRevoked[user] = true
 }

@@ -3,6 +3,7 @@ package cert
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -68,6 +69,7 @@ func signerFlags() []cli.Flag {
 type certJob struct {
 	c       *cli.Context
 	request certificate.Request // without Now and CSR
+	renews  *x509.Certificate   // the certificate that it replaces, for cert renew
 	out     certificate.Output
 	connect func(func(context.Context, *session.Session, *clientv3.Client) error) error // to a cluster that signs
 	trusted string                                                                      // what members trust, if it is not the CA beside the certificate
@@ -248,7 +250,13 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 	}
 	err = j.connect(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		j.signers = s.Endpoints
-		resp, err := pb.NewPKIClient(cl.ActiveConnection()).Issue(ctx, &pb.IssueRequest{
+		issuer := pb.NewPKIClient(cl.ActiveConnection())
+		if j.renews != nil {
+			if err := checkRenewable(ctx, issuer, j.renews); err != nil {
+				return err
+			}
+		}
+		resp, err := issuer.Issue(ctx, &pb.IssueRequest{
 			Profile: string(r.Profile), Cn: r.CN, Hosts: r.Hosts, Csr: r.CSR, LifetimeSeconds: int64(r.Lifetime / time.Second),
 		}, client.WaitForReady)
 		if status.Code(err) == codes.PermissionDenied {

@@ -52,6 +52,11 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 		return nil, exit.Failf(exit.BadArgs, "--member-id is required for a peer certificate; see conclave member list")
 	}
 	behind := j.awaitMember(pki.CatchUp, dataDir)
+	if j.renews != nil {
+		if err := pki.CheckRenewable(dataDir, j.renews); err != nil {
+			return nil, notRenewed(j.renews, err)
+		}
+	}
 	if j.request.Profile == certificate.ProfilePeer {
 		ca, err := pki.PeerAuthority(dataDir, keys)
 		return j.recording(dataDir, behind, signWith(ca)), err

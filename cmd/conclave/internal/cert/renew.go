@@ -15,11 +15,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/client"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -119,7 +123,7 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	if err := r.findKey(text); err != nil {
 		return due, exit.With(exit.BadArgs, err)
 	}
-	job := &certJob{c: r.c, connect: r.connect}
+	job := &certJob{c: r.c, connect: r.connect, renews: cert}
 	if job.request, err = certificate.Renewal(cert); err != nil {
 		return due, exit.With(exit.BadArgs, fmt.Errorf("%s: %w", r.file, err))
 	}
@@ -143,6 +147,29 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	}
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(got.notAfter)), true, cert)
 	return certificate.RenewAt(cert), r.runHook()
+}
+
+// checkRenewable refuses a certificate whose access was removed. The request itself can succeed all the same: it may
+// use other credentials, or authentication may be disabled.
+func checkRenewable(ctx context.Context, cluster pb.PKIClient, cert *x509.Certificate) error {
+	resp, err := cluster.Verify(ctx, &pb.VerifyRequest{Certificate: cert.Raw}, client.WaitForReady)
+	onlyRetired := resp.GetRevoked() == 0 && slices.ContainsFunc(resp.GetAuthorities(), func(a *pb.RunningCA) bool {
+		ca, err := x509.ParseCertificate(a.GetCertificate())
+		return err == nil && a.GetRetired() && cert.CheckSignatureFrom(ca) == nil
+	})
+	switch {
+	case status.Code(err) == codes.Unimplemented: // such a cluster cannot revoke
+		return nil
+	case err != nil:
+		return fmt.Errorf("request a certificate from the cluster: %w", client.StripStatus(err))
+	case resp.GetNameless(), resp.GetRefusal() != "" && !onlyRetired:
+		return notRenewed(cert, errors.New("it was revoked, or its user was deleted"))
+	}
+	return nil
+}
+
+func notRenewed(cert *x509.Certificate, why error) error {
+	return fmt.Errorf("cannot renew the certificate of %s: %w\nIf its holder should have access, create a new one with conclave cert issue", certificate.Holder(cert), why)
 }
 
 // report prints the result of one attempt. A failure to print must not prevent --then; the output

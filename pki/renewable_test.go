@@ -1,0 +1,35 @@
+package pki
+
+import (
+	"errors"
+	"testing"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+func TestCheckRenewable(t *testing.T) {
+	t.Parallel()
+	atBothLevels(t, func(t *testing.T, w *world) {
+		m, dirs := w.formed(2)
+		revoked, deleted, valid := issueOffline(t, m[0], "alice", 0), issueOffline(t, m[0], "bob", 0), issueOffline(t, m[0], "carol", 0)
+		w.join(m[0])
+		must(t, CheckRenewable(dirs[1], revoked))
+		revoke(t, m[0], &pb.RevokeRequest{User: "alice"})
+		w.join(m[1])
+		w.deleteUser("bob")
+		w.join(m[1])
+
+		restored, recovered := t.TempDir(), t.TempDir()
+		must(t, errors.Join(Seed(restored, 3, w.log.view), Inherit(dirs[1], recovered, 3)))
+		for name, dir := range map[string]string{"another member": dirs[1], "restored": restored, "recovered": recovered} {
+			if err := CheckRenewable(dir, revoked); !errors.Is(err, certificate.ErrRevoked) {
+				t.Errorf("%s, a revoked certificate: %v", name, err)
+			}
+			if err := CheckRenewable(dir, deleted); !errors.Is(err, certificate.ErrRevoked) {
+				t.Errorf("%s, a deleted user's certificate: %v", name, err)
+			}
+			must(t, CheckRenewable(dir, valid))
+		}
+	})
+}
