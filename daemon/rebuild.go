@@ -159,6 +159,7 @@ func (rp *repairer) repair(ctx context.Context) error {
 	if err := stage.Run(ctx); err != nil {
 		return err
 	}
+	rp.host.RecordRebuild()
 	return fmt.Errorf("the damaged data was repaired; %w", errAgain)
 }
 

@@ -20,7 +20,7 @@ func (a *attempt) incarnation() string {
 // peers before the state file is open. It also keeps the directory's format, the rejected copies and
 // the host's membership up to date.
 func (a *attempt) rememberCluster() {
-	incarnation, path := a.host.ID.Incarnation, a.host.MembershipPath(a.host.ID.Name)
+	recorded, path := a.host.Recorded().StateHasIncarnation, a.host.MembershipPath(a.host.ID.Name)
 	var members *fsm.Members
 	hadLeader := false
 	for {
@@ -30,10 +30,12 @@ func (a *attempt) rememberCluster() {
 		if leadership.Leader != 0 && !hadLeader {
 			hadLeader, members = true, nil
 		}
-		if incarnation == "" && view.Incarnation != "" {
-			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation = view.Incarnation },
+		if !recorded && view.Incarnation != "" {
+			a.machine.AwaitBatch()
+			written := a.machine.Commit() == nil // the member gets the same error, and stops
+			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation, id.StateHasIncarnation = view.Incarnation, written },
 				"cannot record the incarnation ID in the data directory; retrying at the next start")
-			incarnation, members = view.Incarnation, nil
+			recorded, members = true, nil
 		}
 		if view.Level >= fsm.ChecksumLevel && a.host.Recorded().Format < datadir.ChecksumFormat {
 			a.host.TryRecord(func(id *datadir.Identity) { id.Format = datadir.ChecksumFormat },

@@ -129,10 +129,10 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if own, found := a.host.ID.Incarnation, machine.View().Incarnation; own != "" && found != "" && own != found {
-		return nil, errors.Join(fmt.Errorf("%s is the database of another cluster: its incarnation is %s, and this member's is %s. Put the member's own file back. "+
-			"If that is lost and the other members have a quorum, run \"conclave member readmit %s\" there, move --data-dir aside, and start with the flags that the command prints",
-			a.host.Dir.StatePath(), found, own, a.host.ID.Name), machine.Close())
+	if machine.Applied() == 0 {
+		a.host.RecordRebuild()
+	} else if err := a.host.Dir.CheckOwnState(a.host.Recorded(), machine.View()); err != nil {
+		return nil, errors.Join(err, machine.Close())
 	}
 	return machine, nil
 }

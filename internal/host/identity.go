@@ -45,6 +45,14 @@ func (h *Host) TryRecord(change func(*datadir.Identity), warning string) {
 	}
 }
 
+// RecordRebuild records that the state file is rebuilt from the log or from peers, and so may be from before the
+// cluster had its incarnation ID.
+func (h *Host) RecordRebuild() {
+	if h.Recorded().StateHasIncarnation {
+		h.TryRecord(func(id *datadir.Identity) { id.StateHasIncarnation = false }, "cannot record in the data directory that the database is rebuilt")
+	}
+}
+
 // maxStarts bounds Identity.Starts.
 const maxStarts = 16
 

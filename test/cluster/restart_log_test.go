@@ -55,6 +55,28 @@ func TestRestart_databaseOfAnotherCluster(t *testing.T) {
 	}
 }
 
+// A cluster has no incarnation ID until all founders have started.
+func TestRestart_foreignDatabaseWithoutIncarnation(t *testing.T) {
+	t.Parallel()
+	halfFounded := func() *testcluster.Member {
+		c := testcluster.New(t, 3, testcluster.Options{})
+		c.Members[0].Launch()
+		c.Members[1].Launch()
+		c.Members[0].AwaitReady()
+		c.Members[1].AwaitReady()
+		c.Stop()
+		return c.Members[0]
+	}
+	other, m := halfFounded(), halfFounded()
+	if err := os.Rename(datadir.At(other.Dir, "").StatePath(), datadir.At(m.Dir, "").StatePath()); err != nil {
+		t.Fatal(err)
+	}
+	m.Launch()
+	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "it does not list this member") {
+		t.Errorf("the start: %v", err)
+	}
+}
+
 func TestRestart_forgottenWALDir(t *testing.T) {
 	t.Parallel()
 	wal := filepath.Join(t.TempDir(), "wal")

@@ -64,7 +64,8 @@ func (w *world) restore(size string) {
 	}
 }
 
-// restoreThenFormerDatabase restores the backup, and then starts the new member with the old cluster's database file.
+// restoreThenFormerDatabase restores the backup, and then starts the new member with the old cluster's database file,
+// and with one from a second restore.
 func (w *world) restoreThenFormerDatabase(string) {
 	old, restored := w.via(nil), w.hosts[0]
 	w.awaitIncarnation(old)
@@ -79,6 +80,11 @@ func (w *world) restoreThenFormerDatabase(string) {
 		w.await(w.writers.put)
 	}
 	w.refusedInPlace(restored, restored.database(), "former.db", "database of another cluster")
+	w.settle()
+	w.run("", "snapshot", "restore", w.backup.file, "--name", restored.name, "--data-dir", "scratch",
+		"--initial-cluster", initialCluster([]*host{restored}), "--initial-advertise-peer-urls", restored.PeerURL)
+	w.sh("mv scratch/member/snap/db unused.db; rm -r scratch")
+	w.refusedInPlace(restored, restored.database(), "unused.db", "database of another cluster")
 }
 
 func (w *world) raftIndex(h *host) uint64 {

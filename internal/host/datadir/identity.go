@@ -35,6 +35,8 @@ type Identity struct {
 	Members    []bootstrap.Member `json:"first_members"`
 	// Incarnation is a copy of the incarnation ID in the state, empty until there is one.
 	Incarnation string `json:"incarnation,omitempty"`
+	// StateHasIncarnation: the ID has reached the state file, and not only the log.
+	StateHasIncarnation bool `json:"state_has_incarnation,omitempty"`
 	// Predecessor is the incarnation ID of the snapshot that the member was restored from, if it had one.
 	Predecessor string `json:"predecessor,omitempty"`
 	// Ancestors are the incarnations that its cluster replaces, as far as they are known.
