@@ -3,7 +3,6 @@ package offline
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"time"
 
@@ -26,10 +25,7 @@ func LedgerFromSnapshot(path, snapshot string) error {
 func LedgerFromMember(path, state, log string, logger zerolog.Logger) (err error) {
 	scratch := path + ".newer"
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	if err := (RestoreOptions{Snapshot: state, State: scratch, SkipHash: true}).copy(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := new(Recovered).applyLog(RecoverOptions{OldState: state, State: scratch, OldLog: log, Logger: logger}); err != nil {
+	if err := CopyWithLog(scratch, state, log, logger); err != nil {
 		return fmt.Errorf("%w; to use the state file without the newest changes in the log, pass %s instead", err, state)
 	}
 	return fsm.ReplaceLedger(path, scratch, time.Now().Unix())

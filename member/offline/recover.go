@@ -50,12 +50,8 @@ type Recovered struct {
 // Recover creates the state file and the log of a new cluster's member, durably. It uses a
 // member's state file and its whole log.
 func Recover(o RecoverOptions) (r Recovered, err error) {
-	copied := RestoreOptions{Snapshot: o.OldState, State: o.State, SkipHash: true, Progress: o.Progress}
-	if err := copied.copy(); err != nil && !errors.Is(err, fs.ErrNotExist) { // without one the log has everything
+	if err := r.copyWithLog(o); err != nil {
 		return r, err
-	}
-	if err := r.applyLog(o); err != nil {
-		return r, fmt.Errorf("apply the log in %s: %w", o.OldLog, err)
 	}
 	if r.Restored, err = fsm.Import(o.State, fsm.ImportOptions{Members: o.Members, Bump: o.Bump}); err != nil {
 		return r, fmt.Errorf("recover %s: %w", o.OldState, err)
@@ -64,6 +60,23 @@ func Recover(o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	return r, raftstore.Seed(o.Log, fsm.ImportIndex, fsm.ImportTerm, o.Logger)
+}
+
+// CopyWithLog copies the state file of a stopped member to path, and applies the member's whole log to the copy.
+// That includes entries that are not known to be committed. It only reads the member's files.
+func CopyWithLog(path, state, log string, logger zerolog.Logger) error {
+	return new(Recovered).copyWithLog(RecoverOptions{OldState: state, OldLog: log, State: path, Logger: logger})
+}
+
+func (r *Recovered) copyWithLog(o RecoverOptions) error {
+	copied := RestoreOptions{Snapshot: o.OldState, State: o.State, SkipHash: true, Progress: o.Progress}
+	if err := copied.copy(); err != nil && !errors.Is(err, fs.ErrNotExist) { // without one the log has everything
+		return err
+	}
+	if err := r.applyLog(o); err != nil {
+		return fmt.Errorf("apply the log in %s: %w", o.OldLog, err)
+	}
+	return nil
 }
 
 // roomForLog is how many bytes a state file may grow by while the log is applied. A log is truncated long

@@ -87,3 +87,30 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	keeper.Launch()
 	contains(t, "the recovered member", run(keeper, "get", "lost"), "acknowledged")
 }
+
+// The last writes of a killed member are only in its log.
+func TestSnapshotDiff_readsTheLog(t *testing.T) {
+	t.Parallel()
+	g := start(t, 1, false)
+	m := g.Members[0]
+	m.Proc.Stop()
+	const database = "/member/snap/db"
+	older, reference := copyMember(m).DataDir+database, g.Dir+"/reference.db"
+	m.Launch()
+	m.Retry("", conclave, "snapshot", "save", reference)
+	m.Retry("", conclave, "put", "last", "acknowledged")
+	m.Proc.Kill()
+	if err := os.Rename(older, m.DataDir+database); err != nil {
+		t.Fatal(err)
+	}
+	diff := func() string {
+		out, _ := output(g.Dir, "", conclave, "snapshot", "diff", m.DataDir+database, reference, "--values") // differences exit with 1
+		return out
+	}
+	contains(t, "with the log", diff(), "- last", "- acknowledged")
+
+	if err := os.RemoveAll(m.DataDir + "/member/wal"); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, "without the log", diff(), "cannot add the newest writes")
+}

@@ -3,8 +3,10 @@ package snapshot
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
+	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -13,6 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/keys"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/member/offline"
 )
 
@@ -61,7 +65,43 @@ func openKeys(c *cli.Context, path string, at time.Time) (file *offline.Snapshot
 	if err != nil {
 		return nil, nil, err
 	}
-	if file, err = offline.OpenSnapshotFile(plain); err != nil {
+	file, closeFile, err := openPlain(plain, remove)
+	if err != nil {
+		return nil, nil, err
+	}
+	behind, err := datadir.LogAhead(plain)
+	if behind == nil && err == nil {
+		return file, closeFile, nil
+	}
+	defer closeFile() // until then, the lock on the file keeps the member from starting
+	if err == nil {
+		file, done, err = openWithLog(behind)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("cannot add the newest writes from the member's log to %s: %w\nTo read the file without them, copy it out of the data directory", path, err)
+	}
+	fmt.Fprintf(c.App.ErrWriter, "Including the newer entries of the log in %s. The last ones may never have been acknowledged.\n", behind.WAL)
+	return file, done, nil
+}
+
+// openWithLog opens a temporary copy of a stopped member's database, to which its log is applied.
+func openWithLog(member *datadir.Dir) (file *offline.SnapshotFile, done func(), err error) {
+	dir, remove, err := term.TempDir()
+	if err != nil {
+		return nil, nil, err
+	}
+	path := filepath.Join(dir, "db")
+	if err := offline.CopyWithLog(path, member.StatePath(), member.WAL, zerolog.Nop()); err != nil {
+		remove()
+		return nil, nil, err
+	}
+	return openPlain(path, remove)
+}
+
+// openPlain opens an unencrypted file. It calls remove after an error, and from done.
+func openPlain(path string, remove func()) (_ *offline.SnapshotFile, done func(), err error) {
+	file, err := offline.OpenSnapshotFile(path)
+	if err != nil {
 		remove()
 		return nil, nil, err
 	}
