@@ -136,13 +136,8 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 			return err
 		}
 	}
-	view := c.Ledger()
-	if err := saveRevoked(r.o.DataDir, view, r.revokedSaved); err != nil {
-		return fmt.Errorf("save the revoked serial numbers: %w", err)
-	}
-	r.revokedSaved = view
-	if err := saveGeneration(r.o.DataDir, view.RevocationGeneration()); err != nil {
-		return fmt.Errorf("save the revocation generation: %w", err)
+	if err := saveRevocations(r.o.DataDir, c.Ledger()); err != nil {
+		return fmt.Errorf("save the revocations: %w", err)
 	}
 	if err := removeAll(waiting); err != nil {
 		return err

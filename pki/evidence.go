@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/internal/renewals"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -48,6 +49,9 @@ func (i *Issuer) Verify(_ context.Context, req *pb.VerifyRequest) (*pb.VerifyRes
 	if err := i.r.revoked(cert); err != nil {
 		resp.Refusal = err.Error()
 		resp.Revoked = view.Revoked()[string(cert.SerialNumber.Bytes())].GetAt()
+	}
+	if g := i.r.current().signerOf(cert); g != nil && g.retired {
+		resp.OnlyRetired = renewals.Of(view).Allows(cert, g.distrusted)
 	}
 	resp.Nameless = i.r.status(cert) == ledger.UserDeleted
 	return resp, nil

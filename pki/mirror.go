@@ -25,7 +25,7 @@ const (
 	mirrorClientCA = "client-ca.pem" // what clients trust (--cacert); never read back
 	mirrorNote     = "issued-"       // and SERIAL.GENERATION: Issued, of a certificate issued offline
 	mirrorRevoked  = "revocations"   // the revocation generation, in decimal
-	mirrorSerials  = "revoked"       // the serial numbers that are revoked or belong to deleted users, one per line
+	mirrorRenewals = "renewals.json" // which certificates may be renewed offline
 	mirrorCatchUp  = "catch-up-"     // and a random suffix: an empty file, see CatchUp
 
 	// The formats of mirror.pb. The second one, from feature level 4 on, has the keys of the CAs in a

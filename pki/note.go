@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/internal/renewals"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -59,6 +60,14 @@ func parseGenerationNumber(s string) uint64 {
 	return n
 }
 
+// saveRevocations writes what offline commands need to know of the revocations.
+func saveRevocations(dataDir string, view *ledger.View) error {
+	if err := renewals.Of(view).Save(mirrorPath(dataDir, mirrorRenewals)); err != nil {
+		return err
+	}
+	return saveGeneration(dataDir, view.RevocationGeneration())
+}
+
 // saveGeneration writes the revocation generation to a data directory, if it differs.
 func saveGeneration(dataDir string, generation uint64) error {
 	if knownGeneration(dataDir) == generation {
@@ -90,7 +99,7 @@ func removeAll(paths []string) error {
 // copyNotes copies the notes and the revocations to a data directory that continues the
 // history of another one.
 func copyNotes(from, to string) error {
-	for _, path := range append(mirrorFiles(from, mirrorNote), mirrorFiles(from, mirrorSerials)...) {
+	for _, path := range append(mirrorFiles(from, mirrorNote), mirrorFiles(from, mirrorRenewals)...) {
 		b, err := durable.ReadChecked(path)
 		if err == nil {
 			err = durable.WriteChecked(mirrorPath(to, filepath.Base(path)), b, 0o644)

@@ -2,42 +2,25 @@ package pki
 
 import (
 	"crypto/x509"
-	"errors"
-	"fmt"
-	"io/fs"
-	"maps"
-	"slices"
-	"strings"
 
-	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/pki/certificate"
-	"github.com/conclave-kv/conclave/pki/internal/wording"
-	"github.com/conclave-kv/conclave/pki/ledger"
+	"github.com/conclave-kv/conclave/pki/internal/renewals"
 )
 
-// CheckRenewable returns certificate.ErrRevoked if renewing cert with the CA in a data directory would bring
-// back access that was removed. Call CatchUp first: a stopped member knows only the revocations from before.
+// CheckRenewable returns an error if renewing cert with the CA in a data directory could bring back access that
+// was removed. Call CatchUp first. Errors: certificate.ErrRevoked, certificate.ErrForeign.
 func CheckRenewable(dataDir string, cert *x509.Certificate) error {
-	serials, err := durable.ReadChecked(mirrorPath(dataDir, mirrorSerials))
-	switch {
-	case errors.Is(err, fs.ErrNotExist): // the member has never seen a revocation
-		return nil
-	case err != nil:
-		return fmt.Errorf("%w; remove the file, and restart the member", err)
-	case slices.Contains(strings.Fields(string(serials)), cert.SerialNumber.Text(16)):
-		return wording.Refuse(certificate.ErrRevoked, "it was revoked, or its user was deleted")
+	_, known, err := loadGenerations(dataDir)
+	if err != nil {
+		return err
 	}
-	return nil
-}
-
-// saveRevoked writes the file that CheckRenewable reads, unless view has the revocations of saved, which may be nil.
-func saveRevoked(dataDir string, view, saved *ledger.View) error {
-	if maps.Equal(view.Revoked(), saved.Revoked()) {
-		return nil
+	signer := (&keyring{known: known}).signerOf(cert)
+	if signer == nil {
+		return certificate.ErrForeign
 	}
-	var text []byte
-	for _, serial := range slices.Sorted(maps.Keys(view.Revoked())) {
-		text = fmt.Appendln(text, certificate.SerialText([]byte(serial)))
+	list, err := renewals.Load(mirrorPath(dataDir, mirrorRenewals))
+	if list != nil && !list.Allows(cert, signer.distrusted) {
+		return certificate.ErrRevoked
 	}
-	return durable.WriteChecked(mirrorPath(dataDir, mirrorSerials), text, 0o600)
+	return err
 }

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"crypto/x509"
 	"errors"
 	"testing"
 
@@ -15,7 +16,10 @@ func TestCheckRenewable(t *testing.T) {
 		revoked, deleted, valid := issueOffline(t, m[0], "alice", 0), issueOffline(t, m[0], "bob", 0), issueOffline(t, m[0], "carol", 0)
 		w.join(m[0])
 		must(t, CheckRenewable(dirs[1], revoked))
+		unreported := issueOffline(t, m[0], "alice", 0)
 		revoke(t, m[0], &pb.RevokeRequest{User: "alice"})
+		w.join(m[1])
+		later := issueOffline(t, m[1], "alice", 0)
 		w.join(m[1])
 		w.deleteUser("bob")
 		w.join(m[1])
@@ -23,13 +27,12 @@ func TestCheckRenewable(t *testing.T) {
 		restored, recovered := t.TempDir(), t.TempDir()
 		must(t, errors.Join(Seed(restored, 3, w.log.view), Inherit(dirs[1], recovered, 3)))
 		for name, dir := range map[string]string{"another member": dirs[1], "restored": restored, "recovered": recovered} {
-			if err := CheckRenewable(dir, revoked); !errors.Is(err, certificate.ErrRevoked) {
-				t.Errorf("%s, a revoked certificate: %v", name, err)
+			for what, cert := range map[string]*x509.Certificate{"revoked": revoked, "deleted": deleted, "unreported": unreported} {
+				if err := CheckRenewable(dir, cert); !errors.Is(err, certificate.ErrRevoked) {
+					t.Errorf("%s, %s: %v", name, what, err)
+				}
 			}
-			if err := CheckRenewable(dir, deleted); !errors.Is(err, certificate.ErrRevoked) {
-				t.Errorf("%s, a deleted user's certificate: %v", name, err)
-			}
-			must(t, CheckRenewable(dir, valid))
+			must(t, errors.Join(CheckRenewable(dir, valid), CheckRenewable(dir, later)))
 		}
 	})
 }

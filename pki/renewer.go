@@ -15,7 +15,6 @@ import (
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
-	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
@@ -84,9 +83,8 @@ type Renewer struct {
 	certified chan struct{} // closed by Run: see Certified
 
 	// Only Run's goroutine uses these.
-	revokedSaved  *ledger.View // whose revocations are in the data directory
-	hostKeyFailed bool         // already logged
-	unsealed      time.Time    // since when the vault lacks an opener; zero: it does not
+	hostKeyFailed bool      // already logged
+	unsealed      time.Time // since when the vault lacks an opener; zero: it does not
 }
 
 // keyring has everything that a handshake needs. It is immutable, and replaced as a whole.

@@ -143,7 +143,7 @@ func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil || files != 10 { // each has a copy
+	if err != nil || files != 12 { // each has a copy
 		t.Fatalf("%d files, %v", files, err)
 	}
 	g, _ := w.seat(1).Ledger().Generation()

@@ -26,7 +26,7 @@ func Seed(dataDir string, member uint64, view *ledger.View) error {
 	if err := saveMirror(dataDir, member, view.Trust(), known); err != nil {
 		return err
 	}
-	return errors.Join(saveRevoked(dataDir, view, nil), saveGeneration(dataDir, view.RevocationGeneration()))
+	return saveRevocations(dataDir, view)
 }
 
 // RevokedBy returns the certificates that a file from `conclave cert crl` revokes, and the time

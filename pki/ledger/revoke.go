@@ -3,6 +3,8 @@ package ledger
 import (
 	"bytes"
 	"cmp"
+	"encoding/hex"
+	"maps"
 	"math"
 	"net/url"
 	"slices"
@@ -47,6 +49,22 @@ func (v *View) Status(serial []byte, user string) Status {
 // Revoked returns the revoked certificates by serial number.
 func (v *View) Revoked() map[string]*pb.Revoked {
 	return v.orEmpty().revoked
+}
+
+// Revocations summarizes the view for a reader without the inventory. The certificates of users, which is
+// sorted, are rejected, and so are those of a distrusted CA. serials has the exceptions, other than valid logins:
+// whether a certificate with that hexadecimal serial number is valid, whatever its user and CA.
+func (v *View) Revocations() (users []string, serials map[string]bool) {
+	v, serials = v.orEmpty(), map[string]bool{}
+	for _, i := range v.issued {
+		if i.GetLogin() == nil && (v.noted[i.GetSubject()] != nil || v.Distrusts(i)) {
+			serials[hex.EncodeToString(i.GetSerial())] = true
+		}
+	}
+	for _, r := range v.revoked {
+		serials[hex.EncodeToString(r.GetSerial())] = false
+	}
+	return slices.Sorted(maps.Keys(v.noted)), serials
 }
 
 // revoke revokes one certificate, or all of a user or a member.

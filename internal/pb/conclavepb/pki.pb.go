@@ -4283,7 +4283,9 @@ type VerifyResponse struct {
 	Authentication bool `protobuf:"varint,7,opt,name=authentication,proto3" json:"authentication,omitempty"`
 	User           bool `protobuf:"varint,8,opt,name=user,proto3" json:"user,omitempty"`
 	// DER: the roots above CAs that count. Clients trust them, and members do not.
-	ClientRoots   [][]byte `protobuf:"bytes,9,rep,name=client_roots,json=clientRoots,proto3" json:"client_roots,omitempty"`
+	ClientRoots [][]byte `protobuf:"bytes,9,rep,name=client_roots,json=clientRoots,proto3" json:"client_roots,omitempty"`
+	// It is rejected for no other reason than that its CA is retired.
+	OnlyRetired   bool `protobuf:"varint,10,opt,name=only_retired,json=onlyRetired,proto3" json:"only_retired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4379,6 +4381,13 @@ func (x *VerifyResponse) GetClientRoots() [][]byte {
 		return x.ClientRoots
 	}
 	return nil
+}
+
+func (x *VerifyResponse) GetOnlyRetired() bool {
+	if x != nil {
+		return x.OnlyRetired
+	}
+	return false
 }
 
 // RunningCA is a CA of the cluster.
@@ -5631,7 +5640,7 @@ const file_pki_proto_rawDesc = "" +
 	"\vclient_urls\x18\x04 \x03(\tR\n" +
 	"clientUrls\"1\n" +
 	"\rVerifyRequest\x12 \n" +
-	"\vcertificate\x18\x01 \x01(\fR\vcertificate\"\xb2\x02\n" +
+	"\vcertificate\x18\x01 \x01(\fR\vcertificate\"\xd5\x02\n" +
 	"\x0eVerifyResponse\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12!\n" +
 	"\ftrust_domain\x18\x02 \x01(\tR\vtrustDomain\x12<\n" +
@@ -5641,7 +5650,9 @@ const file_pki_proto_rawDesc = "" +
 	"\arevoked\x18\x06 \x01(\x03R\arevoked\x12&\n" +
 	"\x0eauthentication\x18\a \x01(\bR\x0eauthentication\x12\x12\n" +
 	"\x04user\x18\b \x01(\bR\x04user\x12!\n" +
-	"\fclient_roots\x18\t \x03(\fR\vclientRoots\"}\n" +
+	"\fclient_roots\x18\t \x03(\fR\vclientRoots\x12!\n" +
+	"\fonly_retired\x18\n" +
+	" \x01(\bR\vonlyRetired\"}\n" +
 	"\tRunningCA\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x14\n" +
 	"\x05peers\x18\x02 \x01(\bR\x05peers\x12\x1e\n" +

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -252,7 +253,7 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 		j.signers = s.Endpoints
 		issuer := pb.NewPKIClient(cl.ActiveConnection())
 		if j.renews != nil {
-			if err := checkRenewable(ctx, issuer, j.renews); err != nil {
+			if err := j.renewalError(checkRenewable(ctx, issuer, j.renews)); err != nil {
 				return err
 			}
 		}
@@ -265,6 +266,11 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 		}
 		if err != nil {
 			return fmt.Errorf("request a certificate from the cluster: %w", client.StripStatus(err))
+		}
+		if j.renews != nil { // a revocation may have come in between; the new key is then discarded
+			if err := checkRenewable(ctx, issuer, j.renews); err != nil && !errors.Is(err, certificate.ErrForeign) {
+				return j.renewalError(err)
+			}
 		}
 		got = issued{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
 		return nil

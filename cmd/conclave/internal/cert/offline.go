@@ -53,8 +53,8 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 	}
 	behind := j.awaitMember(pki.CatchUp, dataDir)
 	if j.renews != nil {
-		if err := pki.CheckRenewable(dataDir, j.renews); err != nil {
-			return nil, notRenewed(j.renews, err)
+		if err := j.renewalError(pki.CheckRenewable(dataDir, j.renews)); err != nil {
+			return nil, err
 		}
 	}
 	if j.request.Profile == certificate.ProfilePeer {

@@ -39,7 +39,7 @@ func certRenewCommand() *cli.Command {
 			"  conclave cert renew alice.pem --daemon --then 'systemctl reload x'   as a service",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "key-file", Usage: "private key file (default: the certificate file, or NAME-key.pem next to it)"},
-			&cli.BoolFlag{Name: "force", Usage: "renew even if the certificate is not due"},
+			&cli.BoolFlag{Name: "force", Usage: "renew even if the certificate is not due, or (without --daemon) is from another CA"},
 			&cli.StringFlag{Name: "then", Usage: "shell command to run after the files are replaced; with --daemon, for up to 5 minutes"},
 			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and renew whenever the certificate is due"},
 		}, signerFlags()...),
@@ -149,27 +149,42 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	return certificate.RenewAt(cert), r.runHook()
 }
 
-// checkRenewable refuses a certificate whose access was removed. The request itself can succeed all the same: it may
-// use other credentials, or authentication may be disabled.
+// checkRenewable is pki.CheckRenewable for a running cluster. The cluster would grant the request all the same if
+// that uses other credentials, or if authentication is disabled.
 func checkRenewable(ctx context.Context, cluster pb.PKIClient, cert *x509.Certificate) error {
 	resp, err := cluster.Verify(ctx, &pb.VerifyRequest{Certificate: cert.Raw}, client.WaitForReady)
-	onlyRetired := resp.GetRevoked() == 0 && slices.ContainsFunc(resp.GetAuthorities(), func(a *pb.RunningCA) bool {
+	signedIt := func(a *pb.RunningCA) bool {
 		ca, err := x509.ParseCertificate(a.GetCertificate())
-		return err == nil && a.GetRetired() && cert.CheckSignatureFrom(ca) == nil
-	})
+		return err == nil && cert.CheckSignatureFrom(ca) == nil
+	}
 	switch {
 	case status.Code(err) == codes.Unimplemented: // such a cluster cannot revoke
 		return nil
 	case err != nil:
 		return fmt.Errorf("request a certificate from the cluster: %w", client.StripStatus(err))
-	case resp.GetNameless(), resp.GetRefusal() != "" && !onlyRetired:
-		return notRenewed(cert, errors.New("it was revoked, or its user was deleted"))
+	case !slices.ContainsFunc(resp.GetAuthorities(), signedIt):
+		return certificate.ErrForeign
+	case resp.GetNameless(), resp.GetRefusal() != "" && !resp.GetOnlyRetired():
+		return certificate.ErrRevoked
 	}
 	return nil
 }
 
-func notRenewed(cert *x509.Certificate, why error) error {
-	return fmt.Errorf("cannot renew the certificate of %s: %w\nIf its holder should have access, create a new one with conclave cert issue", certificate.Holder(cert), why)
+// renewalError explains the result of such a check. It returns nil if the renewal can proceed.
+func (j *certJob) renewalError(checked error) error {
+	var why string
+	switch {
+	case errors.Is(checked, certificate.ErrRevoked):
+		why = "the cluster rejects it, for example because it was revoked or its user was deleted"
+	case !errors.Is(checked, certificate.ErrForeign):
+		return checked
+	case j.c.Bool("force") && !j.c.Bool("daemon"):
+		session.Warn(j.c, "the certificate is from another CA, so this cluster cannot tell whether it was revoked; renewing it because of --force")
+		return nil
+	default:
+		why = "it is from another CA, so this cluster cannot tell whether it was revoked"
+	}
+	return fmt.Errorf("cannot renew the certificate of %s: %s\nIf its holder should have access, create a new one with conclave cert issue", certificate.Holder(j.renews), why)
 }
 
 // report prints the result of one attempt. A failure to print must not prevent --then; the output
