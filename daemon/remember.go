@@ -31,8 +31,7 @@ func (a *attempt) rememberCluster() {
 			hadLeader, members = true, nil
 		}
 		if !recorded && view.Incarnation != "" {
-			a.machine.AwaitBatch()
-			written := a.machine.Commit() == nil // the member gets the same error, and stops
+			written := a.machine.CommitTwice() == nil // the member gets the same error, and stops
 			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation, id.StateHasIncarnation = view.Incarnation, written },
 				"cannot record the incarnation ID in the data directory; retrying at the next start")
 			recorded, members = true, nil

@@ -129,9 +129,9 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if machine.Applied() == 0 {
+	if view := machine.View(); view.Applied == 0 {
 		a.host.RecordRebuild()
-	} else if err := a.host.Dir.CheckOwnState(a.host.Recorded(), machine.View()); err != nil {
+	} else if err := a.host.Dir.CheckOwnState(a.host.Recorded(), view.Incarnation, view.Members); err != nil {
 		return nil, errors.Join(err, machine.Close())
 	}
 	return machine, nil

@@ -21,6 +21,8 @@ type Inspected struct {
 	Membership      *conclavepb.Configuration
 	// Members has the same members with their names.
 	Members *Members
+	// Incarnation is View.Incarnation.
+	Incarnation string
 }
 
 // Inspect reads the position in the log and the membership from a state file. It does not change
@@ -59,6 +61,7 @@ func (i *Inspected) load(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+	i.Incarnation = loadIncarnation(tx)
 	i.Index, i.Term = at.Position()
 	i.MembershipIndex, i.Membership = at.Membership()
 	i.Members, err = loadMembers(tx, at.conf)

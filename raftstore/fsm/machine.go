@@ -344,6 +344,21 @@ func (m *Machine) Commit() error {
 	return m.haltOnDamage(m.file.Load().commit())
 }
 
+// CommitTwice is Commit, followed by an empty transaction. A file whose newest meta page is damaged opens at
+// the transaction before, which then has the same changes. Safe for concurrent use.
+func (m *Machine) CommitTwice() error {
+	m.AwaitBatch() // a view is published before its changes are queued
+	if err := m.Commit(); err != nil {
+		return err
+	}
+	m.applying.Lock()
+	if m.Halted() == nil { // or m.at may be in a batch that was abandoned
+		m.file.Load().queue.push(&changeSet{at: m.at})
+	}
+	m.applying.Unlock()
+	return m.Commit()
+}
+
 // HashKV returns etcd's hash of the key-value history up to a revision, 0 for the newest. Safe for
 // concurrent use.
 func (m *Machine) HashKV(revision int64) (h kv.Hash, err error) {

@@ -44,12 +44,12 @@ func (d *Dir) recoverySwap(kept string) swap {
 	}
 }
 
-// CheckRecoverable refuses the wrong log, and directories that cannot be renamed.
+// CheckRecoverable refuses the wrong log or database, and directories that cannot be renamed.
 func (d *Dir) CheckRecoverable(id Identity) error {
 	if d.walFlag != "" && isMountPoint(d.WAL) {
 		return fmt.Errorf("--wal-dir %q is a mount point and cannot be renamed: move its contents into a subdirectory, and use that as --wal-dir here and for the member", d.WAL)
 	}
-	return cmp.Or(d.CheckLogFlag(id), d.checkMovable(), d.findLog(id))
+	return cmp.Or(d.CheckLogFlag(id), d.checkMovable(), d.findLog(id), d.checkOwnFile(id))
 }
 
 // checkMovable refuses a member directory that cannot be set aside as a whole. A mount would move with it, and

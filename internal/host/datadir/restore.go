@@ -76,6 +76,9 @@ func Restore(cfg RestoreConfig) (r Restored, err error) {
 			cfg.Warn(text)
 		}
 	})
+	if behind, err := LogAhead(cfg.Snapshot); (behind != nil || err != nil) && cfg.Warn != nil {
+		cfg.Warn("a restore reads no log, so it may lack the last writes of this member; keep its directory, and compare with conclave snapshot diff")
+	}
 	dir, err := Open(cfg.DataDir, cfg.WalDir)
 	if err != nil {
 		return r, err

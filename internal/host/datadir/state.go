@@ -1,27 +1,28 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 
-	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// CheckOwnState returns an error if state, which is not empty, comes from a file that has replaced the
-// member's own. The member would apply its log to data that the log does not continue.
-func (d *Dir) CheckOwnState(id Identity, state *fsm.View) error {
-	_, listed := state.Members.Get(id.MemberID)
+// CheckOwnState returns an error if a state file with this incarnation and these members, which is not empty, has
+// replaced the member's own. The member would apply its log to data that the log does not continue.
+func (d *Dir) CheckOwnState(id Identity, incarnation string, members *fsm.Members) error {
+	_, listed := members.Get(id.MemberID)
 	var what string
 	switch {
-	case id.Incarnation != "" && state.Incarnation == id.Incarnation:
+	case id.Incarnation != "" && incarnation == id.Incarnation:
 		return nil
-	case id.Incarnation != "" && state.Incarnation != "":
-		what = fmt.Sprintf("another cluster: its incarnation is %s, and this member's is %s", state.Incarnation, id.Incarnation)
+	case id.Incarnation != "" && incarnation != "":
+		what = fmt.Sprintf("another cluster: its incarnation is %s, and this member's is %s", incarnation, id.Incarnation)
 	case id.StateHasIncarnation:
 		what = "another cluster, or an old copy: it lacks this member's incarnation ID"
-	case !id.Joining && !listed && !state.Members.Removed(id.MemberID):
+	case !id.Joining && !listed && !members.Removed(id.MemberID):
 		what = "another cluster: it does not list this member"
 	default:
 		return nil
@@ -32,34 +33,52 @@ func (d *Dir) CheckOwnState(id Identity, state *fsm.View) error {
 		d.StatePath(), what, id.Name)
 }
 
-// LogAhead returns the data directory whose state file is at path, if its log has entries that the file lacks,
-// as after a kill. It returns nil for any other file. It takes no lock, so the directory may be read-only.
-func LogAhead(path string) (*Dir, error) {
-	path, err := filepath.Abs(path)
-	if err != nil {
-		return nil, err
+// checkOwnFile is CheckOwnState for a stopped member. It leaves an unreadable file to the caller, which opens it next.
+func (d *Dir) checkOwnFile(id Identity) error {
+	if state, err := fsm.Inspect(d.StatePath()); err == nil && state.Index > 0 {
+		return d.CheckOwnState(id, state.Incarnation, state.Members)
 	}
-	d := At(filepath.Join(path, "..", "..", ".."), "")
-	if d.StatePath() != path || !IsDataDir(d.Path) {
+	return nil
+}
+
+// LogAhead returns the data directory whose state file is at path, if its log has entries that the file lacks,
+// as after a kill. It returns nil for any other file, and an error if it cannot tell. It takes no lock, so the
+// directory may be read-only.
+func LogAhead(path string) (*Dir, error) {
+	d := around(path)
+	if target, err := filepath.EvalSymlinks(path); err == nil && d == nil {
+		d = around(target)
+	}
+	if d == nil {
 		return nil, nil
 	}
 	id, _, err := d.Load()
 	if err != nil {
 		return nil, err
 	}
-	if err := d.findLog(id); err != nil {
+	if id.WALDir != "" && !d.HasLog() { // this may be a copy, and that log may have grown since
+		return nil, fmt.Errorf("the member ran with --wal-dir %s: in a copy of the data directory, put a copy of that log at member/wal", id.WALDir)
+	}
+	r, err := d.Inspect(id)
+	if err = cmp.Or(err, d.findLog(id), d.checkOwnFile(id)); err != nil {
 		return nil, err
 	}
-	report, err := raftstore.Inspect(d.WAL)
-	if err != nil {
-		return nil, err
+	switch end := max(r.Log.LastIndex, r.Log.StartIndex); {
+	case end > r.StateIndex:
+		return d, nil
+	case end < r.StateIndex:
+		return nil, errors.New(strings.Join(r.Troubles, "; "))
 	}
-	if report.Log.LastIndex == 0 && len(report.Troubles) > 0 { // too damaged to tell
-		return nil, errors.New(report.Troubles[0])
+	return nil, nil
+}
+
+// around returns the directory that has a state file at path, or nil. Its member directory may have been renamed.
+func around(path string) *Dir {
+	path, _ = filepath.Abs(path) // it fails only without a working directory
+	member := filepath.Dir(filepath.Dir(path))
+	d := &Dir{Path: filepath.Dir(member), root: filepath.Base(member), WAL: filepath.Join(member, "wal")}
+	if d.StatePath() != path || !exists(d.identityPath()) {
+		return nil
 	}
-	state, err := fsm.Inspect(path)
-	if err != nil || report.Log.LastIndex <= state.Index {
-		return nil, err
-	}
-	return d, nil
+	return d
 }

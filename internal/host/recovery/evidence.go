@@ -72,9 +72,12 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 	}
 	for _, path := range directories {
 		superseded := datadir.At(path, "").Superseded()
+		id, _, _ := datadir.At(path, "").Load() // Inspect reports the error
 		switch other, err := datadir.Inspect(path, ""); {
 		case err != nil:
 			return fmt.Errorf("--survivor: %w", err)
+		case id.Recovered != nil && slices.Contains(id.Recovered.Clusters, m.ID.ClusterID), slices.Contains(id.Cluster().Ancestors, m.ID.Incarnation):
+			return fmt.Errorf("--survivor %q belongs to a cluster that was already recovered or restored from this one; a second recovery would split it. Start that member, and add this host to its cluster", path)
 		case other.ClusterId != r.ClusterId:
 			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s; omit this survivor", path, other.ClusterId, m.Dir.Path, r.ClusterId)
 		case superseded != "":

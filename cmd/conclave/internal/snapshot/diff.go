@@ -77,7 +77,7 @@ func runSnapshotDiff(c *cli.Context) error {
 }
 
 func scanFile(s *session.Session, path string) (next revert.Scan, done func(), err error) {
-	file, closeFile, err := openKeys(s.CLI, path, time.Time{})
+	file, closeFile, err := openKeys(s.CLI, path, time.Time{}, true)
 	if err != nil {
 		return nil, nil, err
 	}

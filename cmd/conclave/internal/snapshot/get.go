@@ -44,7 +44,7 @@ func runSnapshotGet(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	file, done, err := openKeys(c, c.Args().First(), req.At)
+	file, done, err := openKeys(c, c.Args().First(), req.At, false)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,8 @@ func runSnapshotGet(c *cli.Context) error {
 }
 
 // openKeys opens a snapshot for reading keys, at a time if that is not zero. The caller calls done afterwards.
-func openKeys(c *cli.Context, path string, at time.Time) (file *offline.SnapshotFile, done func(), err error) {
+// It applies the log to a member's database. If it cannot, that is an error with needsLog, and otherwise a warning.
+func openKeys(c *cli.Context, path string, at time.Time, needsLog bool) (file *offline.SnapshotFile, done func(), err error) {
 	plain, remove, err := snapshotAt(c, path, at)
 	if err != nil {
 		return nil, nil, err
@@ -70,18 +71,23 @@ func openKeys(c *cli.Context, path string, at time.Time) (file *offline.Snapshot
 		return nil, nil, err
 	}
 	behind, err := datadir.LogAhead(plain)
-	if behind == nil && err == nil {
-		return file, closeFile, nil
-	}
-	defer closeFile() // until then, the lock on the file keeps the member from starting
-	if err == nil {
-		file, done, err = openWithLog(behind)
+	if behind != nil {
+		var newer *offline.SnapshotFile
+		if newer, done, err = openWithLog(behind); err == nil {
+			closeFile() // its lock has kept the member from starting
+			fmt.Fprintf(c.App.ErrWriter, "Including the newer entries of the log in %s. The last ones may never have been acknowledged.\n", behind.WAL)
+			return newer, done, nil
+		}
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot add the newest writes from the member's log to %s: %w\nTo read the file without them, copy it out of the data directory", path, err)
+		err = fmt.Errorf("cannot add the newest writes from the member's log to %s: %w", path, err)
+		if needsLog {
+			closeFile()
+			return nil, nil, fmt.Errorf("%w\nTo read the file without them, copy it out of the data directory", err)
+		}
+		session.Warn(c, err.Error())
 	}
-	fmt.Fprintf(c.App.ErrWriter, "Including the newer entries of the log in %s. The last ones may never have been acknowledged.\n", behind.WAL)
-	return file, done, nil
+	return file, closeFile, nil
 }
 
 // openWithLog opens a temporary copy of a stopped member's database, to which its log is applied.
