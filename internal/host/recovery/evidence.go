@@ -79,7 +79,8 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 		case id.Recovered != nil && slices.Contains(id.Recovered.Clusters, m.ID.ClusterID), slices.Contains(id.Cluster().Ancestors, m.ID.Incarnation):
 			return fmt.Errorf("--survivor %q belongs to a cluster that was already recovered or restored from this one; a second recovery would split it. Start that member, and add this host to its cluster", path)
 		case other.ClusterId != r.ClusterId:
-			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s; omit this survivor", path, other.ClusterId, m.Dir.Path, r.ClusterId)
+			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s. If its cluster was recovered or restored from this one, start that instead; "+
+				"omit this survivor only if the clusters are unrelated", path, other.ClusterId, m.Dir.Path, r.ClusterId)
 		case superseded != "":
 			return fmt.Errorf("--survivor %q: the cluster has already been recovered; %s says where the new cluster was seen; %s", path, superseded, start.AdviceForgetSuccessor)
 		case len(other.Troubles) > 0:
