@@ -160,11 +160,9 @@ func TestListener_tenThousandSilent(t *testing.T) {
 	var lim syscall.Rlimit
 	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim))
 	n := min(10_000, int(min(lim.Cur, 1<<20)-500)/2)
-	if testing.Short() {
-		t.Skip("short tests run under the race detector, too slow for ten thousand connections")
-	}
+	testkit.SkipIfShort(t, "the race detector is too slow for ten thousand connections")
 	if n < 2000 {
-		t.Skipf("the limit of open files leaves %d connections, fewer than the listener looks at at once", n)
+		testkit.SkipHost(t, "the limit of open files leaves %d connections, fewer than the listener looks at at once", n)
 	}
 	f := start(t, "http", nil)
 	before := runtime.NumGoroutine()

@@ -33,7 +33,7 @@ func (f *fixture) curl(t *testing.T, args ...string) (proto, code, body string, 
 	t.Helper()
 	bin, err := exec.LookPath("curl")
 	if err != nil {
-		t.Skip("curl is not installed")
+		testkit.SkipHost(t, "curl is not installed")
 	}
 	if f.pki != nil {
 		d := f.pki.dir

@@ -54,7 +54,7 @@ func secretOf(key string) string {
 func startS3(t *testing.T, dir string, args ...string) s3Server {
 	t.Helper()
 	if *seaweed == "" {
-		t.Skip("needs SeaweedFS, a server that speaks S3: run make soak T=backups")
+		testkit.SkipForSuite(t, "backups", "needs SeaweedFS as its S3 server")
 	}
 	type identity struct {
 		Name        string              `json:"name"`
@@ -286,7 +286,7 @@ func sha256Of(data []byte) []byte {
 func TestBucketRoot_fullDisk(t *testing.T) {
 	dir := t.TempDir()
 	if os.Getuid() != 0 {
-		t.Skip("needs root, for a disk of its own")
+		testkit.SkipHost(t, "needs root, for a disk of its own")
 	}
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=48m", "tmpfs", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -347,8 +347,8 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 		"own stores":     {longest: 6 * time.Minute, own: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && (tt.noList || tt.own) {
-				t.Skip("short: the other cases run the same goroutines")
+			if tt.noList || tt.own {
+				testkit.SkipIfShort(t, "the other cases run the same goroutines")
 			}
 			if name != "long failures" {
 				testkit.SkipUnlessLong(t)

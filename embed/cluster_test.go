@@ -151,9 +151,7 @@ func TestCluster_close(t *testing.T) {
 // compiled packages and downloaded dependencies.
 func TestDocs_outsideModule(t *testing.T) {
 	testkit.SkipUnlessLong(t)
-	if testing.Short() {
-		t.Skip("links a second program, which needs packages that were compiled without -race")
-	}
+	testkit.SkipIfShort(t, "links a second program, which needs packages that were compiled without -race")
 	root, err := filepath.Abs("..")
 	must(t, err)
 	page, err := os.ReadFile(filepath.Join(root, "docs", "embed.md"))

@@ -19,7 +19,7 @@ func takesSpace(t *testing.T, dir string) bool {
 	t.Helper()
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		t.Skip("this system does not tell which files are open")
+		testkit.SkipHost(t, "this system does not tell which files are open")
 	}
 	for _, e := range entries {
 		name, err := os.Readlink(filepath.Join("/proc/self/fd", e.Name()))

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A member that cannot write its log reports that, and acknowledges nothing.
@@ -29,9 +31,7 @@ func TestNode_logWriteFails(t *testing.T) {
 // The largest accepted entry can be read again after a restart. The log would also write a
 // larger one, but could not read it.
 func TestNode_largestEntry(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves hundreds of MiB, which the race detector makes slow")
-	}
+	testkit.SkipIfShort(t, "moves hundreds of MiB, which the race detector makes slow")
 	dir := t.TempDir()
 	machine := &toyMachine{}
 	n := openLone(t, dir, machine)

@@ -159,9 +159,7 @@ func (s *simulation) mark(t *testing.T, number int, lead *simRun, term uint64) s
 func TestNode_votesDoNotSplit(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("short: a statistic of 300 elections in fake time; TestSimulation has races in elections looked for")
-	}
+	testkit.SkipIfShort(t, "a statistic of 300 elections in fake time; TestSimulation has races in elections looked for")
 	directed(t, 5, func(t *testing.T, s *simulation) {
 		for _, run := range s.runs() {
 			run.disk.mu.Lock()

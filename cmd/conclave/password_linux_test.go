@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A program that ends at a password prompt leaves a terminal that shows what is
@@ -18,7 +20,7 @@ func TestAskSecret_signal(t *testing.T) {
 	for _, sent := range []unix.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT} {
 		t.Run(sent.String(), func(t *testing.T) {
 			if signal.Ignored(sent) {
-				t.Skipf("the tests were started with %v ignored, as by nohup, and conclave keeps to that", sent)
+				testkit.SkipHost(t, "the tests were started with %v ignored, as by nohup, and conclave keeps to that", sent)
 			}
 			_, terminal := openTerminal(t)
 			cmd := askAt(t, terminal)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // The server raises the timer slack of the scheduler's monitor, which is the second thread of a Go process.
@@ -19,7 +21,7 @@ func TestServe_raisesTimerSlack(t *testing.T) {
 		return time.ParseDuration(strings.TrimSpace(string(text)) + "ns")
 	}
 	if own, _ := slackOf(os.Getppid()); own != defaultSlack || runtime.GOMAXPROCS(0) == 1 {
-		t.Skip("needs CAP_SYS_NICE, the default timer slack and two processors")
+		testkit.SkipHost(t, "needs CAP_SYS_NICE, the default timer slack and two processors")
 	}
 	cmd, _ := startMember(t)
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", cmd.Process.Pid))

@@ -41,7 +41,7 @@ ls root/var/lib/conclave/data root/etc/conclave/conclave.yaml.rpmsave
 // rpm installs, upgrades and removes the packages; what the operator wrote and the data stay.
 func TestRPM_installedUpgradedRemoved(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("mounts the file system of a host: run it as root")
+		t.Skip("[host] mounts the file system of a host: run it as root")
 	}
 	root := smallTree(t)
 	outs := []string{filepath.Join(t.TempDir(), "dist"), filepath.Join(t.TempDir(), "dist")}

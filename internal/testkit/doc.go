@@ -1,5 +1,5 @@
 // Package testkit has helpers for the tests of any package: waiting for a condition, reserving ports,
-// keeping slow cases for CI, and measuring stalls of the machine. Its subpackages run a cluster in the test
+// skipping with a category, and measuring stalls of the machine. Its subpackages run a cluster in the test
 // process (testcluster), run fuzz targets (testfuzz), and build the released versions (released).
 //
 // Product code must not import it. A StallMeter owns one goroutine, which exits with its test.

@@ -26,11 +26,3 @@ func RunParallel(m *testing.M, perCPU int) int {
 	_ = flag.Set("test.parallel", strconv.Itoa(perCPU*runtime.GOMAXPROCS(0))) // m.Run then parses the command line
 	return m.Run()
 }
-
-// SkipUnlessLong skips a test that is too slow for a plain go test.
-func SkipUnlessLong(t testing.TB) {
-	t.Helper()
-	if !Long() {
-		t.Skip("a long test; set TEST_LONG=1 to run it")
-	}
-}

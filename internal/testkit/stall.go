@@ -1,7 +1,7 @@
 package testkit
 
 import (
-	"os"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -32,16 +32,11 @@ func MeasureStalls(t *testing.T) *StallMeter {
 	return m
 }
 
-// SkipAfter skips the test as inconclusive if the machine stalled for longer than limit. If
-// TEST_STALLS names an existing file, it appends the name of the test, so that CI can list it.
-func (m *StallMeter) SkipAfter(t *testing.T, limit time.Duration) {
+// SkipAfter skips the test as inconclusive if the machine stalled for longer than limit. CI lists such tests.
+func (m *StallMeter) SkipAfter(t testing.TB, limit time.Duration) {
 	t.Helper()
 	time.Sleep(2 * tick) // lets the meter record a stall that has just ended
 	if longest := time.Duration(m.longest.Load()); longest > limit {
-		if list, err := os.OpenFile(os.Getenv("TEST_STALLS"), os.O_WRONLY|os.O_APPEND, 0); err == nil {
-			defer list.Close()
-			_, _ = list.WriteString(t.Name() + "\n") // the list is only informational
-		}
-		t.Skipf("the machine stalled for %v, so the measured times are inconclusive", longest)
+		skip(t, CategoryInconclusive, fmt.Sprintf("the machine stalled for %v while the test measured time", longest))
 	}
 }

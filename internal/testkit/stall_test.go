@@ -1,28 +1,30 @@
 package testkit
 
 import (
-	"os"
-	"path/filepath"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
 
-// Only a stall above the limit skips a test, and each such test is listed.
-func TestStallMeter_listsSkippedTests(t *testing.T) {
-	list := filepath.Join(t.TempDir(), "stalls")
-	if err := os.WriteFile(list, []byte("TestEarlier\n"), 0o600); err != nil {
-		t.Fatal(err)
+// skipRecorder records a skip instead of ending the test.
+type skipRecorder struct {
+	testing.TB
+	message string
+}
+
+func (r *skipRecorder) Skipf(format string, args ...any) { r.message = fmt.Sprintf(format, args...) }
+
+func TestStallMeter_skipsOnlyAboveTheLimit(t *testing.T) {
+	meter := MeasureStalls(t)
+	Until(t, "the meter records a delay", func() bool { return meter.longest.Load() > 0 })
+	test := &skipRecorder{TB: t}
+	meter.SkipAfter(test, time.Hour)
+	if test.message != "" {
+		t.Errorf("skipped below the limit: %s", test.message)
 	}
-	t.Setenv("TEST_STALLS", list)
-	running := MeasureStalls(t)
-	Until(t, "the meter records a delay", func() bool { return running.longest.Load() > 0 })
-	t.Run("below", func(t *testing.T) { running.SkipAfter(t, time.Hour) })
-	t.Run("above", func(t *testing.T) {
-		running.SkipAfter(t, 0)
-		t.Error("the test was not skipped")
-	})
-	want := "TestEarlier\n" + t.Name() + "/above\n"
-	if got, err := os.ReadFile(list); err != nil || string(got) != want {
-		t.Errorf("the list is %q (%v), want %q", got, err, want)
+	meter.SkipAfter(test, 0)
+	if !strings.HasPrefix(test.message, "[inconclusive] ") {
+		t.Errorf("above the limit, the skip's message is %q", test.message)
 	}
 }

@@ -99,7 +99,7 @@ func WriteFile(t testing.TB, name string, data []byte) string {
 func OpenSSL(t testing.TB, args ...string) (string, error) {
 	t.Helper()
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed; it is the independent judge of certificates here")
+		t.Skip("[host] openssl is not installed; it is the independent judge of certificates here")
 	}
 	out, err := exec.Command("openssl", args...).CombinedOutput()
 	return string(out), err

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -47,7 +48,7 @@ func TestMachine_readsAhead(t *testing.T) {
 		})
 	})
 	if plainly < 1000 {
-		t.Skipf("the temporary directory keeps files in memory: %d waits for the disk", plainly)
+		testkit.SkipHost(t, "the temporary directory keeps files in memory: %d waits for the disk", plainly)
 	}
 	for name, read := range map[string]func() error{
 		"hash of the file": func() error { _, err := m.Hash(); return err },

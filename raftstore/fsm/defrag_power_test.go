@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )
 
@@ -42,7 +43,7 @@ func prepare(t *testing.T, path string) *Machine {
 func TestDefragment_victim(t *testing.T) {
 	path := os.Getenv(victimFile)
 	if path == "" {
-		t.Skip("TestDefragment_powerCutAnywhere starts it")
+		testkit.SkipManual(t, "the child process of TestDefragment_powerCutAnywhere")
 	}
 	last, err := strconv.Atoi(os.Getenv(victimPoint))
 	if err != nil {
@@ -110,7 +111,7 @@ func die(t *testing.T, path string, at int) (synced uint64, point string) {
 // log may have been truncated up to there.
 func TestDefragment_powerCutAnywhere(t *testing.T) {
 	if err := faultdisk.Available(); err != nil {
-		t.Skipf("cannot mount a faulty disk: %v", err)
+		testkit.SkipHost(t, "cannot mount a faulty disk: %v", err)
 	}
 	binary, err := faultdisk.Build(t.Context(), filepath.Join("..", ".."), t.TempDir())
 	if err != nil {

@@ -392,7 +392,7 @@ func FuzzImport(tf *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte, at uint32, flip byte) {
 		if len(data) > 1<<20 {
-			t.Skip("nothing is different about a larger file, and it takes the time of many small ones")
+			return // a larger file shows nothing new, and takes the time of many small ones
 		}
 		if len(data) > 0 {
 			data = bytes.Clone(data)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // scatteredKeys is how many keys each namespace of openScattered has.
@@ -40,7 +42,7 @@ func TestMachine_listReadsAhead(t *testing.T) {
 		return err
 	})
 	if singly < scatteredKeys {
-		t.Skipf("the temporary directory keeps files in memory: %d waits for the disk", singly)
+		testkit.SkipHost(t, "the temporary directory keeps files in memory: %d waits for the disk", singly)
 	}
 	waits := diskWaits(t, m, func() error {
 		resp, err := m.View().KV.Range(&pb.RangeRequest{Key: []byte("/07/"), RangeEnd: []byte("/070")})

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // deletedFiles returns the files below a directory that this process has open and that were
@@ -16,7 +18,7 @@ func deletedFiles(t *testing.T, dir string) (names []string) {
 	t.Helper()
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		t.Skip("this system does not tell which files are open")
+		testkit.SkipHost(t, "this system does not tell which files are open")
 	}
 	for _, e := range entries {
 		name, err := os.Readlink(filepath.Join("/proc/self/fd", e.Name()))

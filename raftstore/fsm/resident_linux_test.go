@@ -59,7 +59,7 @@ func peak(t *testing.T) int {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
-		t.Skipf("the kernel does not begin anew to look for the highest use of memory: %v", err)
+		testkit.SkipHost(t, "the kernel does not begin anew to look for the highest use of memory: %v", err)
 	}
 	for line := range strings.Lines(string(status)) {
 		var kib int
@@ -75,9 +75,7 @@ func peak(t *testing.T) int {
 // one step reads.
 func TestInspectSnapshot_takesLittleMemory(t *testing.T) {
 	testkit.SkipUnlessLong(t)
-	if testing.Short() {
-		t.Skip("short: measures memory, which means nothing under the race detector")
-	}
+	testkit.SkipIfShort(t, "measures memory, which means nothing under the race detector")
 	const records = 3000 // 200 MiB
 	path := bigSnapshot(t, records)
 	defer debug.SetGCPercent(debug.SetGCPercent(100))

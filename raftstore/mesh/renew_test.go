@@ -98,9 +98,7 @@ func (ca *testCA) rotating(t *testing.T, id uint64, life time.Duration) func(*Co
 func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("short tests run under the race detector, too slow for certificates that end after seconds")
-	}
+	testkit.SkipIfShort(t, "the race detector is too slow for certificates that end after seconds")
 	for name, lives := range map[string][2]time.Duration{
 		"the answering side's": {time.Hour, 6 * time.Second},
 		"the dialling side's":  {6 * time.Second, time.Hour},

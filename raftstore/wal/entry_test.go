@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
@@ -99,9 +100,7 @@ func TestCVE202015106And202015112_craftedLogRecords(t *testing.T) {
 }
 
 func TestEntry_allocations(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short tests run under the race detector, which allocates too")
-	}
+	testkit.SkipIfShort(t, "the race detector allocates too")
 	l := fullEntry(t)
 	l.Data = make([]byte, 1000)
 	var b []byte

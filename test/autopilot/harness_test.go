@@ -55,7 +55,7 @@ func TestMain(m *testing.M) {
 func long(t *testing.T) {
 	t.Helper()
 	if !*all {
-		t.Skip("a long scenario: run with -all")
+		testkit.SkipForSuite(t, "autopilot", "a long scenario that needs -all")
 	}
 }
 
@@ -70,9 +70,7 @@ func medium(t *testing.T) {
 // notShort skips a test with -short. The remaining ones run the same goroutines.
 func notShort(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("not needed with -short")
-	}
+	testkit.SkipIfShort(t, "the remaining tests run the same goroutines")
 }
 
 func must(t *testing.T, err error) {

@@ -25,9 +25,7 @@ import (
 // A token that is used lasts, on all members; one that is not ends.
 func TestAuth_tokensEndUnlessUsed(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("short: waits 17 seconds for tokens to end, which the race detector changes nothing about")
-	}
+	testkit.SkipIfShort(t, "waits 17 seconds for tokens to end, which the race detector changes nothing about")
 	const ttl = 4 // seconds
 	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthTokenTTL = ttl }})
 	setUpUsersOn(t, c)

@@ -60,7 +60,7 @@ func (s *stepCA) launch(t *testing.T) {
 func TestACME_stepCA(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat(filepath.Join("..", "..", "bin", "interop", "step-ca")); err != nil {
-		t.Skip("step-ca is not built, because that takes minutes: make interop T=acme does it, and runs this test")
+		testkit.SkipForSuite(t, "acme", "needs step-ca, which takes minutes to build")
 	}
 	for challenge, port := range map[string]func(*stepCA) string{
 		"http-01":     func(s *stepCA) string { return s.http },

@@ -36,6 +36,7 @@ func TestCertificates_byHand(t *testing.T) {
 	var etcds, ours []*operation
 	t.Run("systems", func(t *testing.T) {
 		t.Run("etcd", func(t *testing.T) {
+			testkit.SkipSlow(t, "tests only etcd and cfssl, which takes a minute to build")
 			t.Parallel()
 			etcds = newOperator(t, realTool(t, "etcd"), "ops").run("etcd")
 		})
@@ -44,7 +45,7 @@ func TestCertificates_byHand(t *testing.T) {
 			ours = newOperator(t, conclave, "m1/admin").run("conclave")
 		})
 	})
-	if t.Failed() || len(etcds) != len(ours) { // by -run, for one of them
+	if t.Failed() || len(etcds) != len(ours) { // only one system has run
 		return
 	}
 	docs, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "measurements.md"))

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
@@ -22,7 +24,7 @@ var (
 // under a real systemd, and removing the package keeps the data.
 func TestPackageRoot(t *testing.T) {
 	if !*packages {
-		t.Skip("takes minutes: run make interop T=packages")
+		testkit.SkipForSuite(t, "packages", "takes minutes")
 	}
 	needRoot(t)
 	dir := t.TempDir()
@@ -50,7 +52,7 @@ func TestPackageRoot(t *testing.T) {
 	t.Run("replacesEtcd", func(t *testing.T) { replacesEtcd(t, root, dist) })
 	t.Run("systemd", func(t *testing.T) {
 		if runtime.GOARCH != "amd64" {
-			t.Skip("the virtual machine is one of amd64")
+			testkit.SkipHost(t, "the virtual machine is one of amd64")
 		}
 		vm := launch(t, "vm", dir, "env", "ROOT="+root, "PACKAGES="+dist, "WORK="+t.TempDir(), filepath.Join(scripts(t), "..", "vm", "boot.sh"))
 		finish(t, vm)

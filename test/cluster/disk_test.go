@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -43,7 +44,7 @@ func newDiskGroup(t *testing.T, program string, options ...string) *diskGroup {
 	t.Helper()
 	needRoot(t)
 	if err := faultdisk.Available(); err != nil {
-		t.Skipf("cannot mount a faulty disk: %v", err)
+		testkit.SkipHost(t, "cannot mount a faulty disk: %v", err)
 	}
 	binary, err := faultfsBinary()
 	if err != nil {

@@ -43,7 +43,7 @@ var trialsOfEtcd = flag.Bool("etcd", false, "tries faults of disks and what Kube
 func ofEtcd(t *testing.T) {
 	t.Helper()
 	if !*trialsOfEtcd {
-		t.Skip("tries the trial itself: run with -etcd")
+		testkit.SkipForSuite(t, "trials", "checks the test itself against etcd, and needs -etcd")
 	}
 }
 

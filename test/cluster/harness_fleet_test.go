@@ -62,7 +62,7 @@ func addressRecord(z *zone, h *host) { z.a("conclave", h.addr) }
 func newFleet(t *testing.T, records func(*zone, *host), flags ...string) *fleet {
 	t.Helper()
 	if !*fleetTests {
-		t.Skip("takes minutes, and needs root for network namespaces: run make soak T=autopilot")
+		testkit.SkipForSuite(t, "autopilot", "takes minutes, and needs root")
 	}
 	t.Parallel()
 	needRoot(t)

@@ -9,6 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/kubernetes"
 	"go.uber.org/zap"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // system is a running cluster of three members, of conclave or of etcd. Both send watches
@@ -178,6 +180,7 @@ func (k *kube) events(ch clientv3.WatchChan, n int) (all []*clientv3.Event) {
 
 // A secure cluster of three behaves as kube-apiserver expects.
 func TestKube_contract(t *testing.T) {
+	testkit.SkipIfShort(t, "makes thousands of writes in a row")
 	t.Parallel()
 	kubeContract(t, startInProcess(t))
 }

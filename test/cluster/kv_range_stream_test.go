@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -145,9 +146,7 @@ func TestRangeStream_refusals(t *testing.T) {
 // Clients that stop reading use little memory and delay nobody. If the revision they read is
 // compacted, they get an error.
 func TestRangeStream_stalledReaders(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fills 48 MiB, and measures the heap, which the race detector changes")
-	}
+	testkit.SkipIfShort(t, "fills 48 MiB, and measures the heap, which the race detector changes")
 	const readers, keys, value = 20, 3000, 16 << 10 // values that are read from the file
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	cl := client(t, c.Endpoints()...)

@@ -42,9 +42,7 @@ func fillHeavy(t *testing.T, c *clientv3.Client, n int) {
 // busy processors, starve each other.
 func TestCluster_heavyRequests(t *testing.T) {
 	testkit.SkipUnlessLong(t)
-	if testing.Short() {
-		t.Skip("writes many records on each member")
-	}
+	testkit.SkipIfShort(t, "writes many records on each member")
 	heavyKeys := *heavyBatches * 64 * 64
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 5 * time.Second})
 	lead := c.AwaitLeader()

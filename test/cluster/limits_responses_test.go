@@ -129,9 +129,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 // A long answer to a JSON client counts towards the limit until the client has received it or
 // has gone.
 func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
-	if testing.Short() {
-		t.Skip("makes two answers of many MiB of JSON")
-	}
+	testkit.SkipIfShort(t, "makes two answers of many MiB of JSON")
 	m, _, counted := withLongAnswers(t)
 	all := func() *http.Response {
 		t.Helper()

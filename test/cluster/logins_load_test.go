@@ -146,7 +146,7 @@ func (g *loginGroup) inventory() map[string]bool {
 
 func TestLogins_manyPods(t *testing.T) {
 	if *loginPods == 0 {
-		t.Skip("takes minutes: run make soak T=logins")
+		testkit.SkipForSuite(t, "logins", "takes minutes")
 	}
 	subjects := []string{"web", "worker", "cron", "proxy"}
 	g, pods := startLoginGroup(t, subjects...), *loginPods
@@ -278,7 +278,7 @@ func (g *loginGroup) renewMembers() error {
 
 func TestLogins_flood(t *testing.T) {
 	if *loginFlood == 0 {
-		t.Skip("takes all processors: run make soak T=logins")
+		testkit.SkipForSuite(t, "logins", "uses all processors")
 	}
 	g := startLoginGroup(t, "web")
 	term, cl := g.term(), g.Client()

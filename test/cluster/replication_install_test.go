@@ -94,9 +94,7 @@ func (l *putLoad) during(f func()) (rate float64, worst time.Duration) {
 // while writes go on, and is level with the others then.
 func TestCluster_installUnderLoad(t *testing.T) {
 	testkit.SkipUnlessLong(t)
-	if testing.Short() {
-		t.Skip("writes some 200 MiB on each member")
-	}
+	testkit.SkipIfShort(t, "writes some 200 MiB on each member")
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	lead := c.AwaitLeader()
 	away := c.Members[(lead+1)%3]

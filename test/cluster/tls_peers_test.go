@@ -32,6 +32,7 @@ const allSpeakTLS = "all members use https for peer traffic"
 // Members that speak http to each other change to https one by one while the cluster
 // serves, and never go back.
 func TestPeers_fromHTTPToHTTPS(t *testing.T) {
+	skipRaftAddressRace(t)
 	t.Parallel()
 	log := &lockedBuffer{}
 	c, change := toTLS(t, log, nil)
@@ -73,6 +74,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 
 // All of them may be restarted at once, too.
 func TestPeers_fromHTTPToHTTPSTogether(t *testing.T) {
+	skipRaftAddressRace(t)
 	t.Parallel()
 	log := &lockedBuffer{}
 	c, change := toTLS(t, log, nil)
@@ -87,6 +89,7 @@ func TestPeers_fromHTTPToHTTPSTogether(t *testing.T) {
 // With etcd the URL is changed first, by member update, and the flags of a restart that
 // tell it mean nothing.
 func TestPeers_fromHTTPToHTTPSAsWithEtcd(t *testing.T) {
+	skipRaftAddressRace(t)
 	t.Parallel()
 	log := &lockedBuffer{}
 	c, change := toTLS(t, log, func(cfg *daemon.Config) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -22,7 +23,7 @@ var root = filepath.Join("..", "..")
 func needPrograms(t *testing.T) {
 	t.Helper()
 	if *kubernetesDir == "" || *nodeModules == "" {
-		t.Skip("needs other projects' programs: run make interop T=login")
+		testkit.SkipForSuite(t, "login", "needs real OIDC issuers")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -28,7 +29,7 @@ func TestDocs_curl(t *testing.T) {
 	}
 	curl, err := exec.LookPath("curl")
 	if err != nil {
-		t.Skip("curl is not installed")
+		testkit.SkipHost(t, "curl is not installed")
 	}
 	client := startMember(t)
 	testproc.Run(t, "", testproc.Binary(t), "--endpoints", client, "put", "greeting", "hello")

@@ -8,11 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // `go install ...@VERSION` builds the program from a repository with a tag. Git takes a clone of this
 // repository for the one that the module's path names, and speaks to no other.
 func TestInstall_fromATag(t *testing.T) {
+	testkit.SkipSlow(t, "compiles everything again, and test/floorplan already rejects what would break go install")
 	dir := t.TempDir()
 	repository := filepath.Join(dir, "conclave.git")
 	git(t, "clone", "-q", "--bare", root, repository)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var (
@@ -22,7 +24,7 @@ func pages(t *testing.T) []string {
 	t.Helper()
 	out, err := exec.Command("git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.md").Output()
 	if err != nil {
-		t.Skipf("this is no checkout whose files git can list: %v", err)
+		testkit.SkipHost(t, "this is no checkout whose files git can list: %v", err)
 	}
 	return strings.Fields(string(out))
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -36,7 +37,7 @@ type terminal struct {
 // TestRecording does what the first screen of the README says, in real time.
 func TestRecording(t *testing.T) {
 	if *recordTo == "" {
-		t.Skip("it is made by hand: make record T=recording")
+		testkit.SkipManual(t, "make record T=recording writes docs/dev.svg")
 	}
 	dir, binary := t.TempDir(), testproc.Binary(t)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // dev saves a context

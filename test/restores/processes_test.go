@@ -39,7 +39,7 @@ type deployment struct {
 
 func needSeaweedFS(t *testing.T) {
 	if *seaweed == "" {
-		t.Skip("needs SeaweedFS and takes minutes: run make soak T=restores")
+		testkit.SkipForSuite(t, "restores", "needs SeaweedFS, and takes minutes")
 	}
 }
 

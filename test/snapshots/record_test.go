@@ -19,6 +19,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -30,7 +31,7 @@ var forms = []string{"simple", "json", "table", "fields"}
 // TestRecord_history makes testdata.
 func TestRecord_history(t *testing.T) {
 	if !*record {
-		t.Skip("it writes testdata anew, which `make record T=snapshots` asks for")
+		testkit.SkipManual(t, "make record T=snapshots rewrites testdata")
 	}
 	for minor, programs := range map[string]string{"3.4": "etcd-3.4", "3.5": "etcd-3.5", "3.6": "etcd-3.6", "3.7": "interop"} {
 		t.Run(minor, func(t *testing.T) {

@@ -4,13 +4,15 @@ import (
 	"net"
 	"slices"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestWithoutUnreachableFamily(t *testing.T) {
 	listen := func(host string) (open, closed string) {
 		ln, err := net.Listen("tcp", host+":0")
 		if err != nil {
-			t.Skipf("the test needs a loopback address of each family: %v", err)
+			testkit.SkipHost(t, "the test needs a loopback address of each family: %v", err)
 		}
 		t.Cleanup(func() { ln.Close() })
 		return ln.Addr().String(), host + ":0" // nothing listens on port 0

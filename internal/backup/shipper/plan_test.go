@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A week of changes takes hundreds of objects, and the oldest daily snapshot keeps its chain.
@@ -23,7 +24,7 @@ func TestPlan_week(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.every < time.Second && !*long {
-				t.Skip("takes several seconds: run make soak T=backups")
+				testkit.SkipForSuite(t, "backups", "takes several seconds")
 			}
 			t.Parallel()
 			step := 5 * upkeepEvery

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestExplain_namesTheCause(t *testing.T) {
@@ -57,7 +59,7 @@ func TestExplain_namesTheCause(t *testing.T) {
 // directory.
 func TestExplain_otherUsers(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can make a file another user's")
+		testkit.SkipHost(t, "only root can make a file another user's")
 	}
 	dir := t.TempDir()
 	theirs := filepath.Join(dir, "theirs")

@@ -174,7 +174,7 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 // then belong to that user.
 func TestHandOver_toTheMembersUser(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can give files to another user")
+		testkit.SkipHost(t, "only root can give files to another user")
 	}
 	const user = 12345
 	for name, wal := range map[string]string{"oneDirectory": "", "logElsewhere": filepath.Join(t.TempDir(), "wal")} {

@@ -33,7 +33,7 @@ func startFuzzed(t testing.TB) *fuzzed {
 func (f *fuzzed) take(t *testing.T, b []byte) {
 	c, err := net.Dial("tcp", f.addr)
 	if err != nil {
-		t.Skip("no port is free: ", err)
+		testkit.SkipHost(t, "no port is free: %v", err)
 	}
 	defer c.Close()
 	_, _ = c.Write(append([]byte(http2.ClientPreface), b...)) // the server may end the connection before

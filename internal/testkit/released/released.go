@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Release is a released version.
@@ -64,8 +66,7 @@ func (r Release) Extract(dir string) error {
 	return os.Remove(archive)
 }
 
-// Source returns a temporary directory with the release's source tree. Without the commit it skips
-// the test, or fails it if $CI is set.
+// Source returns a temporary directory with the release's source tree. Without the commit it skips the test.
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	r.require(t)
@@ -79,10 +80,7 @@ func (r Release) Source(t testing.TB) string {
 func (r Release) require(t testing.TB) {
 	t.Helper()
 	if err := r.Check(); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal(err)
-		}
-		t.Skipf("cannot build the release: %v", err)
+		testkit.SkipHost(t, "cannot build the release: %v", err)
 	}
 }
 

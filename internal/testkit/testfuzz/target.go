@@ -4,13 +4,13 @@ import (
 	"flag"
 	"math/rand/v2"
 	"reflect"
-	"runtime/debug"
 	"runtime/metrics"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var scale = flag.Int("fuzzscale", 1, "multiplies the number of seeded mutations of each fuzz target")
@@ -100,10 +100,7 @@ func isText(v reflect.Value) bool { return v.Kind() == reflect.String || v.Kind(
 
 // raceDetector reports whether the race detector runs. It makes sync.Pool drop items at random, so the same input
 // allocates more, and a different amount each time.
-var raceDetector = sync.OnceValue(func() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
-})
+var raceDetector = sync.OnceValue(testkit.Race)
 
 // allocated returns how many bytes the process has allocated so far.
 func allocated() uint64 {

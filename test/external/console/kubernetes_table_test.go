@@ -20,6 +20,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var kubernetesMode = flag.String("kubernetes", "",
@@ -54,7 +55,7 @@ var leafTypes = strings.Fields("string bytes bool int32 int64 meta.v1.Time meta.
 func kubernetesModule(t *testing.T, name string) string {
 	t.Helper()
 	if *kubernetesMode == "" {
-		t.Skip("downloads k8s.io/api: run with -kubernetes=check")
+		testkit.SkipManual(t, "downloads k8s.io/api: run with -kubernetes=check")
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", "k8s.io/"+name+"@"+kubernetesVersion)
 	cmd.Dir = t.TempDir()

@@ -19,6 +19,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -126,14 +127,14 @@ func furnish(t *testing.T, m *member) {
 // Empty pages look finished, too.
 func TestPictures_bare(t *testing.T) {
 	if !*everyWay {
-		t.Skip("-everyway makes pictures of empty pages")
+		testkit.SkipManual(t, "-everyway takes screenshots of empty pages")
 	}
 	bare(t)
 }
 
 func TestPictures(t *testing.T) {
 	if *pictures == "" {
-		t.Skip("make record T=screenshots makes the pictures of docs/")
+		testkit.SkipManual(t, "make record T=screenshots takes the screenshots in docs/")
 	}
 	members, a := launchShop(t)
 	m := members[0]

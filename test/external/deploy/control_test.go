@@ -21,6 +21,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -45,7 +46,7 @@ func startControl(t *testing.T) *control {
 	t.Helper()
 	needRoot(t)
 	if os.Getenv("KUBERNETES") == "" {
-		t.Skip("KUBERNETES names no directory with kube-apiserver, helm and the like: make interop T=deploy-test installs them")
+		testkit.SkipForSuite(t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
 	}
 	k := newKubelet(t)
 	c := &control{kubelet: k, home: filepath.Join(k.dir, "control"), runs: map[string]*pod{}, disks: map[string]string{}}

@@ -16,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -173,7 +174,7 @@ type staticProbe struct {
 func (k *kubelet) newNode(config string) *node {
 	k.t.Helper()
 	if os.Getenv("KUBERNETES") == "" {
-		k.t.Skip("KUBERNETES names no directory with kubeadm and kube-apiserver: make interop T=deploy-test installs them")
+		testkit.SkipForSuite(k.t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
 	}
 	n := &node{kubelet: k, name: fmt.Sprint("node", k.net.pods)}
 	n.space, n.addr = k.net.join(k.t, n.name)

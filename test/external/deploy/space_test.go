@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // network is a bridge with an address of its own, and pods on it, each a network
@@ -30,7 +32,7 @@ var networks atomic.Int32
 func needRoot(t *testing.T) {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("needs root, to make network namespaces")
+		testkit.SkipHost(t, "needs root, to make network namespaces")
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -90,7 +91,7 @@ func newSplit(t *testing.T) (*split, string) {
 	t.Helper()
 	needRoot(t)
 	if os.Getenv("KUBERNETES") == "" {
-		t.Skip("KUBERNETES names no directory with kube-apiserver: make interop T=deploy-test installs it")
+		testkit.SkipForSuite(t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
 	}
 	k := newKubelet(t)
 	s := &split{control: &control{kubelet: k, home: t.TempDir()}, servers: map[string][]string{"": {"https://127.0.0.1:2379"}}}

@@ -217,7 +217,7 @@ func TestRootLock_excludes(t *testing.T) {
 // operations hang.
 func TestRootUnmount_always(t *testing.T) {
 	if err := faultdisk.Available(); err != nil {
-		t.Skipf("cannot mount a faulty disk: %v", err)
+		testkit.SkipHost(t, "cannot mount a faulty disk: %v", err)
 	}
 	dir := t.TempDir()
 	mnt := filepath.Join(dir, "mnt")

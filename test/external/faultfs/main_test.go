@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )
 
@@ -41,7 +42,7 @@ func buildAndRun(m *testing.M) int {
 func mounted(t *testing.T, options ...string) *faultdisk.Disk {
 	t.Helper()
 	if err := faultdisk.Available(); err != nil {
-		t.Skipf("cannot mount a faulty disk: %v", err)
+		testkit.SkipHost(t, "cannot mount a faulty disk: %v", err)
 	}
 	dir := t.TempDir()
 	d, err := faultdisk.Start(program, filepath.Join(dir, "backing"), filepath.Join(dir, "mnt"), options...)

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var compare = flag.Bool("grpc-go", false, "test grpc-go's own server too, and print what it breaks")
@@ -79,7 +80,7 @@ func TestServer_keepsTheStandards(t *testing.T) {
 
 func TestServer_grpcGo(t *testing.T) {
 	if !*compare {
-		t.Skip("only for the comparison with grpc-go's server: use -grpc-go")
+		testkit.SkipManual(t, "compares with grpc-go's server: run with -grpc-go")
 	}
 	s := grpc.NewServer()
 	defer s.Stop()

@@ -17,6 +17,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/external/robustness/rig"
 )
 
@@ -35,7 +36,7 @@ var errIncomplete = errors.New("the history is incomplete")
 // TestCoordination checks locks, leases and permissions under each fault.
 func TestCoordination(t *testing.T) {
 	if *etcdFlag != "" {
-		t.Skip("etcd does not bound the expiry of leases, and does not cancel a watch that loses its permission")
+		testkit.SkipForSuite(t, "robustness", "etcd does not bound the expiry of leases, or cancel a watch that loses its permission")
 	}
 	runRounds(t, workload{
 		checks: []string{checkLock, checkLease, checkPermission},

@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/etcd/tests/v3/robustness/report"
 	"go.etcd.io/etcd/tests/v3/robustness/validate"
 	"go.uber.org/zap"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var reportFlag = flag.String("report", "", "the report directory that TestReport validates")
@@ -58,7 +60,7 @@ func (v *verdict) save(dir string) error {
 
 func TestReport(t *testing.T) {
 	if *reportFlag == "" {
-		t.Skip("set -report to the directory that a round kept")
+		testkit.SkipManual(t, "set -report to the directory that a round kept")
 	}
 	h, err := loadHistory(*reportFlag)
 	if err != nil {

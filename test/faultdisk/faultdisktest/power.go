@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/faultdisk"
 )
 
@@ -14,7 +15,7 @@ import (
 func Forgetful(t *testing.T, top string) *faultdisk.Disk {
 	t.Helper()
 	if err := faultdisk.Available(); err != nil {
-		t.Skipf("only a disk that forgets what was not synced shows this, and there can be none here: %v", err)
+		testkit.SkipHost(t, "only a disk that forgets what was not synced shows this, and there can be none here: %v", err)
 	}
 	binary, err := faultdisk.Build(t.Context(), top, t.TempDir())
 	if err != nil {

@@ -51,7 +51,7 @@ func TestInject(t *testing.T) {
 
 func TestInject_etcd(t *testing.T) {
 	if !*control {
-		t.Skip("the control runs only with -etcd")
+		testkit.SkipForSuite(t, "rig", "the control needs -etcd")
 	}
 	injectEach(t, testproc.Tool(t, "etcd"))
 }

@@ -1,0 +1,10 @@
+package wal
+
+import (
+	"os"
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+)
+
+func TestMain(m *testing.M) { os.Exit(testkit.RunOnDisk(m)) }
