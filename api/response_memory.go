@@ -103,7 +103,8 @@ func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
 		a.Sent()
 		return nil, err
 	}
-	if a.Shrink(int64(len(buf))); mem.IsBelowBufferPoolingThreshold(cap(buf)) { // gRPC does not return a buffer as small as this
+	a.Shrink(int64(len(buf)))
+	if mem.IsBelowBufferPoolingThreshold(cap(buf)) { // gRPC does not return a buffer as small as this
 		a.Sent()
 		return mem.BufferSlice{mem.SliceBuffer(buf)}, nil
 	}

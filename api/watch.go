@@ -161,7 +161,8 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 		if !isJSON || !wait.Passed(halfClosed) {
 			continue
 		}
-		switch halfClosed = nil; {
+		halfClosed = nil
+		switch {
 		case !w.updates.Over():
 		case !w.anyCreated:
 			return errNoWatch

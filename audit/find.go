@@ -134,7 +134,8 @@ func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, at int64) {
 	}
 	skip := max(0, from-1) // a line that begins at from has its newline before it
 	b := bufio.NewReader(io.NewSectionReader(f, skip, min(size-skip, 2*lookBack)))
-	if at = skip; from > 0 {
+	at = skip
+	if from > 0 {
 		cut, err := b.ReadBytes('\n')
 		if err != nil {
 			return r, size

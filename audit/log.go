@@ -206,7 +206,8 @@ func (l *Log) drain() {
 	}
 	for i := range l.records {
 		l.line = l.chain.record(l.line, &l.records[i])
-		if n++; len(l.line) >= chunk {
+		n++
+		if len(l.line) >= chunk {
 			if !l.persist(n) {
 				l.queue.lose(uint64(len(l.records) - i - 1))
 				return

@@ -121,7 +121,8 @@ func (s *Store) dropToken(h TokenHash) {
 	delete(s.shard(h), h)
 	s.changes.tokens[h] = nil
 	of := slices.DeleteFunc(s.tokensOf[t.User], func(o TokenHash) bool { return o == h })
-	if s.tokensOf[t.User] = of; len(of) == 0 {
+	s.tokensOf[t.User] = of
+	if len(of) == 0 {
 		delete(s.tokensOf, t.User)
 	}
 }

@@ -68,7 +68,8 @@ func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 func (k *Keeper) survey(ctx context.Context) (listing, error) {
 	last := k.Stats().Last // before the listing, which must include it
 	l, err := k.list(ctx)
-	if k.surveyed = time.Now(); err != nil || !l.known {
+	k.surveyed = time.Now()
+	if err != nil || !l.known {
 		return l, err
 	}
 	l.own = slices.DeleteFunc(l.own, func(b Stored) bool { // a truncated backup counts as missing
@@ -145,7 +146,8 @@ func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
 		return err
 	}
 	k.update(func(s *Stats) {
-		if s.Conflict, s.Others = conflict, note; due {
+		s.Conflict, s.Others = conflict, note
+		if due {
 			k.requested = time.Now()
 		}
 	})

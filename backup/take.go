@@ -81,7 +81,8 @@ func (k *Keeper) newestOwn(l listing) Name {
 // nameFor returns the name of the staged snapshot in the store.
 func (k *Keeper) nameFor(l listing, newest Name) Name {
 	name := k.staged.name
-	if name.Encrypted = len(k.o.To) > 0; name.Incarnation != "" {
+	name.Encrypted = len(k.o.To) > 0
+	if name.Incarnation != "" {
 		name.Keys = k.o.KeyIDs()
 	}
 	// The newest backup must have the last name, even if a clock went back.

@@ -97,7 +97,8 @@ func (k *apiCluster) provide(ctx context.Context, f fixture) error {
 			if granted, err = c.Grant(ctx, f.ttl); err != nil {
 				return err
 			}
-			if k.leases = append(k.leases, granted.ID); f.kept { // independent clients do not renew at the same time
+			k.leases = append(k.leases, granted.ID)
+			if f.kept { // independent clients do not renew at the same time
 				next := began.Add(renewalPeriod * time.Duration(len(k.leases)) / time.Duration(f.leases))
 				err = errors.Join(k.keepAlive(ctx, granted.ID), pause(ctx, time.Until(next)))
 			}

@@ -81,7 +81,8 @@ func (c *watchCache) advance() {
 func (c *watchCache) addReaders(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.readers += n; n > 0 {
+	c.readers += n
+	if n > 0 {
 		wait.Signal(c.wanted)
 	}
 }

@@ -34,7 +34,8 @@ func startProcess(name, log, binary string, args []string, fail context.CancelCa
 	p := &process{Process: started, ended: make(chan struct{})}
 	go func() {
 		defer close(p.ended)
-		if <-p.Exited(); !p.expected.Load() {
+		<-p.Exited()
+		if !p.expected.Load() {
 			cause := cmp.Or(p.Err, errors.New("exit status 0"))
 			fail(fmt.Errorf("%s exited unexpectedly (%w); its last lines:\n%s", name, cause, testproc.Tail(p.Output(), 5)))
 		}

@@ -68,7 +68,8 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 			return Plan{}, fmt.Errorf("discover the initial members: %w", ctx.Err())
 		}
 		// A lookup cut short by our own deadline says less than the one before.
-		if now := describe(answer, err); missing == "" || time.Now().Before(deadline) {
+		now := describe(answer, err)
+		if missing == "" || time.Now().Before(deadline) {
 			logWaiting(opts.Log, now, now != missing)
 			missing = now
 			if opts.Waiting != nil {

@@ -43,7 +43,8 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 		HasRun: id.Started, Founding: !id.Started && !id.Joining, Serving: rep.isReady() && rep.leader() != 0, QuorumAt: rep.quorumAt(),
 		Abstains: rep.from.damage != nil && rebuild.LogDamaged(rep.from.damage.cause),
 	}
-	if answer.Incarnation = rep.incarnation(); answer.Founding && rep.candidate != nil {
+	answer.Incarnation = rep.incarnation()
+	if answer.Founding && rep.candidate != nil {
 		answer.Record = rep.candidate.Record()
 	}
 	for _, e := range rep.listMembers() {

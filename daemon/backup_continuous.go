@@ -23,7 +23,8 @@ const segmentLevel = 6
 func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	source := backupSource{b.attempt}
 	store, listable, err := config.BackupStore(b.host.Config)
-	if o.Member = source; err != nil || !listable {
+	o.Member = source
+	if err != nil || !listable {
 		return backup.New(o), err
 	}
 	tracking := branch.TrackerOptions{Store: store, Member: source, Cluster: o.Cluster, ID: o.ID, Origin: b.host.Recorded().Origin, Now: o.Now, Log: b.log}

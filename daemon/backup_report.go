@@ -22,8 +22,12 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 		if r.Stored.Command = backup.Command(b.host.Config.BackupTo) != ""; !r.Stored.Command {
 			location, _, _ := strings.Cut(b.host.Config.BackupTo, "?") // hosts may use different endpoints
 			r.Destination = strings.TrimRight(location, "/")
-		} else if r.Destination = "a command"; b.host.Config.RestoreFrom != "" {
-			r.Conflict = "--restore-from is still set, and a restore cannot read the newer backups of an exec: destination, so it would bring back the old state: remove --restore-from"
+		} else {
+			r.Destination = "a command"
+			if b.host.Config.RestoreFrom != "" {
+				r.Conflict = "--restore-from is still set, and a restore cannot read the newer backups of an exec: destination, " +
+					"so it would bring back the old state: remove --restore-from"
+			}
 		}
 		r.Keep = cmp.Or(b.host.Config.BackupKeep, backup.DefaultKeep)
 		r.Continuous = b.continuousReport(s.Last.Name)
@@ -110,7 +114,8 @@ func (b *backups) continuousReport(base backup.Name) *conclavepb.ContinuousRepor
 		MaxLossSeconds: config.BackupMaxLoss(b.host.Config).Seconds(), Shipping: s.Shipping, LagSeconds: s.Lag.Seconds(),
 		Revision: s.Revision, Failure: s.Failure, UpkeepFailure: s.Upkeep, Damage: s.Damage,
 	}
-	if minIndex, _ := shipping.MinIndex(); s.Shipping {
+	minIndex, _ := shipping.MinIndex()
+	if s.Shipping {
 		r.ConfirmedSeconds, r.NeedsSnapshot = time.Since(s.Confirmed).Seconds(), base.Index < max(minIndex, 1)
 	}
 	return r

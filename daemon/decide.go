@@ -59,7 +59,8 @@ func (a *attempt) decide(ctx context.Context) error {
 		return err
 	}
 	if a.from.refusal != nil {
-		if e.Refusal = a.from.refusal.Error(); !e.Blank() { // it is too late to join a cluster instead
+		e.Refusal = a.from.refusal.Error()
+		if !e.Blank() { // it is too late to join a cluster instead
 			return a.from.refusal
 		}
 	} else if !e.Blank() {

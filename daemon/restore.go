@@ -90,7 +90,8 @@ func (r *restorer) restoreBackup(ctx context.Context) (err error) {
 			return ctx.Err()
 		}
 		waits := next.Action == restore.Wait || next.Action == restore.List && next.Reason != ""
-		if r.status.setMissing(next.Reason); waits && next.Reason != logged && r.self.Phase != restore.Failed {
+		r.status.setMissing(next.Reason)
+		if waits && next.Reason != logged && r.self.Phase != restore.Failed {
 			logged = next.Reason
 			r.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
 		}

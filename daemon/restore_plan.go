@@ -39,7 +39,8 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 		return r, err
 	}
 	destination, ok, err := config.BackupStore(c)
-	if r.Stores = []branch.Store{source}; ok {
+	r.Stores = []branch.Store{source}
+	if ok {
 		r.Stores = append(r.Stores, destination)
 	}
 	return r, err

@@ -96,7 +96,8 @@ func (w *watcher) watch() {
 		case <-w.wanted:
 			lookUp = true
 		case <-ticks:
-			if leaderless++; w.leader() != 0 {
+			leaderless++
+			if w.leader() != 0 {
 				leaderless = 0
 			}
 			due := lookUp || leaderless > 1 || time.Since(v.listedAt) > surveyInterval
@@ -173,7 +174,8 @@ func (w *watcher) evidence() start.Evidence {
 		return e
 	}
 	members, peers := m.View().Members, w.mesh.Peers()
-	if e.Dir.Content = start.Member; len(members.All()) > 0 {
+	e.Dir.Content = start.Member
+	if len(members.All()) > 0 {
 		e.Dir.Peers = nil
 	}
 	for _, p := range members.All() {
@@ -247,7 +249,8 @@ func (w *watcher) recordQuorum() {
 func (w *watcher) logProblems(step start.Step) {
 	var texts []string
 	for _, p := range problemsOf(step) {
-		if texts = append(texts, p.Error()); !slices.Contains(w.logged, p.Error()) {
+		texts = append(texts, p.Error())
+		if !slices.Contains(w.logged, p.Error()) {
 			w.log.Warn().Str("reason", string(p.Cause)).Msg(p.Error())
 		}
 	}

@@ -77,7 +77,8 @@ func autopilot(all []Member) (f Finding) {
 			f.add("%s", problem)
 		}
 	}
-	if f.Note = targetSize(r); r.GetAutopilot().GetSize() == 0 {
+	f.Note = targetSize(r)
+	if r.GetAutopilot().GetSize() == 0 {
 		f.Unknown = f.Note
 	}
 	return f
@@ -115,7 +116,8 @@ func zones(all []Member) (f Finding) {
 			f.add("the loss of zone %s would cost the quorum, because it has %d of %s: spread the voters evenly over at least three zones", zone, inZone[zone], count(len(voters), "voter"))
 		}
 	}
-	switch slices.Sort(unknown); {
+	slices.Sort(unknown)
+	switch {
 	case len(voters) == 0:
 		f.Unknown = "not checked: no member knows the membership yet"
 	case len(unknown) > 0:

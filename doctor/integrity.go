@@ -130,7 +130,8 @@ func (s *summary) integrity() {
 		return
 	}
 	text, state, age := describeIntegrity(reports)
-	if d := s.detail("Integrity", state, text); age >= 0 {
+	d := s.detail("Integrity", state, text)
+	if age >= 0 {
 		d.Time = timestamp(s.Now.Add(-age))
 	}
 }

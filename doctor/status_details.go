@@ -79,8 +79,11 @@ func (s *summary) backup() {
 	line := s.detail("Backup", state, describePoint(a.Point))
 	if a.Point == nil {
 		line.State = Warning
-	} else if line.Time = timestamp(s.Now.Add(-a.Point.Age)); state == OK && a.Point.Confirmation == restorable.Pending {
-		line.State = Unknown
+	} else {
+		line.Time = timestamp(s.Now.Add(-a.Point.Age))
+		if state == OK && a.Point.Confirmation == restorable.Pending {
+			line.State = Unknown
+		}
 	}
 	if c := a.Continuous; c != nil {
 		s.backupLag(c)

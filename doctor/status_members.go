@@ -107,7 +107,8 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 		Id: m.GetId(), Name: cmp.Or(m.GetName(), r.GetName(), m.GetId()), Role: roleVoter, Error: m.GetError(), ClientUrls: m.GetClientUrls(),
 		Version: f.GetVersion(), DbSize: positive(f.GetSize()), DbSizeInUse: positive(f.GetInUse()), DbQuota: positive(f.GetQuota()),
 	}
-	if out.Zone = printable(r.GetZone()); r.GetLeaderPriority() != 0 {
+	out.Zone = printable(r.GetZone())
+	if r.GetLeaderPriority() != 0 {
 		out.LeaderPriority = new(r.GetLeaderPriority())
 	}
 	if end := f.GetCertificateEnds(); end != 0 {
@@ -163,7 +164,8 @@ func (s *summary) state(m *conclavepb.OverviewMember, lag int64) string {
 // memberProblems adds a reason for each member that is not healthy.
 func (s *summary) memberProblems() {
 	for _, m := range s.status.GetMembers() {
-		switch name := m.GetName(); m.GetState() {
+		name := m.GetName()
+		switch m.GetState() {
 		case Unknown:
 			s.reason(Unknown, "member-unknown", "the status of %s is unknown: %s", name, cmp.Or(m.GetError(), "it sent no report"))
 		case stateNotStarted:

@@ -73,7 +73,8 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 				size += len(e.enc)
 			}
 		}
-		if end = c.end; n < len(rest) {
+		end = c.end
+		if n < len(rest) {
 			end = rest[n-1].rev.main
 		}
 		looked += n

@@ -182,7 +182,8 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 	}
 	if len(replaced) > 0 {
 		b.deferPart(deferredPart{at: b.begun, hits: replaced, reply: func(_ *pb.RangeResponse, kvs []*mvccpb.KeyValue) {
-			if p.resp.PrevKv = nil; len(kvs) > 0 {
+			p.resp.PrevKv = nil
+			if len(kvs) > 0 {
 				p.resp.PrevKv = kvs[0]
 			}
 		}})

@@ -92,7 +92,8 @@ func (s *Store) HashCompaction(rest func() error) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.due = nil; err == nil {
+	c.due = nil
+	if err == nil {
 		c.kept = append(c.kept, h)
 		c.kept = c.kept[max(0, len(c.kept)-keepHashes):]
 	}

@@ -123,7 +123,8 @@ func (b *Batch) spoilsOnlyResponse(a ResponseMode, err error) bool {
 }
 
 func (b *Batch) countRead(kv *mvccpb.KeyValue) {
-	if b.quick--; kv != nil {
+	b.quick--
+	if kv != nil {
 		b.quick -= (len(kv.Key) + len(kv.Value)) / quickBytes
 	}
 }

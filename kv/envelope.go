@@ -140,7 +140,8 @@ func (e *envelope) unsealed(buf []byte) []byte {
 	if size := 1 + e.size(); cap(buf) < size {
 		buf = make([]byte, 0, size)
 	}
-	if buf = buf[:0]; e.mark == markPacked {
+	buf = buf[:0]
+	if e.mark == markPacked {
 		buf = append(buf, packedMark)
 	}
 	if !e.relative {
@@ -184,7 +185,8 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 		e.mark = markBare
 	}
 	start := len(b)
-	if b = append(b, e.mark, 0, 0, 0, 0); e.mark == markPlain || e.mark == markPacked {
+	b = append(b, e.mark, 0, 0, 0, 0)
+	if e.mark == markPlain || e.mark == markPacked {
 		b = append(b, 0, 0, 0, 0)
 	}
 	at := len(b)

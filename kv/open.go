@@ -191,7 +191,8 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 		if err != nil {
 			return err
 		}
-		if l.last = max(l.last, rev.main); rev.main < from || l.leftOut(v) {
+		l.last = max(l.last, rev.main)
+		if rev.main < from || l.leftOut(v) {
 			continue
 		}
 		l.loaded++
@@ -273,7 +274,8 @@ func unsortedOf(rev revision, v []byte, rec *record, packed bool) (u unsorted, e
 // loadEntry returns the entry of a key's newest record, which was decoded before.
 func (l *loader) loadEntry(r *unsorted) *entry {
 	var rec record
-	if rec.decode(r.enc); l.checksummed {
+	rec.decode(r.enc)
+	if l.checksummed {
 		rec.resolve(r.rev())
 	}
 	if rev := r.rev(); !rev.tomb && r.bits&bitPacked == 0 {

@@ -36,7 +36,8 @@ func (v *View) ReadRecord(id, key []byte) ([]byte, error) {
 		records := v.st.reader(tx)
 		enc, err = v.st.fetch(&records, r, true)
 		if enc == nil && err == nil {
-			if err = ErrCompacted; v.st.View().reachable(key, r) {
+			err = ErrCompacted
+			if v.st.View().reachable(key, r) {
 				err = v.st.absent(r)
 			}
 		}

@@ -71,7 +71,8 @@ func (c *Scan) Next(v *View) (resp *pb.RangeResponse, last bool, err error) {
 		return resp, false, nil
 	}
 	rest := 0
-	if resp.More = more; more {
+	resp.More = more
+	if more {
 		rest = v.count(spanOf(c.key, c.end), at)
 	}
 	return c.finish(resp, c.sent+int64(rest)), true, nil

@@ -143,7 +143,8 @@ func (s *Stream) update(w *watch, events []*Event) (u Update, ok bool, err error
 			}); errors.Is(err, ErrLost) {
 				first := slices.IndexFunc(events, func(o *Event) bool { return o.rev.main == e.rev.main })
 				s.rewind(w, events[first:])
-				if events = events[:first]; first == 0 {
+				events = events[:first]
+				if first == 0 {
 					u, ok = s.cancelLost(w, err)
 					return u, ok, nil
 				}
@@ -151,7 +152,8 @@ func (s *Stream) update(w *watch, events []*Event) (u Update, ok bool, err error
 			} else if err != nil {
 				return u, false, err
 			}
-			if size += len(known.WithPrev().GetPrevKv().GetValue()); known == e {
+			size += len(known.WithPrev().GetPrevKv().GetValue())
+			if known == e {
 				continue
 			}
 			if !own {

@@ -68,7 +68,8 @@ func (w *watch) ignores(deletion bool) bool {
 
 // link puts w in front of a list that begins with first.
 func (w *watch) link(first *watch) {
-	if w.after = first; first != nil {
+	w.after = first
+	if first != nil {
 		first.ahead = w
 	}
 }

@@ -93,7 +93,8 @@ func (c *committer) run() {
 		}
 		c.announce()
 		c.pace.committed(removed, c.m.machine.LastChanged())
-		if pause = commitInterval; more { // pruning uses at most half of the time
+		pause = commitInterval
+		if more { // pruning uses at most half of the time
 			pause = min(time.Since(start), commitInterval)
 			wait.Signal(c.work)
 		}

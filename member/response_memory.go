@@ -186,7 +186,8 @@ func (a *ResponseMemory) staysShort(n int64) bool {
 	case a.isShort:
 		return true
 	default:
-		if a.isShort = true; a.of.short.Add(1) <= maxShort {
+		a.isShort = true
+		if a.of.short.Add(1) <= maxShort {
 			return true
 		}
 	}
@@ -264,7 +265,8 @@ func withinMemory(ctx context.Context, m *Member, build func(*kv.Budget) error) 
 		return build(nil)
 	}
 	quick := isQuick(a.request)
-	if a.bind(ctx, m); !quick {
+	a.bind(ctx, m)
+	if !quick {
 		build = m.responses.fairly(ctx, a.flow, build)
 	}
 	budget := &kv.Budget{Take: a.charge, Longest: kv.MaxResponse}

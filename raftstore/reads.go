@@ -111,7 +111,8 @@ func (r *readRounds) gather(reads int, took time.Duration) {
 	if reads >= gatherSome {
 		first = gatherFirst
 	}
-	if wanted := r.sizes.Begin(reads); r.awaitJoined(1, first) {
+	wanted := r.sizes.Begin(reads)
+	if r.awaitJoined(1, first) {
 		r.awaitJoined(wanted, wait.RoundLimit(reads, took))
 	}
 }
@@ -196,7 +197,8 @@ func (r *readRounds) run(round *readRound) {
 	for ; round != nil; round = r.startNext() {
 		ctx, cancel := context.WithTimeout(r.node.ctx, r.node.cfg.RequestTimeout)
 		began := time.Now()
-		if round.err = r.confirmRound(ctx); r.node.ctx.Err() != nil {
+		round.err = r.confirmRound(ctx)
+		if r.node.ctx.Err() != nil {
 			round.err = ErrStopped
 		}
 		cancel()

@@ -31,7 +31,8 @@ func (p *parser) loginRule(n *yaml.Node) error {
 		}},
 		field{"max-certificates", func(n *yaml.Node) error {
 			limit, err := strconv.ParseUint(n.Value, 10, 32)
-			if r.MaxCertificates = uint32(limit); err != nil || limit == 0 {
+			r.MaxCertificates = uint32(limit)
+			if err != nil || limit == 0 {
 				return fault(n, "max-certificates must be a positive number")
 			}
 			return nil

@@ -134,7 +134,8 @@ func checkVersion(n *yaml.Node) error {
 		return fault(n, "the file must be a mapping that begins with version: 1")
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		if value := n.Content[i+1]; n.Content[i].Value == "version" {
+		if n.Content[i].Value == "version" {
+			value := n.Content[i+1]
 			if value.Value != "1" {
 				return fault(value, "unsupported version %q: this version of conclave supports 1; a newer one may support the file", value.Value)
 			}

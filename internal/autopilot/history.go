@@ -44,7 +44,8 @@ func (h *History) Follow(now time.Time, term, leader uint64) {
 func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster) {
 	// A process that was suspended finds all connections lost, so a long gap counts as a short one.
 	passed := min(now.Sub(h.last), 2*p.Tick)
-	if h.settled += passed; membership != h.membership {
+	h.settled += passed
+	if membership != h.membership {
 		h.settled = 0
 	}
 	// An answer without any connected member may be for another cluster, or be incomplete.

@@ -87,7 +87,8 @@ func (h *Host) RecordRejection(rejected string, by []bootstrap.Member) error {
 		return nil
 	}
 	return h.Record(func(id *datadir.Identity) {
-		if id.RejectedAs = rejected; len(by) > 0 || rejected == "" {
+		id.RejectedAs = rejected
+		if len(by) > 0 || rejected == "" {
 			id.RejectedBy = by
 		}
 		if before, _, found := strings.Cut(id.Starts, rejected); found && rejected != "" {

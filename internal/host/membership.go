@@ -97,7 +97,8 @@ func (h *Host) findMembership(name string) (*membership, error) {
 	for _, path := range append([]string{path}, h.renamedMemberships(path)...) {
 		switch m, err := readMembership(path); {
 		case err == nil:
-			if m.Path = path; m.DataDir != "" && m.DataDir != absolute(h.Dir.Path) && datadir.HasMember(m.DataDir) {
+			m.Path = path
+			if m.DataDir != "" && m.DataDir != absolute(h.Dir.Path) && datadir.HasMember(m.DataDir) {
 				m.Unused = m.DataDir
 			}
 			return &m, nil

@@ -42,7 +42,8 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	}
 	h.addStart()
 	e := h.Evidence()
-	if e.Dir.Since = h.RecordSince(); start.Local(e).Action == start.Refuse {
+	e.Dir.Since = h.RecordSince()
+	if start.Local(e).Action == start.Refuse {
 		return e, nil // before the start is counted, or an old copy would catch up with the record by retrying
 	}
 	if e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
@@ -120,7 +121,8 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 	if err != nil {
 		return err
 	}
-	if h.ID.ClientURLs = plan.ClientURLs; byAddress {
+	h.ID.ClientURLs = plan.ClientURLs
+	if byAddress {
 		h.Given.Name = plan.Name
 		h.Given.AdvertisePeerURLs, err = config.ParseURLs(strings.Join(plan.PeerURLs, ","))
 	}

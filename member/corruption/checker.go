@@ -148,7 +148,8 @@ func (c *Checker) clearRemoved(ctx context.Context) (found bool) {
 	for _, a := range view.Alarms.All() {
 		aboutMember := a.Type == pb.AlarmType_CORRUPT && a.Own && a.Member != wholeCluster
 		if _, listed := view.Members.Get(a.Member); aboutMember && !listed {
-			if found = true; !c.leads() {
+			found = true
+			if !c.leads() {
 				break
 			}
 			if err := c.host.ClearAlarm(ctx, a.Type, a.Member); err != nil {

@@ -48,7 +48,8 @@ func (l *Lessor) KeepClock(ctx context.Context) {
 		busy, confirmed := l.tick()
 		if busy != running {
 			running = busy
-			if timer.Stop(); busy {
+			timer.Stop()
+			if busy {
 				timer.Reset(tickEvery)
 			}
 		}
@@ -145,7 +146,8 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 		}
 		last, next = time.Now(), time.After(l.pause(maxClockInterval))
 		err := l.host.ReplicateClock(ctx, term, clock, append(ids, l.ahead(clock)...))
-		if done = time.Now(); err != nil {
+		done = time.Now()
+		if err != nil {
 			l.requeueRenewals(term, ids)
 			if !wait.For(ctx, l.pause(retryAfter)) {
 				return

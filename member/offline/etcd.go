@@ -78,7 +78,8 @@ func (e *Etcd) read(dir, snapshots string) error {
 		if text := log.Published[id]; text != nil { // etcd 3.5 does not write it to the state file
 			published, _ = fsm.ParseMember(text) // the member publishes itself again
 		}
-		if m.ID = id; len(published.ClientURLs) > 0 {
+		m.ID = id
+		if len(published.ClientURLs) > 0 {
 			m.Name, m.ClientURLs = published.Name, published.ClientURLs
 		}
 		e.Members = append(e.Members, m)

@@ -176,7 +176,8 @@ func (r *Replay) HashKV(revision int64) (kv.Hash, error) {
 // because an entry could have another result than it had in the cluster. After an error, only Close may be called.
 func (r *Replay) RestoreLost(copies map[string][]byte) error {
 	err := r.Close()
-	if r.machine = nil; err != nil {
+	r.machine = nil
+	if err != nil {
 		return err
 	}
 	return errors.Join(fsm.RestoreLost(r.options.Path, copies), r.open())

@@ -65,7 +65,8 @@ func (h *linger) checkDistance(host Host, now time.Time) {
 
 func (h *linger) sent(requests int, now time.Time) {
 	h.active, h.lastSent = false, now
-	if h.wanted = h.sizes.Begin(requests); requests < wait.LargeRound {
+	h.wanted = h.sizes.Begin(requests)
+	if requests < wait.LargeRound {
 		h.wanted = 0
 	}
 }

@@ -116,7 +116,8 @@ func (c *Certificate) Run(ctx context.Context) {
 				return
 			}
 			now = c.o.Now()
-			if pause = c.journal.wait(now); err != nil && (err.Error() != logged || now.Sub(loggedAt) >= time.Hour) {
+			pause = c.journal.wait(now)
+			if err != nil && (err.Error() != logged || now.Sub(loggedAt) >= time.Hour) {
 				logged, loggedAt = err.Error(), now
 				c.logWaiting(err, pause)
 			}

@@ -61,7 +61,8 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 			o.Log.Warn().Str("host", host).Str("port", port).Str("listen-acme", o.Listen).Msg("waiting for the ACME server to validate the challenge on this host")
 		})
 		_, err = server.WaitAuthorization(ctx, url)
-		if slow.Stop(); err != nil {
+		slow.Stop()
+		if err != nil {
 			_, invalid := errors.AsType[*rfc8555.AuthorizationError](err)
 			err = fmt.Errorf("the ACME server must be able to reach %s on port %s, served by --listen-acme %s: %w", host, port, o.Listen, err)
 			if invalid {
@@ -87,7 +88,8 @@ func (p *prover) answer(ctx context.Context, authz *rfc8555.Authorization, kind 
 	host := authz.Identifier.Value
 	var offered []string
 	for _, c := range authz.Challenges {
-		if offered = append(offered, c.Type); c.Type != kind {
+		offered = append(offered, c.Type)
+		if c.Type != kind {
 			continue
 		}
 		if err := p.prepare(c, host); err != nil {

@@ -123,7 +123,8 @@ func issuersOf(cert *x509.Certificate, certs []*x509.Certificate) (issuers []*x5
 		if issuer == nil {
 			break
 		}
-		if issuers = append(issuers, issuer); IsRoot(issuer) {
+		issuers = append(issuers, issuer)
+		if IsRoot(issuer) {
 			return issuers, nil
 		}
 		cert = issuer

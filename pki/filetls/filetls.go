@@ -125,7 +125,8 @@ func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
 			return nil, err
 		}
 		each := f.base()
-		if each.NextProtos = protos; protos == nil {
+		each.NextProtos = protos
+		if protos == nil {
 			// The mesh sets its own protocols on its clone of c. It speaks any that its members request, and
 			// HTTP/1.
 			each.NextProtos = slices.DeleteFunc(slices.Clone(hello.SupportedProtos), func(p string) bool { return p == "h2" })

@@ -84,7 +84,8 @@ func (l *Ledger) revokeLogins(rule string, now int64) {
 func (l *Ledger) putRule(name string, r *pb.LoginRule) {
 	d := l.openDraft()
 	copyOnce(&d.rules, &l.owned.rules)
-	if d.rules[name], l.changes.rules[name] = r, r; r == nil {
+	d.rules[name], l.changes.rules[name] = r, r
+	if r == nil {
 		delete(d.rules, name)
 	}
 }

@@ -136,7 +136,8 @@ func (m *Machine) noteDamage(f *stateFile, err error) error {
 		}
 		return err
 	}
-	if err = f.classify(err); f.checksummed.Load() && m.file.Load() == f {
+	err = f.classify(err)
+	if f.checksummed.Load() && m.file.Load() == f {
 		return m.haltOnDamage(err)
 	}
 	return err

@@ -34,7 +34,8 @@ func (m *Machine) ExpectMark() (done func()) {
 	s := &m.marks
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.expected++; s.kept == nil {
+	s.expected++
+	if s.kept == nil {
 		s.kept = map[uint64]*mark{}
 	}
 	return sync.OnceFunc(func() {

@@ -75,7 +75,8 @@ func (m *Machine) Unreadable() []*kv.Damage { return m.findings.list() }
 // Unreadable. A state file without checksums cannot verify a value, and returns kv.ErrNoRecord. Safe for
 // concurrent use.
 func (m *Machine) ReadValue(id, key []byte) (record []byte, err error) {
-	if err = kv.ErrNoRecord; m.Checksummed() {
+	err = kv.ErrNoRecord
+	if m.Checksummed() {
 		record, err = m.View().KV.ReadRecord(id, key)
 	}
 	if errors.Is(err, kv.ErrCompacted) || errors.Is(err, kv.ErrFutureRevision) || !m.Checksummed() {

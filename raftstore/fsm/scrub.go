@@ -94,7 +94,8 @@ func (f *stateFile) scrubBuckets() (read int, more bool, err error) {
 			}
 			return c.Keys(name, nil, nil, false)
 		})
-		if read = c.Bytes(); err != nil {
+		read = c.Bytes()
+		if err != nil {
 			return err
 		}
 		return digest.Verify(tx)

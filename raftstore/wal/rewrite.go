@@ -67,7 +67,8 @@ func fillSegment(file *os.File, info segmentInfo, last uint64, read func(uint64,
 		if _, err := out.Write(b.bytes); err != nil {
 			return s, err
 		}
-		if s.added(b); s.end > maxRewrite {
+		s.added(b)
+		if s.end > maxRewrite {
 			return s, errors.New("the log is too large")
 		}
 	}

@@ -133,7 +133,8 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 			if s.crc != uint32(size) || len(s.faults) > 0 {
 				return stopChecksum, at, nil
 			}
-			if s.commit(); s.index > 0 {
+			s.commit()
+			if s.index > 0 {
 				return stopSealed, s.offset, nil
 			}
 			continue

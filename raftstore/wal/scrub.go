@@ -174,7 +174,8 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 	first := bad.MinIndex
 	for index := first; index <= last; index++ {
 		if s.readIntact(index, new(raft.Log)) != nil {
-			if first = index + 1; index >= min(keep, last) {
+			first = index + 1
+			if index >= min(keep, last) {
 				return "", fmt.Errorf("entry %d is lost", index)
 			}
 		}

@@ -56,7 +56,8 @@ func Examine(dir string) (*Survey, error) {
 	if s.Damage != nil {
 		return s, nil
 	}
-	if _, last := r.span(); s.Last >= s.First { // without a torn write
+	_, last := r.span()
+	if s.Last >= s.First { // without a torn write
 		s.Last = max(last, s.First-1)
 	}
 	s.Complete = true

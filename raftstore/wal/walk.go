@@ -42,7 +42,8 @@ func walkSegment(data []byte, base uint64) *segmentWalk {
 	if rest := trimZeros(data); len(rest) > 0 {
 		w.used = int64(len(trimZeros(rest[:len(rest)-1])))
 	}
-	if at := w.follow(); !w.complete {
+	at := w.follow()
+	if !w.complete {
 		w.resume(at)
 	}
 	return w

@@ -49,7 +49,8 @@ func readContent(path string) (c Content, err error) {
 		if bytes.Equal(chunk[:n], zeros[:n]) && (n == 0 || len(c.Data) > 0) {
 			break
 		}
-		if c.Data = append(c.Data, chunk[:n]...); err != nil {
+		c.Data = append(c.Data, chunk[:n]...)
+		if err != nil {
 			break
 		}
 	}

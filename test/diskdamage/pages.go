@@ -46,7 +46,8 @@ func LiveRecords(file []byte) (records []Record, err error) {
 			start := at + int(le.Uint32(file[at+4:]))
 			value := start + int(le.Uint32(file[at+8:]))
 			end := value + int(le.Uint32(file[at+12:]))
-			switch key := string(file[start:value]); {
+			key := string(file[start:value])
+			switch {
 			case le.Uint32(file[at:]) == 0:
 				records = append(records, Record{bucket, key, file[value:end], start, end})
 			case le.Uint64(file[value:]) == 0: // an inline bucket

@@ -107,7 +107,7 @@ const (
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
 	"api":           6600,
-	"bench":         9200,
+	"bench":         9300,
 	"daemon":        5600,
 	"kv":            9300,
 	"member":        6000,

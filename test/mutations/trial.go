@@ -39,7 +39,8 @@ func hunt(ctx context.Context, clean *tree, p patch) (catch, error) {
 		if err != nil {
 			return catch{}, err
 		}
-		if took += run.took; len(run.suspects) > 0 {
+		took += run.took
+		if len(run.suspects) > 0 {
 			c, err := confirm(ctx, clean, buggy, t, run)
 			c.took = took
 			return c, err

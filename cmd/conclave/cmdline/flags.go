@@ -41,7 +41,8 @@ func (l *Line) takeFlag(args []string) (int, error) {
 		l.Flags = append(l.Flags, settings.Given{Name: flag.name, Value: "true", Bare: true})
 		return 1, nil
 	case len(args) < 2:
-		if l.Awaits = flag.name; l.meansWriteOut(flag.name) {
+		l.Awaits = flag.name
+		if l.meansWriteOut(flag.name) {
 			l.Awaits = writeOutFlag
 		}
 		return 0, exit.Failf(l.usageCode(), "flag needs an argument: %s", spelled)

@@ -131,7 +131,8 @@ var debugLog sync.Once
 
 // SetClientLog enables grpc's verbose log if --debug is given. By default grpc logs only errors.
 func SetClientLog(c *cli.Context) {
-	if w := c.App.ErrWriter; c.Bool("debug") {
+	if c.Bool("debug") {
+		w := c.App.ErrWriter
 		debugLog.Do(func() { grpclog.SetLoggerV2(grpclog.NewLoggerV2WithVerbosity(w, w, w, 4)) })
 	}
 }

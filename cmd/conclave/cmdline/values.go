@@ -35,7 +35,8 @@ func canonical(app *cli.App, f cli.Flag, value string) (string, error) {
 			return strconv.FormatInt(n, 10), nil
 		}
 		_, err = strconv.ParseInt(value, 0, 64)
-		if advice = duration.CountAdvice(f.Unit); strings.HasPrefix(value, "-") {
+		advice = duration.CountAdvice(f.Unit)
+		if strings.HasPrefix(value, "-") {
 			return "", errors.New(advice)
 		}
 	case *cli.IntFlag, *cli.Int64Flag:

@@ -36,7 +36,8 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 		case t.quote != 0 && b == t.quote:
 			t.quote = 0
 		case b == '\\' && escapes(shell, t.quote, next):
-			if i++; next != "" && next[0] != '\n' {
+			i++
+			if next != "" && next[0] != '\n' {
 				word = append(word, next[0])
 			}
 		case t.quote == '\'':
@@ -73,7 +74,8 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 			}
 			word = append(word, home...)
 		default:
-			if word = append(word, b); strings.IndexByte(breaks, b) >= 0 {
+			word = append(word, b)
+			if strings.IndexByte(breaks, b) >= 0 {
 				t.kept = len(word)
 			}
 		}

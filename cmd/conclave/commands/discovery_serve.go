@@ -42,7 +42,8 @@ func serveDiscovery(ctx context.Context, o discoveryService) error {
 			return fmt.Errorf("--listen-discovery-urls %s: %w", u.String(), err)
 		}
 		defer ln.Close() //nolint:errcheck // Serve usually has closed it
-		if listeners[i] = ln; u.Scheme == "https" {
+		listeners[i] = ln
+		if u.Scheme == "https" {
 			listeners[i] = tls.NewListener(ln, o.TLS)
 		}
 	}

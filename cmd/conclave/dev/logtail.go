@@ -59,7 +59,8 @@ func lastMessageOf(tail string) string {
 			rest = append(rest, fmt.Sprintf("%s=%v", key, value))
 		}
 	}
-	if slices.Sort(rest); len(rest) > 0 {
+	slices.Sort(rest)
+	if len(rest) > 0 {
 		words += " (" + strings.Join(rest, ", ") + ")"
 	}
 	return clip(words)

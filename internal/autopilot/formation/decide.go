@@ -139,7 +139,8 @@ func obstacle(self Status, v View) string {
 		}
 		names[h.Name] = true
 	}
-	switch silent := strings.Join(v.Silent, ", "); {
+	silent := strings.Join(v.Silent, ", ")
+	switch {
 	case len(v.Silent) > self.Size/2:
 		return fmt.Sprintf("%s do not respond, and could be the quorum of a cluster; start them or, only if those hosts no longer exist, remove them from discovery", silent)
 	case len(v.Silent) > 0 && !v.SilenceLasted:

@@ -54,7 +54,8 @@ func (e *AmbiguousError) Error() string { return e.text }
 
 // Choose returns the branch to restore. Error: *AmbiguousError.
 func (t *Tree) Choose(r Request) (c Choice, err error) {
-	if c.tree = t; r.Copy { // earlier copies are at the destination
+	c.tree = t
+	if r.Copy { // earlier copies are at the destination
 		c.tree = t.Source()
 	} else if !r.Manual && r.To != "" && slices.Contains(t.targets(), r.To) {
 		return c, fmt.Errorf("--restore-to %q is left over from an earlier restore, as recorded in %s; remove the flag to restore the newest state, or specify a new time with its date", r.To, t.names())
@@ -83,7 +84,8 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 	// A copy replaces the earlier copies at the destination. If each host has its own destination, the hosts
 	// would list different ones, so they are ignored.
 	for _, b := range t.filter(func(b *Branch) bool { return r.Copy && slices.Contains(b.stores, 1) && !t.listings[1].Store.Own }) {
-		if c.Newest = max(c.Newest, b.End.Revision, b.First); b.Copy {
+		c.Newest = max(c.Newest, b.End.Revision, b.First)
+		if b.Copy {
 			c.next.abandon(b)
 		}
 	}

@@ -63,7 +63,8 @@ func (t *Tree) group() {
 	}
 	for _, b := range t.Branches {
 		b.Sort()
-		if b.Segments = slices.Compact(b.Segments); len(b.Snapshots) == 0 {
+		b.Segments = slices.Compact(b.Segments)
+		if len(b.Snapshots) == 0 {
 			b.First = b.Segments[0].After
 		}
 	}

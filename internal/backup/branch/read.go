@@ -48,7 +48,8 @@ func Read(ctx context.Context, stores ...Store) (*Tree, error) {
 	for i, s := range stores {
 		l := &listings[i]
 		var err error
-		if l.Store = s; i > 0 && s.Name == stores[0].Name {
+		l.Store = s
+		if i > 0 && s.Name == stores[0].Name {
 			l.Catalog = listings[0].Catalog
 		} else if l.Catalog, err = segment.List(ctx, s); err != nil {
 			return nil, fmt.Errorf("list %s: %w", s.Name, err)

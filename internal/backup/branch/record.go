@@ -114,7 +114,8 @@ func (r *Record) supersede(id string, end Mark) {
 	if r.Supersedes == nil {
 		r.Supersedes = map[string]Mark{}
 	}
-	if r.Supersedes[id] = end.reach(r.Supersedes[id]); len(r.Supersedes) > maxAncestry {
+	r.Supersedes[id] = end.reach(r.Supersedes[id])
+	if len(r.Supersedes) > maxAncestry {
 		oldest := id
 		for other, at := range r.Supersedes {
 			if at.Time.Before(r.Supersedes[oldest].Time) {

@@ -43,10 +43,12 @@ func (t *Tracker) takeBaseline(ctx context.Context) {
 		return
 	}
 	leads, changed := t.o.Member.Leads()
-	if t.baseline = nil; t.o.Store.Own {
+	t.baseline = nil
+	if t.o.Store.Own {
 		leads, changed = true, nil
 	}
-	if now := t.o.Now(); leads && t.sync(ctx) == nil {
+	now := t.o.Now()
+	if leads && t.sync(ctx) == nil {
 		t.baseline = &baseline{t.o.Member.State(), now, changed}
 	}
 }

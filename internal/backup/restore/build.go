@@ -116,7 +116,8 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	}
 	fact("Restorable window: %s to %s", point(r.Window.First), point(end))
 	fact("Target: %s, starting from %s", point(r.At), r.Base)
-	if last := r.Windows[len(r.Windows)-1]; r.Source != r.Choice.Head {
+	last := r.Windows[len(r.Windows)-1]
+	if r.Source != r.Choice.Head {
 		fact("Lost: all writes after the target, up to %s, and any later ones", point(last.Last))
 	} else if max(last.Last.Revision, last.Beyond.Revision) > r.At.Revision {
 		newest := last.Last

@@ -74,7 +74,8 @@ func ChooseIn(tree *branch.Tree, r Request) (p Plan, err error) {
 	if p.Choice, err = tree.Choose(r.Request); err != nil {
 		return p, err
 	}
-	if p.Windows = p.Choice.Head.Windows(); r.BadTime != nil {
+	p.Windows = p.Choice.Head.Windows()
+	if r.BadTime != nil {
 		return p, fmt.Errorf("--restore-to: %w; the last restorable point is %s", r.BadTime, p.Windows[len(p.Windows)-1].Last)
 	}
 	p.Source, p.Window, err = p.Choice.Window(p.target())

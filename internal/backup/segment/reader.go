@@ -219,7 +219,8 @@ func (c *cursor) frame(f frame) error {
 		if e.Index <= c.at.Index {
 			continue
 		}
-		if c.at = e.ID(); e.Revision > 0 {
+		c.at = e.ID()
+		if e.Revision > 0 {
 			c.good = Point{e.Index, e.Revision, e.Time}
 		}
 		if !c.yield(e, nil) || e.Index == c.end {

@@ -54,7 +54,8 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 		w.plain = binary.AppendUvarint(append(w.plain, e.Type), e.Term)
 		w.plain = binary.AppendVarint(w.plain, id.Time-h.Last.Time)
 		w.plain = append(binary.AppendUvarint(w.plain, uint64(len(e.Data))), e.Data...)
-		if h.Last = id; e.Index == to.Index {
+		h.Last = id
+		if e.Index == to.Index {
 			h.Revision = to.Revision
 		} else if len(w.plain) < frameBytes {
 			continue

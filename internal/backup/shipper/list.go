@@ -86,7 +86,8 @@ func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.segments = append(list, s.own(c.Segments)...); from == 0 {
+	l.segments = append(list, s.own(c.Segments)...)
+	if from == 0 {
 		l.series, l.at = series, begun
 	}
 	return c.Others, nil

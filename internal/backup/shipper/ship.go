@@ -168,7 +168,8 @@ func (s *Shipper) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if applied, _ := s.o.Member.Applied(); forked || found.Tip.Index == 0 {
+	applied, _ := s.o.Member.Applied()
+	if forked || found.Tip.Index == 0 {
 		found = Progress{Tip: applied, Since: applied.Index}
 	}
 	s.advance(found)

@@ -353,7 +353,8 @@ func (s *Shipper) report(ctx context.Context, err error) {
 	case err != nil && was == "":
 		s.o.Log.Error().Err(err).Int64("revision", s.progress.Tip.Revision).Msg("continuous backup failed; retrying")
 	}
-	if s.stats.Failure = ""; err != nil {
+	s.stats.Failure = ""
+	if err != nil {
 		s.stats.Failure = err.Error()
 		s.stats.Failures++
 	}

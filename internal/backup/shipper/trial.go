@@ -116,7 +116,8 @@ func (s *Shipper) copyForTrial(from, to segment.Position) {
 	if err == nil {
 		err = os.Rename(s.path(file), s.path(filepath.Join(trialDir, copied.String())))
 	}
-	if t.written += copied.Size; err != nil {
+	t.written += copied.Size
+	if err != nil {
 		t.err = fmt.Errorf("copy a segment: %w", err)
 	}
 }

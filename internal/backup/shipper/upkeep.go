@@ -72,7 +72,8 @@ func (s *Shipper) keepUp(ctx context.Context) {
 			if err != nil && s.stats.Upkeep == "" {
 				s.o.Log.Warn().Err(err).Msg("cannot merge, delete or check backup segments; retrying")
 			}
-			if s.stats.Upkeep = ""; err != nil {
+			s.stats.Upkeep = ""
+			if err != nil {
 				s.stats.Upkeep, last = err.Error(), time.Time{}
 			}
 		})
@@ -207,8 +208,10 @@ func (u *upkeep) check(ctx context.Context) error {
 	if len(list) == 0 && len(u.damaged) == 0 {
 		return nil
 	}
-	if recent := slices.IndexFunc(list, func(s segment.Stored) bool { return time.Since(s.To) < checkEvery }); u.checkedAt.IsZero() {
-		if u.checked = u.o.Member.Base(); recent >= 0 {
+	recent := slices.IndexFunc(list, func(s segment.Stored) bool { return time.Since(s.To) < checkEvery })
+	if u.checkedAt.IsZero() {
+		u.checked = u.o.Member.Base()
+		if recent >= 0 {
 			u.checked = min(u.checked, list[recent].First-1)
 		}
 	}

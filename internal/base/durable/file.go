@@ -122,7 +122,8 @@ func SyncDir(path string) error {
 		return err
 	}
 	err = d.Sync()
-	if cerr := d.Close(); err == nil {
+	cerr := d.Close()
+	if err == nil {
 		err = cerr
 	}
 	if err != nil {

@@ -99,7 +99,8 @@ func (o *outlet) write() {
 		o.mu.Unlock()
 		o.flush(lines, lost)
 		close(written)
-		if o.spare = lines; cap(lines) > mostWaiting/16 {
+		o.spare = lines
+		if cap(lines) > mostWaiting/16 {
 			o.spare = nil
 		}
 	}

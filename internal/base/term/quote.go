@@ -25,7 +25,8 @@ var notPlain = regexp.MustCompile(`[^ -&(-[\]-~][0-9a-fA-F]*`)
 func ShellJoin(words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
-		if quoted[i] = ShellQuote(word); !IsPrintable(word) {
+		quoted[i] = ShellQuote(word)
+		if !IsPrintable(word) {
 			quoted[i] = "$'" + notPlain.ReplaceAllStringFunc(word, func(s string) string {
 				return strings.ReplaceAll(fmt.Sprintf(" % x", s), " ", `\x`)
 			}) + "'"

@@ -95,7 +95,8 @@ func Fit(text string, width, hang int) string {
 	for line := range strings.SplitSeq(text, "\n") {
 		rest := strings.TrimLeft(line, " ")
 		head := cmp.Or(columnStart.FindString(line), line[:len(line)-len(rest)])
-		if rest = line[len(head):]; textWidth(line) <= width {
+		rest = line[len(head):]
+		if textWidth(line) <= width {
 			out = append(out, line)
 			continue
 		}

@@ -206,7 +206,8 @@ func (s Store) Get(name string) (Context, error) {
 	if err == nil {
 		err = json.Unmarshal(text, &c)
 	}
-	if c.Name = name; err == nil {
+	c.Name = name
+	if err == nil {
 		err = c.Check()
 	}
 	if err != nil {

@@ -179,7 +179,8 @@ func (r *reconciler) syncLeases(ctx context.Context) error {
 	var unknown []int64
 	for _, l := range list.Leases {
 		id := int64(l.ID)
-		if src[id] = true; !r.leases[id] {
+		src[id] = true
+		if !r.leases[id] {
 			unknown = append(unknown, id)
 		}
 	}

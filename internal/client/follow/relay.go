@@ -65,7 +65,8 @@ func (r *relay) run(ctx context.Context, cluster *clientv3.Client, stderr io.Wri
 		addresses, warning := r.findAddresses(ctx, cluster)
 		r.updateStreams(ctx, running, addresses)
 		if warning != lastWarning && ctx.Err() == nil {
-			if lastWarning = warning; warning != "" {
+			lastWarning = warning
+			if warning != "" {
 				fmt.Fprintln(stderr, warning)
 			}
 		}

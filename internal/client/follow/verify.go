@@ -205,7 +205,8 @@ func keysAsOf(from *offline.Source, revision int64) (map[string]int64, error) {
 			if err := proto.Unmarshal(last.GetValue(), &kv); err != nil {
 				return nil, fmt.Errorf("the source's snapshot is corrupt at revision %d: %w", last.GetMain(), err)
 			}
-			if keys[string(kv.Key)] = last.GetMain(); last.GetDeleted() {
+			keys[string(kv.Key)] = last.GetMain()
+			if last.GetDeleted() {
 				delete(keys, string(kv.Key))
 			}
 		}

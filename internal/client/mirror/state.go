@@ -60,7 +60,8 @@ type state struct {
 
 // loadState reads the state file, if there is one, and verifies that it can be written.
 func (m *mirror) loadState(file string) error {
-	if m.stateFile = file; file == "" {
+	m.stateFile = file
+	if file == "" {
 		if m.prune {
 			fmt.Fprintln(m.stderr, "Warning: without --state-file, --prune cannot detect whether the source was restored or replaced since the last run")
 		}

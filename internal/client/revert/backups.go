@@ -88,7 +88,8 @@ func (b *Backups) list(ctx context.Context) (err error) {
 			b.own = o
 		}
 	}
-	if b.head = b.own; b.Named != (backup.Name{}) {
+	b.head = b.own
+	if b.Named != (backup.Name{}) {
 		if b.head = b.tree.Containing(b.Named); b.head == nil {
 			return fmt.Errorf("%s has no backup %s", b.Store.Name, b.Named)
 		}

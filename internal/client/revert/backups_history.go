@@ -59,7 +59,8 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 			return fork, err
 		}
 		b.Notef("%s", boundary(parent, child))
-		if fork = (Fork{Revision: child.First}); child.Cause == branch.Rollback {
+		fork = Fork{Revision: child.First}
+		if child.Cause == branch.Rollback {
 			fork.ParentEnd = parent.End.Time
 		}
 		if after != Beginning {

@@ -162,7 +162,8 @@ func (t *Tree) link() {
 	for t.last != &t.Entry {
 		t.closeLast()
 	}
-	if t.trim(); !t.opts.BySize {
+	t.trim()
+	if !t.opts.BySize {
 		slices.SortFunc(t.largest, byName)
 	}
 	for _, e := range t.largest {

@@ -52,7 +52,8 @@ func BackupStore(c Config) (s branch.Store, ok bool, err error) {
 	if err == nil {
 		s, err = branch.StoreOf(opened, c.BackupTo)
 	}
-	if s.Own = own; err != nil {
+	s.Own = own
+	if err != nil {
 		return s, false, fmt.Errorf("--backup-to: %w", err)
 	}
 	return s, true, nil

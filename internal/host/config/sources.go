@@ -87,7 +87,8 @@ func (c Config) validatePeerSource() error {
 			given = append(given, fmt.Sprintf("--%s %q", s.Flag, v))
 		}
 	}
-	if last := len(flags) - 1; len(given) > 1 {
+	if len(given) > 1 {
+		last := len(flags) - 1
 		return fmt.Errorf(`%w. Choose one of %s or %s (given: %s)`,
 			ErrPeerSources, strings.Join(flags[:last], ", "), flags[last], strings.Join(given, " and "))
 	}

@@ -167,7 +167,8 @@ func (d *Dir) stage(ctx context.Context, cfg RestoreConfig, id Identity) (r Rest
 		Snapshot: cfg.Snapshot, Members: id.Configuration(), Level: id.Restore.level(),
 		SkipHash: cfg.SkipHash, Bump: cfg.Bump, NewCAs: cfg.NewCAs, Prepare: prepare, Progress: cfg.Progress, Logger: cfg.Log,
 	}, func(found offline.Restored, id *Identity) string {
-		if id.Origin = originOf(branch.Restore, 0, found, cfg.Bump); id.Restore != nil {
+		id.Origin = originOf(branch.Restore, 0, found, cfg.Bump)
+		if id.Restore != nil {
 			id.Origin = new(branch.Record)
 			id.Restore.Claim, *id.Origin = r.Backup.Origin(found.Revision, time.Now())
 		}

@@ -124,7 +124,8 @@ func (c *Candidate) lookUp() (size int) {
 	}
 	listed, err := c.watcher.Latest()
 	if size = int(c.h.Config.ClusterSize); size == 0 { // all listed hosts found the cluster
-		if size = len(listed.Peers); err == nil && len(listed.Missing) > 0 {
+		size = len(listed.Peers)
+		if err == nil && len(listed.Missing) > 0 {
 			err = errors.New(strings.Join(listed.Missing, "; "))
 		}
 	}

@@ -72,7 +72,8 @@ type Outcome struct {
 // New returns a Candidate for a host whose data directory is locked and loaded.
 func New(o Options) *Candidate {
 	c := &Candidate{o: o, h: o.Host, evidence: o.Host.Evidence(), self: o.Host.Self()}
-	if c.evidence.RefusedID = o.RefusedID; o.Refusal != nil {
+	c.evidence.RefusedID = o.RefusedID
+	if o.Refusal != nil {
 		c.evidence.Refusal = o.Refusal.Error()
 	}
 	return c
@@ -223,7 +224,8 @@ func (c *Candidate) round(ctx context.Context) (step start.Step, err error) {
 		return step, ctx.Err()
 	}
 	c.timeSilence()
-	if step = start.Decide(*e); c.watcher == nil {
+	step = start.Decide(*e)
+	if c.watcher == nil {
 		return step, nil
 	}
 	if next, changed := c.record.Apply(step.Formation); changed {

@@ -72,14 +72,16 @@ func (e *Result) evidence(ctx context.Context, known doctor.Peers) (ev start.Evi
 	}
 	defer probe.client.Close()
 	probe.client.Timeout = host.ReportTimeout
-	if ev = h.Evidence(); !h.Fresh {
+	ev = h.Evidence()
+	if !h.Fresh {
 		ev.Discovery = e.listed()
 		h.Survey(ctx, probe.client, &ev, host.AsMember(ev))
 		return ev, nil
 	}
 
 	ev.Settings.Name, ev.Settings.PeerURLs, ev.Discovery = known.Name, known.PeerURLs, host.Planned(h.Config, known.Plan)
-	if ev.Dir.Peers = nil; e.removed.Removed != "" {
+	ev.Dir.Peers = nil
+	if e.removed.Removed != "" {
 		ev.Dir.Content, ev.Dir.Member, ev.Dir.Cluster = start.Removed, e.removed.MemberID, e.removed.Cluster()
 	}
 	if ev.Record, err = h.Membership(known.Name); err != nil {

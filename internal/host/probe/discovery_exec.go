@@ -28,7 +28,8 @@ func (e *Result) InheritedVariables(ctx context.Context) (names []string, err er
 	if len(names) == 0 {
 		return nil, nil
 	}
-	if _, err := e.peers(); e.host.Fresh { // it has run the command
+	_, err = e.peers()
+	if e.host.Fresh { // it has run the command
 		return names, err
 	}
 	source, err := e.host.Source(true)

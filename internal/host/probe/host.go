@@ -208,7 +208,8 @@ func (e *Result) Keys() (doctor.Keys, error) {
 	h := e.host
 	out := doctor.Keys{SecretFile: h.Config.ClusterSecretFile, RecoveryKeyFile: h.Config.RecoveryKeyFile, HostKeyFile: config.HostKeyFile(h.Config)}
 	own, err := h.UsesBuiltInCA()
-	if out.BuiltIn = own || h.Config.JoinTokenFile != ""; err != nil || !own {
+	out.BuiltIn = own || h.Config.JoinTokenFile != ""
+	if err != nil || !own {
 		return out, err
 	}
 	o, err := h.RenewerOptions(0)

@@ -36,7 +36,8 @@ func (e Evidence) running() []Peer {
 // awaitedBy reports whether the peer is founding a cluster with this host, or has founded it with a
 // majority before this host started.
 func (e Evidence) awaitedBy(p Peer) bool {
-	switch plan := e.Discovery.Plan; {
+	plan := e.Discovery.Plan
+	switch {
 	case !p.runs() || e.onlyJoins():
 		return false
 	case e.Settings.Restore: // once the peer has run, this host must join instead

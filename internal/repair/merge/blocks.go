@@ -30,7 +30,8 @@ func (m *merge) block(ctx context.Context, block uint64, want digest.Sum) ([]ite
 	for i, src := range m.sources {
 		var live, found []item
 		heads(ctx, src, block, block, func(it item) {
-			if found = append(found, it); it.Good {
+			found = append(found, it)
+			if it.Good {
 				live = append(live, it)
 			}
 		})

@@ -127,7 +127,8 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 			changes = append(changes, digest.Sum{}.Minus(sumOf(rowsOf(n))))
 		}
 		for _, page := range m.own.others {
-			if n := m.own.node(page); withReached || !reached.Has(page) {
+			n := m.own.node(page)
+			if withReached || !reached.Has(page) {
 				all, changes = append(all, n), append(changes, sumOf(rowsOf(n)))
 			}
 		}

@@ -258,7 +258,8 @@ func (f *file) walk(header []byte, fn func(page uint64, n node)) {
 	seen := f.newSet()
 	for next := []uint64{boltfile.BucketRoot(header)}; len(next) > 0; {
 		page := next[len(next)-1]
-		if next = next[:len(next)-1]; page >= f.pages() || page < boltfile.FirstPage || seen.Has(page) {
+		next = next[:len(next)-1]
+		if page >= f.pages() || page < boltfile.FirstPage || seen.Has(page) {
 			continue
 		}
 		seen.Add(page)

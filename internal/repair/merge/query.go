@@ -70,7 +70,8 @@ func valueOf(rows []item, key string) []byte {
 // newest version.
 func (f *file) answer(v *version, q query, yield func(item) bool) {
 	if v == nil {
-		if v = (&version{}); len(f.versions) > 0 {
+		v = &version{}
+		if len(f.versions) > 0 {
 			v = f.versions[0]
 		}
 	}

@@ -134,7 +134,8 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 			if in != previous || !runs {
 				changes = append(changes, digest.Sum{})
 			}
-			if change[i] = len(changes); in&1 != 0 {
+			change[i] = len(changes)
+			if in&1 != 0 {
 				changes[len(changes)-1].Remove(c.Hash)
 			} else {
 				changes[len(changes)-1].Add(c.Hash)

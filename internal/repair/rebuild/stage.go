@@ -186,7 +186,8 @@ func (s *Stage) examine() (err error) {
 	case errors.Is(err, raftstore.ErrDiverged):
 		return err
 	case err != nil && !s.logDamaged:
-		if s.Cause, s.logDamaged = errors.Join(s.Cause, err), true; !LogDamaged(err) {
+		s.Cause, s.logDamaged = errors.Join(s.Cause, err), true
+		if !LogDamaged(err) {
 			return s.Cause
 		}
 	}

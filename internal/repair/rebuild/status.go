@@ -156,7 +156,8 @@ func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
 		if answer := answers[p.id]; answer != nil {
 			p = *answer
 		}
-		if p.failures = s.failures[p.id]; p.id != s.Self {
+		p.failures = s.failures[p.id]
+		if p.id != s.Self {
 			peers = append(peers, p)
 		}
 	}

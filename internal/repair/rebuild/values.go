@@ -112,7 +112,8 @@ func (s *Stage) fetchValue(ctx context.Context, h *halt, f *facts) (_ repairlog.
 	if !s.values.usable {
 		return repairlog.Repair{}, false, nil
 	}
-	if s.values.open(s); s.values.machine == nil {
+	s.values.open(s)
+	if s.values.machine == nil {
 		return repairlog.Repair{}, false, nil
 	}
 	m := s.values.machine

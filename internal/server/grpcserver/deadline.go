@@ -60,7 +60,8 @@ func (c *call) expired() bool { return !c.deadline.IsZero() && time.Until(c.dead
 // resetAt has a stream reset if it is still open at t; the zero time means never. The connection has one
 // timer, for the earliest of these times, so most calls do not touch it. c.mu is held.
 func (c *conn) resetAt(call *call, t time.Time) {
-	if call.expires = 0; !t.IsZero() {
+	call.expires = 0
+	if !t.IsZero() {
 		call.expires = max(int64(t.Sub(c.born)), 1)
 		c.expireAt(call.expires)
 	}
@@ -101,7 +102,8 @@ func (c *conn) expire() {
 			next = call.expires
 		}
 	}
-	if c.expiryAt = 0; next != 0 {
+	c.expiryAt = 0
+	if next != 0 {
 		c.expireAt(next)
 	}
 }

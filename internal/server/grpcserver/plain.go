@@ -169,7 +169,8 @@ func (x *exchange) SetReadDeadline(t time.Time) error {
 	if x.readWake != nil {
 		x.readWake.Stop()
 	}
-	if x.readBy = t; !t.IsZero() && !x.closed {
+	x.readBy = t
+	if !t.IsZero() && !x.closed {
 		x.readWake = time.AfterFunc(time.Until(t), x.s.came.notify)
 	}
 	return nil

@@ -170,7 +170,8 @@ func (r *request) note(md metadata.MD, f hpack.HeaderField) *refusal {
 	value := f.Value
 	switch {
 	case f.Name == "grpc-encoding":
-		if r.encoding = value; value == "identity" {
+		r.encoding = value
+		if value == "identity" {
 			r.encoding = ""
 		}
 		return nil

@@ -51,7 +51,8 @@ func (c *call) openStream() {
 
 func (c *call) runStream() {
 	var err error
-	switch m := c.request.method; {
+	m := c.request.method
+	switch {
 	case c.request.plain != nil:
 		c.stream.servePlain()
 	case c.expired():

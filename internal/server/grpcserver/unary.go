@@ -98,7 +98,8 @@ func (c *call) decode(b []byte) error {
 	m := c.request.method
 	// The generated code decodes the message, and gives it to capture.
 	_, err := m.unary.Handler(m.service, c, func(v any) error { return c.unmarshalOnly(b, v) }, capture)
-	if c.body = nil; err != nil {
+	c.body = nil
+	if err != nil {
 		c.fail(err)
 		return nil
 	}

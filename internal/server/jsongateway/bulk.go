@@ -121,7 +121,8 @@ func (c *jsonCounter) count(b byte) {
 		if last > protowire.DefaultRecursionLimit { // encoding/json refuses this depth
 			return
 		}
-		if c.open = append(c.open, 0); b == '[' {
+		c.open = append(c.open, 0)
+		if b == '[' {
 			c.open[last+1] = 1
 		}
 	case '}', ']':

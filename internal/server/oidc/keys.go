@@ -71,7 +71,8 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 		keys, err := s.fetch(context.WithoutCancel(ctx), k.rule) // other requests share the result
 		k.mu.Lock()
 		close(k.running)
-		if k.running, k.tried, k.err = nil, s.o.Now(), err; err == nil {
+		k.running, k.tried, k.err = nil, s.o.Now(), err
+		if err == nil {
 			k.keys, k.fetched = keys, k.tried
 		} else if errors.Is(err, errNoKeys) { // the issuer has withdrawn them all
 			k.fetched = time.Time{}

@@ -43,8 +43,10 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 		if w.from != w.next {
 			w.ask(w.from, read)
 		}
-		if w.next = 0; before.size == most && w.size == most {
-			if w.next = w.from + most; w.from < before.from {
+		w.next = 0
+		if before.size == most && w.size == most {
+			w.next = w.from + most
+			if w.from < before.from {
 				w.next = w.from - most
 			}
 			w.ask(w.next, read)

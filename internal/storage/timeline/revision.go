@@ -26,7 +26,8 @@ func Revision(at time.Time, r *conclavepb.LookupResponse) (int64, error) {
 	case conclavepb.LookupOutcome_LOOKUP_OUTCOME_FOUND:
 		return r.GetRevision(), nil
 	case conclavepb.LookupOutcome_LOOKUP_OUTCOME_TOO_EARLY:
-		if err = ErrTooEarly; r.GetEarliestTime() != 0 {
+		err = ErrTooEarly
+		if r.GetEarliestTime() != 0 {
 			err = fmt.Errorf("%w; the earliest available time is %s", err, Format(time.Unix(r.GetEarliestTime(), 0).In(at.Location())))
 		}
 	case conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN:

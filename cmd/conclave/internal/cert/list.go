@@ -40,7 +40,8 @@ func certListCommand() *cli.Command {
 				}),
 				Screen: func(w io.Writer) error {
 					err := printing.List(certificateTable(r.GetCertificates(), s.Names(cl), time.Now()), "No certificates.")(w)
-					if _, rules := loginRuleTables(r.GetLoginRules()); err == nil && len(r.GetLoginRules()) > 0 {
+					_, rules := loginRuleTables(r.GetLoginRules())
+					if err == nil && len(r.GetLoginRules()) > 0 {
 						err = cmp.Or(term.Fprint(w, "\n"), rules.Print(w))
 					}
 					return err

@@ -198,7 +198,8 @@ func (r *certRenewal) report(text string, renewed bool, cert *x509.Certificate) 
 
 // findKey locates the file that contains the key.
 func (r *certRenewal) findKey(text []byte) error {
-	switch beside := strings.TrimSuffix(r.file, filepath.Ext(r.file)) + "-key.pem"; {
+	beside := strings.TrimSuffix(r.file, filepath.Ext(r.file)) + "-key.pem"
+	switch {
 	case r.key != "":
 	case certificate.HasKey(text):
 		r.key = r.file
@@ -229,7 +230,8 @@ func (r *certRenewal) connect(do func(context.Context, *session.Session, *client
 	if err != nil {
 		return err
 	}
-	if secure := &s.TLS; r.c.String("cert") == "" { // not the context's: its cluster may be another one
+	if r.c.String("cert") == "" { // not the context's: its cluster may be another one
+		secure := &s.TLS
 		s.UseCertificate(r.file, r.key)
 		if secure.Cacert == "" {
 			secure.Cacert = r.ca()

@@ -88,7 +88,8 @@ func observeMember(ctx context.Context, metricsURL string) rolloutMember {
 func checkRollout(all []rolloutMember, allowMore, restarts bool) error {
 	members, lastReady := 0, -1
 	for i, m := range all {
-		if members = max(members, m.members); m.ready {
+		members = max(members, m.members)
+		if m.ready {
 			lastReady = i
 		}
 	}

@@ -58,7 +58,8 @@ func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) 
 		return nil, exit.Failf(exit.BadArgs, "invalid --leased-keys %q: use skip, include or detach", j.Leases)
 	}
 	if session.WantsJSON(c) {
-		if j.notes = c.App.ErrWriter; !c.IsSet("limit") {
+		j.notes = c.App.ErrWriter
+		if !c.IsSet("limit") {
 			j.limit = 0
 		}
 	}
@@ -174,7 +175,8 @@ func (j *planJob) apply(plan *revert.Plan) error {
 	if ctx.Err() != nil && err != nil {
 		err = errors.New("interrupted")
 	}
-	switch base := strconv.FormatInt(result.Base, 10); {
+	base := strconv.FormatInt(result.Base, 10)
+	switch {
 	case result.Uncertain:
 		fmt.Fprintf(j.notes, "More keys may have been written. To undo the %s and any later changes to these keys, run:\n  %s\n",
 			j.verb, j.revertLine("--to-rev", base))

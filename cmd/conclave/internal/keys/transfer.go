@@ -132,7 +132,8 @@ func runImport(c *cli.Context) error {
 			return nil, err
 		}
 		fmt.Fprintf(j.notes, "Importing into %q would create %d, change %d and delete %s.\n", prefix, plan.Created, plan.Changed, printing.Count(plan.Deleted, "key"))
-		if j.result["kept"] = plan.Kept; plan.Kept > 0 {
+		j.result["kept"] = plan.Kept
+		if plan.Kept > 0 {
 			fmt.Fprintf(j.notes, "Keeping %s that the source lacks; see --prune.\n", printing.Count(plan.Kept, "key"))
 		}
 		return plan, nil

@@ -100,7 +100,8 @@ func treeSummary(t *tree.Tree, db *pb.StatusResponse) string {
 	if t.Omitted > 0 {
 		summary = fmt.Sprintf("... and %d more, none larger; --limit 0 lists all\n", t.Omitted) + summary
 	}
-	if quota := "none"; db != nil {
+	if db != nil {
+		quota := "none"
 		if db.DbSizeQuota > 0 {
 			quota = printing.BytesText(db.DbSizeQuota)
 		}

@@ -62,7 +62,8 @@ func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
 		if len(args) > 0 {
 			return req, errWatchConflict
 		}
-		if args = []string{env.key}; env.end != "" {
+		args = []string{env.key}
+		if env.end != "" {
 			args = append(args, env.end)
 		}
 	}

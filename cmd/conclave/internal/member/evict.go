@@ -136,7 +136,8 @@ func removalNeedsItsVote(members []*etcdpb.Member, m *etcdpb.Member, down []stri
 		if !votes(o) {
 			continue
 		}
-		if voters++; o.GetID() != m.GetID() && !slices.Contains(down, client.MemberLabel(o)) {
+		voters++
+		if o.GetID() != m.GetID() && !slices.Contains(down, client.MemberLabel(o)) {
 			others++
 		}
 	}

@@ -71,7 +71,8 @@ func resolveReadmit(ctx context.Context, cl *clientv3.Client, arg string) (targe
 	}
 	uses := map[string]int{}
 	for _, m := range list.Members {
-		if uses[m.GetName()]++; m.GetID() == id {
+		uses[m.GetName()]++
+		if m.GetID() == id {
 			name = m.GetName()
 		}
 	}

@@ -86,7 +86,8 @@ func (s *Session) identify() {
 // UseCertificate replaces the session's client certificate, also in the commands that messages recommend.
 func (s *Session) UseCertificate(cert, key string) {
 	s.TLS.Cert, s.TLS.Key, s.Settings.Cert, s.Settings.Key, s.ownCert = cert, key, cert, key, true
-	if name, _ := s.Settings.Certificate(); s.Auth == nil {
+	name, _ := s.Settings.Certificate()
+	if s.Auth == nil {
 		s.Identity = Identity{name, cert}
 	}
 }

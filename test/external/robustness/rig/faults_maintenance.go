@@ -58,7 +58,8 @@ func (c *Cluster) compact(ctx context.Context, m *member) (revision int64, err e
 		if resp.GetHeader().GetRevision() <= max(1, revision) {
 			return errors.New("no client writes")
 		}
-		if revision = resp.GetHeader().GetRevision(); c.o.Compact != nil {
+		revision = resp.GetHeader().GetRevision()
+		if c.o.Compact != nil {
 			return c.o.Compact(ctx, revision)
 		}
 		_, err = kv.Compact(ctx, &pb.CompactionRequest{Revision: revision})
