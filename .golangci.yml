@@ -1,4 +1,4 @@
-# Run by `make lint`, at the version pinned in the Makefile. The import rules
+# Run by `make lint`, at the version pinned in .ci/tool. The import rules
 # are in test/floorplan, as tests.
 version: "2"
 

@@ -19,7 +19,7 @@ jobs:
   test:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     # .ci/run needs Debian 12 and root. The tests create network namespaces, mount FUSE file
     # systems, and leave killed processes for an init process to reap.
     container:

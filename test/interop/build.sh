@@ -1,8 +1,8 @@
 #!/bin/sh
-# Builds the real etcd, etcdctl, etcdutl and cfssl into bin/interop/, at the versions in go.mod.
+# Builds the real etcd, etcdctl and etcdutl into bin/interop/, at the versions in go.mod.
 # Programs that were built from the same go.mod are kept.
 #   FORCE=1     builds them again
-#   NO_CFSSL=1  leaves out cfssl, which takes a minute
+#   TEST_SLOW=1 adds cfssl, which only a slow test needs
 #   STEP_CA=1   adds step-ca from test/stepca, which takes several minutes
 set -eu
 
@@ -16,7 +16,7 @@ for tool in etcd=go.etcd.io/etcd/server/v3 etcdctl=go.etcd.io/etcd/etcdctl/v3 et
 	step-ca=github.com/smallstep/certificates/cmd/step-ca; do
 	name=${tool%%=*}
 	pkg=${tool#*=}
-	case $name in cfssl*) [ -z "${NO_CFSSL:-}" ] || continue ;; esac
+	case $name in cfssl*) [ -n "${TEST_SLOW:-}" ] || continue ;; esac
 	cd "$here"
 	tags=
 	if [ "$name" = step-ca ]; then

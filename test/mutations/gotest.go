@@ -54,7 +54,7 @@ func (tr *tree) plant(ctx context.Context, p patch) error {
 func (tr *tree) goCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir, cmd.WaitDelay = filepath.Join(tr.root, dir), time.Second
-	cmd.Env = append(cmd.Environ(), "TEST_LONG=1")
+	cmd.Env = append(cmd.Environ(), "TEST_LONG=1", "TEST_SLOW=")
 	if tr.goflags != "" {
 		cmd.Env = append(cmd.Env, "GOFLAGS="+tr.goflags)
 	}

@@ -41,8 +41,8 @@ type options struct {
 // run tries the patches and prints the table. It returns an error unless all bugs are caught.
 func run(ctx context.Context, o options) error {
 	dir := filepath.Join(o.root, patchDir)
-	skipped, err := skippedInCI(o.root)
-	if err == nil && len(o.names) == 0 {
+	var err error
+	if len(o.names) == 0 {
 		o.names, err = patchNames(dir)
 	}
 	if err != nil {
@@ -82,7 +82,7 @@ func run(ctx context.Context, o options) error {
 		}
 		caught++
 		ci := "no"
-		if c.inCI(skipped) {
+		if c.inCI() {
 			ci = "yes"
 			inCI++
 		}

@@ -137,7 +137,7 @@ func TestRun_results(t *testing.T) {
 		{"invalid", "./toy", "-const answer = 42\n", "ERROR", "does not compile"},
 		{"outdated", "./toy", "-answer = 42\n", "ERROR", "matches 0 places"},
 	}
-	files := map[string]string{"go.mod": "module toy\n\ngo 1.26\n", ".ci/run": "", "toy/toy.go": toyCode, "toy/toy_test.go": toyTests}
+	files := map[string]string{"go.mod": "module toy\n\ngo 1.26\n", "toy/toy.go": toyCode, "toy/toy_test.go": toyTests}
 	for _, c := range cases {
 		files[filepath.Join(patchDir, c.name+".patch")] = "Bug: b\nTry: " + c.tries + "\n+++ b/toy/toy.go\n@@ -3 +3 @@\n" + c.hunk
 	}
@@ -163,16 +163,5 @@ func TestRun_results(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(table.String(), log.String())
-	}
-}
-
-func TestCatch_skippedInCI(t *testing.T) {
-	skipped, err := skippedInCI(top)
-	if err != nil || len(skipped) == 0 {
-		t.Fatalf("found no skipped tests in .ci/run: %v", err)
-	}
-	interop := try{tags: "interop"}
-	if (catch{try: interop, test: skipped[0]}).inCI(skipped) || !(catch{try: interop, test: "TestOther"}).inCI(skipped) {
-		t.Errorf("CI skips exactly %v", skipped)
 	}
 }

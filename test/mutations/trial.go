@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"time"
 )
@@ -73,19 +70,8 @@ func confirm(ctx context.Context, clean, buggy *tree, t try, first testRun) (cat
 	return catch{}, fmt.Errorf("%s failed once, but not when repeated\n%s", strings.Join(first.suspects, ", "), first.output)
 }
 
-// skippedInCI returns the interop tests of which .ci/run skips all or a part.
-func skippedInCI(root string) (tests []string, err error) {
-	script, err := os.ReadFile(filepath.Join(root, ".ci", "run"))
-	if err != nil {
-		return nil, err
-	}
-	setting := regexp.MustCompile(`INTEROP_SKIP='[^']*'`).Find(script)
-	return regexp.MustCompile(`Test\w+`).FindAllString(string(setting), -1), nil
-}
-
 // inCI reports whether CI runs the test in this form. CI runs the tests of the main module, with and
 // without the tag interop, but without their flags.
-func (c catch) inCI(skipped []string) bool {
-	return len(c.try.flags) == 0 && (c.try.tags == "" || c.try.tags == "interop") &&
-		!slices.ContainsFunc(skipped, func(name string) bool { return strings.HasPrefix(c.test, name) })
+func (c catch) inCI() bool {
+	return len(c.try.flags) == 0 && (c.try.tags == "" || c.try.tags == "interop")
 }

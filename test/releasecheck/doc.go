@@ -1,19 +1,20 @@
-// Command releasecheck runs the suites of make release-check and make full, and records their results.
+// Command releasecheck runs the suites of suites.yaml for the Makefile, and the stages of .ci/run.
+// Run it from the top of the repository.
 //
-//	releasecheck [-full] [-only "SUITE..."] SUITE...
+//	releasecheck list                print the suites
+//	releasecheck run SUITE...        run suites, or groups of them, on the terminal
+//	releasecheck check [SUITE...]    make release-check
+//	releasecheck full [SUITE...]     make full: the same, one at a time and in their default sizes
+//	releasecheck stage NAME SCRIPT   run a stage of CI, and omit the output of tests that pass
 //
-// Run it from the top of the repository. Each suite is a make target, and the Makefile passes the list.
-// suites.txt has their sizes and time limits, which -full ignores. The results, the logs and the report are
-// in bin/release-check, or in bin/full.
+// check and full keep their results, logs and report in bin/release-check and bin/full. A result belongs
+// to a commit, so the work tree must be clean. They run the suites that have no result for the current
+// commit. If suites are named, they run those, and keep the latest results of the others, whatever their
+// commit. The exit status is 1 unless every suite has passed.
 //
-// A result belongs to a commit, so the work tree must be clean. By default, the command runs the suites that
-// have no result for the current commit. With -only, it runs the named suites, and keeps the latest results
-// of the others, whatever their commit. The exit status is 1 unless every suite has passed.
+// Tests run with -v, so that their skips are in the output. In check, full and stage, a skip is a failure
+// unless its category allows it (see testkit.SkipCategory). So is a package in which no test ran.
 //
-// Tests run with -v, so that their skips are in the log. A skip fails its suite unless skips.txt lists it.
-// So does a package in which no test ran. A suite is not repeated if the suite ci has passed, and has run
-// the same commands.
-//
-// It owns one goroutine for each lane of suites.txt, and one that waits for signals. Each suite is a process
-// group, which is killed when the suite ends.
+// It owns one goroutine for each lane or stage, and one that waits for signals. Each script is a process
+// group, which is killed when the script exits.
 package main

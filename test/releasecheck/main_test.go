@@ -12,31 +12,42 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// fakeSuites append their names to bin/ran. Files in bin make them fail or hang.
-const fakeSuites = `
-ran = @echo $@$(SIZE) >>bin/ran; test ! -e bin/fail-$@
-a b new:
-	$(ran)
-	@test ! -e bin/hang-$@ || { (trap '' TERM; touch bin/hanging; exec sleep 600) 3>bin/fifo & wait; }
-ci: shared
-	$(ran)
-shared:
-	echo shared >>bin/ran
-hangs:
-	@exec sleep 600
-edits:
-	@echo >>Makefile
-commits:
-	@git commit -q --allow-empty -m more
-skips:
-	@printf '=== RUN   TestA\n    a_test.go:1: needs root\n--- SKIP: TestA (0.00s)\n'
-environment:
-	@test -z "$(T)" && test "$$TEST_LONG" = 1 && echo "$$GOFLAGS" | grep -q -e -test.v
-`
+// ran is a script that appends a name to bin/ran. Files in bin make it fail or hang.
+func ran(name string) string {
+	return strings.ReplaceAll(`
+		echo NAME${SIZE:-} >>bin/ran
+		test ! -e bin/fail-NAME
+		test ! -e bin/hang-NAME || { (trap '' TERM; touch bin/hanging; exec sleep 600) 3>bin/fifo & wait; }`, "NAME", name)
+}
+
+// skipping is a script that prints a skipped test.
+func skipping(message string) string {
+	return `printf '=== RUN   TestA\n    a_test.go:1: ` + message + `\n--- SKIP: TestA (0.00s)\n'`
+}
+
+func inLane(lane string) plan { return plan{Lane: lane, Limit: 5 * time.Minute} }
+
+var fakeSuites = table{
+	{
+		Name: "a", Group: "soak", Run: ran("a"), Sizes: map[string]string{"SIZE": "9"},
+		Check: plan{Lane: laneFirst, Limit: 5 * time.Minute, Sizes: map[string]string{"SIZE": "1"}},
+	},
+	{Name: "b", Group: "soak", Run: ran("b"), Check: inLane(laneLow)},
+	{Name: "new", Run: ran("new"), Check: inLane(laneMain)},
+	{Name: "shared", Run: ran("shared"), Check: inLane(laneCI)},
+	{Name: "benchmark", Run: ran("benchmark")},
+	{Name: "hangs", Run: "exec sleep 600", Check: plan{Lane: laneFirst, Limit: 50 * time.Millisecond}},
+	{Name: "edits", Run: "echo >>.gitignore", Check: inLane(laneMain)},
+	{Name: "commits", Run: "git commit -q --allow-empty -m more", Check: inLane(laneMain)},
+	{Name: "skips", Run: skipping("[host] needs root"), Check: inLane(laneMain)},
+	{Name: "stalls", Run: skipping("[inconclusive] stalled"), Check: inLane(laneMain)},
+	{Name: "environment", Run: `[[ -z $MAKEFLAGS && $TEST_LONG = 1 && $GOFLAGS = *-test.v* ]]`, Check: inLane(laneMain)},
+}
 
 type repository struct {
 	t    *testing.T
@@ -50,24 +61,19 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func needMake(t *testing.T) {
-	if _, err := exec.LookPath("make"); err != nil {
-		t.Skip("make is not installed")
-	}
-}
-
 func newRepository(t *testing.T) repository {
-	needMake(t)
+	for _, program := range []string{"bash", "git"} {
+		if _, err := exec.LookPath(program); err != nil {
+			testkit.SkipHost(t, "%s is not installed", program)
+		}
+	}
 	r := repository{t, t.TempDir()}
 	r.git("init", "-q")
 	for key, value := range map[string]string{"user.name": "test", "user.email": "test@example.com", "commit.gpgsign": "false"} {
 		r.git("config", key, value)
 	}
-	r.write("Makefile", fakeSuites)
 	r.write(".gitignore", "/bin\n")
 	r.write("bin/ran", "")
-	r.write(suitesFile, "ci first 1m 5m\na first 1m 5m SIZE=1\nb low 1m 5m\nhangs first 1s 50ms\n")
-	r.write(skipsFile, "# None.\n")
 	r.commit()
 	return r
 }
@@ -102,7 +108,7 @@ func (r repository) check(o options, ran string, patterns ...string) {
 	r.write("bin/ran", "")
 	var out strings.Builder
 	o.root, o.out = r.root, &out
-	if err := run(r.t.Context(), o); err != nil {
+	if err := runCheck(r.t.Context(), o); err != nil {
 		out.WriteString("error: " + err.Error())
 	}
 	text, err := os.ReadFile(r.path("bin/ran"))
@@ -121,7 +127,12 @@ func (r repository) check(o options, ran string, patterns ...string) {
 const success = `suites passed.\n\z`
 
 func suites(names string, only ...string) options {
-	return options{suites: strings.Fields(names), only: only}
+	o := options{only: only}
+	for name := range strings.FieldsSeq(names) {
+		s, _ := fakeSuites.find(name)
+		o.table = append(o.table, s)
+	}
+	return o
 }
 
 func TestRun_recordsEachResult(t *testing.T) {
@@ -134,7 +145,7 @@ func TestRun_recordsEachResult(t *testing.T) {
 	must(t, os.Remove(r.path("bin/fail-a")))
 	r.check(suites("new a"), "", `^a +FAILED`)
 	r.check(suites("new a", "a"), "a1", `^a: an earlier run on the same commit failed`, success)
-	r.check(options{suites: []string{"b", "a"}, full: true}, "b a", `bin/full/a\.`, success)
+	r.check(options{table: suites("b a").table, full: true}, "b a9", `bin/full/a\.`, success)
 }
 
 func TestRun_afterAFix(t *testing.T) {
@@ -144,7 +155,7 @@ func TestRun_afterAFix(t *testing.T) {
 	r.check(suites("a b", "b"), "b", `^a +ok +`+before, `^b +ok +`+after, success)
 	r.check(suites("a b new", "b"), "b", `^new +NOT RUN`, `error: .* T='new'`)
 	r.check(suites("a b"), "a1", `^a +ok +`+after, success)
-	r.check(suites("a b", "c"), "", `error: there is no suite "c"`)
+	r.check(suites("a b", "c"), "", `error: the check has no suite "c"`)
 }
 
 func TestRun_resumesAfterAnInterruption(t *testing.T) {
@@ -157,7 +168,7 @@ func TestRun_resumesAfterAnInterruption(t *testing.T) {
 		defer cancel()
 		o.root, o.out = r.root, io.Discard
 		done := make(chan error, 1)
-		go func() { done <- run(ctx, o) }()
+		go func() { done <- runCheck(ctx, o) }()
 		fifo, err := os.Open(r.path("bin/fifo"))
 		must(t, err)
 		defer fifo.Close()
@@ -197,24 +208,53 @@ func TestRun_timeLimit(t *testing.T) {
 
 func TestRun_skips(t *testing.T) {
 	r := newRepository(t)
-	r.write(skipsFile, "a needs root\nskips needs a disk\n")
-	r.commit()
-	r.check(suites("skips a"), "a1", `^skips +UNEXPECTED SKIP`, `^skips: unexpected skip of TestA: needs root`, `error: .* T='skips'`)
-	r.write(skipsFile, "a,skips needs root\n")
-	r.commit()
-	r.check(suites("skips a", "a"), "a1", `^skips +ok +\w+ +\d+s +1 `, `SIZE=1\n\n2 of 2 `+success)
-	r.write(skipsFile, "?* needs\n")
-	r.commit()
-	r.check(suites("skips a", "a"), "a1", `^skips: no result for TestA: needs root`, success)
+	r.check(suites("skips"), "", `^skips +UNEXPECTED SKIP`, `^skips: unexpected skip of TestA: \[host\] needs root`, `error: .* T='skips'`)
+	r.check(suites("stalls"), "", `^stalls +ok +\w+ +\d+s +1 `, `^stalls: no result for TestA`, success)
 }
 
 func TestRun_repeatsNothingOfCI(t *testing.T) {
 	r := newRepository(t)
-	r.check(suites("ci shared a"), "shared ci a1", `^shared +ok, part of ci .*/ci\.`, success)
-	r.check(suites("ci shared a", "shared"), "shared", `^shared +ok +\w{8}`)
-	r.write("bin/fail-ci", "")
-	r.commit()
-	r.check(suites("ci shared"), "shared ci shared", `^ci +FAILED`)
+	r.check(suites("shared benchmark a"), "a1", "1 of 1 "+success)
+	r.check(suites("shared benchmark a", "shared"), "shared", "2 of 2 "+success)
+}
+
+func TestRunDirectly_selectsAndSizesSuites(t *testing.T) {
+	r := newRepository(t)
+	o := options{root: r.root, table: fakeSuites, out: io.Discard}
+	must(t, runDirectly(t.Context(), o, []string{"soak", "interop-test", "benchmark"}))
+	t.Setenv("SIZE", "5")
+	r.write("bin/fail-a", "")
+	for _, names := range [][]string{{"a", "new"}, {"b", "unknown"}, nil} {
+		if runDirectly(t.Context(), o, names) == nil {
+			t.Errorf("%q succeeded", names)
+		}
+	}
+	const want = "a9\nb\nshared\nbenchmark\na5\nnew5\n"
+	if got, err := os.ReadFile(r.path("bin/ran")); string(got) != want {
+		t.Errorf("these suites ran: %q (%v), want %q", got, err, want)
+	}
+}
+
+func TestRunStage_result(t *testing.T) {
+	o := options{root: newRepository(t).root, table: fakeSuites, out: io.Discard}
+	for script, passes := range map[string]bool{
+		"true":                                                  true,
+		"false; true":                                           false,
+		skipping("[short] large"):                               true,
+		skipping("[slow] large"):                                true,
+		skipping("[inconclusive] stalled"):                      true,
+		skipping("[suite] b: takes minutes"):                    true,
+		skipping("[suite] a: the suite that is running"):        false,
+		skipping("[suite] benchmark: not in the release check"): false,
+		skipping("[suite] unknown: takes minutes"):              false,
+		skipping("[host] needs root"):                           false,
+		skipping("[long] set TEST_LONG"):                        false,
+		skipping("no category"):                                 false,
+	} {
+		if err := runStage(t.Context(), o, suite{Name: "a", Run: script}); (err == nil) != passes {
+			t.Errorf("%s: the stage returned %v", script, err)
+		}
+	}
 }
 
 func TestRun_environment(t *testing.T) {
@@ -246,8 +286,45 @@ ok  	example.com/empty	0.1s [no tests to run]
     --- SKIP: TestB/two (0.00s)
 ok  	example.com/last	0.1s
 `
-	want := []skip{{"example.com/empty", "no tests to run in example.com/empty"}, {"TestA", ""}, {"TestB/one", "first reason"}, {"TestB/two", "second reason"}}
-	if got := findSkips(log); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+	want := []skip{{"example.com/empty", "no tests to run"}, {"TestA", ""}, {"TestB/one", "first reason"}, {"TestB/two", "second reason"}}
+	if got, err := readOutput(strings.NewReader(log), io.Discard); !slices.Equal(got.skips, want) {
+		t.Errorf("got %q (%v), want %q", got.skips, err, want)
+	}
+}
+
+func TestReadOutput_printsWhatNeedsAttention(t *testing.T) {
+	const log = `=== RUN   TestPasses
+    a_test.go:1: noise
+=== RUN   TestFails/case
+    a_test.go:2: wrong value
+        in two lines
+--- FAIL: TestFails (0.00s)
+    --- FAIL: TestFails/case (0.00s)
+--- PASS: TestPasses (0.00s)
+=== RUN   TestStalls
+    a_test.go:3: [inconclusive] stalled
+--- SKIP: TestStalls (0.00s)
+=== RUN   TestHangs
+    a_test.go:4: last words
+panic: test timed out
+FAIL	example.com/a	0.1s
+    indented by another program
+`
+	var brief strings.Builder
+	got, err := readOutput(strings.NewReader(log), &brief)
+	if err != nil || got.passed != 1 || got.failed != 1 || got.skipped != 1 {
+		t.Errorf("got %+v (%v), want one test with each result", got, err)
+	}
+	for _, want := range []string{"wrong value", "in two lines", "last words", "panic:", "FAIL\texample.com/a", "another program"} {
+		if !strings.Contains(brief.String(), want) {
+			t.Errorf("the output lacks %q:\n%s", want, &brief)
+		}
+	}
+	if strings.Contains(brief.String(), "noise") {
+		t.Errorf("the output has the log of a test that passed:\n%s", &brief)
+	}
+	// The release check reads the brief output of CI.
+	if again, _ := readOutput(strings.NewReader(brief.String()), io.Discard); !slices.Equal(again.skips, got.skips) {
+		t.Errorf("the brief output has the skips %q, want %q", again.skips, got.skips)
 	}
 }

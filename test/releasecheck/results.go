@@ -18,7 +18,6 @@ import (
 
 const (
 	statusPassed   = "ok"
-	statusInCI     = "ok, part of ci"
 	statusFailed   = "FAILED"
 	statusTimedOut = "TIMED OUT"
 	// These two appear only in the report.
@@ -97,7 +96,7 @@ func (c *check) latest(suite string) result {
 }
 
 func (c *check) statusOf(r result) string {
-	if unexpected, _ := c.classifySkips(r); r.Status == statusPassed && len(unexpected) > 0 {
+	if _, expected := c.table.reviewSkips(r.Suite, r.Skips); r.Status == statusPassed && !expected {
 		return statusSkipped
 	}
 	return cmp.Or(r.Status, statusNotRun)
@@ -110,10 +109,11 @@ func (c *check) report() (string, error) {
 	fmt.Fprintf(&text, "make %s at commit %s\n\n", c.target(), c.commit)
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SUITE\tRESULT\tCOMMIT\tTIME\tSKIPS\tLOG\tSIZE")
-	for _, name := range c.suites {
+	for _, s := range c.suites {
+		name := s.Name
 		r := c.latest(name)
 		status := c.statusOf(r)
-		if status != statusPassed && status != statusInCI {
+		if status != statusPassed {
 			open = append(open, name)
 		}
 		if status == statusNotRun {
@@ -136,14 +136,8 @@ func (c *check) report() (string, error) {
 }
 
 // notesOn lists the skips that need attention, and earlier failures on the same commit, which suggest a flaky test.
-func (c *check) notesOn(r result) (notes []string) {
-	unexpected, inconclusive := c.classifySkips(r)
-	for _, s := range unexpected {
-		notes = append(notes, fmt.Sprintf("%s: unexpected skip of %s: %s", r.Suite, s.Test, s.Message))
-	}
-	for _, s := range inconclusive {
-		notes = append(notes, fmt.Sprintf("%s: no result for %s: %s", r.Suite, s.Test, s.Message))
-	}
+func (c *check) notesOn(r result) []string {
+	notes, _ := c.table.reviewSkips(r.Suite, r.Skips)
 	for _, old := range c.journal.results {
 		earlierRun := old.Suite == r.Suite && old.Commit == r.Commit && old.Log != r.Log
 		if earlierRun && (old.Status == statusFailed || old.Status == statusTimedOut) {

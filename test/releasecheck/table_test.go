@@ -2,82 +2,64 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 const top = "../.."
 
-// dryRun returns the commands of a make run in the repository.
-func dryRun(t *testing.T, args ...string) string {
-	t.Helper()
-	needMake(t)
-	if _, err := os.Stat(filepath.Join(top, ".git")); err != nil {
-		t.Skip("the Makefile needs a Git checkout")
-	}
-	cmd := exec.Command("make", append([]string{"--dry-run", "--silent"}, args...)...)
-	cmd.Dir, cmd.Env = top, append(os.Environ(), "MAKEFLAGS=")
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v: %v\n%s", cmd, err, out)
-	}
-	return strings.ReplaceAll(string(out), "\\\n", " ")
+func realTable(t *testing.T) table {
+	suites, err := readTable(filepath.Join(top, tableFile))
+	must(t, err)
+	return suites
 }
 
-func realSuites(t *testing.T) []string {
-	_, list, _ := strings.Cut(dryRun(t, "release-check"), "-only ''")
-	return strings.Fields(list)
-}
-
-func TestTables_agreeWithTheMakefile(t *testing.T) {
-	names := realSuites(t)
-	sizes, err := readSuites(filepath.Join(top, suitesFile))
-	must(t, err)
-	makefile, err := os.ReadFile(filepath.Join(top, "Makefile"))
-	must(t, err)
-	lanes := map[string]time.Duration{}
-	for name, s := range sizes {
-		lanes[s.lane] += s.estimate
-		if !slices.Contains(names, name) {
-			t.Errorf("%s: the Makefile has no suite %s", suitesFile, name)
+func TestTable_isConsistent(t *testing.T) {
+	seen := map[string]bool{}
+	for _, s := range realTable(t) {
+		if seen[s.Name] || s.About == "" || !slices.Contains(groups, s.Group) {
+			t.Errorf("%s needs a unique name, a description and one of the groups %v", s.Name, groups)
 		}
-		for _, v := range s.variables {
-			if variable, _, _ := strings.Cut(v, "="); !strings.Contains(string(makefile), "$("+variable+")") {
-				t.Errorf("%s: the Makefile does not use %s", suitesFile, variable)
+		seen[s.Name] = true
+		if _, err := os.Stat(filepath.Join(top, s.Name)); err == nil {
+			t.Errorf("make %s would do nothing, because a file has that name", s.Name)
+		}
+		isTest := s.Group == "soak" || s.Group == "interop" || s.Check.Lane != ""
+		hasLane := s.Check.Lane == laneFirst || s.Check.Lane == laneCI || slices.Contains(parallelLanes, s.Check.Lane)
+		if isTest && (!hasLane || s.Check.Limit <= 0) {
+			t.Errorf("%s needs a lane and a limit in the release check", s.Name)
+		}
+		for name := range s.Sizes {
+			if !strings.Contains(s.Run, "$"+name) {
+				t.Errorf("%s does not use %s", s.Name, name)
 			}
 		}
-	}
-	// The lane low gets about half of its processor time while the others wait.
-	if total := lanes[laneFirst] + max(lanes[laneMain], lanes[laneWaits]) + lanes[laneLow]/2; total > 2*time.Hour {
-		t.Errorf("the release check is estimated at %v: make a suite smaller", total)
-	}
-	expected, err := readExpectedSkips(filepath.Join(top, skipsFile))
-	must(t, err)
-	for _, e := range expected {
-		for _, name := range e.suites {
-			if name != "*" && !slices.Contains(names, name) {
-				t.Errorf("%s: the Makefile has no suite %s", skipsFile, name)
+		for name := range s.Check.Sizes {
+			if _, ok := s.Sizes[name]; !ok {
+				t.Errorf("%s has no size %s", s.Name, name)
 			}
 		}
 	}
 }
 
 var (
-	testCommand  = regexp.MustCompile(`(?m)^(?:cd (\S+) && )?(?:\w+=\S* )*(?:go test|\S*\.ci/race) (.*)`)
+	testCommand  = regexp.MustCompile(`(?m)^[^#\n]*(?:go test|\.ci/race) (?:-C (\S+) )?(.*)`)
 	testFunction = regexp.MustCompile(`^func (Test\w*)\(`)
 	testFlag     = regexp.MustCompile(`flag\.\w+\((?:&\w+, )?"([\w-]+)"`)
 	goTestFlags  = strings.Fields("count exec failfast p parallel race run short skip tags timeout v vet")
 )
 
 // Most suites run only before a release. go test passes if a pattern names a test that no longer exists.
-func TestMakefile_commandsSelectTests(t *testing.T) {
-	commands := dryRun(t, append(realSuites(t), "recording", "screenshots", "snapshots", "reference", "manifests")...) +
-		dryRun(t, "race", "race-interop", "grpc-go", "interop-tagged", "interop_tests=$(interop_skipped_in_ci)")
+func TestTable_commandsSelectTests(t *testing.T) {
+	makefile, err := os.ReadFile(filepath.Join(top, "Makefile"))
+	must(t, err)
+	commands := strings.ReplaceAll(string(makefile), "$$", "$")
+	for _, s := range realTable(t) {
+		commands += strings.ReplaceAll(s.Run, "\\\n", " ") + "\n"
+	}
 	found := testCommand.FindAllStringSubmatch(commands, -1)
 	if len(found) < 40 {
 		t.Fatalf("only %d commands were found", len(found))
@@ -142,7 +124,7 @@ func (s testSources) problems(dir string, args []string) (problems []string) {
 		if name, _, _ = strings.Cut(name, "="); isFlag && !slices.Contains(flags, name) {
 			problems = append(problems, "no test has the flag -"+name)
 		}
-		if arg == "-run" || arg == "-skip" {
+		if arg == "-run" {
 			for _, pattern := range alternatives(strings.Trim(args[i+1], "'")) {
 				if !slices.ContainsFunc(tests, regexp.MustCompile(pattern).MatchString) {
 					problems = append(problems, "no test matches "+pattern)

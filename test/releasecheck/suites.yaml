@@ -1,0 +1,407 @@
+# Every suite of the project. `make NAME` runs one, and `make release-check` runs all that have a lane.
+#
+#   group  where make help lists the suite
+#   run    a bash script. It starts at the top of the repository, and stops at the first error. TEST_LONG is set,
+#          and go test is verbose and uses no cached result.
+#   sizes  the script's variables and their defaults. Override one as in: make kills KILL_ROUNDS=5
+#   check  how the release check runs the suite: its lane, its time limit, and smaller sizes. The suites of
+#          a lane run one after the other. The lanes are:
+#
+#     first  alone, before the next three lanes start together
+#     main   tests that depend on timing
+#     waits  tests that mostly wait
+#     low    builds, and tests that only compute; they run at a lower priority
+#     ci     run by make interop in .ci/run, and therefore not repeated
+
+- name: ci
+  group: other
+  about: All stages of .ci/run, with the tests that are too slow for CI (Debian 12, root)
+  run: TEST_SLOW=1 .ci/run
+  check: {lane: first, limit: 90m}
+
+- name: interop-tagged
+  group: interop
+  about: All tests with the build tag interop (Debian 12, root)
+  run: test/interop/run.sh
+  check: {lane: ci, limit: 40m}
+
+- name: kvdiff
+  group: interop
+  about: Package kv responds like etcd's store
+  run: go test -C test/external/kvdiff ./...
+  check: {lane: ci, limit: 10m}
+
+- name: h2spec
+  group: interop
+  about: The gRPC server conforms to HTTP/2
+  run: cd test/external/h2spec && ../../../.ci/race ./...
+  check: {lane: ci, limit: 10m}
+
+- name: faultfs
+  group: interop
+  about: The fault-injecting file system works (root, /dev/fuse)
+  run: cd test/external/faultfs && ../../../.ci/race ./...
+  check: {lane: ci, limit: 10m}
+
+- name: release-test
+  group: interop
+  about: Release builds are reproducible
+  run: go test -C deploy/release ./...
+  check: {lane: ci, limit: 15m}
+
+- name: acme
+  group: interop
+  about: A member obtains its server certificate from step-ca
+  run: |
+    STEP_CA=1 test/interop/build.sh
+    go test -tags interop ./test/cluster -run '^TestACME_stepCA$'
+  check: {lane: low, limit: 40m}
+
+- name: certlint
+  group: interop
+  about: Certificates pass zlint's RFC checks
+  run: go test -C test/external/certlint ./...
+  check: {lane: low, limit: 15m}
+
+- name: console
+  group: interop
+  about: The console in Chromium (installs chromium and libnss3-tools if missing)
+  run: |
+    { command -v chromium && command -v certutil; } >/dev/null || .ci/install chromium libnss3-tools
+    go test -C test/external/console -timeout 15m . -keys $CONSOLE_KEYS
+  sizes: {CONSOLE_KEYS: 1000000}
+  check: {lane: main, limit: 20m, sizes: {CONSOLE_KEYS: 50000}}
+
+- name: patroni
+  group: interop
+  about: Patroni fails over PostgreSQL after its watch is interrupted (Debian 12)
+  run: |
+    .ci/install
+    go test -tags interop ./test/cluster -timeout 0 -run '^TestPatroni_failover$' -patroni
+  check: {lane: waits, limit: 15m}
+
+- name: chart-test
+  group: interop
+  about: The Helm chart renders correctly with every pair of values
+  run: |
+    helm=$(.ci/tool helm)
+    KUBERNETES="$helm" go test -C test/external/deploy -run '^(TestChart_|TestManifests_)' .
+  check: {lane: ci, limit: 20m}
+
+- name: deploy-test
+  group: interop
+  about: The Kubernetes, container and firewall files in deploy (root)
+  run: |
+    kubernetes=$(.ci/tool kubernetes)
+    .ci/install runc umoci skopeo podman
+    KUBERNETES="$kubernetes" go test -C test/external/deploy -timeout 30m ./...
+  check: {lane: waits, limit: 30m}
+
+- name: packages
+  group: interop
+  about: The packages on clean hosts, and their units under systemd (Debian 12)
+  run: |
+    .ci/install debootstrap qemu-system-x86 cpio systemd-container
+    go test -tags interop ./test/cluster -timeout 0 -run '^TestPackageRoot$' -packages
+  check: {lane: main, limit: 40m}
+
+- name: robustness-test
+  group: interop
+  about: A few rounds under etcd's robustness validators, which must also reject falsified histories
+  run: go test -C test/external/robustness ./...
+  check: {lane: ci, limit: 10m}
+
+- name: kubernetes-storage
+  group: interop
+  about: The storage tests of the Kubernetes API server (minutes to compile)
+  run: go test -C test/kubernetes .
+  check: {lane: low, limit: 40m}
+
+- name: login
+  group: interop
+  about: The recipes of docs/login.md, with kube-apiserver and npm's oidc-provider as issuers (needs curl, jq and openssl)
+  run: |
+    make interop-programs
+    kubernetes=$(.ci/tool kubernetes)
+    test/interop/node-client.sh test/login/testdata oidc-provider
+    go test ./test/login -kubernetes "$kubernetes" -node-modules "$PWD/bin/oidc-provider/node_modules"
+  check: {lane: waits, limit: 15m}
+
+- name: simulation
+  group: soak
+  about: Formation and autopilot, then consensus, under fault schedules in fake time (1,200 a minute on two cores)
+  run: |
+    go test ./internal/autopilot -timeout 0 -run '^TestSimulation$' -schedules $SCHEDULES -first $FIRST
+    go test ./raftstore -timeout 0 -run '^TestSimulation$' -schedules $SCHEDULES -first $FIRST
+  sizes: {SCHEDULES: 100000, FIRST: 10000}
+  check: {lane: low, limit: 20m, sizes: {SCHEDULES: 1000}}
+
+- name: fuzz
+  group: soak
+  about: Go's fuzzer runs each fuzz target below FUZZ_DIRS for FUZZ_TIME
+  run: test/fuzz.sh $FUZZ_TIME $FUZZ_DIRS
+  sizes: {FUZZ_TIME: 1m, FUZZ_DIRS: .}
+  check: {lane: low, limit: 90m, sizes: {FUZZ_TIME: 15s}}
+
+- name: partitions
+  group: soak
+  about: Network partitions cause no stale read and no lost write
+  run: go test ./test/cluster -run '^TestCluster_partitionRounds$' -rounds $PARTITION_ROUNDS
+  sizes: {PARTITION_ROUNDS: 100}
+  check: {lane: main, limit: 10m, sizes: {PARTITION_ROUNDS: 50}}
+
+- name: heavy
+  group: soak
+  about: Expensive requests on 200,000 keys cause no leader change
+  run: go test ./test/cluster -run '^TestCluster_heavyRequests$' -heavybatches 48
+  check: {lane: main, limit: 10m}
+
+- name: recoveries
+  group: soak
+  about: Recovery after two of three disks are destroyed under load
+  run: go test ./test/cluster -timeout 0 -parallel 2 -run '^TestRecover_twoOfThreeDisks$' -recoveries $RECOVERIES
+  sizes: {RECOVERIES: 50}
+  check: {lane: main, limit: 10m, sizes: {RECOVERIES: 15}}
+
+- name: kills
+  group: soak
+  about: kill -9 during batches, commits, compaction and defragmentation loses nothing
+  run: |
+    make interop-programs
+    go test -tags interop ./test/cluster -timeout 0 -run '^TestStages_killedInTheMiddle$' -stagerounds $KILL_ROUNDS
+  sizes: {KILL_ROUNDS: 200}
+  check: {lane: main, limit: 10m, sizes: {KILL_ROUNDS: 24}}
+
+- name: trials
+  group: soak
+  about: Crashes, disk faults and kills, with conclave and with etcd
+  run: |
+    make interop-programs
+    go test -tags interop ./test/cluster -timeout 0 -run '^(TestDiskRoot_|TestKill_|TestKube_)' \
+      -etcd -diskcrashes 3 -diskhangs 2 -kills 10 -blackouts 2 -installcrashes 13
+  check: {lane: main, limit: 15m}
+
+- name: starts
+  group: soak
+  about: Three, five and seven members start at once without actionable warnings
+  run: go test -tags interop ./test/cluster -timeout 0 -run '^TestForming_(atOnce|anyOrder)$' -starts $STARTS -late 15s
+  sizes: {STARTS: 100}
+  check: {lane: main, limit: 10m, sizes: {STARTS: 5}}
+
+- name: follow
+  group: soak
+  about: Migration from a live etcd with 100,000 keys while processes are killed
+  run: |
+    make interop-programs
+    go test -tags interop ./test/cluster -timeout 0 -run '^TestFollow_' -followkeys $FOLLOW_KEYS -followrounds $FOLLOW_ROUNDS
+  sizes: {FOLLOW_KEYS: 100000, FOLLOW_ROUNDS: 6}
+  check: {lane: main, limit: 15m, sizes: {FOLLOW_KEYS: 20000, FOLLOW_ROUNDS: 3}}
+
+- name: trust
+  group: soak
+  about: Certificates, CAs, the secret and a host are replaced under load (an hour)
+  run: go test ./test/trust -timeout 0 -trusttime $TRUST_TIME -trustpause 10ms
+  sizes: {TRUST_TIME: 1h}
+  check: {lane: waits, limit: 10m, sizes: {TRUST_TIME: 2m}}
+
+- name: logins
+  group: soak
+  about: 10,000 pods log in with OIDC tokens, and a flood of bad tokens delays no member's renewal
+  run: go test -tags interop ./test/cluster -timeout 0 -run '^TestLogins_(manyPods|flood)$' -pods 10000 -flood 200
+  check: {lane: main, limit: 20m}
+
+- name: lifecycle
+  group: soak
+  about: Random sequences of operator actions, checked against a model
+  run: go test ./test/lifecycle -timeout 0 -run '^TestLifecycle$' -sequences $SEQUENCES
+  sizes: {SEQUENCES: 300}
+  check: {lane: main, limit: 15m, sizes: {SEQUENCES: 14}}
+
+- name: autopilot
+  group: soak
+  about: All scenarios in one process; then every host is replaced twice under load, with a real DNS server (root, seven minutes)
+  run: |
+    go test ./test/autopilot -timeout 0 -all
+    .ci/install
+    go test -tags interop ./test/cluster -timeout 0 -parallel 5 -run '^TestFleetRoot_' -fleet
+  check: {lane: waits, limit: 25m}
+
+- name: damage
+  group: soak
+  about: Faults in every file of the data directory cause no wrong answer, and are repaired
+  run: go test ./test/damage -timeout 0 -faults $FAULTS
+  sizes: {FAULTS: 600}
+  check: {lane: main, limit: 15m, sizes: {FAULTS: 50}}
+
+- name: backups
+  group: soak
+  about: Weeks of backups in fake time, a real S3 server, and as root a full disk
+  run: |
+    seaweedfs=$(.ci/tool seaweedfs)
+    go test ./backup -timeout 30m -weeks $WEEKS -seaweedfs "$seaweedfs/weed"
+    go test ./internal/backup/shipper -timeout 30m -long -skip "$SHIPPER_SKIP"
+    go test ./internal/backup/branch -run '^TestModel$' -sequences $BRANCH_SEQUENCES
+  sizes: {WEEKS: 20, SHIPPER_SKIP: "", BRANCH_SEQUENCES: 10000}
+  # CI runs the two slowest tests of the shipper on a small store.
+  check:
+    lane: low
+    limit: 40m
+    sizes: {WEEKS: 2, BRANCH_SEQUENCES: 2000, SHIPPER_SKIP: "mergedMeanwhile|mergesBacklog"}
+
+- name: restores
+  group: soak
+  about: "--restore-from with a real S3 server: lost writes, 100 target times, 1 GiB (needs 30 GiB of disk)"
+  run: |
+    seaweedfs=$(.ci/tool seaweedfs)
+    go test ./internal/backup/restore -timeout 0 -run '^TestDecide_simulation$' -schedules $SCHEDULES
+    go test ./test/restores -timeout 0 -seaweedfs "$seaweedfs/weed" \
+      -targets $RESTORE_TARGETS -faults $RESTORE_FAULTS -state-mib $RESTORE_MIB -changes $RESTORE_CHANGES
+  sizes: {SCHEDULES: 100000, RESTORE_TARGETS: 100, RESTORE_FAULTS: 12, RESTORE_MIB: 1024, RESTORE_CHANGES: 360000}
+  check:
+    lane: waits
+    limit: 15m
+    sizes: {SCHEDULES: 3000, RESTORE_TARGETS: 10, RESTORE_FAULTS: 3, RESTORE_MIB: 64, RESTORE_CHANGES: 10000}
+
+- name: reverts
+  group: soak
+  about: A revert of a million keys is interrupted and resumed
+  run: go test ./internal/client/revert -timeout 0 -run '^TestRevert_resumes$' -keys $REVERT_KEYS
+  sizes: {REVERT_KEYS: 1000000}
+  check: {lane: low, limit: 15m, sizes: {REVERT_KEYS: 200000}}
+
+- name: formats
+  group: soak
+  about: Every etcdctl command in every output format, and its load checks
+  run: |
+    make interop-programs
+    go test -tags interop ./cmd/conclave -run '^(TestCommands_sameInEveryFormat|TestCheck_asEtcdctl)$' -everyformat
+  check: {lane: waits, limit: 15m}
+
+- name: robustness
+  group: soak
+  about: etcd's robustness validators and the other workloads, ROUNDS each, under every fault (root, /dev/fuse)
+  run: go test -C test/external/robustness -timeout 0 -rounds $ROUNDS -at-once $ROUNDS_AT_ONCE
+  sizes: {ROUNDS: 300, ROUNDS_AT_ONCE: 2}
+  # One round for each fault.
+  check: {lane: main, limit: 25m, sizes: {ROUNDS: 27, ROUNDS_AT_ONCE: 3}}
+
+- name: robustness-control
+  group: soak
+  about: The same traffic and validators on etcd
+  run: |
+    make interop-programs
+    go test -C test/external/robustness -timeout 0 -run '^TestHistory$' -rounds $CONTROL_ROUNDS -etcd "$PWD/bin/interop/etcd"
+  sizes: {CONTROL_ROUNDS: 6}
+  check: {lane: main, limit: 10m, sizes: {CONTROL_ROUNDS: 2}}
+
+- name: rig
+  group: soak
+  about: Every fault of the robustness tests takes effect on 1, 3 and 5 members (root, /dev/fuse)
+  run: |
+    make interop-programs
+    go test -C test/external/robustness/rig -timeout 0 -faults all -repeat $RIG_SEEDS -etcd
+  sizes: {RIG_SEEDS: 3}
+  check: {lane: main, limit: 15m, sizes: {RIG_SEEDS: 1}}
+
+- name: mutations
+  group: soak
+  about: Tests catch every planted bug; BUGS=NAME selects patches of test/mutations/testdata
+  run: go run ./test/mutations $BUGS
+  sizes: {BUGS: ""}
+  check: {lane: low, limit: 50m}
+
+- name: throughput
+  group: bench
+  about: Request rates, mutual TLS and a million keys, compared with etcd (40 minutes)
+  run: |
+    make interop-programs build
+    go run ./bench run -rounds $BENCH_ROUNDS
+    go run ./bench run -rounds $BENCH_ROUNDS -mtls -loads $MTLS_LOADS
+    go run ./bench run -rounds $BENCH_ROUNDS -mtls-only conclave -systems etcd,conclave -loads $MTLS_LOADS
+    go run ./bench large -rounds $BENCH_ROUNDS
+  sizes: {BENCH_ROUNDS: 5, MTLS_LOADS: "put-100,put-1000,get-1,get-1000"}
+
+- name: report
+  group: bench
+  about: The main loads in one run, as a table and two charts in bin/report
+  run: |
+    make interop-programs
+    go run ./bench report -rounds $BENCH_ROUNDS -out bin/report
+  sizes: {BENCH_ROUNDS: 5}
+
+- name: whole-api
+  group: bench
+  about: Latency, CPU and disk writes of the whole API, compared with etcd (8 minutes)
+  run: |
+    make interop-programs
+    go run ./bench api -rounds $BENCH_ROUNDS
+  sizes: {BENCH_ROUNDS: 5}
+
+- name: failover
+  group: bench
+  about: Time without a leader, compared with etcd
+  run: |
+    make interop-programs build
+    go run ./bench failover
+
+- name: bench-test
+  group: bench
+  about: Test the benchmark's Kubernetes load through all of its phases, and every row of the API
+  run: |
+    go test ./bench -run '^TestCluster_smallLoad$' -everyphase
+    go run ./bench large -systems conclave -rounds 1 -duration 1s -keys 20000 -versions 2 -pods -compress
+    go run ./bench api -systems conclave -rounds 1 -duration 1s -deferred 0
+  check: {lane: main, limit: 15m}
+
+- name: recording
+  group: record
+  about: docs/dev.svg, the terminal session in the README
+  run: go test ./test/readme -run '^TestRecording$' -recording "$PWD/docs/dev.svg"
+
+- name: screenshots
+  group: record
+  about: The screenshots of the console in docs/, after HISTORY of load for the charts
+  run: go test -C test/external/console -timeout 30m . -run '^TestPictures$' -pictures "$PWD/docs" -history $HISTORY
+  sizes: {HISTORY: 15m}
+
+- name: apiserver-requests
+  group: record
+  about: The requests of kube-apiserver that bench replays
+  run: |
+    kubernetes=$(.ci/tool kubernetes)
+    go run ./bench record -kubernetes "$kubernetes"
+
+- name: snapshots
+  group: record
+  about: Snapshots of etcd 3.4 to 3.7, and etcd's responses (Debian 12)
+  run: |
+    make interop-programs
+    test/snapshots/build.sh
+    go test -tags interop ./test/snapshots -run '^TestRecord_history$' -record
+
+- name: lint-kubernetes
+  group: other
+  about: Run golangci-lint in test/kubernetes
+  run: make lint MODULES=test/kubernetes
+  check: {lane: low, limit: 30m}
+
+- name: vet-macos
+  group: other
+  about: The tests compile on macOS
+  run: GOOS=darwin go vet ./...
+  check: {lane: low, limit: 40m}
+
+- name: actionlint
+  group: other
+  about: Check the GitHub workflows
+  run: |
+    "$(.ci/tool actionlint)/actionlint"
+  check: {lane: low, limit: 10m}
+
+- name: release
+  group: other
+  about: Build archives, packages, images and checksums in dist; RELEASE_KEY=FILE signs them
+  run: |
+    key=${RELEASE_KEY:+$(realpath "$RELEASE_KEY")}
+    go run -C deploy/release . ${key:+-key "$key"}
+  check: {lane: low, limit: 40m}
