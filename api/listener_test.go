@@ -338,7 +338,7 @@ func TestListener_grpcOnlyAndHTTPOnlySockets(t *testing.T) {
 }
 
 func TestListener_unixSocket(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(testkit.SocketDir(t), "s")
 	u := parseURLs(t, "unix://"+path)
 	// A socket file left behind by a process that was killed.
 	stale, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // listen is a system log of the test's own.
@@ -36,7 +38,7 @@ func receive(t *testing.T, conn *net.UnixConn) string {
 // Lines are messages as syslog(3) sends them, also after the log was restarted; a line that it
 // can never take does not hold up the others.
 func TestSyslog_messages(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "log")
+	path := filepath.Join(testkit.SocketDir(t), "log")
 	server := listen(t, path)
 	before := syslogSockets
 	syslogSockets = []string{path}

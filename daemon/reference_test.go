@@ -15,6 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var writeReference = flag.Bool("reference", false, "write docs/reference/metrics.md")
@@ -46,7 +48,7 @@ func TestReference_metrics(t *testing.T) {
 
 // describe runs a member until it serves, and returns the help of each metric by its name.
 func describe(t *testing.T) map[string]string {
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	socket := func(name string) URLs {
 		urls, err := ParseURLs("unix://" + filepath.Join(dir, name))
 		if err != nil {

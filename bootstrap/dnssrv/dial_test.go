@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // greeter accepts connections on addr and says hello; it returns its port.
@@ -58,6 +60,7 @@ func hears(t *testing.T, conn net.Conn, err error) {
 
 // Each dial resolves anew: a host that moved is found at its new address.
 func TestDialContext_resolvesEveryTime(t *testing.T) {
+	testkit.SkipUnlessLoopbackRange(t)
 	t.Parallel()
 	port := greeter(t, "tcp", "127.0.0.3:0")
 	server := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("127.0.0.2")})
@@ -73,6 +76,7 @@ func TestDialContext_resolvesEveryTime(t *testing.T) {
 
 // Addresses that refuse are passed over.
 func TestDialContext_triesAllAddresses(t *testing.T) {
+	testkit.SkipUnlessLoopbackRange(t)
 	t.Parallel()
 	port := greeter(t, "tcp", "127.0.0.4:0")
 	var records []Record
@@ -128,6 +132,7 @@ func (c *countedConn) Close() error {
 }
 
 func TestDialContext_errors(t *testing.T) {
+	testkit.SkipUnlessLoopbackRange(t)
 	t.Parallel()
 	r := asking(t, serve(t,
 		Record{Host: "two.example.com", Addr: netip.MustParseAddr("127.0.0.2")},
@@ -154,7 +159,7 @@ func TestDialContext_errors(t *testing.T) {
 
 func TestDialContext_unix(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "s")
+	path := filepath.Join(testkit.SocketDir(t), "s")
 	greeter(t, "unix", path)
 	conn, err := asking(t, "192.0.2.53:53").DialContext(t.Context(), "unix", path)
 	hears(t, conn, err)

@@ -11,13 +11,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // startMember runs a member in a process of its own, with a systemd socket,
 // and returns once systemd would be told that it is ready.
 func startMember(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(dir, "notify"), Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)

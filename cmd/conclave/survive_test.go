@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -27,7 +28,7 @@ type watched struct {
 // watchMember starts a member that says much, and records everything on its standard output.
 func watchMember(t *testing.T, env ...string) *watched {
 	t.Helper()
-	dir := t.TempDir()
+	dir := testkit.SocketDir(t)
 	ports, err := testcluster.FindPorts(2)
 	if err != nil {
 		t.Fatal(err)
@@ -122,6 +123,7 @@ func TestServe_readersGone(t *testing.T) {
 
 // A reader that takes nothing keeps neither clients nor the end of the member waiting.
 func TestServe_readersStall(t *testing.T) {
+	testkit.SkipUnlessLinux(t, "shrinks pipes with F_SETPIPE_SZ")
 	t.Parallel()
 	w := watchMember(t)
 	for _, end := range []*os.File{w.out, w.err} {

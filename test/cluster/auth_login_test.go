@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -76,6 +77,7 @@ func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
 // A client that guesses root's password is delayed, over gRPC and JSON, whether or not the user
 // exists. Root is not delayed from other addresses, nor are other users from the same address.
 func TestAuth_failedLoginsAreDelayed(t *testing.T) {
+	testkit.SkipUnlessLoopbackRange(t)
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	url := c.Members[0].ClientURL
 	setUpUsers(t, client(t, url))

@@ -155,7 +155,7 @@ func (d *Disk) Close() error {
 		_ = d.cmd.Process.Kill() // it has ended just now, or does
 		<-d.ended
 		return errors.Join(err, fmt.Errorf("disk %s: not unmounted within %v", d.Path, closeGrace),
-			syscall.Unmount(d.Path, syscall.MNT_DETACH))
+			detach(d.Path))
 	}
 	if !d.cmd.ProcessState.Success() || d.errors.Len() > 0 {
 		return fmt.Errorf("disk %s: %s: %s", d.Path, d.cmd.ProcessState, strings.TrimSpace(d.errors.String()))

@@ -14,6 +14,8 @@ import (
 
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // flagContext is the context of a command with these flags and arguments.
@@ -78,7 +80,7 @@ func TestGatewayTLS_withoutDiscovery(t *testing.T) {
 
 // The command tells systemd that a unit of Type=notify is ready.
 func TestNotifySystemd(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "notify")
+	path := filepath.Join(testkit.SocketDir(t), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestParseURLs_sortedOnce(t *testing.T) {
@@ -349,7 +351,7 @@ func TestListener_reusePort(t *testing.T) {
 		third.Close()
 		t.Error("a port is shared unasked")
 	}
-	file, err := ListenConfig(c).Listen(t.Context(), "unix", filepath.Join(t.TempDir(), "s"))
+	file, err := ListenConfig(c).Listen(t.Context(), "unix", filepath.Join(testkit.SocketDir(t), "s"))
 	if err != nil {
 		t.Fatalf("a socket file: %v", err)
 	}
