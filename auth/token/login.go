@@ -46,6 +46,8 @@ func NewLogins(p *Passwords) *Logins {
 // if the password is wrong. Otherwise the caller holds the Login until it calls Leave, and others
 // with the same user and password wait. Errors: ErrBusy, those of ctx.
 func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password string) (*Login, error) {
+	// As in etcd, whose older versions accepted a longer password and hashed only its beginning.
+	password = password[:min(len(password), maxPassword)]
 	key := l.key(user, hash, password)
 	login := l.find(key)
 	select {

@@ -21,7 +21,7 @@ const (
 	MaxCost     = bcrypt.MaxCost
 )
 
-// maxPassword is how many bytes of a password bcrypt uses. Longer passwords are refused, not cut.
+// maxPassword is how many bytes of a password bcrypt uses. A longer one cannot be set, and is cut at a login.
 const maxPassword = 72
 
 var (

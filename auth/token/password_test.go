@@ -145,3 +145,14 @@ func TestLogins_bounds(t *testing.T) {
 		t.Errorf("%d logins are remembered", n)
 	}
 }
+
+func TestLogins_compareOnlyFirst72Bytes(t *testing.T) {
+	p, password := NewPasswords(MinCost), strings.Repeat("x", maxPassword)
+	hash := hashOf(t, p, password)
+	for given, want := range map[string]bool{password + "more": true, password[1:]: false, password[1:] + "more": false} {
+		login, err := NewLogins(p).Enter(t.Context(), "alice", hash, given)
+		if err != nil || (login != nil) != want {
+			t.Errorf("%q: got %v, %v; want success: %t", given, login, err, want)
+		}
+	}
+}
