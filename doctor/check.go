@@ -111,6 +111,7 @@ func All() []Check {
 		{Name: "certificate-ends", Group: Certificates, Readers: Command, Members: certificateExpiry, Each: true},
 		{Name: "cluster-secret", Group: Certificates, Readers: Command, Host: secret, Here: true},
 		{Name: "evicted-cas", Group: Certificates, Readers: Command, Members: evictedCAs},
+		{Name: "login-rules", Group: Certificates, Readers: Command, Members: loginRules},
 		{Name: "this-clock", Group: Clocks, Readers: Command | Start, Host: withAnswers(clock)},
 		{Name: "member-clocks", Group: Clocks, Readers: Command | Debug, Members: memberClocks, Each: true},
 		{Name: "free-space", Group: Disks, Readers: Command | Start, Host: space, Here: true},

@@ -28,6 +28,7 @@ func member(id, name string) Member {
 			raft.Peers = append(raft.Peers, &conclavepb.RaftPeer{Id: s, Inbound: true, Outbound: true})
 		}
 	}
+	raft.OwnerlessLoginRules = new(uint32)
 	return Member{Raft: raft, Levels: &conclavepb.UpgradeStatusResponse{Level: 2, Capable: 2}}
 }
 
@@ -43,6 +44,11 @@ func TestRun_membersFaults(t *testing.T) {
 		{"full disk", func(all []Member) []Member { all[1].Raft.Disk.FreeBytes = 3 << 20; return all }, "member-disks", []string{"m2", "3.1 MB free", "free space"}},
 		{"disk that hangs", func(all []Member) []Member { all[1].Raft.Disk.StuckSeconds = 4; return all }, "member-disks", []string{"m2", "4.0 s"}},
 		{"quota used up", func(all []Member) []Member { all[2].Raft.Alarms = []string{"NOSPACE of member 3"}; return all }, "member-disks", []string{"conclave compaction", "conclave alarm disarm", "root role"}},
+		{"login rule without an owner", func(all []Member) []Member {
+			all[1].Raft.AppliedIndex++
+			*all[1].Raft.OwnerlessLoginRules = 1
+			return all
+		}, "login-rules", []string{"1 login rule ", "conclave login-rule remove"}},
 		{"small quota", func(all []Member) []Member {
 			all[1].Figures = &conclavepb.MemberFigures{Size: 500_000, InUse: 450_000, Quota: 500_000}
 			return all

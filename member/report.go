@@ -32,6 +32,12 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 			r.Cas.EvictedGeneration = g.GetNumber()
 		}
 	}
+	r.OwnerlessLoginRules = new(uint32)
+	for _, rule := range m.View().Ledger.LoginRules() {
+		if rule.CheckOwner() != nil {
+			*r.OwnerlessLoginRules++
+		}
+	}
 	if m.cfg.Conflicts != nil {
 		r.Conflicts = m.cfg.Conflicts()
 	}

@@ -122,9 +122,12 @@ type RaftReport struct {
 	// Versions up to 0.3.0 leave it out.
 	Conflicts []*Conflict `protobuf:"bytes,103,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
 	// The incarnation ID of its cluster, if it has one. Versions up to 0.3.0 leave it out.
-	Incarnation   string `protobuf:"bytes,104,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Incarnation string `protobuf:"bytes,104,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// How many login rules have a shared issuer and name no owner. Any user can read a report, so it has no names.
+	// Versions up to 0.4.0 leave it out.
+	OwnerlessLoginRules *uint32 `protobuf:"varint,105,opt,name=ownerless_login_rules,json=ownerlessLoginRules,proto3,oneof" json:"ownerless_login_rules,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *RaftReport) Reset() {
@@ -414,6 +417,13 @@ func (x *RaftReport) GetIncarnation() string {
 		return x.Incarnation
 	}
 	return ""
+}
+
+func (x *RaftReport) GetOwnerlessLoginRules() uint32 {
+	if x != nil && x.OwnerlessLoginRules != nil {
+		return *x.OwnerlessLoginRules
+	}
+	return 0
 }
 
 // Conflict is a fault in the choice of hosts, such as another cluster in discovery, beside which a member
@@ -1926,7 +1936,7 @@ var File_debug_proto protoreflect.FileDescriptor
 const file_debug_proto_rawDesc = "" +
 	"\n" +
 	"\vdebug.proto\x12\x11conclave.debug.v1\x1a\x1cgoogle/api/annotations.proto\"\x13\n" +
-	"\x11RaftReportRequest\"\xb7\v\n" +
+	"\x11RaftReportRequest\"\x8a\f\n" +
 	"\n" +
 	"RaftReport\x12\x1d\n" +
 	"\n" +
@@ -1973,7 +1983,9 @@ const file_debug_proto_rawDesc = "" +
 	"\x0fleader_priority\x18e \x01(\x03R\x0eleaderPriority\x12@\n" +
 	"\tautopilot\x18f \x01(\v2\".conclave.debug.v1.AutopilotReportR\tautopilot\x129\n" +
 	"\tconflicts\x18g \x03(\v2\x1b.conclave.debug.v1.ConflictR\tconflicts\x12 \n" +
-	"\vincarnation\x18h \x01(\tR\vincarnation\":\n" +
+	"\vincarnation\x18h \x01(\tR\vincarnation\x127\n" +
+	"\x15ownerless_login_rules\x18i \x01(\rH\x00R\x13ownerlessLoginRules\x88\x01\x01B\x18\n" +
+	"\x16_ownerless_login_rules\":\n" +
 	"\bConflict\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"\xc9\x01\n" +
@@ -2189,6 +2201,7 @@ func file_debug_proto_init() {
 	if File_debug_proto != nil {
 		return
 	}
+	file_debug_proto_msgTypes[1].OneofWrappers = []any{}
 	file_debug_proto_msgTypes[4].OneofWrappers = []any{}
 	file_debug_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}

@@ -66,7 +66,7 @@ func (r *LoginRule) Complete() error {
 		}
 		err = cmp.Or(err, checkText("the name of a claim", name, maxLoginText), checkText("the value of a claim", r.GetClaims()[name], maxLoginText))
 	}
-	return err
+	return cmp.Or(err, r.CheckOwner())
 }
 
 func checkText(what, text string, limit int) error {

@@ -147,6 +147,9 @@ func (s *Service) try(ctx context.Context, d *decision, t *Token, rule *pb.Login
 		return err
 	}
 	d.result.Verified, d.result.Claims = true, t.Claims(slices.Sorted(maps.Keys(rule.GetClaims()))...)
+	if err := rule.CheckOwner(); err != nil { // stored by version 0.4.0, or restored from its backup
+		return err
+	}
 	login := &pb.Login{Rule: rule.GetName(), Caller: t.caller(rule.GetName())}
 	if err := cmp.Or(s.o.Cluster.CheckLoginRule(rule), s.o.Cluster.Ledger().CheckLoginLimits(login, s.o.Now().Unix())); err != nil {
 		return err

@@ -143,3 +143,19 @@ func TestCheckUser_rootAndAuthentication(t *testing.T) {
 	pkitest.WantError(t, check("app", false), nil, "allow-root")
 	must(t, check("app", true))
 }
+
+func TestLogin_storedRuleWithoutOwner(t *testing.T) {
+	const shared = "https://gitlab.com" // the keys come from the rule's key URL
+	b := newBed(t)
+	b.setRule("app", func(r *pb.LoginRule) { r.Issuer = shared })
+	token := b.token(object{"iss": shared, "ref": "main"})
+	b.wantUser(token, "app")
+
+	old := proto.CloneOf(b.Ledger().LoginRule("app"))
+	old.Claims = map[string]string{"ref": "main"}
+	if _, err := b.SetLoginRule(t.Context(), &pb.SetLoginRuleRequest{Rule: old}); !errors.Is(err, ledger.ErrRejected) {
+		t.Errorf("setting the rule: %v", err)
+	}
+	must(t, b.ChangeLoginRule(t.Context(), &pb.LoginRuleChange{Set: old, Now: start.Unix()})) // an old entry of the log
+	b.wantRefused(token, "no claim names an owner")
+}

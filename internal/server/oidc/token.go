@@ -78,7 +78,8 @@ func (t *Token) match(rule *pb.LoginRule) error {
 		}
 	}
 	if verified, _ := t.claims["email_verified"].(bool); rule.GetClaims()["email"] != "" && !verified {
-		return fmt.Errorf("email_verified is %s, but must be true", t.show("email_verified"))
+		return fmt.Errorf("email_verified is %s, but must be true; if the issuer omits it, match sub or oid instead of email",
+			t.show("email_verified"))
 	}
 	return nil
 }
@@ -117,7 +118,7 @@ func (t *Token) signedBy(keys []jose.JSONWebKey) error {
 
 // Claims returns the claims that identify the caller, and those with the given names, as name=value.
 func (t *Token) Claims(names ...string) (list []string) {
-	names = append([]string{"iss", "sub", "aud", "email", "run_id", "jti"}, names...)
+	names = append([]string{"iss", "sub", "aud", "email", "oid", "run_id", "jti"}, names...)
 	for i, name := range names {
 		if _, ok := t.claims[name]; ok && !slices.Contains(names[:i], name) {
 			list = append(list, name+"="+t.show(name))
