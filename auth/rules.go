@@ -153,6 +153,7 @@ var rules = map[string]rule{
 	conclavepb.Access_Check_FullMethodName:   {who: anybody}, // reveals only the caller's own access
 	conclavepb.Access_List_FullMethodName:    {who: administrator},
 	conclavepb.Access_Watches_FullMethodName: {who: administrator},
+	conclavepb.Access_Preview_FullMethodName: {who: administrator},
 	conclavepb.Access_Apply_FullMethodName:   {who: administrator},
 
 	conclavepb.Access_GrantRight_FullMethodName:  {who: administrator, state: true},

@@ -32,6 +32,17 @@ type owned struct {
 	tokens       map[byte]bool // shards
 }
 
+// Fork returns a Store with the users, roles and limits of v, on which changes can be tried without affecting v.
+// The zero View has none.
+func (v *View) Fork() *Store {
+	fork := *v
+	fork.tokens = &tokenTable{}
+	if fork.users == nil {
+		fork.users, fork.roles = map[string]*User{}, map[string]*Role{}
+	}
+	return &Store{view: &fork, tokensOf: map[string][]TokenHash{}}
+}
+
 // View returns the state as of the last Freeze.
 func (s *Store) View() *View { return s.view }
 

@@ -10,6 +10,7 @@
 package conclavepb
 
 import (
+	etcdserverpb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
@@ -620,6 +621,503 @@ func (x *AccessApplyResponse) GetSteps() []string {
 	return nil
 }
 
+type AccessPreviewRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In order.
+	Changes []*AccessChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	// The user as whom the caller logs in with a password. A member cannot tell while authentication is off.
+	LoginUser     string `protobuf:"bytes,2,opt,name=login_user,json=loginUser,proto3" json:"login_user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessPreviewRequest) Reset() {
+	*x = AccessPreviewRequest{}
+	mi := &file_access_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessPreviewRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessPreviewRequest) ProtoMessage() {}
+
+func (x *AccessPreviewRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessPreviewRequest.ProtoReflect.Descriptor instead.
+func (*AccessPreviewRequest) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *AccessPreviewRequest) GetChanges() []*AccessChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *AccessPreviewRequest) GetLoginUser() string {
+	if x != nil {
+		return x.LoginUser
+	}
+	return ""
+}
+
+// AccessChange is a request that changes access. It needs no password.
+type AccessChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Request:
+	//
+	//	*AccessChange_AuthEnable
+	//	*AccessChange_AuthDisable
+	//	*AccessChange_UserAdd
+	//	*AccessChange_UserDelete
+	//	*AccessChange_UserChangePassword
+	//	*AccessChange_UserGrantRole
+	//	*AccessChange_UserRevokeRole
+	//	*AccessChange_RoleAdd
+	//	*AccessChange_RoleDelete
+	//	*AccessChange_RoleGrantPermission
+	//	*AccessChange_RoleRevokePermission
+	//	*AccessChange_GrantRight
+	//	*AccessChange_RevokeRight
+	//	*AccessChange_LoginRule
+	//	*AccessChange_Revoke
+	Request       isAccessChange_Request `protobuf_oneof:"request"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessChange) Reset() {
+	*x = AccessChange{}
+	mi := &file_access_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessChange) ProtoMessage() {}
+
+func (x *AccessChange) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessChange.ProtoReflect.Descriptor instead.
+func (*AccessChange) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *AccessChange) GetRequest() isAccessChange_Request {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *AccessChange) GetAuthEnable() *etcdserverpb.AuthEnableRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_AuthEnable); ok {
+			return x.AuthEnable
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetAuthDisable() *etcdserverpb.AuthDisableRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_AuthDisable); ok {
+			return x.AuthDisable
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetUserAdd() *etcdserverpb.AuthUserAddRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_UserAdd); ok {
+			return x.UserAdd
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetUserDelete() *etcdserverpb.AuthUserDeleteRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_UserDelete); ok {
+			return x.UserDelete
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetUserChangePassword() *etcdserverpb.AuthUserChangePasswordRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_UserChangePassword); ok {
+			return x.UserChangePassword
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetUserGrantRole() *etcdserverpb.AuthUserGrantRoleRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_UserGrantRole); ok {
+			return x.UserGrantRole
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetUserRevokeRole() *etcdserverpb.AuthUserRevokeRoleRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_UserRevokeRole); ok {
+			return x.UserRevokeRole
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetRoleAdd() *etcdserverpb.AuthRoleAddRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_RoleAdd); ok {
+			return x.RoleAdd
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetRoleDelete() *etcdserverpb.AuthRoleDeleteRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_RoleDelete); ok {
+			return x.RoleDelete
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetRoleGrantPermission() *etcdserverpb.AuthRoleGrantPermissionRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_RoleGrantPermission); ok {
+			return x.RoleGrantPermission
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetRoleRevokePermission() *etcdserverpb.AuthRoleRevokePermissionRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_RoleRevokePermission); ok {
+			return x.RoleRevokePermission
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetGrantRight() *GrantRightRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_GrantRight); ok {
+			return x.GrantRight
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetRevokeRight() *RevokeRightRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_RevokeRight); ok {
+			return x.RevokeRight
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetLoginRule() *LoginRuleChange {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_LoginRule); ok {
+			return x.LoginRule
+		}
+	}
+	return nil
+}
+
+func (x *AccessChange) GetRevoke() *RevokeRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_Revoke); ok {
+			return x.Revoke
+		}
+	}
+	return nil
+}
+
+type isAccessChange_Request interface {
+	isAccessChange_Request()
+}
+
+type AccessChange_AuthEnable struct {
+	AuthEnable *etcdserverpb.AuthEnableRequest `protobuf:"bytes,1,opt,name=auth_enable,json=authEnable,proto3,oneof"`
+}
+
+type AccessChange_AuthDisable struct {
+	AuthDisable *etcdserverpb.AuthDisableRequest `protobuf:"bytes,2,opt,name=auth_disable,json=authDisable,proto3,oneof"`
+}
+
+type AccessChange_UserAdd struct {
+	UserAdd *etcdserverpb.AuthUserAddRequest `protobuf:"bytes,3,opt,name=user_add,json=userAdd,proto3,oneof"`
+}
+
+type AccessChange_UserDelete struct {
+	UserDelete *etcdserverpb.AuthUserDeleteRequest `protobuf:"bytes,4,opt,name=user_delete,json=userDelete,proto3,oneof"`
+}
+
+type AccessChange_UserChangePassword struct {
+	UserChangePassword *etcdserverpb.AuthUserChangePasswordRequest `protobuf:"bytes,5,opt,name=user_change_password,json=userChangePassword,proto3,oneof"`
+}
+
+type AccessChange_UserGrantRole struct {
+	UserGrantRole *etcdserverpb.AuthUserGrantRoleRequest `protobuf:"bytes,6,opt,name=user_grant_role,json=userGrantRole,proto3,oneof"`
+}
+
+type AccessChange_UserRevokeRole struct {
+	UserRevokeRole *etcdserverpb.AuthUserRevokeRoleRequest `protobuf:"bytes,7,opt,name=user_revoke_role,json=userRevokeRole,proto3,oneof"`
+}
+
+type AccessChange_RoleAdd struct {
+	RoleAdd *etcdserverpb.AuthRoleAddRequest `protobuf:"bytes,8,opt,name=role_add,json=roleAdd,proto3,oneof"`
+}
+
+type AccessChange_RoleDelete struct {
+	RoleDelete *etcdserverpb.AuthRoleDeleteRequest `protobuf:"bytes,9,opt,name=role_delete,json=roleDelete,proto3,oneof"`
+}
+
+type AccessChange_RoleGrantPermission struct {
+	RoleGrantPermission *etcdserverpb.AuthRoleGrantPermissionRequest `protobuf:"bytes,10,opt,name=role_grant_permission,json=roleGrantPermission,proto3,oneof"`
+}
+
+type AccessChange_RoleRevokePermission struct {
+	RoleRevokePermission *etcdserverpb.AuthRoleRevokePermissionRequest `protobuf:"bytes,11,opt,name=role_revoke_permission,json=roleRevokePermission,proto3,oneof"`
+}
+
+type AccessChange_GrantRight struct {
+	GrantRight *GrantRightRequest `protobuf:"bytes,12,opt,name=grant_right,json=grantRight,proto3,oneof"`
+}
+
+type AccessChange_RevokeRight struct {
+	RevokeRight *RevokeRightRequest `protobuf:"bytes,13,opt,name=revoke_right,json=revokeRight,proto3,oneof"`
+}
+
+type AccessChange_LoginRule struct {
+	LoginRule *LoginRuleChange `protobuf:"bytes,14,opt,name=login_rule,json=loginRule,proto3,oneof"`
+}
+
+type AccessChange_Revoke struct {
+	Revoke *RevokeRequest `protobuf:"bytes,15,opt,name=revoke,proto3,oneof"`
+}
+
+func (*AccessChange_AuthEnable) isAccessChange_Request() {}
+
+func (*AccessChange_AuthDisable) isAccessChange_Request() {}
+
+func (*AccessChange_UserAdd) isAccessChange_Request() {}
+
+func (*AccessChange_UserDelete) isAccessChange_Request() {}
+
+func (*AccessChange_UserChangePassword) isAccessChange_Request() {}
+
+func (*AccessChange_UserGrantRole) isAccessChange_Request() {}
+
+func (*AccessChange_UserRevokeRole) isAccessChange_Request() {}
+
+func (*AccessChange_RoleAdd) isAccessChange_Request() {}
+
+func (*AccessChange_RoleDelete) isAccessChange_Request() {}
+
+func (*AccessChange_RoleGrantPermission) isAccessChange_Request() {}
+
+func (*AccessChange_RoleRevokePermission) isAccessChange_Request() {}
+
+func (*AccessChange_GrantRight) isAccessChange_Request() {}
+
+func (*AccessChange_RevokeRight) isAccessChange_Request() {}
+
+func (*AccessChange_LoginRule) isAccessChange_Request() {}
+
+func (*AccessChange_Revoke) isAccessChange_Request() {}
+
+type AccessPreviewResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At least one.
+	Findings      []*AccessFinding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessPreviewResponse) Reset() {
+	*x = AccessPreviewResponse{}
+	mi := &file_access_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessPreviewResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessPreviewResponse) ProtoMessage() {}
+
+func (x *AccessPreviewResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessPreviewResponse.ProtoReflect.Descriptor instead.
+func (*AccessPreviewResponse) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *AccessPreviewResponse) GetFindings() []*AccessFinding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+// AccessFinding is one part of the effect of a change. Its texts are for people, and may change in any release.
+type AccessFinding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// gain, loss, remains, user, rule, certificates, other-credentials, obtained, lockout or note.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The user that it is about, if any.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// One line, and the list that it introduces.
+	Text    string   `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Details []string `protobuf:"bytes,4,rep,name=details,proto3" json:"details,omitempty"`
+	// A sentence, and the commands that it introduces.
+	Advice   string   `protobuf:"bytes,5,opt,name=advice,proto3" json:"advice,omitempty"`
+	Commands []string `protobuf:"bytes,6,rep,name=commands,proto3" json:"commands,omitempty"`
+	// The author of the change may not expect this.
+	Surprise bool `protobuf:"varint,7,opt,name=surprise,proto3" json:"surprise,omitempty"`
+	// The caller cannot undo this with the opposite change.
+	Irreversible  bool `protobuf:"varint,8,opt,name=irreversible,proto3" json:"irreversible,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessFinding) Reset() {
+	*x = AccessFinding{}
+	mi := &file_access_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessFinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessFinding) ProtoMessage() {}
+
+func (x *AccessFinding) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessFinding.ProtoReflect.Descriptor instead.
+func (*AccessFinding) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *AccessFinding) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *AccessFinding) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AccessFinding) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *AccessFinding) GetDetails() []string {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+func (x *AccessFinding) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
+}
+
+func (x *AccessFinding) GetCommands() []string {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
+func (x *AccessFinding) GetSurprise() bool {
+	if x != nil {
+		return x.Surprise
+	}
+	return false
+}
+
+func (x *AccessFinding) GetIrreversible() bool {
+	if x != nil {
+		return x.Irreversible
+	}
+	return false
+}
+
 type GrantRightRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
@@ -630,7 +1128,7 @@ type GrantRightRequest struct {
 
 func (x *GrantRightRequest) Reset() {
 	*x = GrantRightRequest{}
-	mi := &file_access_proto_msgTypes[11]
+	mi := &file_access_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +1140,7 @@ func (x *GrantRightRequest) String() string {
 func (*GrantRightRequest) ProtoMessage() {}
 
 func (x *GrantRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[11]
+	mi := &file_access_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +1153,7 @@ func (x *GrantRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightRequest.ProtoReflect.Descriptor instead.
 func (*GrantRightRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{11}
+	return file_access_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GrantRightRequest) GetRole() string {
@@ -680,7 +1178,7 @@ type GrantRightResponse struct {
 
 func (x *GrantRightResponse) Reset() {
 	*x = GrantRightResponse{}
-	mi := &file_access_proto_msgTypes[12]
+	mi := &file_access_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +1190,7 @@ func (x *GrantRightResponse) String() string {
 func (*GrantRightResponse) ProtoMessage() {}
 
 func (x *GrantRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[12]
+	mi := &file_access_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +1203,7 @@ func (x *GrantRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightResponse.ProtoReflect.Descriptor instead.
 func (*GrantRightResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{12}
+	return file_access_proto_rawDescGZIP(), []int{16}
 }
 
 type RevokeRightRequest struct {
@@ -718,7 +1216,7 @@ type RevokeRightRequest struct {
 
 func (x *RevokeRightRequest) Reset() {
 	*x = RevokeRightRequest{}
-	mi := &file_access_proto_msgTypes[13]
+	mi := &file_access_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +1228,7 @@ func (x *RevokeRightRequest) String() string {
 func (*RevokeRightRequest) ProtoMessage() {}
 
 func (x *RevokeRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[13]
+	mi := &file_access_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +1241,7 @@ func (x *RevokeRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightRequest.ProtoReflect.Descriptor instead.
 func (*RevokeRightRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{13}
+	return file_access_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RevokeRightRequest) GetRole() string {
@@ -768,7 +1266,7 @@ type RevokeRightResponse struct {
 
 func (x *RevokeRightResponse) Reset() {
 	*x = RevokeRightResponse{}
-	mi := &file_access_proto_msgTypes[14]
+	mi := &file_access_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -780,7 +1278,7 @@ func (x *RevokeRightResponse) String() string {
 func (*RevokeRightResponse) ProtoMessage() {}
 
 func (x *RevokeRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[14]
+	mi := &file_access_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -793,7 +1291,7 @@ func (x *RevokeRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightResponse.ProtoReflect.Descriptor instead.
 func (*RevokeRightResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{14}
+	return file_access_proto_rawDescGZIP(), []int{18}
 }
 
 // RoleRights lists a role's privileges besides permissions. Its field is among those of etcd's
@@ -807,7 +1305,7 @@ type RoleRights struct {
 
 func (x *RoleRights) Reset() {
 	*x = RoleRights{}
-	mi := &file_access_proto_msgTypes[15]
+	mi := &file_access_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -819,7 +1317,7 @@ func (x *RoleRights) String() string {
 func (*RoleRights) ProtoMessage() {}
 
 func (x *RoleRights) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[15]
+	mi := &file_access_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -832,7 +1330,7 @@ func (x *RoleRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoleRights.ProtoReflect.Descriptor instead.
 func (*RoleRights) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{15}
+	return file_access_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RoleRights) GetRights() []string {
@@ -846,7 +1344,7 @@ var File_access_proto protoreflect.FileDescriptor
 
 const file_access_proto_rawDesc = "" +
 	"\n" +
-	"\faccess.proto\x12\x12conclave.access.v1\x1a\x1cgoogle/api/annotations.proto\"\x14\n" +
+	"\faccess.proto\x12\x12conclave.access.v1\x1a\x1fetcd/api/etcdserverpb/rpc.proto\x1a\x1cgoogle/api/annotations.proto\x1a\tpki.proto\"\x14\n" +
 	"\x12AccessCheckRequest\"W\n" +
 	"\x13AccessCheckResponse\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
@@ -885,7 +1383,45 @@ const file_access_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
 	"\x13AccessApplyResponse\x12\x14\n" +
-	"\x05steps\x18\x01 \x03(\tR\x05steps\"=\n" +
+	"\x05steps\x18\x01 \x03(\tR\x05steps\"q\n" +
+	"\x14AccessPreviewRequest\x12:\n" +
+	"\achanges\x18\x01 \x03(\v2 .conclave.access.v1.AccessChangeR\achanges\x12\x1d\n" +
+	"\n" +
+	"login_user\x18\x02 \x01(\tR\tloginUser\"\x99\t\n" +
+	"\fAccessChange\x12B\n" +
+	"\vauth_enable\x18\x01 \x01(\v2\x1f.etcdserverpb.AuthEnableRequestH\x00R\n" +
+	"authEnable\x12E\n" +
+	"\fauth_disable\x18\x02 \x01(\v2 .etcdserverpb.AuthDisableRequestH\x00R\vauthDisable\x12=\n" +
+	"\buser_add\x18\x03 \x01(\v2 .etcdserverpb.AuthUserAddRequestH\x00R\auserAdd\x12F\n" +
+	"\vuser_delete\x18\x04 \x01(\v2#.etcdserverpb.AuthUserDeleteRequestH\x00R\n" +
+	"userDelete\x12_\n" +
+	"\x14user_change_password\x18\x05 \x01(\v2+.etcdserverpb.AuthUserChangePasswordRequestH\x00R\x12userChangePassword\x12P\n" +
+	"\x0fuser_grant_role\x18\x06 \x01(\v2&.etcdserverpb.AuthUserGrantRoleRequestH\x00R\ruserGrantRole\x12S\n" +
+	"\x10user_revoke_role\x18\a \x01(\v2'.etcdserverpb.AuthUserRevokeRoleRequestH\x00R\x0euserRevokeRole\x12=\n" +
+	"\brole_add\x18\b \x01(\v2 .etcdserverpb.AuthRoleAddRequestH\x00R\aroleAdd\x12F\n" +
+	"\vrole_delete\x18\t \x01(\v2#.etcdserverpb.AuthRoleDeleteRequestH\x00R\n" +
+	"roleDelete\x12b\n" +
+	"\x15role_grant_permission\x18\n" +
+	" \x01(\v2,.etcdserverpb.AuthRoleGrantPermissionRequestH\x00R\x13roleGrantPermission\x12e\n" +
+	"\x16role_revoke_permission\x18\v \x01(\v2-.etcdserverpb.AuthRoleRevokePermissionRequestH\x00R\x14roleRevokePermission\x12H\n" +
+	"\vgrant_right\x18\f \x01(\v2%.conclave.access.v1.GrantRightRequestH\x00R\n" +
+	"grantRight\x12K\n" +
+	"\frevoke_right\x18\r \x01(\v2&.conclave.access.v1.RevokeRightRequestH\x00R\vrevokeRight\x12A\n" +
+	"\n" +
+	"login_rule\x18\x0e \x01(\v2 .conclave.pki.v1.LoginRuleChangeH\x00R\tloginRule\x128\n" +
+	"\x06revoke\x18\x0f \x01(\v2\x1e.conclave.pki.v1.RevokeRequestH\x00R\x06revokeB\t\n" +
+	"\arequest\"V\n" +
+	"\x15AccessPreviewResponse\x12=\n" +
+	"\bfindings\x18\x01 \x03(\v2!.conclave.access.v1.AccessFindingR\bfindings\"\xd9\x01\n" +
+	"\rAccessFinding\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
+	"\adetails\x18\x04 \x03(\tR\adetails\x12\x16\n" +
+	"\x06advice\x18\x05 \x01(\tR\x06advice\x12\x1a\n" +
+	"\bcommands\x18\x06 \x03(\tR\bcommands\x12\x1a\n" +
+	"\bsurprise\x18\a \x01(\bR\bsurprise\x12\"\n" +
+	"\firreversible\x18\b \x01(\bR\firreversible\"=\n" +
 	"\x11GrantRightRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x14\n" +
 	"\x05right\x18\x02 \x01(\tR\x05right\"\x14\n" +
@@ -896,12 +1432,13 @@ const file_access_proto_rawDesc = "" +
 	"\x13RevokeRightResponse\"%\n" +
 	"\n" +
 	"RoleRights\x12\x17\n" +
-	"\x06rights\x18\xda6 \x03(\tR\x06rights2\xa5\x06\n" +
+	"\x06rights\x18\xda6 \x03(\tR\x06rights2\xae\a\n" +
 	"\x06Access\x12~\n" +
 	"\x05Check\x12&.conclave.access.v1.AccessCheckRequest\x1a'.conclave.access.v1.AccessCheckResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/access/check\x12z\n" +
 	"\x04List\x12%.conclave.access.v1.AccessListRequest\x1a&.conclave.access.v1.AccessListResponse\"#\x82\xd3\xe4\x93\x02\x1d:\x01*\"\x18/v3/conclave/access/list\x12\x86\x01\n" +
 	"\aWatches\x12(.conclave.access.v1.AccessWatchesRequest\x1a).conclave.access.v1.AccessWatchesResponse\"&\x82\xd3\xe4\x93\x02 :\x01*\"\x1b/v3/conclave/access/watches\x12~\n" +
-	"\x05Apply\x12&.conclave.access.v1.AccessApplyRequest\x1a'.conclave.access.v1.AccessApplyResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/access/apply\x12\x87\x01\n" +
+	"\x05Apply\x12&.conclave.access.v1.AccessApplyRequest\x1a'.conclave.access.v1.AccessApplyResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/access/apply\x12\x86\x01\n" +
+	"\aPreview\x12(.conclave.access.v1.AccessPreviewRequest\x1a).conclave.access.v1.AccessPreviewResponse\"&\x82\xd3\xe4\x93\x02 :\x01*\"\x1b/v3/conclave/access/preview\x12\x87\x01\n" +
 	"\n" +
 	"GrantRight\x12%.conclave.access.v1.GrantRightRequest\x1a&.conclave.access.v1.GrantRightResponse\"*\x82\xd3\xe4\x93\x02$:\x01*\"\x1f/v3/conclave/access/grant-right\x12\x8b\x01\n" +
 	"\vRevokeRight\x12&.conclave.access.v1.RevokeRightRequest\x1a'.conclave.access.v1.RevokeRightResponse\"+\x82\xd3\xe4\x93\x02%:\x01*\" /v3/conclave/access/revoke-rightB8Z6github.com/conclave-kv/conclave/internal/pb/conclavepbb\x06proto3"
@@ -918,48 +1455,84 @@ func file_access_proto_rawDescGZIP() []byte {
 	return file_access_proto_rawDescData
 }
 
-var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_access_proto_goTypes = []any{
-	(*AccessCheckRequest)(nil),    // 0: conclave.access.v1.AccessCheckRequest
-	(*AccessCheckResponse)(nil),   // 1: conclave.access.v1.AccessCheckResponse
-	(*AccessListRequest)(nil),     // 2: conclave.access.v1.AccessListRequest
-	(*AccessListResponse)(nil),    // 3: conclave.access.v1.AccessListResponse
-	(*AccessUser)(nil),            // 4: conclave.access.v1.AccessUser
-	(*AccessRole)(nil),            // 5: conclave.access.v1.AccessRole
-	(*AccessPermission)(nil),      // 6: conclave.access.v1.AccessPermission
-	(*AccessWatchesRequest)(nil),  // 7: conclave.access.v1.AccessWatchesRequest
-	(*AccessWatchesResponse)(nil), // 8: conclave.access.v1.AccessWatchesResponse
-	(*AccessApplyRequest)(nil),    // 9: conclave.access.v1.AccessApplyRequest
-	(*AccessApplyResponse)(nil),   // 10: conclave.access.v1.AccessApplyResponse
-	(*GrantRightRequest)(nil),     // 11: conclave.access.v1.GrantRightRequest
-	(*GrantRightResponse)(nil),    // 12: conclave.access.v1.GrantRightResponse
-	(*RevokeRightRequest)(nil),    // 13: conclave.access.v1.RevokeRightRequest
-	(*RevokeRightResponse)(nil),   // 14: conclave.access.v1.RevokeRightResponse
-	(*RoleRights)(nil),            // 15: conclave.access.v1.RoleRights
-	nil,                           // 16: conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	(*AccessCheckRequest)(nil),                           // 0: conclave.access.v1.AccessCheckRequest
+	(*AccessCheckResponse)(nil),                          // 1: conclave.access.v1.AccessCheckResponse
+	(*AccessListRequest)(nil),                            // 2: conclave.access.v1.AccessListRequest
+	(*AccessListResponse)(nil),                           // 3: conclave.access.v1.AccessListResponse
+	(*AccessUser)(nil),                                   // 4: conclave.access.v1.AccessUser
+	(*AccessRole)(nil),                                   // 5: conclave.access.v1.AccessRole
+	(*AccessPermission)(nil),                             // 6: conclave.access.v1.AccessPermission
+	(*AccessWatchesRequest)(nil),                         // 7: conclave.access.v1.AccessWatchesRequest
+	(*AccessWatchesResponse)(nil),                        // 8: conclave.access.v1.AccessWatchesResponse
+	(*AccessApplyRequest)(nil),                           // 9: conclave.access.v1.AccessApplyRequest
+	(*AccessApplyResponse)(nil),                          // 10: conclave.access.v1.AccessApplyResponse
+	(*AccessPreviewRequest)(nil),                         // 11: conclave.access.v1.AccessPreviewRequest
+	(*AccessChange)(nil),                                 // 12: conclave.access.v1.AccessChange
+	(*AccessPreviewResponse)(nil),                        // 13: conclave.access.v1.AccessPreviewResponse
+	(*AccessFinding)(nil),                                // 14: conclave.access.v1.AccessFinding
+	(*GrantRightRequest)(nil),                            // 15: conclave.access.v1.GrantRightRequest
+	(*GrantRightResponse)(nil),                           // 16: conclave.access.v1.GrantRightResponse
+	(*RevokeRightRequest)(nil),                           // 17: conclave.access.v1.RevokeRightRequest
+	(*RevokeRightResponse)(nil),                          // 18: conclave.access.v1.RevokeRightResponse
+	(*RoleRights)(nil),                                   // 19: conclave.access.v1.RoleRights
+	nil,                                                  // 20: conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	(*etcdserverpb.AuthEnableRequest)(nil),               // 21: etcdserverpb.AuthEnableRequest
+	(*etcdserverpb.AuthDisableRequest)(nil),              // 22: etcdserverpb.AuthDisableRequest
+	(*etcdserverpb.AuthUserAddRequest)(nil),              // 23: etcdserverpb.AuthUserAddRequest
+	(*etcdserverpb.AuthUserDeleteRequest)(nil),           // 24: etcdserverpb.AuthUserDeleteRequest
+	(*etcdserverpb.AuthUserChangePasswordRequest)(nil),   // 25: etcdserverpb.AuthUserChangePasswordRequest
+	(*etcdserverpb.AuthUserGrantRoleRequest)(nil),        // 26: etcdserverpb.AuthUserGrantRoleRequest
+	(*etcdserverpb.AuthUserRevokeRoleRequest)(nil),       // 27: etcdserverpb.AuthUserRevokeRoleRequest
+	(*etcdserverpb.AuthRoleAddRequest)(nil),              // 28: etcdserverpb.AuthRoleAddRequest
+	(*etcdserverpb.AuthRoleDeleteRequest)(nil),           // 29: etcdserverpb.AuthRoleDeleteRequest
+	(*etcdserverpb.AuthRoleGrantPermissionRequest)(nil),  // 30: etcdserverpb.AuthRoleGrantPermissionRequest
+	(*etcdserverpb.AuthRoleRevokePermissionRequest)(nil), // 31: etcdserverpb.AuthRoleRevokePermissionRequest
+	(*LoginRuleChange)(nil),                              // 32: conclave.pki.v1.LoginRuleChange
+	(*RevokeRequest)(nil),                                // 33: conclave.pki.v1.RevokeRequest
 }
 var file_access_proto_depIdxs = []int32{
 	4,  // 0: conclave.access.v1.AccessListResponse.users:type_name -> conclave.access.v1.AccessUser
 	5,  // 1: conclave.access.v1.AccessListResponse.roles:type_name -> conclave.access.v1.AccessRole
 	6,  // 2: conclave.access.v1.AccessRole.permissions:type_name -> conclave.access.v1.AccessPermission
-	16, // 3: conclave.access.v1.AccessApplyRequest.passwords:type_name -> conclave.access.v1.AccessApplyRequest.PasswordsEntry
-	0,  // 4: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
-	2,  // 5: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
-	7,  // 6: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
-	9,  // 7: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
-	11, // 8: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
-	13, // 9: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
-	1,  // 10: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
-	3,  // 11: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
-	8,  // 12: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
-	10, // 13: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
-	12, // 14: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
-	14, // 15: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
-	10, // [10:16] is the sub-list for method output_type
-	4,  // [4:10] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	20, // 3: conclave.access.v1.AccessApplyRequest.passwords:type_name -> conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	12, // 4: conclave.access.v1.AccessPreviewRequest.changes:type_name -> conclave.access.v1.AccessChange
+	21, // 5: conclave.access.v1.AccessChange.auth_enable:type_name -> etcdserverpb.AuthEnableRequest
+	22, // 6: conclave.access.v1.AccessChange.auth_disable:type_name -> etcdserverpb.AuthDisableRequest
+	23, // 7: conclave.access.v1.AccessChange.user_add:type_name -> etcdserverpb.AuthUserAddRequest
+	24, // 8: conclave.access.v1.AccessChange.user_delete:type_name -> etcdserverpb.AuthUserDeleteRequest
+	25, // 9: conclave.access.v1.AccessChange.user_change_password:type_name -> etcdserverpb.AuthUserChangePasswordRequest
+	26, // 10: conclave.access.v1.AccessChange.user_grant_role:type_name -> etcdserverpb.AuthUserGrantRoleRequest
+	27, // 11: conclave.access.v1.AccessChange.user_revoke_role:type_name -> etcdserverpb.AuthUserRevokeRoleRequest
+	28, // 12: conclave.access.v1.AccessChange.role_add:type_name -> etcdserverpb.AuthRoleAddRequest
+	29, // 13: conclave.access.v1.AccessChange.role_delete:type_name -> etcdserverpb.AuthRoleDeleteRequest
+	30, // 14: conclave.access.v1.AccessChange.role_grant_permission:type_name -> etcdserverpb.AuthRoleGrantPermissionRequest
+	31, // 15: conclave.access.v1.AccessChange.role_revoke_permission:type_name -> etcdserverpb.AuthRoleRevokePermissionRequest
+	15, // 16: conclave.access.v1.AccessChange.grant_right:type_name -> conclave.access.v1.GrantRightRequest
+	17, // 17: conclave.access.v1.AccessChange.revoke_right:type_name -> conclave.access.v1.RevokeRightRequest
+	32, // 18: conclave.access.v1.AccessChange.login_rule:type_name -> conclave.pki.v1.LoginRuleChange
+	33, // 19: conclave.access.v1.AccessChange.revoke:type_name -> conclave.pki.v1.RevokeRequest
+	14, // 20: conclave.access.v1.AccessPreviewResponse.findings:type_name -> conclave.access.v1.AccessFinding
+	0,  // 21: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
+	2,  // 22: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
+	7,  // 23: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
+	9,  // 24: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
+	11, // 25: conclave.access.v1.Access.Preview:input_type -> conclave.access.v1.AccessPreviewRequest
+	15, // 26: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
+	17, // 27: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
+	1,  // 28: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
+	3,  // 29: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
+	8,  // 30: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
+	10, // 31: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
+	13, // 32: conclave.access.v1.Access.Preview:output_type -> conclave.access.v1.AccessPreviewResponse
+	16, // 33: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
+	18, // 34: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
+	28, // [28:35] is the sub-list for method output_type
+	21, // [21:28] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_access_proto_init() }
@@ -967,13 +1540,31 @@ func file_access_proto_init() {
 	if File_access_proto != nil {
 		return
 	}
+	file_pki_proto_init()
+	file_access_proto_msgTypes[12].OneofWrappers = []any{
+		(*AccessChange_AuthEnable)(nil),
+		(*AccessChange_AuthDisable)(nil),
+		(*AccessChange_UserAdd)(nil),
+		(*AccessChange_UserDelete)(nil),
+		(*AccessChange_UserChangePassword)(nil),
+		(*AccessChange_UserGrantRole)(nil),
+		(*AccessChange_UserRevokeRole)(nil),
+		(*AccessChange_RoleAdd)(nil),
+		(*AccessChange_RoleDelete)(nil),
+		(*AccessChange_RoleGrantPermission)(nil),
+		(*AccessChange_RoleRevokePermission)(nil),
+		(*AccessChange_GrantRight)(nil),
+		(*AccessChange_RevokeRight)(nil),
+		(*AccessChange_LoginRule)(nil),
+		(*AccessChange_Revoke)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_access_proto_rawDesc), len(file_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

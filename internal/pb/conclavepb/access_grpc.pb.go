@@ -26,6 +26,7 @@ const (
 	Access_List_FullMethodName        = "/conclave.access.v1.Access/List"
 	Access_Watches_FullMethodName     = "/conclave.access.v1.Access/Watches"
 	Access_Apply_FullMethodName       = "/conclave.access.v1.Access/Apply"
+	Access_Preview_FullMethodName     = "/conclave.access.v1.Access/Preview"
 	Access_GrantRight_FullMethodName  = "/conclave.access.v1.Access/GrantRight"
 	Access_RevokeRight_FullMethodName = "/conclave.access.v1.Access/RevokeRight"
 )
@@ -46,6 +47,9 @@ type AccessClient interface {
 	// Apply brings users, roles and permissions to what a file says, for administrators
 	// where authentication is on.
 	Apply(ctx context.Context, in *AccessApplyRequest, opts ...grpc.CallOption) (*AccessApplyResponse, error)
+	// Preview returns the effect that changes would have, for administrators where
+	// authentication is on. It fails if one of the changes would.
+	Preview(ctx context.Context, in *AccessPreviewRequest, opts ...grpc.CallOption) (*AccessPreviewResponse, error)
 	// GrantRight grants a role a privilege other than a key permission, and RevokeRight takes
 	// it; for administrators where authentication is on. The requests are in the log as they
 	// are.
@@ -101,6 +105,16 @@ func (c *accessClient) Apply(ctx context.Context, in *AccessApplyRequest, opts .
 	return out, nil
 }
 
+func (c *accessClient) Preview(ctx context.Context, in *AccessPreviewRequest, opts ...grpc.CallOption) (*AccessPreviewResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AccessPreviewResponse)
+	err := c.cc.Invoke(ctx, Access_Preview_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *accessClient) GrantRight(ctx context.Context, in *GrantRightRequest, opts ...grpc.CallOption) (*GrantRightResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GrantRightResponse)
@@ -137,6 +151,9 @@ type AccessServer interface {
 	// Apply brings users, roles and permissions to what a file says, for administrators
 	// where authentication is on.
 	Apply(context.Context, *AccessApplyRequest) (*AccessApplyResponse, error)
+	// Preview returns the effect that changes would have, for administrators where
+	// authentication is on. It fails if one of the changes would.
+	Preview(context.Context, *AccessPreviewRequest) (*AccessPreviewResponse, error)
 	// GrantRight grants a role a privilege other than a key permission, and RevokeRight takes
 	// it; for administrators where authentication is on. The requests are in the log as they
 	// are.
@@ -163,6 +180,9 @@ func (UnimplementedAccessServer) Watches(context.Context, *AccessWatchesRequest)
 }
 func (UnimplementedAccessServer) Apply(context.Context, *AccessApplyRequest) (*AccessApplyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Apply not implemented")
+}
+func (UnimplementedAccessServer) Preview(context.Context, *AccessPreviewRequest) (*AccessPreviewResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Preview not implemented")
 }
 func (UnimplementedAccessServer) GrantRight(context.Context, *GrantRightRequest) (*GrantRightResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GrantRight not implemented")
@@ -263,6 +283,24 @@ func _Access_Apply_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Access_Preview_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AccessPreviewRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).Preview(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_Preview_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).Preview(ctx, req.(*AccessPreviewRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Access_GrantRight_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GrantRightRequest)
 	if err := dec(in); err != nil {
@@ -321,6 +359,10 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Apply",
 			Handler:    _Access_Apply_Handler,
+		},
+		{
+			MethodName: "Preview",
+			Handler:    _Access_Preview_Handler,
 		},
 		{
 			MethodName: "GrantRight",
