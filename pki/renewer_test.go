@@ -3,6 +3,8 @@ package pki
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
+	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"io/fs"
@@ -13,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
@@ -111,26 +114,32 @@ func TestRenewer_firstGenerationWins(t *testing.T) {
 	}
 }
 
+// secretsOf returns parts of the CA keys and of the cluster secret, as raw bytes, in hex and in base64.
+func (w *world) secretsOf(r *Renewer) (secrets [][]byte) {
+	w.t.Helper()
+	add := func(key []byte) {
+		part := key[12:30] // in PEM, these bytes are whole base64 groups within one line
+		secrets = append(secrets, part, hex.AppendEncode(nil, part), base64.StdEncoding.AppendEncode(nil, part))
+	}
+	cas := r.ring.Load().cas
+	for _, a := range []*certificate.Authority{cas.peer, cas.client, w.secret.Admission()} {
+		der, err := a.KeyDER()
+		must(w.t, err)
+		add(der[36:68]) // the scalar of a P-256 key
+	}
+	text, err := w.secret.Encode()
+	must(w.t, err)
+	seal, _ := pem.Decode(text)
+	add(seal.Bytes)
+	return secrets
+}
+
 func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 	w := newWorld(t)
 	members, dirs := w.formed(1)
-	cas := members[0].ring.Load().cas
-	var secrets [][]byte
-	for _, a := range []*certificate.Authority{cas.peer, cas.client, w.secret.Admission()} {
-		der, err := a.KeyDER()
-		must(t, err)
-		text, err := certificate.EncodeKey(pkitest.KeyOf(t, a))
-		must(t, err)
-		lines := bytes.Split(text, []byte("\n"))
-		// The scalar of a P-256 key, raw, and a line of its PEM form.
-		secrets = append(secrets, der[36:68], lines[2])
-	}
-	text, err := w.secret.Encode()
-	must(t, err)
-	seal, _ := pem.Decode(text)
-	secrets = append(secrets, seal.Bytes)
+	secrets := w.secretsOf(members[0])
 	files := 0
-	err = filepath.WalkDir(dirs[0], func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(dirs[0], func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -421,7 +430,7 @@ func TestRun_retriesProposals(t *testing.T) {
 		o := w.options(1, t.TempDir())
 		o.Now = nil
 		var logged bytes.Buffer
-		o.Log = o.Log.Output(&logged)
+		o.Log = zerolog.New(zerolog.SyncWriter(&logged))
 		r, err := NewRenewer(o)
 		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
@@ -438,10 +447,18 @@ func TestRun_retriesProposals(t *testing.T) {
 		}
 		w.log.fail(nil)
 		<-r.Certified()
+		synctest.Wait() // until the rest of the update is logged
 		cancel()
 		<-done
-		if strings.Contains(logged.String(), "PRIVATE") {
-			t.Fatal("a key in the log")
+		for _, want := range []string{"no leader", "retrying", "created the CAs"} {
+			if !strings.Contains(logged.String(), want) {
+				t.Errorf("the log lacks %q", want)
+			}
+		}
+		for _, secret := range append(w.secretsOf(r), []byte("PRIVATE")) {
+			if bytes.Contains(logged.Bytes(), secret) {
+				t.Fatal("the log contains a key")
+			}
 		}
 	})
 }
