@@ -4,21 +4,26 @@ package cluster_test
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 )
 
 // A member that is killed while it receives the state of 160 MiB gets the rest after its restart,
 // although the leader's state has changed meanwhile.
 func TestInstall_continuesAfterAKill(t *testing.T) {
 	t.Parallel()
-	short := []string{"--snapshot-count", "100", "--snapshot-catchup-entries", "10"}
 	g := newGroupOnDisk(t, 3, false)
-	g.Launch(short...)
+	peers := forwardPeers(t, g)
+	launch := func(m *member) {
+		m.Launch("--snapshot-count", "100", "--snapshot-catchup-entries", "10", "--listen-peer-urls", peers.listenURLs[m])
+	}
+	for _, m := range g.Members {
+		launch(m)
+	}
 	g.AwaitReady()
 	away := g.Members[2]
 	away.Proc.Stop()
@@ -34,22 +39,23 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	awaitTruncation(g.Members[:2])
 	const received = 30 << 20
 	part := filepath.Join(away.DataDir, "member", "snap", "db.part")
-	away.Launch(short...)
-	for deadline := time.Now().Add(serveTimeout); ; time.Sleep(time.Millisecond) {
-		if info, err := os.Stat(part); err == nil && info.Size() > received || strings.Contains(away.Proc.Output(), "installed a snapshot") {
-			break
+	peers.limit(&byteQuota{limit: 2 * received}) // so the transfer cannot complete, however late the kill is
+	launch(away)
+	away.Proc.Await(serveTimeout, "to receive a part of the state", func() error {
+		info, err := os.Stat(part)
+		if err == nil && info.Size() < received {
+			err = fmt.Errorf("it has %d bytes", info.Size())
 		}
-		if time.Now().After(deadline) {
-			t.Fatal("no state arrives")
-		}
-	}
+		return err
+	})
 	away.Proc.Kill()
 	kept, err := os.Stat(part)
 	if err != nil {
-		t.Skipf("the transfer was complete before the kill: %v", err)
+		t.Fatal(err)
 	}
+	peers.limit(nil)
 	put(160, 165)
-	away.Launch(short...)
+	launch(away)
 	away.AwaitReady()
 	if !strings.Contains(away.Proc.Output(), "installed a snapshot from the leader") {
 		t.Error("it caught up without an install, and this shows nothing")
@@ -71,6 +77,31 @@ func TestInstall_continuesAfterAKill(t *testing.T) {
 	}
 	if out, err := away.Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 		t.Errorf("%v %s", err, out)
+	}
+}
+
+// forwardedPeers has a forwarder at the advertised peer URL of each member of a plaintext cluster.
+// All members need one, because a transfer can use a connection that either side dialed.
+type forwardedPeers struct {
+	listenURLs map[*member]string // for --listen-peer-urls
+	forwarders []*forwarder
+}
+
+func forwardPeers(t *testing.T, g *group) forwardedPeers {
+	t.Helper()
+	p := forwardedPeers{listenURLs: map[*member]string{}}
+	for _, m := range g.Members {
+		target := net.JoinHostPort(m.IP, freePort(t))
+		p.listenURLs[m] = "http://" + target
+		p.forwarders = append(p.forwarders, forward(t, net.JoinHostPort(m.IP, m.PeerPort), target))
+	}
+	return p
+}
+
+// limit makes all new peer connections share a quota.
+func (p forwardedPeers) limit(quota *byteQuota) {
+	for _, f := range p.forwarders {
+		f.quota.Store(quota)
 	}
 }
 
