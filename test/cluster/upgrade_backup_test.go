@@ -13,11 +13,19 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
-// Version 0.3.0 stores segments, restores them, and records the successor. The current version continues
+// A release stores segments, restores them, and records the successor. The current version continues
 // that store, and restores it without a flag, before and after it has recorded a branch there.
 func TestReleased_continuousBackup(t *testing.T) {
 	t.Parallel()
-	old, g := released.All[2].Binary(t), newGroup(t, 1, false)
+	released.Each(t, func(t *testing.T, r released.Release) {
+		if r.Level >= 6 { // continuous backup exists since 0.3.0
+			continueReleasedBackup(t, r)
+		}
+	})
+}
+
+func continueReleasedBackup(t *testing.T, r released.Release) {
+	old, g := r.Binary(t), newGroup(t, 1, false)
 	m, store := g.Members[0], filepath.Join(g.Dir, "backups")
 	flags := []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
 	want := ""

@@ -41,7 +41,7 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 	c.verify("with one upgraded member")
 	if out, err := c.Members[0].Ctl(conclave, "upgrade", "finish"); c.level() != r.Level {
 		t.Fatalf("the feature level rose although members of the release remain: %v %s", err, out)
-	} else if err == nil {
+	} else if err == nil && r.Level < fsm.NewestLevel {
 		t.Errorf("upgrade finish succeeded although members of the release remain: %s", out)
 	}
 	c.restart(conclave, c.Members[1:]...)

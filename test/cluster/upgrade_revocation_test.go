@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -70,13 +71,15 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 			m.AwaitReady()
 		}
 		works("alice", "alice")
-		first.Retry("all members support", conclave, "upgrade", "status")
+		awaitUpgradedMembers(first, r)
 		rule := []string{"login-rule", "set", "ci", "sub=ci", "--user", "alice", "--issuer", "https://127.0.0.1:1", "--audience", "conclave"}
 		users := writeFile(t, filepath.Join(g.Dir, "users.yaml"), "version: 1\nauthentication: off\nusers: [{name: alice, certificate: true}]\n"+
 			"login-rules: [{name: ci, claims: {sub: ci}, user: alice, issuer: 'https://127.0.0.1:1', audience: conclave}]\n")
-		for _, args := range [][]string{rule, {"apply", "-f", users}} {
-			out, _ := first.Ctl(conclave, args...)
-			contains(t, args[0]+" below feature level 7", out, "Error: ", "upgrade finish")
+		if r.Level < ledger.LoginLevel {
+			for _, args := range [][]string{rule, {"apply", "-f", users}} {
+				out, _ := first.Ctl(conclave, args...)
+				contains(t, args[0]+" below feature level 7", out, "Error: ", "upgrade finish")
+			}
 		}
 		first.Retry("level", conclave, "upgrade", "finish")
 		first.Retry("set login rule", conclave, "apply", "-f", users)

@@ -41,7 +41,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		}
 		g.Members[0].Retry("Healthy: 3 of 3 members", conclave, "status")
 	}
-	g.Members[1].Retry(fmt.Sprintf("all members support level %d", fsm.NewestLevel), conclave, "upgrade", "status")
+	awaitUpgradedMembers(g.Members[1], r)
 	if out, err := g.Members[2].Ctl(conclave, "upgrade", "finish"); err != nil || !strings.Contains(out, fmt.Sprintf("level %d is active", fsm.NewestLevel)) {
 		t.Errorf("upgrade finish: %v %s", err, out)
 	}
@@ -55,16 +55,33 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	for _, m := range g.Members {
 		acked.Verify(t, m.Name, m.Client())
 	}
-	// There is no way back, which the released program says and does no harm.
 	m := g.Members[0]
 	m.Proc.Stop()
 	g.Program = old
+	if r.Level == fsm.NewestLevel { // no new level was activated, so a rollback is still possible
+		m.Launch()
+		m.AwaitReady()
+		acked.Verify(t, m.Name, m.Client())
+		return
+	}
+	// There is no way back, which the released program says and does no harm.
 	if code := m.Launch().AwaitExit(time.Minute); code == 0 || !strings.Contains(m.Proc.Output(), "newer version") {
 		t.Errorf("the released program on a newer state: exit status %d\n%s", code, tail(m.Proc.Output(), 3))
 	}
 	g.Program = conclave
 	m.Launch()
 	m.AwaitReady()
+}
+
+// awaitUpgradedMembers waits until m reports that all members support the newest feature level, in a
+// cluster that r formed.
+func awaitUpgradedMembers(m *member, r released.Release) {
+	m.Cluster.T.Helper()
+	want := fmt.Sprintf("all members support level %d", fsm.NewestLevel)
+	if r.Level == fsm.NewestLevel {
+		want = "nothing to finish"
+	}
+	m.Retry(fmt.Sprintf("level %d is active: %s", r.Level, want), conclave, "upgrade", "status")
 }
 
 // converts waits until the members' current processes have added checksums to their databases.

@@ -25,12 +25,24 @@ var (
 		{Version: "0.1.0", Commit: "5e86dc9", Level: 2},
 		{Version: "0.2.0", Commit: "16bd07f", Level: 4},
 		{Version: "0.3.0", Commit: "95359ce", Level: 6},
+		{Version: "0.4.0", Commit: "e61e0356", Level: 7},
 	}
 	// First is the oldest release.
 	First = All[0]
 	// Latest is the newest release.
 	Latest = All[len(All)-1]
 )
+
+// Below returns the newest release that does not support a feature level, which must be above First.Level.
+func Below(level int) Release {
+	newest := First
+	for _, r := range All {
+		if r.Level < level {
+			newest = r
+		}
+	}
+	return newest
+}
 
 // Each runs test as a parallel subtest for every release.
 func Each(t *testing.T, test func(*testing.T, Release)) {

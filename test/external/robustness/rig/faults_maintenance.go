@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/test/diskdamage"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -129,7 +129,7 @@ func (m *member) awaitFile(ctx context.Context, name string) error {
 }
 
 // upgrade restarts one released member after the other with the current binary, and raises the
-// feature level.
+// feature level if the release has a lower one.
 func upgrade(ctx context.Context, c *Cluster) error {
 	current, err := testproc.FindBinary()
 	if err != nil {
@@ -155,7 +155,7 @@ func upgrade(ctx context.Context, c *Cluster) error {
 	}
 	return await(ctx, "the upgrade to finish", func(ctx context.Context) error {
 		status, err := conclavepb.NewUpgradeClient(members[0].conn).Finish(ctx, &conclavepb.UpgradeFinishRequest{})
-		if err == nil && int(status.GetLevel()) <= released.Latest.Level {
+		if err == nil && status.GetLevel() != fsm.NewestLevel {
 			err = fmt.Errorf("level %d is active", status.GetLevel())
 		}
 		return err
