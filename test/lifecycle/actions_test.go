@@ -31,7 +31,7 @@ var (
 )
 
 var actions = []action{
-	{name: "form", weight: 1, targets: []string{"1", "3", "3", "3", "3", "3", "previous", "previous"}, do: (*world).form,
+	{name: "form", weight: 1, targets: []string{"1", "3", "3", "3", "3", "3", "previous", "previous-level"}, do: (*world).form,
 		when: func(m *model, _ string) bool { return m.size() == 0 }},
 
 	// Processes and disks.

@@ -40,8 +40,9 @@
 // To add an operator action, add an entry to the table in actions_test.go: its targets, its
 // precondition, and a function that runs the commands and updates the model. The model is in
 // model_test.go, and the invariants are in invariants_test.go. outsiders_test.go says which hosts
-// may start without their data. Choose a weight with which the action runs at least once in 15
-// sequences, because make soak requires that.
+// may start without their data. Add the action to a sequence in longRegressions too: a run with
+// -sequences fails unless every action ran, except when -first or -run selects a part of it. Choose a
+// weight with which the action runs at least once in 15 sequences, which a run of 300 or more requires.
 //
 // The package has only tests, and they run only on Linux. It knows the product by its commands and
 // its HTTP API. Each sequence owns its processes, and one writing goroutine per host.

@@ -26,7 +26,7 @@ roles:
   - {name: app, rights: [renew], permissions: [{access: readwrite, prefix: ` + keyPrefix + `}]}
 `
 
-// form creates a cluster of one or three members, or of three that run the previous release.
+// form creates a cluster of one or three members, or of three that run a release: see setup.releases.
 func (w *world) form(kind string) {
 	founders := w.hosts[:3]
 	if kind == "1" {
@@ -36,8 +36,9 @@ func (w *world) form(kind string) {
 		h.URLs = newAddresses()
 	}
 	w.sh("mkdir -p %s/etc", strings.Join(hostNames, "/etc "))
+	w.previousBinary = w.releases[kind]
 	for _, h := range founders {
-		h.previous = kind == "previous"
+		h.previous = strings.HasPrefix(kind, "previous")
 	}
 	w.upgraded, w.ca, w.secret = !w.mixed(), w.newID(), w.newSecret()
 	for _, h := range founders {

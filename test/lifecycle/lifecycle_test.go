@@ -13,6 +13,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/test/testissuer"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -22,7 +23,7 @@ var (
 	first      = flag.Uint64("first", 1, "seed of the first of -sequences")
 	steps      = flag.Int("steps", 16, "random steps in a sequence, including the one that forms the cluster")
 	atOnce     = flag.Int("at-once", 10, "sequences that run at the same time")
-	minRuns    = flag.Int("min-runs", 0, "fail if an action ran less often")
+	minRuns    = flag.Int("min-runs", 0, "fail if an action ran less often; it can only raise the minimum")
 	favor      = flag.String("favor", "", "actions to choose more often, separated by commas")
 	replayText = flag.String("replay", "", "run these steps instead of random ones")
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "time limit for shrinking a failed sequence")
@@ -52,6 +53,7 @@ var regressions = map[string]string{
 var plainRegressions = []string{"evictOneOfTwo", "lateCertificateAndClones", "recoverAdvice"}
 
 // longRegressions run before the random sequences of a run that begins with the first seed.
+// Together they contain every action.
 var longRegressions = map[string]string{
 	"backupsAfterFile":       "form 1; enable-backups; issue alice; back-up; revoke alice; restore-keep-cas 1; drill undeclared; restore-from; restore 1; restore-from",
 	"backupsAfterLoss":       "form 3; enable-backups; issue alice; stop m3; revoke alice; wipe-all-but m3; recover; follow-conflict",
@@ -59,6 +61,8 @@ var longRegressions = map[string]string{
 	"backupsRecovered":       "form 1; add m2; enable-backups; copy-disks; roll-back-disks; wipe m1; recover; restore-from",
 	"backupsRolledBack":      "form 3; enable-backups; issue alice; copy-disks; move-backups; revoke alice; roll-back-disks; copy-disks; roll-back-disks; follow-conflict",
 	"clonesWithAutopilot":    "form-with-autopilot; clone-two m1; stop m1; start-clones; start m1; start-clones; separate-clone m1",
+	"copies":                 "form 3; copy-directory m2; crash m2; start m2; roll-back m2; damage keys@m3; clone m1; accept-copy m1",
+	"credentials":            "form 1; issue-offline alice@m1; enable-auth; renew alice; revoke-user alice; rotate-secret; revert",
 	"forgottenFlag":          "form-with-autopilot; replace-host m3; renumber-all; recover-outsider m3; wipe-all-but m1; recover-without-flag pass; grow m2",
 	"formerData":             "form 3; return-former-directory m2; back-up; restore-then-former-database",
 	"formerUser":             "form 3; delete-user-unseen alice; enable-logins bob; delete-user-unseen bob",
@@ -67,22 +71,34 @@ var longRegressions = map[string]string{
 	"loginsAndRestores":      "form 1; back-up; enable-logins alice; restore-with-revocations; back-up; rotate-ca; remove-rule alice; restore-with-revocations; add-rule alice; back-up; restore 1",
 	"lostFiles":              "form 3; lose-file record@m1; lose-file host-key@m2; lose-file claims@m3; lose-file database@m1; lose-file identity@m2",
 	"lostFilesWithAutopilot": "form-with-autopilot; lose-file formation@m1; forget-secret; lose-file host-key@m2; lose-file identity@m3",
+	"majorityLostPaused":     "form 3; roll-back-all-but-paused m1",
+	"majorityLostStopped":    "form 3; roll-back-all-but-stopped m2",
 	"missedEviction":         "form-with-autopilot; grow m4; stop m3; evict m2; renumber m1; renumber m4; start m3",
 	"movedDirectory":         "form 3; forget-moved-directory m1; wipe m2; readmit m2; forget-moved-directory m2",
-	"omittedVoter":           "form-with-autopilot; omit m3",
+	"omittedVoter":           "form-with-autopilot; omit m3; shrink m3",
 	"otherCluster":           "form-with-autopilot; list-other-cluster; return-wiped m1; wipe-all-but m3; stop m3; start-outsiders; watch-outsiders; unlist-other-cluster; recover-without-flag skip",
+	"printedAdvice":          "form 3; wipe m2; follow-start-advice m2; remove m3; wipe m1; lose-record m1; recover; follow-recover-advice m1",
 	"renumbered":             "form 3; renumber m1; renumber-all; enable-autopilot; renumber m2; renumber-all",
+	"restoreWithKeys":        "form 1; new-recovery-key; back-up; restore-on-same-hosts; restore-with-recovery-key",
 	"restoreWithStandby":     "form-with-autopilot; enable-backups; restore-from-with-standby m4",
 	"restoredElsewhere":      "form-with-autopilot; back-up; wipe-host m1; restore 1; grow m2",
 	"survivorReboots":        "form-with-autopilot; grow m4; stop m3; wipe m1; wipe m2; wipe-host m4; start-outsiders; watch-outsiders; start m3; recover",
+	"upgrade":                "form previous; upgrade m1; downgrade m1; upgrade m2; upgrade m3; upgrade m1; finish-upgrade",
+	"upgradeLevel":           "form previous-level; upgrade m1; upgrade m2; upgrade m3; finish-upgrade",
 	"wipedFounder":           "form 1; add m2; stop m2; wipe m1; start-outsider m1; watch-outsiders; start m2; recover",
 }
+
+func includesLongRegressions() bool { return *sequences > 0 && *first == 1 }
 
 func newSetup(t *testing.T) setup {
 	t.Helper()
 	s := setup{binary: testproc.Binary(t), timeout: *timeout, issuer: testissuer.New(t)}
 	if *sequences > 0 || *replayText != "" || testkit.Long() || testing.Short() { // plainRegressions do not need it
-		s.previousBinary = released.Latest.Binary(t)
+		s.releases = map[string]string{
+			"previous": released.Latest.Binary(t),
+			// The latest release may have the newest level, and then finish-upgrade changes nothing.
+			"previous-level": released.Below(fsm.NewestLevel).Binary(t),
+		}
 	}
 	return s
 }
@@ -102,42 +118,43 @@ func TestLifecycle(t *testing.T) {
 	var (
 		running sync.WaitGroup
 		slots   = make(chan struct{}, *atOnce)
-		results = make([]result, len(seeds))
+		ran     coverage
 	)
 	if *sequences == 0 && !testing.Short() {
 		for name, text := range regressions {
 			if testkit.Long() || slices.Contains(plainRegressions, name) {
-				running.Go(func() { t.Run(name, func(t *testing.T) { testReplay(t, s, text) }) })
+				running.Go(func() { t.Run(name, func(t *testing.T) { ran.add(testReplay(t, s, text)) }) })
 			}
 		}
 		if !testkit.Long() {
-			seeds, results = nil, nil
+			seeds = nil
 		}
 	}
-	if *sequences > 0 && *first == 1 {
+	if includesLongRegressions() {
 		for name, text := range longRegressions {
 			slots <- struct{}{}
 			running.Go(func() {
 				defer func() { <-slots }()
-				t.Run(name, func(t *testing.T) { testReplay(t, s, text) })
+				t.Run(name, func(t *testing.T) { ran.add(testReplay(t, s, text)) })
 			})
 		}
 	}
-	for i, seed := range seeds {
+	for _, seed := range seeds {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-				results[i] = play(s, random(seed, length, strings.Split(*favor, ",")))
-				report(t, s, results[i])
+				r := play(s, random(seed, length, strings.Split(*favor, ",")))
+				ran.add(r)
+				report(t, s, r)
 			})
 		})
 	}
 	running.Wait()
-	reportCounts(t, results)
+	ran.check(t, max(*minRuns, requiredRuns()))
 }
 
-func testReplay(t *testing.T, s setup, text string) {
+func testReplay(t *testing.T, s setup, text string) result {
 	wanted, err := parseSequence(text)
 	if err != nil {
 		t.Fatal(err)
@@ -147,6 +164,7 @@ func testReplay(t *testing.T, s setup, text string) {
 	if r.violation == nil && len(r.steps) < len(wanted) {
 		t.Error("some steps were skipped because their preconditions did not hold")
 	}
+	return r
 }
 
 func report(t *testing.T, s setup, r result) {
@@ -156,26 +174,6 @@ func report(t *testing.T, s setup, r result) {
 	}
 	t.Errorf("step %d violated: %s\n%s", len(r.steps), r.violation.invariant, r.violation.detail)
 	t.Log(shrink(r, time.Now().Add(*shrinkTime), func(steps sequence) result { return play(s, replay(steps)) }))
-}
-
-func reportCounts(t *testing.T, results []result) {
-	runs, total, failed := map[string]int{}, 0, 0
-	for _, r := range results {
-		for _, st := range r.steps {
-			runs[st.name]++
-		}
-		if total += len(r.steps); r.violation != nil {
-			failed++
-		}
-	}
-	var table strings.Builder
-	for _, a := range actions {
-		fmt.Fprintf(&table, "\n%5d %s", runs[a.name], a.name)
-		if runs[a.name] < *minRuns {
-			t.Errorf("%s ran %d times, want at least %d: raise its weight", a.name, runs[a.name], *minRuns)
-		}
-	}
-	t.Logf("%d sequences, %d steps, %d violations%s", len(results), total, failed, &table)
 }
 
 func TestShrink_keepsOnlyTheCause(t *testing.T) {

@@ -25,20 +25,22 @@ import (
 type world struct {
 	model
 	setup
-	dir           string
-	admin         *cert // the operator's certificate
-	writers       writers
-	transcript    []string
-	listed        string  // the answer of discovery
-	extras        []*host // clones, neighbors and drills
-	neighborAdmin *cert
+	dir            string
+	previousBinary string // the release that formed the cluster, if one did
+	admin          *cert  // the operator's certificate
+	writers        writers
+	transcript     []string
+	listed         string  // the answer of discovery
+	extras         []*host // clones, neighbors and drills
+	neighborAdmin  *cert
 }
 
 // setup is what all sequences of a test share.
 type setup struct {
-	binary, previousBinary string
-	timeout                time.Duration // for anything that must happen
-	issuer                 *testissuer.Issuer
+	binary   string
+	releases map[string]string // released binaries, by the target of the action "form"
+	timeout  time.Duration     // for anything that must happen
+	issuer   *testissuer.Issuer
 }
 
 // runtime is the part of a host that is not in the model.
