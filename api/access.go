@@ -15,10 +15,10 @@ import (
 // accessService is conclave's own Access service: users, roles, and how this member sees its callers.
 type accessService struct {
 	conclavepb.UnimplementedAccessServer
-	backend   AccessBackend
-	authn     authenticator
-	watches   *openWatches
-	builtInCA bool
+	backend      AccessBackend
+	authn        authenticator
+	watches      *openWatches
+	certificates *certificates // nil without the built-in CA
 }
 
 // Check returns the user that the caller authenticates as.
@@ -50,7 +50,7 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 	if s.authn.certificateUser == nil && want.NeedsCertificates() {
 		return nil, wanted.ErrRootCertificate
 	}
-	if !s.builtInCA && len(want.LoginRules) > 0 {
+	if s.certificates == nil && len(want.LoginRules) > 0 {
 		return nil, status.Error(codes.FailedPrecondition, "login-rules require the built-in CA (--cluster-secret-file), which this member does not use")
 	}
 	for i, u := range want.Users {

@@ -116,7 +116,8 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	grpc_health_v1.RegisterHealthServer(to, s.health)
 
 	conclavepb.RegisterMembershipServer(to, cluster)
-	conclavepb.RegisterAccessServer(to, &accessService{builtInCA: o.Certificates != nil, backend: b, authn: authn, watches: watches})
+	access := &accessService{backend: b, authn: authn, watches: watches}
+	conclavepb.RegisterAccessServer(to, access)
 	conclavepb.RegisterDebugServer(to, &debugService{backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches})
 	conclavepb.RegisterAuditServer(to, &auditService{AuditBackend: b, log: o.Audit})
 	conclavepb.RegisterSharesServer(to, &sharesService{LimitBackend: b, header: b.Header, meter: m})
@@ -129,7 +130,8 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 		conclavepb.RegisterOverviewServer(to, &overviewService{show: o.Overview, history: o.History})
 	}
 	if o.Certificates != nil {
-		conclavepb.RegisterPKIServer(to, &certificates{issuer: o.Certificates, backend: b, authn: authn, revoked: o.Revoked})
+		access.certificates = &certificates{issuer: o.Certificates, backend: b, authn: authn, revoked: o.Revoked}
+		conclavepb.RegisterPKIServer(to, access.certificates)
 	}
 }
 

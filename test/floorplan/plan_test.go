@@ -16,7 +16,7 @@ var floors = [][]area{
 	{{"internal/server", "sockets and protocols of the client port"}, {"doctor", "checks and their remedies"}},
 	{{"internal/backup", "continuous backup and restore"}},
 	{{"member", "one running member: requests, leases and background tasks"}},
-	{{"internal/repair", "repairs damaged data from other members"}},
+	{{"internal/repair", "repairs damaged data from other members"}, {"internal/effect", "what a change of access does"}},
 	{{"raftstore", "Raft, its log, its transport and the state machine"}, {"internal/autopilot", "decides who is a member"}},
 	{{"kv", "keys, watches, leases"}, {"auth", "users and roles"}, {"pki", "the built-in CA"}, {"bootstrap", "peer discovery"}},
 	{{"internal/storage", "formats on disk"}, {"backup", "snapshots and their destinations"}, {"audit", "the audit log"}, {"web", "the console's files"}},

@@ -1,0 +1,55 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/effect"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+// Preview returns the effect that changes would have on the newest committed state.
+func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreviewRequest) (*conclavepb.AccessPreviewResponse, error) {
+	if err := s.authn.backend.Confirm(ctx, conclavepb.Access_Preview_FullMethodName, r); err != nil {
+		return nil, err
+	}
+	me, err := s.Check(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	caller := effect.Caller{
+		User:       cmp.Or(r.GetLoginUser(), me.GetUser()),
+		Password:   r.GetLoginUser() != "" || me.GetToken(),
+		NeedsLogin: s.authn.needsLogin(ctx),
+	}
+	if serial := callerSerial(ctx); serial != nil {
+		caller.Serial = certificate.SerialText(serial)
+	}
+	now := &effect.State{Auth: s.authn.backend.AuthView(), Now: time.Now().Unix()}
+	now.NoInventory = s.readInventory(ctx, now)
+	findings, err := effect.Preview(now, caller, r.GetChanges())
+	if status.Code(toGRPC(err)) == codes.Unknown {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	return &conclavepb.AccessPreviewResponse{Findings: findings}, err
+}
+
+// readInventory goes through the certificate service, so that a preview reveals nothing that the caller cannot list.
+func (s *accessService) readInventory(ctx context.Context, into *effect.State) error {
+	if s.certificates == nil {
+		return effect.ErrNoCA
+	}
+	list, listErr := s.certificates.List(ctx, &conclavepb.ListRequest{})
+	tokens, tokensErr := s.certificates.ListJoinTokens(ctx, &conclavepb.ListJoinTokensRequest{})
+	if err := cmp.Or(listErr, tokensErr); err != nil {
+		return errors.New(status.Convert(err).Message())
+	}
+	into.SetInventory(list, tokens)
+	return nil
+}

@@ -1,0 +1,148 @@
+package effect
+
+import (
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+
+	"github.com/conclave-kv/conclave/auth"
+)
+
+// Access is what a user may do, or a part of that.
+type Access struct {
+	// Administer is what only root may do, and anybody while authentication is disabled.
+	Administer  bool
+	Read, Write Keys
+	Rights      []string
+}
+
+var fullAccess = Access{Administer: true, Read: allKeys, Write: allKeys, Rights: auth.Rights}
+
+// A Grant is one permission or right of a role. The role root has a single Grant, for everything.
+type Grant struct {
+	Role        string
+	Read, Write bool
+	Keys        Span
+	Right       string
+}
+
+// grantsOf returns the grants of a user, who may be nil.
+func grantsOf(v *auth.View, u *auth.User) (grants []Grant) {
+	if u == nil {
+		return nil
+	}
+	for _, name := range u.Roles() {
+		switch role := v.Role(name); {
+		case name == auth.Root: // it need not exist
+			grants = append(grants, Grant{Role: auth.Root})
+		case role != nil:
+			for _, p := range role.Permissions() {
+				kind := p.GetPermType()
+				grants = append(grants, Grant{
+					Role: name, Keys: spanOf(p.GetKey(), p.GetRangeEnd()),
+					Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
+					Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
+				})
+			}
+			for _, right := range role.Rights() {
+				grants = append(grants, Grant{Role: name, Right: right})
+			}
+		}
+	}
+	return grants
+}
+
+// except returns the grants that are not among others.
+func except(grants, others []Grant) []Grant {
+	excluded := make(map[Grant]bool, len(others))
+	for _, g := range others {
+		excluded[g] = true
+	}
+	return slices.DeleteFunc(slices.Clone(grants), func(g Grant) bool { return excluded[g] })
+}
+
+// accessBy returns what grants allow together.
+func accessBy(grants []Grant) Access {
+	var read, write []Span
+	var rights []string
+	for _, g := range grants {
+		if g.Role == auth.Root {
+			return fullAccess
+		}
+		if g.Read {
+			read = append(read, g.Keys)
+		}
+		if g.Write {
+			write = append(write, g.Keys)
+		}
+		if g.Right != "" {
+			rights = append(rights, g.Right)
+		}
+	}
+	slices.Sort(rights)
+	return Access{Read: union(read), Write: union(write), Rights: slices.Compact(rights)}
+}
+
+func (a Access) without(other Access) Access {
+	if other.Administer {
+		return Access{}
+	}
+	return Access{
+		Administer: a.Administer, Read: a.Read.without(other.Read), Write: a.Write.without(other.Write),
+		Rights: slices.DeleteFunc(slices.Clone(a.Rights), func(r string) bool { return slices.Contains(other.Rights, r) }),
+	}
+}
+
+func (a Access) empty() bool { return !a.Administer && len(a.Read)+len(a.Write)+len(a.Rights) == 0 }
+
+// allowsPartOf reports whether a grant allows anything that a does.
+func (g Grant) allowsPartOf(a Access) bool {
+	switch {
+	case g.Role == auth.Root:
+		return !a.empty()
+	case g.Right != "":
+		return slices.ContainsFunc(a.Rights, func(r string) bool { return coversNames(r, g.Right) || coversNames(g.Right, r) })
+	}
+	return g.Read && a.Read.overlap(g.Keys) || g.Write && a.Write.overlap(g.Keys)
+}
+
+// String returns a list such as "read on /motd; right backup".
+func (a Access) String() string {
+	if a.Administer {
+		return "full access"
+	}
+	var parts []string
+	readOnly, writeOnly := a.Read.without(a.Write), a.Write.without(a.Read)
+	for _, s := range a.Read.without(readOnly) {
+		parts = append(parts, "read and write on "+s.String())
+	}
+	for _, s := range readOnly {
+		parts = append(parts, "read on "+s.String())
+	}
+	for _, s := range writeOnly {
+		parts = append(parts, "write on "+s.String())
+	}
+	for _, right := range a.Rights {
+		parts = append(parts, "right "+right)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// String returns a text such as "read /motd (role app)".
+func (g Grant) String() string {
+	var what string
+	switch {
+	case g.Role == auth.Root:
+		what = "full access"
+	case g.Right != "":
+		what = "right " + g.Right
+	case g.Read && g.Write:
+		what = "readwrite " + g.Keys.String()
+	case g.Write:
+		what = "write " + g.Keys.String()
+	default:
+		what = "read " + g.Keys.String()
+	}
+	return what + " (role " + g.Role + ")"
+}

@@ -1,0 +1,127 @@
+package effect
+
+import (
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// RuleChange is the effect on one login rule.
+type RuleChange struct {
+	// Before is nil for a new rule, and After for a removed one.
+	Before, After *pb.LoginRule
+	// Worked and Works say whether members accept its logins and certificates.
+	Worked, Works bool
+	// StillAcceptedBy are the other rules that accept all tokens of a removed or narrowed one.
+	StillAcceptedBy []string
+}
+
+func compareRules(before, after *State) (list []RuleChange) {
+	for _, old := range before.Rules {
+		next := after.rule(old.GetName())
+		c := RuleChange{Before: old, After: next, Worked: before.works(old), Works: after.works(next)}
+		if c.Worked == c.Works && proto.Equal(old, next) {
+			continue
+		}
+		if next == nil || !next.Includes(old) {
+			for _, other := range after.Rules {
+				if other != next && other.AcceptsTokensOf(old) {
+					c.StillAcceptedBy = append(c.StillAcceptedBy, other.GetName())
+				}
+			}
+		}
+		list = append(list, c)
+	}
+	for _, next := range after.Rules {
+		if before.rule(next.GetName()) == nil {
+			list = append(list, RuleChange{After: next, Works: after.works(next)})
+		}
+	}
+	return list
+}
+
+// OtherCredentials are the ways in which a user can still log in after its password is changed, or certificates of
+// it are revoked.
+type OtherCredentials struct {
+	User         string
+	Password     bool
+	Certificates []*pb.CertificateRecord
+	Rules        []string
+}
+
+func (e *Effect) otherCredentials() (list []OtherCredentials) {
+	users := maps.Clone(e.after.ended.revoked)
+	for _, c := range e.Invalidated {
+		if e.after.ended.serials[c.GetSerial()] && holderOf(c) != "" {
+			users[c.GetSubject()] = true
+		}
+	}
+	for _, u := range e.Users {
+		if u.NewPassword {
+			users[u.Name] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		u, subject := e.after.Auth.User(name), subjectOf(name)
+		others := OtherCredentials{
+			User:         name,
+			Password:     e.after.ended.revoked[name] && u != nil && u.HasPassword(),
+			Certificates: e.after.validWhere(func(c *pb.CertificateRecord) bool { return holderOf(c) == subject }),
+		}
+		for _, r := range e.after.Rules {
+			if r.GetUser() == name && e.after.works(r) {
+				others.Rules = append(others.Rules, r.GetName())
+			}
+		}
+		list = append(list, others)
+	}
+	return list
+}
+
+// Lockout says why the caller is no longer an administrator after a change.
+type Lockout int
+
+// The reasons for a lockout.
+const (
+	NoLockout Lockout = iota
+	CallerUnknown
+	CallerAnonymous
+	CallerNotAUser
+	CallerNotRoot
+	CertificateInvalid
+	PasswordInvalid
+	LoginRequired
+)
+
+func lockoutOf(before, after *State, caller Caller) Lockout {
+	own := after.certificate(caller.Serial)
+	suspended := own.GetLoginRule() != "" && !after.works(after.rule(own.GetLoginRule()))
+	byCertificate := !caller.Password && after.NoInventory == nil
+	userRevoked := after.ended.revoked[holderOf(own)] || byCertificate && after.ended.revoked[caller.User]
+	user := after.Auth.User(caller.User)
+	newlyChecked := after.ended.users[caller.User] || !before.Auth.Enabled() // otherwise the login has just worked
+	switch {
+	case after.revokes(own), userRevoked, suspended:
+		return CertificateInvalid
+	case !after.Auth.Enabled() && caller.NeedsLogin:
+		return LoginRequired
+	case !after.Auth.Enabled():
+		return NoLockout
+	case caller.Unknown:
+		return CallerUnknown
+	case caller.User == "":
+		return CallerAnonymous
+	case user == nil:
+		return CallerNotAUser
+	case byCertificate && after.ended.holders[subjectOf(caller.User)]:
+		return CertificateInvalid
+	case caller.Password && !user.HasPassword() && newlyChecked:
+		return PasswordInvalid
+	case !isRoot(user):
+		return CallerNotRoot
+	}
+	return NoLockout
+}

@@ -1,0 +1,117 @@
+package effect
+
+import (
+	"slices"
+
+	"github.com/conclave-kv/conclave/auth"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// Effect is the difference between two states. If authentication is disabled in both, it describes the access that
+// users have once it is enabled.
+type Effect struct {
+	// Users are the users that the change concerns, by name.
+	Users   []UserChange
+	Issuers []IssuerChange
+	Rules   []RuleChange
+	// Invalidated are the certificates that stop working permanently.
+	Invalidated []*pb.CertificateRecord
+	// Others are the credentials that remain to those who lose one.
+	Others []OtherCredentials
+	// Obtained is what deleted and revoked users have obtained for others.
+	Obtained []Obtained
+	Lockout  Lockout
+
+	before, after   *State
+	caller          Caller
+	issuersComplete bool
+}
+
+// UserChange is the effect on one user.
+type UserChange struct {
+	Name string
+	// Added and Deleted are both set for a user that is recreated.
+	Added, Deleted, NewPassword bool
+	AccessChange
+}
+
+// AccessChange is the difference between two sets of grants.
+type AccessChange struct {
+	Gained, Lost Access
+	// Replaced says that a new permission has taken the place of one on the same keys.
+	Replaced bool
+	// Remaining are the grants that still allow a part of what the change takes away.
+	Remaining []Grant
+}
+
+// Preview returns the findings about changes, or the error of State.After.
+func Preview(now *State, caller Caller, changes []*pb.AccessChange) ([]*pb.AccessFinding, error) {
+	after, err := now.After(changes)
+	if err != nil {
+		return nil, err
+	}
+	return Compare(now, after, caller).Findings(), nil
+}
+
+// Compare returns the effect of the changes that led from one state to the other.
+func Compare(before, after *State, caller Caller) *Effect {
+	e := &Effect{before: before, after: after, caller: caller, issuersComplete: true}
+	all := slices.Concat(before.Auth.Users(), after.Auth.Users())
+	slices.Sort(all)
+	all = slices.Compact(all)
+	// Users are immutable, so a change of a user or of one of its roles replaces the pointer.
+	changed := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
+		return before.Auth.User(name) == after.Auth.User(name) && !e.enables()
+	})
+	for _, name := range changed {
+		e.Users = append(e.Users, e.compareUser(name))
+	}
+	if !e.enables() && !e.disables() {
+		e.Issuers, e.issuersComplete = compareIssuers(before.Auth.Enforced(), after.Auth.Enforced(), all, changed)
+	}
+	e.Rules = compareRules(before, after)
+	for _, c := range after.Certificates {
+		if before.valid(c) && !after.valid(c) {
+			e.Invalidated = append(e.Invalidated, c)
+		}
+	}
+	e.Others = e.otherCredentials()
+	e.Obtained = obtainedByLeavers(before, after)
+	e.Lockout = lockoutOf(before, after, caller)
+	return e
+}
+
+func (e *Effect) enables() bool  { return !e.before.Auth.Enabled() && e.after.Auth.Enabled() }
+func (e *Effect) disables() bool { return e.before.Auth.Enabled() && !e.after.Auth.Enabled() }
+
+func (e *Effect) compareUser(name string) UserChange {
+	old, next := e.before.Auth.User(name), e.after.Auth.User(name)
+	c := UserChange{Name: name, Deleted: old != nil && e.after.ended.users[name]}
+	c.Added = next != nil && (old == nil || c.Deleted)
+	c.NewPassword = !c.Added && !c.Deleted && old.Credential() != next.Credential()
+	had, has := grantsOf(e.before.Auth, old), grantsOf(e.after.Auth, next)
+	switch {
+	case e.enables():
+		c.Lost = fullAccess.without(accessBy(has))
+	case e.disables():
+		c.Gained = fullAccess.without(accessBy(had))
+	default:
+		c.AccessChange = compareGrants(had, has)
+	}
+	return c
+}
+
+func compareGrants(had, has []Grant) AccessChange {
+	could, can := accessBy(had), accessBy(has)
+	c := AccessChange{Gained: can.without(could), Lost: could.without(can)}
+	removed, added := except(had, has), except(has, had)
+	c.Replaced = slices.ContainsFunc(removed, func(old Grant) bool {
+		return old.Right == "" && slices.ContainsFunc(added, func(g Grant) bool { return g.Role == old.Role && g.Keys == old.Keys })
+	})
+	if taken := accessBy(removed).without(accessBy(added)); !taken.Administer { // a former root is meant to keep its other roles
+		c.Remaining = slices.DeleteFunc(except(has, added), func(g Grant) bool { return !g.allowsPartOf(taken) })
+	}
+	return c
+}
+
+func isRoot(u *auth.User) bool { return u != nil && slices.Contains(u.Roles(), auth.Root) }

@@ -1,0 +1,289 @@
+package effect
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/base/term"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// The kinds of findings.
+const (
+	KindGain             = "gain"
+	KindLoss             = "loss"
+	KindRemains          = "remains"
+	KindUser             = "user"
+	KindRule             = "rule"
+	KindCertificates     = "certificates"
+	KindOtherCredentials = "other-credentials" //nolint:gosec // not a credential
+	KindObtained         = "obtained"
+	KindLockout          = "lockout"
+	KindNote             = "note"
+)
+
+// report collects the findings of an Effect.
+type report struct {
+	*Effect
+	findings []*pb.AccessFinding
+}
+
+// Findings describes the effect. The texts are in the present tense, so that they suit both a dry run and a real
+// one, and contain no control characters.
+func (e *Effect) Findings() []*pb.AccessFinding {
+	r := &report{Effect: e}
+	r.authentication()
+	for _, u := range e.Users {
+		r.account(u)
+		r.access(u)
+	}
+	r.issuers()
+	for _, c := range e.Rules {
+		r.rule(c)
+	}
+	r.invalidated()
+	for _, o := range e.Others {
+		r.others(o)
+	}
+	for _, o := range e.Obtained {
+		r.obtained(o)
+	}
+	r.lockout()
+	r.notes()
+	return r.findings
+}
+
+func (r *report) add(kind, format string, operands ...any) *pb.AccessFinding {
+	f := &pb.AccessFinding{Kind: kind, Text: term.Escape(fmt.Sprintf(format, operands...))}
+	r.findings = append(r.findings, f)
+	return f
+}
+
+// about adds a finding about a user.
+func (r *report) about(user, kind, text string) *pb.AccessFinding {
+	f := r.add(kind, "user %s: %s", user, text)
+	f.User = strings.ToValidUTF8(user, "\uFFFD")
+	return f
+}
+
+func (r *report) authentication() {
+	switch {
+	case r.enables():
+		r.add(KindLoss, "clients without a user, or with a certificate that matches no user: lose all access")
+	case r.disables():
+		r.add(KindGain, "every client that can connect: gains full access")
+	}
+}
+
+func (r *report) account(u UserChange) {
+	switch {
+	case u.Deleted && u.Added:
+		r.about(u.Name, KindUser, "is deleted and added again").Irreversible = true
+	case u.Deleted:
+		r.about(u.Name, KindUser, "is deleted").Irreversible = true
+	case u.Added:
+		r.about(u.Name, KindUser, "is added")
+	case u.NewPassword && r.after.Auth.User(u.Name).HasPassword():
+		r.about(u.Name, KindUser, "its old password and its tokens stop working")
+	case u.NewPassword:
+		r.about(u.Name, KindUser, "was added with --no-password, so the new password does not work").Surprise = true
+	}
+}
+
+func (r *report) access(u UserChange) {
+	user := r.after.Auth.User(u.Name)
+	switch {
+	case r.disables(): // the same for everybody
+	case r.enables() && isRoot(user):
+		r.about(u.Name, KindRemains, "keeps full access (role root)")
+	case u.Gained.Administer:
+		r.about(u.Name, KindGain, "gains full access (role root)")
+	case !u.Gained.empty():
+		r.about(u.Name, KindGain, "gains "+u.Gained.String())
+	}
+	switch {
+	case u.Lost.Administer:
+		if kept := grantsOf(r.after.Auth, user); len(kept) > 0 {
+			r.about(u.Name, KindLoss, "loses all access except").Details = grantLines(kept)
+		} else {
+			r.about(u.Name, KindLoss, "loses all access (no permissions)")
+		}
+	case !u.Lost.empty() && u.Replaced:
+		const why = ", because a permission replaces the role's previous one on the same keys"
+		r.about(u.Name, KindLoss, "loses "+u.Lost.String()+why).Surprise = true
+	case !u.Lost.empty():
+		r.about(u.Name, KindLoss, "loses "+u.Lost.String())
+	}
+	if len(u.Remaining) > 0 {
+		f := r.about(u.Name, KindRemains, "still has access through")
+		f.Details, f.Surprise = grantLines(u.Remaining), true
+	}
+}
+
+func (r *report) issuers() {
+	for _, c := range r.Issuers {
+		if len(c.Gained) > 0 {
+			r.about(c.Name, KindGain, "can now issue certificates for").Details = userLines(c.Gained)
+		}
+		if len(c.Lost) > 0 {
+			f := r.about(c.Name, KindLoss, "can no longer issue certificates for")
+			f.Details = userLines(c.Lost)
+			f.Surprise = !slices.ContainsFunc(r.Users, func(u UserChange) bool { return u.Name == c.Name && len(u.Lost.Rights) > 0 })
+		}
+	}
+}
+
+func (r *report) rule(c RuleChange) {
+	name := c.After.GetName()
+	switch {
+	case c.After == nil:
+		r.add(KindRule, "login rule %q is removed", c.Before.GetName()).Surprise = r.after.ended.users[c.Before.GetUser()]
+	case !proto.Equal(c.Before, c.After):
+		f := r.add(KindRule, "login rule %q %s", name, ruleText(c.After))
+		if c.Before != nil && ruleText(c.Before) != ruleText(c.After) {
+			f.Details = []string{term.Escape("previously: " + ruleText(c.Before))}
+		}
+	case c.Works:
+		r.add(KindRule, "login rule %q starts working: it %s", name, ruleText(c.After)).Surprise = !r.enables()
+	case r.disables():
+		r.add(KindRule, "login rule %q and its certificates stop working while authentication is disabled", name).Surprise = true
+	default:
+		const text = "login rule %q and its certificates stop working while user %s has the role root"
+		r.add(KindRule, text, name, c.After.GetUser()).Surprise = true
+	}
+	for _, other := range c.StillAcceptedBy {
+		r.add(KindRemains, "login rule %q still accepts the same tokens", other).Surprise = true
+	}
+}
+
+func ruleText(r *pb.LoginRule) string {
+	return fmt.Sprintf("admits %s from %s as user %s", strings.Join(r.ClaimList(), " and "), r.GetIssuer(), r.GetUser())
+}
+
+func (r *report) invalidated() {
+	if len(r.Invalidated) > 0 {
+		f := r.add(KindCertificates, "these certificates stop working permanently")
+		f.Details, f.Surprise, f.Irreversible = certificateLines(r.Invalidated), true, true
+	}
+}
+
+func (r *report) others(o OtherCredentials) {
+	if o.Password {
+		r.about(o.User, KindRemains, "can still log in with its password").Surprise = true
+	}
+	lines := certificateLines(o.Certificates)
+	for _, rule := range o.Rules {
+		lines = append(lines, fmt.Sprintf("login rule %q", rule))
+	}
+	if len(lines) > 0 {
+		f := r.about(o.User, KindOtherCredentials, "can still log in with")
+		f.Details, f.Surprise = lines, true
+	}
+}
+
+func (r *report) obtained(o Obtained) {
+	if len(o.Certificates) > 0 {
+		f := r.about(o.User, KindObtained, "obtained certificates for others, and may hold their keys; "+
+			"they and their possible renewals stay valid")
+		f.Details, f.Surprise = certificateLines(o.Certificates), true
+		f.Advice = "To revoke them, run:"
+		f.Commands = []string{command("cert", "revoke", "--issued-by", o.User)}
+	}
+	if len(o.Untraced) > 0 {
+		f := r.about(o.User, KindObtained, "could issue certificates for these names, "+
+			"and the cluster no longer knows who obtained the originals of these renewals")
+		f.Details, f.Surprise = certificateLines(o.Untraced), true
+		f.Advice = "To revoke one, run:"
+		f.Commands = []string{command("cert", "revoke", "SERIAL")}
+	}
+	if len(o.JoinTokens) > 0 {
+		f := r.about(o.User, KindObtained, "created join tokens that can still be used")
+		f.Advice, f.Surprise = "To revoke them, run:", true
+		for _, t := range o.JoinTokens {
+			f.Commands = append(f.Commands, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
+		}
+	}
+}
+
+func (r *report) lockout() {
+	user := r.caller.User
+	grantRoot := command("user", "grant-role", user, "root")
+	var why string
+	var commands []string
+	switch r.Lockout {
+	case NoLockout:
+		return
+	case CallerUnknown:
+		if r.enables() || slices.ContainsFunc(r.Users, func(u UserChange) bool { return u.Lost.Administer }) {
+			r.add(KindNote, "your own access was not checked: this server cannot identify the caller")
+		}
+		return
+	case CallerAnonymous:
+		why = "the command ran without a user. Afterwards, log in with --user root, or with a certificate for root"
+	case CallerNotAUser:
+		why = fmt.Sprintf("you are %q, and there is no such user afterwards", user)
+		commands = []string{command("user", "add", user), grantRoot}
+		if !r.caller.Password {
+			commands[0] += " --no-password"
+		}
+	case CallerNotRoot:
+		why = fmt.Sprintf("you are %q, and can no longer manage users or disable authentication", user)
+		commands = []string{grantRoot}
+	case CertificateInvalid:
+		why = "your certificate stops working"
+	case PasswordInvalid:
+		why = fmt.Sprintf("user %q cannot log in with a password", user)
+	case LoginRequired:
+		why = "while authentication is disabled, you need a client certificate, and the client port"
+	}
+	f := r.add(KindLockout, "this change locks you out: %s", why)
+	f.Surprise, f.Irreversible = true, true
+	if r.enables() && len(commands) > 0 {
+		f.Advice, f.Commands = "To remain an administrator, first run:", commands
+	}
+}
+
+// notes adds what the other findings do not cover.
+func (r *report) notes() {
+	if len(r.findings) == 0 {
+		r.add(KindNote, "no user's access changes")
+	} else if !r.before.Auth.Enabled() && !r.enables() && len(r.Users)+len(r.Rules) > 0 {
+		r.add(KindNote, "authentication is disabled: every client has full access until it is enabled")
+	}
+	if !r.issuersComplete {
+		r.add(KindNote, "too many users have the right to issue certificates to check for whom each can use it")
+	}
+	if err := r.before.NoInventory; err != nil && !errors.Is(err, ErrNoCA) {
+		r.add(KindNote, "certificates and login rules were not checked: %v", err).Surprise = len(r.after.ended.users) > 0
+	}
+}
+
+func command(words ...string) string { return term.Escape("conclave " + term.ShellJoin(words)) }
+
+func grantLines(grants []Grant) (lines []string) {
+	for _, g := range grants {
+		lines = append(lines, term.Escape(g.String()))
+	}
+	return lines
+}
+
+func userLines(names []string) (lines []string) {
+	for _, name := range names {
+		lines = append(lines, "user "+term.Escape(name))
+	}
+	return lines
+}
+
+func certificateLines(list []*pb.CertificateRecord) (lines []string) {
+	for _, c := range list {
+		expiry := time.Unix(c.GetNotAfter(), 0).UTC().Format(time.DateOnly)
+		line := term.Escapef("%s certificate %s of %q, expires %s", c.GetProfile(), c.GetSerial(), c.GetSubject(), expiry)
+		lines = append(lines, strings.TrimSpace(line)) // the profile may be unknown
+	}
+	return lines
+}

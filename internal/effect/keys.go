@@ -1,0 +1,87 @@
+package effect
+
+import (
+	"cmp"
+	"slices"
+)
+
+// firstKey is the lowest key. As the end of one of etcd's ranges, it means that the range has no end.
+const firstKey = "\x00"
+
+// A Span has the keys from From, inclusive, to To, exclusive. If To is empty, it has no end.
+type Span struct{ From, To string }
+
+// Keys are ordered spans that neither overlap nor touch.
+type Keys []Span
+
+var allKeys = Keys{{From: firstKey}}
+
+// spanOf returns the span of a permission's key and range_end.
+func spanOf(key, end []byte) Span {
+	from := max(string(key), firstKey)
+	switch string(end) {
+	case "":
+		return Span{from, string(key) + "\x00"}
+	case firstKey:
+		return Span{From: from}
+	}
+	return Span{from, string(end)}
+}
+
+func (s Span) endsAfter(key string) bool { return s.To == "" || s.To > key }
+
+// union merges spans, and reorders the slice.
+func union(spans []Span) (keys Keys) {
+	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
+	for _, s := range spans {
+		switch last := len(keys) - 1; {
+		case !s.endsAfter(s.From): // it has no keys
+		case last < 0 || keys[last].To != "" && keys[last].To < s.From:
+			keys = append(keys, s)
+		case keys[last].To != "" && s.endsAfter(keys[last].To):
+			keys[last].To = s.To
+		}
+	}
+	return keys
+}
+
+// complement returns all other keys.
+func (k Keys) complement() (others Keys) {
+	from := firstKey
+	for _, s := range k {
+		if from < s.From {
+			others = append(others, Span{from, s.From})
+		}
+		if s.To == "" {
+			return others
+		}
+		from = s.To
+	}
+	return append(others, Span{From: from})
+}
+
+func (k Keys) without(other Keys) Keys {
+	return union(append(k.complement(), other...)).complement()
+}
+
+func (k Keys) overlap(s Span) bool {
+	return slices.ContainsFunc(k, func(own Span) bool { return own.endsAfter(s.From) && s.endsAfter(own.From) })
+}
+
+// String writes a span as role get does.
+func (s Span) String() string {
+	switch {
+	case s == allKeys[0]:
+		return "all keys"
+	case s.To == "":
+		return "[" + s.From + ", <open ended>"
+	case s.To == s.From+"\x00":
+		return s.From
+	}
+	text := "[" + s.From + ", " + s.To + ")"
+	last := len(s.From) - 1
+	if s.To == s.From[:last]+string([]byte{s.From[last] + 1}) {
+		text += " (prefix " + s.From + ")"
+	}
+	return text
+}
