@@ -13,7 +13,7 @@ func TestHeaders_hideNoStatement(t *testing.T) { report(t, badHeaders(house(t)))
 // the conditions use. A reader easily misses that such a statement always runs.
 func badHeaders(sources []source) (bad []string) {
 	for _, s := range sources {
-		if s.test || s.generated() || areaOf(s.dir()) == "test" {
+		if s.test || s.generated() {
 			continue
 		}
 		for n := range ast.Preorder(s.ast) {

@@ -27,7 +27,8 @@ func (s skip) inconclusive() bool {
 
 // expects reports whether a test that skips in the running suite or stage is run by another one, or need not be.
 func (t table) expects(running string, s skip) bool {
-	switch category, reason := s.parse(); category {
+	category, reason := s.parse()
+	switch category {
 	case testkit.CategorySlow, testkit.CategoryShort, testkit.CategoryRace, testkit.CategoryManual:
 		return true
 	case testkit.CategorySuite:
