@@ -24,3 +24,10 @@ func CheckRenewable(dataDir string, cert *x509.Certificate) error {
 	}
 	return err
 }
+
+// KnowsRevocations reports whether a data directory has the revocations, which members before 0.4.0 do not write.
+// Without them, CheckRenewable checks only the CA.
+func KnowsRevocations(dataDir string) bool {
+	list, _ := renewals.Load(mirrorPath(dataDir, mirrorRenewals)) // an unreadable file counts as none
+	return list != nil
+}

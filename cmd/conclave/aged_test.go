@@ -1,11 +1,16 @@
 package main
 
 import (
+	"crypto/rand"
+	"crypto/x509"
+	"os"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 // cmdAged makes a CA, a server's and a client's certificate in a directory, as they are when
@@ -33,4 +38,42 @@ func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Check(err)
 		ts.Check(certificate.OutputPaths(dir, name).Write(certificate.EncodeCertificates(cert), keyPEM, certificate.EncodeCertificates(ca.Certificate()), true))
 	}
+}
+
+// cmdExpiresIn moves the validity period of a certificate, so that it expires after a duration. It signs with the
+// newest CA of the member in m1, whose secret is in cluster.secret.
+func cmdExpiresIn(ts *testscript.TestScript, neg bool, args []string) {
+	left, cert := durationAndCertificate(ts, neg, args)
+	secret, err := vault.LoadSecret(ts.MkAbs("cluster.secret"))
+	ts.Check(err)
+	ca, err := pki.ClientAuthority(ts.MkAbs("m1"), vault.Keychain{Secret: secret})
+	ts.Check(err)
+	der, err := ca.KeyDER()
+	ts.Check(err)
+	key, err := x509.ParsePKCS8PrivateKey(der)
+	ts.Check(err)
+	shift := left - time.Until(cert.NotAfter)
+	cert.NotBefore, cert.NotAfter = cert.NotBefore.Add(shift), cert.NotAfter.Add(shift)
+	cert.Raw, err = x509.CreateCertificate(rand.Reader, cert, ca.Certificate(), cert.PublicKey, key)
+	ts.Check(err)
+	ts.Check(os.WriteFile(ts.MkAbs(args[1]), certificate.EncodeCertificates(cert), 0o600))
+}
+
+// cmdLifetime checks the lifetime with which a certificate was issued.
+func cmdLifetime(ts *testscript.TestScript, neg bool, args []string) {
+	want, cert := durationAndCertificate(ts, neg, args)
+	if got := cert.NotAfter.Sub(cert.NotBefore) - certificate.Backdate; got != want {
+		ts.Fatalf("the lifetime is %v, want %v", got, want)
+	}
+}
+
+func durationAndCertificate(ts *testscript.TestScript, neg bool, args []string) (time.Duration, *x509.Certificate) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: COMMAND DURATION FILE")
+	}
+	d, err := time.ParseDuration(args[0])
+	ts.Check(err)
+	cert, err := certificate.FirstCertificate([]byte(ts.ReadFile(args[1])))
+	ts.Check(err)
+	return d, cert
 }

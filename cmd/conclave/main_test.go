@@ -103,6 +103,8 @@ func runScripts(t *testing.T, files []string) {
 			"probes":    cmdProbes,
 			"json":      cmdJSON,
 			"aged":      cmdAged,
+			"expiresin": cmdExpiresIn,
+			"lifetime":  cmdLifetime,
 			"appears":   cmdAppears,
 			"killed":    cmdKilled,
 			"issuer":    cmdIssuer(t),

@@ -36,7 +36,11 @@ func NewExpiringCerts(own clientv3.SecureConfig) *ExpiringCerts {
 	if err != nil {
 		return e // Config reports it
 	}
-	if cert, err := certificate.FirstCertificate(text); err == nil && !certificate.IsLogin(cert) && certificate.ExpiresSoon(cert, e.now) {
+	switch cert, err := certificate.FirstCertificate(text); {
+	case err != nil, certificate.IsLogin(cert):
+	case e.now.After(cert.NotAfter): // it can no longer request its own renewal
+		e.add("", "the client certificate %s expired at %s: issue a new one", own.Cert, expiry(cert))
+	case certificate.ExpiresSoon(cert, e.now):
 		e.add("", "the client certificate %s expires at %s: run conclave cert renew %s", own.Cert, expiry(cert), term.ShellQuote(own.Cert))
 	}
 	return e

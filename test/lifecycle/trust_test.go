@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -69,8 +70,14 @@ func (w *world) refusedRenewal(c *cert) {
 	if c == nil || c.branch != "" || w.mixed() {
 		return
 	}
-	h, renew := w.via(nil), []string{"cert", "renew", "--force", c.file()}
-	for _, args := range [][]string{as(w.admin, h, renew...), append(renew, "--data-dir", h.dataDir(), "--host-key-file", h.hostKey())} {
+	via, renew := w.via(nil), []string{"cert", "renew", "--force", c.file()}
+	timers := [][]string{as(w.admin, via, renew...)}
+	for _, h := range w.hosts {
+		if h == via || h.down() { // a stopped member has missed the change
+			timers = append(timers, slices.Concat(renew, []string{"--data-dir", h.dataDir(), "--host-key-file", h.hostKey()}))
+		}
+	}
+	for _, args := range timers {
 		if _, err := w.try(args...); err == nil {
 			fail(revocation, "%s was renewed", c.file())
 		}

@@ -1,6 +1,7 @@
 package contexts
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -107,6 +108,29 @@ func (c Context) Certificate() (name string, notAfter time.Time) {
 	}
 	return cert.Subject.CommonName, cert.NotAfter
 }
+
+// Leaf returns the client certificate, or nil unless it is in a readable, regular file.
+func (c Context) Leaf() *x509.Certificate {
+	if info, err := os.Stat(c.Cert); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return nil
+	}
+	text, _ := os.ReadFile(c.Cert) // commands that connect report both errors
+	cert, _ := certificate.FirstCertificate(text)
+	return cert
+}
+
+// Owns reports whether a file is stored with this context of the default store. A symbolic link is not.
+func (c Context) Owns(path string) bool {
+	dir, err := Default().FilesDir(c.Name)
+	if err != nil || filepath.Dir(path) != dir {
+		return false
+	}
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// IsStored reports whether a file is in the directory of some context.
+func IsStored(path string) bool { return exists(filepath.Join(filepath.Dir(path), settingsFile)) }
 
 func (c *Context) files() []*string {
 	return []*string{&c.CACert, &c.Cert, &c.Key, &c.KeyPassphraseFile}

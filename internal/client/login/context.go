@@ -18,23 +18,24 @@ import (
 // expiryMargin is how long a context's certificate must still be valid at the start of a command.
 const expiryMargin = time.Minute
 
-// Refresh replaces the certificate of a context with a token command, if it has expired or is about to, or if
-// force is set. Without force, only the context's own CA verifies the member. Concurrent commands log in once.
+// Refresh keeps the certificate of a context valid. Concurrent commands replace it once.
+//
+// With a token command, it logs in if the certificate has expired or is about to, or if force is set. Without force,
+// only the context's own CA verifies the member. Other contexts renew a certificate that they own in the last third
+// of its lifetime; their error is an *ExpiryError.
 func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool) error {
+	if saved.IDTokenCommand == "" {
+		return c.renewIfDue(ctx, saved)
+	}
 	due := func() bool {
 		text, _ := os.ReadFile(saved.Cert) // a missing file is replaced too
 		cert, err := certificate.FirstCertificate(text)
 		return force || err != nil || time.Until(cert.NotAfter) < expiryMargin && time.Now().After(certificate.RenewAt(cert))
 	}
-	if saved.IDTokenCommand == "" || !due() {
+	if !due() {
 		return nil
 	}
-	waiting, cancel := context.WithTimeout(ctx, commandTimeout)
-	defer cancel()
-	lock, err := durable.Lock(filepath.Dir(saved.Cert))
-	for errors.Is(err, durable.ErrInUse) && wait.For(waiting, 100*time.Millisecond) {
-		lock, err = durable.Lock(filepath.Dir(saved.Cert))
-	}
+	lock, err := LockFiles(ctx, saved.Cert)
 	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
 	if err == nil && due() {
 		// In the working directory, a command such as ./token.sh could be somebody else's program.
@@ -57,12 +58,27 @@ func (c Cluster) Refresh(ctx context.Context, saved contexts.Context, force bool
 	return nil
 }
 
-// Refresher returns Refresh for each new connection of a running command. It reports a failure as a warning,
+// LockFiles waits until no other command replaces the files of a context's certificate.
+func LockFiles(ctx context.Context, certFile string) (*durable.DirLock, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	for {
+		lock, err := durable.Lock(filepath.Dir(certFile))
+		if !errors.Is(err, durable.ErrInUse) || !wait.For(ctx, 100*time.Millisecond) {
+			return lock, err
+		}
+	}
+}
+
+// Refresher returns Refresh for each new connection of a running command. It passes a failure to warn,
 // and pauses longer after each, because each attempt may open a browser.
-func (c Cluster) Refresher(ctx context.Context, saved contexts.Context) func() {
+func (c Cluster) Refresher(ctx context.Context, saved contexts.Context, warn func(error)) func() {
 	var mu sync.Mutex
 	var retryAt time.Time
 	backoff := wait.Backoff{Min: 500 * time.Millisecond, Max: time.Minute}
+	if saved.IDTokenCommand == "" { // a renewal is not urgent, and a retry would use up the timeout of a short command
+		backoff = wait.Backoff{Min: time.Minute, Max: time.Hour}
+	}
 	return func() {
 		mu.Lock()
 		defer mu.Unlock()
@@ -71,7 +87,7 @@ func (c Cluster) Refresher(ctx context.Context, saved contexts.Context) func() {
 		}
 		if err := c.Refresh(ctx, saved, false); err != nil {
 			retryAt = time.Now().Add(backoff.Next())
-			fmt.Fprintf(c.Stderr, "Warning: %v\n", err)
+			warn(err)
 		} else {
 			backoff.Reset()
 		}

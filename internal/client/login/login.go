@@ -31,9 +31,10 @@ var (
 	ErrNoCA = errors.New("a token is sent only to a verified member: specify the cluster's ca.pem with --cacert, and do not set --insecure-skip-tls-verify")
 
 	errNotMember = errors.New("the server is not a member with a certificate from the built-in CA")
+	errOtherKey  = errors.New("the response contains no certificate for this key")
 )
 
-// Cluster is the destination of tokens.
+// Cluster is the destination of tokens and renewals.
 type Cluster struct {
 	// Options has the endpoints, and the CA that verifies them. Its credentials are not used.
 	client.Options
@@ -89,7 +90,7 @@ func (c Cluster) Login(ctx context.Context, source Source) (*Certificate, error)
 	}
 	got := &Certificate{CertPEM: resp.GetIssued().GetCertificatePem(), CAPEM: resp.GetIssued().GetCaPem()}
 	if got.Leaf, err = certificate.FirstCertificate(got.CertPEM); err != nil || !certificate.Matches(got.Leaf, key) {
-		return nil, errors.New("the response contains no certificate for this key")
+		return nil, errOtherKey
 	}
 	c.warnRetired(got.CAPEM)
 	got.KeyPEM, err = certificate.EncodeKey(key)
@@ -152,13 +153,15 @@ func (c Cluster) tlsConfig() (*tls.Config, error) {
 		return nil, err
 	}
 	config.RootCAs.AppendCertsFromPEM(c.laterCAs)
-	config.VerifyConnection = func(cs tls.ConnectionState) error {
-		if n, err := certificate.NameOf(cs.PeerCertificates[0]); err != nil || n.Member == 0 {
-			return errNotMember
-		}
-		return nil
-	}
+	config.VerifyConnection = requireMember
 	return config, nil
+}
+
+func requireMember(cs tls.ConnectionState) error {
+	if n, err := certificate.NameOf(cs.PeerCertificates[0]); err != nil || n.Member == 0 {
+		return errNotMember
+	}
+	return nil
 }
 
 // send tries the endpoints in random order, and returns the first response that holds for the whole cluster.

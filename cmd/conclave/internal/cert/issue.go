@@ -253,13 +253,11 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 		j.signers = s.Endpoints
 		issuer := pb.NewPKIClient(cl.ActiveConnection())
 		if j.renews != nil {
-			if err := j.renewalError(checkRenewable(ctx, issuer, j.renews)); err != nil {
+			if err := j.renewalError(client.CheckRenewable(ctx, cl, j.renews)); err != nil {
 				return err
 			}
 		}
-		resp, err := issuer.Issue(ctx, &pb.IssueRequest{
-			Profile: string(r.Profile), Cn: r.CN, Hosts: r.Hosts, Csr: r.CSR, LifetimeSeconds: int64(r.Lifetime / time.Second),
-		}, client.WaitForReady)
+		resp, err := issuer.Issue(ctx, client.IssueRequest(r), client.WaitForReady)
 		if status.Code(err) == codes.PermissionDenied {
 			return fmt.Errorf("request a certificate from the cluster: %w: users other than root need an issue right for other users, and the right renew "+
 				"for their own name (conclave role grant-right --help); they cannot issue certificates for users with more access", client.StripStatus(err))
@@ -268,9 +266,12 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 			return fmt.Errorf("request a certificate from the cluster: %w", client.StripStatus(err))
 		}
 		if j.renews != nil { // a revocation may have come in between; the new key is then discarded
-			if err := checkRenewable(ctx, issuer, j.renews); err != nil && !errors.Is(err, certificate.ErrForeign) {
+			if err := client.CheckRenewable(ctx, cl, j.renews); err != nil && !errors.Is(err, certificate.ErrForeign) {
 				return j.renewalError(err)
 			}
+		}
+		if j.mayLackAccess() {
+			warnNoAccess(ctx, j.c, cl, r.CN)
 		}
 		got = issued{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
 		return nil

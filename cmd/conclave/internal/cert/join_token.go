@@ -158,6 +158,8 @@ func runJoinTokenCreate(c *cli.Context) error {
 		}
 		if member != "" {
 			defer s.NoteAutopilot(ctx, cl)
+		} else {
+			warnNoAccess(ctx, c, cl, user)
 		}
 		if f.Path == "-" {
 			return f.PrintUsage(c.App.ErrWriter, r)

@@ -52,11 +52,6 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 		return nil, exit.Failf(exit.BadArgs, "--member-id is required for a peer certificate; see conclave member list")
 	}
 	behind := j.awaitMember(pki.CatchUp, dataDir)
-	if j.renews != nil {
-		if err := j.renewalError(pki.CheckRenewable(dataDir, j.renews)); err != nil {
-			return nil, err
-		}
-	}
 	if j.request.Profile == certificate.ProfilePeer {
 		ca, err := pki.PeerAuthority(dataDir, keys)
 		return j.recording(dataDir, behind, signWith(ca)), err
@@ -105,6 +100,8 @@ func (j *certJob) recording(dataDir string, behind error, sign func(certificate.
 		if err != nil {
 			fmt.Fprintf(j.c.App.ErrWriter, "Warning: the cluster has not recorded this certificate yet: %v.\n"+
 				"If its user was ever revoked or deleted, or a member was evicted, it may be rejected: in that case, issue one on the host of a running member.\n", err)
+		} else if j.mayLackAccess() {
+			j.warnNoAccessOffline(dataDir)
 		}
 		return got, nil
 	}

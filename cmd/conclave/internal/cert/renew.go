@@ -15,15 +15,13 @@ import (
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/client"
-	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -34,6 +32,7 @@ func certRenewCommand() *cli.Command {
 		ArgsUsage: "[file]",
 		Description: "The new certificate has the same names and lifetime. The signer is selected as for cert issue; a request to a cluster uses\n" +
 			"the certificate itself unless --cert is set. While authentication is enabled, users other than root need the right renew.\n" +
+			"With --data-dir, the member must run and have a quorum. Until the certificate is due, warns if the renewal will be denied.\n" +
 			"  conclave cert renew                                                  the context's certificate\n" +
 			"  conclave cert renew alice.pem                                        from cron or a timer, at any interval\n" +
 			"  conclave cert renew alice.pem --daemon --then 'systemctl reload x'   as a service",
@@ -54,10 +53,12 @@ type certRenewal struct {
 	key         string // the same as file if that contains both
 	hookPending bool   // the files were replaced, and --then has not succeeded since
 	force       bool   // --force is set, and the files were not replaced yet
+	checked     bool   // a trial or an attempt has shown whether a renewal works
 }
 
 func runCertRenew(c *cli.Context) error {
 	r := &certRenewal{c: c, file: c.Args().First(), key: c.String("key-file"), force: c.Bool("force")}
+	session.KeepCertificate(c)
 	if c.NArg() == 0 {
 		selected, err := session.SelectedContext(c)
 		if err != nil {
@@ -83,13 +84,12 @@ func runCertRenew(c *cli.Context) error {
 // loginAgain replaces the certificate of a context with a token command. It does not wait until that is due,
 // because a change of the login rule may have revoked it.
 func (r *certRenewal) loginAgain() error {
-	session.KeepCertificate(r.c)
 	s, err := session.New(r.c)
 	if err != nil {
 		return err
 	}
 	s.TLS.Cert = r.file
-	if err := s.RefreshLogin(true); err != nil {
+	if err := s.RefreshCertificate(true); err != nil {
 		return err
 	}
 	text, _ := os.ReadFile(r.file) // it was just written
@@ -118,18 +118,23 @@ func (r *certRenewal) once() (due time.Time, err error) {
 		if !r.c.Bool("daemon") {
 			r.report(fmt.Sprintf("%s was not renewed: it expires on %s, and is due for renewal on %s\n", r.file, printing.Time(cert.NotAfter), printing.Time(due)), false, cert)
 		}
+		if !r.checked {
+			r.checked = true
+			r.warnIfDenied(cert, text)
+		}
 		return due, nil
 	}
-	if err := r.findKey(text); err != nil {
+	r.checked = true
+	job, err := r.newJob(cert, text)
+	if err != nil {
 		return due, exit.With(exit.BadArgs, err)
-	}
-	job := &certJob{c: r.c, connect: r.connect, renews: cert}
-	if job.request, err = certificate.Renewal(cert); err != nil {
-		return due, exit.With(exit.BadArgs, fmt.Errorf("%s: %w", r.file, err))
 	}
 	sign, err := job.signer()
 	if err != nil {
 		return due, err
+	}
+	if dataDir := r.c.String("data-dir"); dataDir != "" {
+		sign = r.confirmed(job, dataDir, sign)
 	}
 	got, keyPEM, err := job.issue(sign)
 	if err != nil {
@@ -149,28 +154,19 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	return certificate.RenewAt(cert), r.runHook()
 }
 
-// checkRenewable is pki.CheckRenewable for a running cluster. The cluster would grant the request all the same if
-// that uses other credentials, or if authentication is disabled.
-func checkRenewable(ctx context.Context, cluster pb.PKIClient, cert *x509.Certificate) error {
-	resp, err := cluster.Verify(ctx, &pb.VerifyRequest{Certificate: cert.Raw}, client.WaitForReady)
-	signedIt := func(a *pb.RunningCA) bool {
-		ca, err := x509.ParseCertificate(a.GetCertificate())
-		return err == nil && cert.CheckSignatureFrom(ca) == nil
+// newJob returns the job that renews cert. text is the content of its file.
+func (r *certRenewal) newJob(cert *x509.Certificate, text []byte) (*certJob, error) {
+	if err := r.findKey(text); err != nil {
+		return nil, err
 	}
-	switch {
-	case status.Code(err) == codes.Unimplemented: // such a cluster cannot revoke
-		return nil
-	case err != nil:
-		return fmt.Errorf("request a certificate from the cluster: %w", client.StripStatus(err))
-	case !slices.ContainsFunc(resp.GetAuthorities(), signedIt):
-		return certificate.ErrForeign
-	case resp.GetNameless(), resp.GetRefusal() != "" && !resp.GetOnlyRetired():
-		return certificate.ErrRevoked
+	request, err := certificate.Renewal(cert)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", r.file, err)
 	}
-	return nil
+	return &certJob{c: r.c, connect: r.connect, renews: cert, request: request}, nil
 }
 
-// renewalError explains the result of such a check. It returns nil if the renewal can proceed.
+// renewalError explains the result of client.CheckRenewable. It returns nil if the renewal can proceed.
 func (j *certJob) renewalError(checked error) error {
 	var why string
 	switch {
@@ -237,11 +233,23 @@ func (r *certRenewal) connect(do func(context.Context, *session.Session, *client
 			secure.Cacert = r.ca()
 		}
 	}
+	if saved, _ := session.SelectedContext(r.c); saved.Cert == s.TLS.Cert { // New has read it
+		if e := (&login.ExpiryError{Context: saved, Cert: saved.Leaf()}); e.Cert != nil && e.Expired() {
+			session.WarnNotRefreshed(r.c, e)
+		}
+	}
 	return s.WithClient(do)
 }
 
 // replace writes all of the files or none, and preserves their owners and modes.
 func (r *certRenewal) replace(got issued, keyPEM []byte) error {
+	if contexts.IsStored(r.file) { // another command may be renewing the certificate of the old key
+		lock, err := login.LockFiles(r.c.Context, r.file)
+		if err != nil {
+			return err
+		}
+		defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
+	}
 	files := []durable.File{{Path: r.key, Data: keyPEM}, {Path: r.file, Data: got.certPEM}}
 	if r.key == r.file {
 		files = []durable.File{{Path: r.file, Data: slices.Concat(got.certPEM, keyPEM, got.caPEM)}}

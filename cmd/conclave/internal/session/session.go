@@ -11,7 +11,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
-	"github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -68,25 +67,7 @@ func FromFlags(c *cli.Context) (*Session, error) {
 	if err := s.findEndpoints(); err != nil || c.App.Metadata[keepCertificate] != nil {
 		return s, err
 	}
-	return s, s.RefreshLogin(false)
-}
-
-// keepCertificate is the key in the application's metadata that KeepCertificate sets.
-const keepCertificate = "no login"
-
-// KeepCertificate makes the sessions of a command leave an expired certificate of their context as it is.
-func KeepCertificate(c *cli.Context) { remember(c, keepCertificate, true) }
-
-// RefreshLogin replaces the certificate of a context that has a token command, if the session uses it and it
-// has expired, or if force is set. The session then also does so when it reconnects.
-func (s *Session) RefreshLogin(force bool) error {
-	saved, _ := SelectedContext(s.CLI) // EffectiveSettings has read it
-	if saved.IDTokenCommand == "" || saved.Cert != s.TLS.Cert {
-		return nil
-	}
-	cluster := login.Cluster{Options: s.Options}
-	s.BeforeDial = cluster.Refresher(s.CLI.Context, saved)
-	return cluster.Refresh(s.CLI.Context, saved, force)
+	return s, s.RefreshCertificate(false)
 }
 
 // NewLocal prepares a command that only reads files. It ignores the variables for clusters, DNS

@@ -1,0 +1,55 @@
+package cert
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+// warnNoAccess warns if a certificate of a user will allow nothing. It is silent if the caller cannot find out.
+func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string) {
+	if state, err := cl.AuthStatus(ctx); err != nil || !state.Enabled {
+		return
+	}
+	caller, err := pb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &pb.AccessCheckRequest{})
+	if err != nil || strings.HasPrefix(caller.GetUser(), "conclave://") { // --client-cert-user uri: users have other names
+		return
+	}
+	if own, err := client.GrantsOf(ctx, cl, caller.GetUser()); err != nil || !own.Root {
+		return // asking about another user would leave a denial in the audit log
+	}
+	const prefix = "the certificate will give no access, because user %q "
+	switch grants, err := client.GrantsOf(ctx, cl, user); {
+	case errors.Is(err, rpctypes.ErrUserNotFound):
+		session.Warn(c, fmt.Sprintf(prefix+"does not exist; to create it, run: conclave user add %s --no-password",
+			user, term.ShellQuote(user)))
+	case err == nil && grants.None():
+		session.Warn(c, fmt.Sprintf(prefix+"has no permissions; to grant a role, run: conclave user grant-role %s ROLE",
+			user, term.ShellQuote(user)))
+	}
+}
+
+// mayLackAccess reports whether warnNoAccess applies to the job. With authentication, root always has access.
+func (j *certJob) mayLackAccess() bool {
+	return j.renews == nil && j.request.Profile == certificate.ProfileClient && j.request.CN != auth.Root
+}
+
+// warnNoAccessOffline is warnNoAccess for a certificate from the directory of a running member.
+func (j *certJob) warnNoAccessOffline(dataDir string) {
+	_ = j.askMemberAsRoot(dataDir, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
+		warnNoAccess(ctx, j.c, cl, j.request.CN)
+		return nil
+	})
+}

@@ -1,0 +1,100 @@
+package cert
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+// confirm is client.CheckRenewable for a renewal with --data-dir. It fails unless the member has a quorum.
+//
+// It prefers the client port, because a member before 0.4.0 does not write the revocations to its directory, and
+// leaves outdated ones there after a rollback.
+func (r *certRenewal) confirm(j *certJob, dataDir string) error {
+	check := func(ctx context.Context, cl *clientv3.Client) error { return client.CheckRenewable(ctx, cl, j.renews) }
+	err := j.askMemberAsRoot(dataDir, check)
+	if isVerdict(err) {
+		return err
+	}
+	if pki.KnowsRevocations(dataDir) && pki.MemberRuns(dataDir) {
+		if err = j.awaitMember(pki.CatchUp, dataDir); err == nil {
+			return pki.CheckRenewable(dataDir, j.renews)
+		}
+	} else { // the member rejects a temporary certificate if root's were ever revoked
+		holder := client.Options{
+			TLS:         clientv3.SecureConfig{Cert: r.file, Key: r.key, Cacert: r.ca()},
+			Passphrases: session.Passphrases(r.c),
+		}
+		if err := j.askMember(dataDir, holder, check); r.ca() != "" && isVerdict(err) {
+			return err
+		}
+	}
+	return fmt.Errorf("cannot renew the certificate of %s: no member with a quorum confirmed that it is not revoked: %w\n"+
+		"Retry when the member in --data-dir runs and has a quorum, or create a new one with conclave cert issue",
+		certificate.Holder(j.renews), err)
+}
+
+// isVerdict reports whether a result of client.CheckRenewable is the cluster's decision.
+func isVerdict(err error) bool {
+	return err == nil || errors.Is(err, certificate.ErrRevoked) || errors.Is(err, certificate.ErrForeign)
+}
+
+// confirmed wraps the signer of a data directory, so that it signs only what confirm allows.
+func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificate.Request) (issued, error)) func(certificate.Request) (issued, error) {
+	return func(request certificate.Request) (issued, error) {
+		if err := j.renewalError(r.confirm(j, dataDir)); err != nil {
+			return issued{}, err
+		}
+		got, err := sign(request)
+		if err != nil {
+			return got, err
+		}
+		// A revocation may have come in between; the new key is then discarded.
+		if err := r.confirm(j, dataDir); !errors.Is(err, certificate.ErrForeign) {
+			return got, j.renewalError(err)
+		}
+		return got, nil
+	}
+}
+
+// askMemberAsRoot is askMember with a temporary certificate.
+func (j *certJob) askMemberAsRoot(dataDir string, ask func(context.Context, *clientv3.Client) error) error {
+	secure, err := host.RootTLS(config.Config{
+		DataDir: dataDir, ClusterSecretFile: j.c.String("cluster-secret-file"), HostKeyFile: j.c.String("host-key-file"),
+	})
+	if err != nil {
+		return err
+	}
+	return j.askMember(dataDir, client.Options{LocalTLS: secure}, ask)
+}
+
+// askMember calls ask with a client for the member of a data directory. It does not wait for a stopped member.
+func (j *certJob) askMember(dataDir string, o client.Options, ask func(context.Context, *clientv3.Client) error) (err error) {
+	if o.Endpoints, err = host.ClientURLs(dataDir); err != nil {
+		return err
+	}
+	if len(o.Endpoints) == 0 {
+		return pki.ErrMemberStopped
+	}
+	return o.Do(func(cl *clientv3.Client) error {
+		ctx, cancel := context.WithTimeout(j.c.Context, memberWait)
+		defer cancel()
+		_, err := etcdserverpb.NewMaintenanceClient(cl.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
+		if status.Code(err) == codes.Unavailable {
+			return fmt.Errorf("cannot connect to %s", o.Endpoints[0])
+		}
+		return ask(ctx, cl)
+	})
+}

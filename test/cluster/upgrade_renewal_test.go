@@ -1,0 +1,70 @@
+//go:build interop
+
+package cluster_test
+
+import (
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+// A renewal with the directory of a released member works, and does not revive a revoked certificate.
+func TestReleased_confirmsRenewals(t *testing.T) {
+	t.Parallel()
+	released.Each(t, func(t *testing.T, r released.Release) { confirmsRenewals(t, r.Binary(t), r.Level >= 4) })
+}
+
+func TestRenewed_onlyWithQuorum(t *testing.T) {
+	t.Parallel()
+	confirmsRenewals(t, conclave, true)
+}
+
+func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
+	g := newGroup(t, 3, true)
+	g.Program = program
+	g.Launch()
+	g.AwaitReady()
+	first, last := g.Members[0], g.Members[2]
+	renew := func(user string) []string {
+		return []string{"cert", "renew", "--force", user + "/" + user + ".pem", "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir}
+	}
+	renewed := func(user string) {
+		t.Helper()
+		testproc.Retry(t, g.Dir, "renewed", conclave, renew(user)...)
+	}
+	refused := func(user, why string) {
+		t.Helper()
+		out, _ := output(g.Dir, "", conclave, renew(user)...)
+		contains(t, "the renewal of "+user, out, "Error: cannot renew", why)
+	}
+	for _, user := range []string{"alice", "bob", "mallory"} {
+		first.Retry("wrote", conclave, "cert", "issue", user, "--out", user)
+	}
+	renewed("alice")
+	last.Proc.Stop()
+	refused("alice", "no member with a quorum")
+	if !canRevoke {
+		return
+	}
+	first.Retry("revoked", conclave, "cert", "revoke", "mallory/mallory.pem")
+	refused("mallory", "no member with a quorum")
+	last.Launch()
+	last.AwaitReady()
+	refused("mallory", "the cluster rejects it")
+
+	first.Retry("", conclave, "cert", "ca", "rotate")
+	asAlice := []string{"--endpoints", last.ClientURL(), "--cacert", "alice/ca.pem", "--cert", "alice/alice.pem", "--key", "alice/alice-key.pem"}
+	asAliceDo := func(args ...string) { testproc.Retry(t, g.Dir, "", conclave, append(args, asAlice...)...) }
+	asAliceDo("cert", "renew", "--force", "alice/alice.pem")
+	asAliceDo("cert", "ca", "retire", "--yes")
+	renewed("bob")
+	refused("mallory", "the cluster rejects it")
+
+	asAliceDo("cert", "revoke", "--user", "root") // members then reject temporary certificates
+	renewed("alice")
+
+	first.Proc.Stop()
+	g.Members[1].Proc.Stop()
+	refused("alice", "no member with a quorum")
+}
