@@ -3,6 +3,7 @@
 package cluster_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit/released"
@@ -27,15 +28,15 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	g.AwaitReady()
 	first, last := g.Members[0], g.Members[2]
 	renew := func(user string) []string {
-		return []string{"cert", "renew", "--force", user + "/" + user + ".pem", "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir}
+		return []string{conclave, "cert", "renew", "--force", user + "/" + user + ".pem", "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir}
 	}
 	renewed := func(user string) {
 		t.Helper()
-		testproc.Retry(t, g.Dir, "renewed", conclave, renew(user)...)
+		testproc.Retry(t, g.Dir, "renewed", renew(user)...)
 	}
 	refused := func(user, why string) {
 		t.Helper()
-		out, _ := output(g.Dir, "", conclave, renew(user)...)
+		out, _ := output(g.Dir, "", renew(user)...)
 		contains(t, "the renewal of "+user, out, "Error: cannot renew", why)
 	}
 	for _, user := range []string{"alice", "bob", "mallory"} {
@@ -54,8 +55,8 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	refused("mallory", "the cluster rejects it")
 
 	first.Retry("", conclave, "cert", "ca", "rotate")
-	asAlice := []string{"--endpoints", last.ClientURL(), "--cacert", "alice/ca.pem", "--cert", "alice/alice.pem", "--key", "alice/alice-key.pem"}
-	asAliceDo := func(args ...string) { testproc.Retry(t, g.Dir, "", conclave, append(args, asAlice...)...) }
+	asAlice := []string{conclave, "--endpoints", last.ClientURL(), "--cacert", "alice/ca.pem", "--cert", "alice/alice.pem", "--key", "alice/alice-key.pem"}
+	asAliceDo := func(args ...string) { testproc.Retry(t, g.Dir, "", slices.Concat(asAlice, args)...) }
 	asAliceDo("cert", "renew", "--force", "alice/alice.pem")
 	asAliceDo("cert", "ca", "retire", "--yes")
 	renewed("bob")
