@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/localcert"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
@@ -41,7 +42,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 		inventory[certificate.SerialText(i.GetSerial())] = i
 	}
 	var own string
-	if cert, err := x509.ParseCertificate(req.GetCaller()); err == nil {
+	if cert, err := x509.ParseCertificate(req.GetCaller()); err == nil && !localcert.Marked(r.o.DataDir, cert) {
 		own = cert.SerialNumber.Text(16)
 	}
 	for _, serial := range req.GetKeep() {

@@ -43,7 +43,7 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 		Created: now.Unix(), NotAfter: now.Add(lifetime).Unix(), By: strings.ToValidUTF8(req.GetBy()[:min(len(req.GetBy()), maxTokenCreator)], ""),
 	}
 	if storesOrigins(*box) {
-		t.BySerial = req.GetBySerial()
+		t.BySerial = i.r.parentOf((*box).Ledger(), req.GetBySerial())
 	}
 	if err := i.r.setHolder(t, req, members); err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/storage/localcert"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
@@ -58,11 +59,20 @@ func (r *Renewer) ownHost(c Cluster) *pb.Host {
 	return host
 }
 
+// parentOf returns the serial number by which an eviction traces what a caller obtains. For a command on this
+// host it is the member's own, because every eviction revokes what descends from a certificate outside the inventory.
+func (r *Renewer) parentOf(view *ledger.View, caller []byte) []byte {
+	if own, ok := view.Certified(r.o.Member); ok && view.Record(caller) == nil && localcert.HasSerial(r.o.DataDir, caller) {
+		return own.GetSerial()
+	}
+	return caller
+}
+
 // signed is record for a certificate that this member signed for a caller.
 func (r *Renewer) signed(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
 	i := record(c, cert, p, generation, truncateName(by.Name))
 	if storesOrigins(c) {
-		i.Origin = c.Ledger().OriginOf(i, r.ownHost(c), by.Serial)
+		i.Origin = c.Ledger().OriginOf(i, r.ownHost(c), r.parentOf(c.Ledger(), by.Serial))
 		if first := i.GetOrigin().GetFirst(); first != nil && !hasLevel(c, ledger.HostKeyLevel) { // a restore lowers the level
 			i.Origin.First = &pb.Host{Member: first.GetMember(), Name: first.GetName()}
 		}

@@ -8,17 +8,19 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/storage/localcert"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// status returns the status of a certificate of the cluster's CAs, according to this member's ledger.
+// status returns the status of a certificate of the cluster's CAs, according to this member's ledger. The
+// temporary certificate of a command that is running on this host is always valid.
 func (r *Renewer) status(cert *x509.Certificate) ledger.Status {
 	if r.checkLogin(cert) != nil {
 		return ledger.Revoked
 	}
-	if r.cluster.Load() == nil {
+	if r.cluster.Load() == nil || localcert.Marked(r.o.DataDir, cert) {
 		return ledger.Valid
 	}
 	view := r.view()

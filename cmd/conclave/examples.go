@@ -104,7 +104,7 @@ var examples = map[string][]string{
 	"top":                    {"conclave top", "conclave top --by prefix --once"},
 	"audit verify":           {"conclave audit verify audit.log"},
 
-	"cert issue":            {"conclave cert issue alice --lifetime 30d --cluster-secret-file cluster.secret --data-dir /var/lib/conclave"},
+	"cert issue":            {"conclave cert issue root --save-context prod", "conclave cert issue alice --lifetime 30d --cluster-secret-file cluster.secret --data-dir /var/lib/conclave"},
 	"cert request":          {"conclave cert request --join-token-file alice.token --out alice", "conclave --endpoints https://db1.example.com:2379 --cacert ca.pem cert request --id-token-file token --out tls"},
 	"cert show":             {"conclave cert show alice.pem"},
 	"cert verify":           {"conclave cert verify alice.pem", "conclave --cacert ca.pem cert verify alice.pem --crl-file conclave.crl"},

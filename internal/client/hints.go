@@ -158,7 +158,8 @@ func (h hints) rejected(err error) *cause {
 	case !aboutCertificates:
 		return c
 	case h.local:
-		c.hint = "temporary root certificates are rejected once root's certificates were revoked: create a context with conclave cert issue --save-context"
+		c.hint = "temporary root certificates are rejected once root's certificates were revoked: create a context with " +
+			"conclave cert issue root --save-context NAME --data-dir DIR --host-key-file FILE"
 	case h.secure.Cert == "":
 		c.hint = "the server requires a client certificate: specify --cert and --key"
 	default:

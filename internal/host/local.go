@@ -59,6 +59,18 @@ func WaitingFor(dataDir string) string { return string(datadir.Published(dataDir
 // RootTLS returns the settings to connect to a local member as root. The member's cluster secret or host
 // key must be readable. The certificate exists only in memory, and is not added to the inventory.
 func RootTLS(member config.Config) (*tls.Config, error) {
+	ca, roots, err := openClientCA(member)
+	if err != nil {
+		return nil, err
+	}
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12, RootCAs: roots,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return issueRoot(ca, rootLifetime) },
+	}, nil
+}
+
+// openClientCA returns the newest client CA of a local member, and the CAs that its clients trust.
+func openClientCA(member config.Config) (*certificate.Authority, *x509.CertPool, error) {
 	dataDir, secretFile := member.DataDir, member.ClusterSecretFile
 	var keys vault.Keychain
 	var secretErr, hostErr error
@@ -66,27 +78,24 @@ func RootTLS(member config.Config) (*tls.Config, error) {
 		keys.Secret, secretErr = vault.LoadSecret(secretFile)
 	}
 	if keys.Host, hostErr = vault.LoadHostKey(config.HostKeyFile(member)); hostErr != nil && keys.Secret == nil {
-		return nil, cmp.Or(secretErr, hostErr)
+		return nil, nil, cmp.Or(secretErr, hostErr)
 	}
 	ca, err := pki.ClientAuthority(dataDir, keys)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	trusted, err := pki.ClientCAs(dataDir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(trusted) {
-		return nil, fmt.Errorf("%s contains no CA certificate", dataDir)
+		return nil, nil, fmt.Errorf("%s contains no CA certificate", dataDir)
 	}
-	return &tls.Config{
-		MinVersion: tls.VersionTLS12, RootCAs: roots,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return issueRoot(ca) },
-	}, nil
+	return ca, roots, nil
 }
 
-func issueRoot(ca *certificate.Authority) (*tls.Certificate, error) {
+func issueRoot(ca *certificate.Authority, lifetime time.Duration) (*tls.Certificate, error) {
 	key, err := certificate.NewKey()
 	if err != nil {
 		return nil, err
@@ -95,7 +104,7 @@ func issueRoot(ca *certificate.Authority) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert, err := ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: request, Now: time.Now(), Lifetime: rootLifetime})
+	cert, err := ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: request, Now: time.Now(), Lifetime: lifetime})
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,18 @@ func TestTutorialsRoot_scripts(t *testing.T) {
 	}
 }
 
+// On a member's host, administration needs no flags, and no other command gets that access.
+func TestLocalAdminRoot_scripts(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	for _, script := range []string{"local", "local_limits"} {
+		t.Run(script, func(t *testing.T) {
+			t.Parallel()
+			newLAN(t, 4).run(t, script, filepath.Dir(conclave))
+		})
+	}
+}
+
 // run runs a script on the hosts, whose /usr/local/bin is tools: a path, which may begin with a
 // host's working directory as $0.
 func (l *lan) run(t *testing.T, script, tools string, env ...string) {

@@ -111,7 +111,7 @@ var recordedSizes = map[string]int{
 	"daemon":        5600,
 	"kv":            9300,
 	"member":        6000,
-	"pki":           5600,
+	"pki":           5700,
 	"raftstore":     9600,
 	"raftstore/fsm": 7800,
 }

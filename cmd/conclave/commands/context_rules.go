@@ -2,6 +2,7 @@ package commands
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -22,7 +23,15 @@ var destructive = []string{
 // context implicitly.
 var forwarding = []string{"gateway start", "grpc-proxy start"}
 
-// withContextRules applies the two lists above to commands. before is the path of their parent.
+// administers reports whether a command may act as root on a member's host. Commands for keys never do: a
+// forgotten variable must not send them to production.
+func administers(path string) bool {
+	group, _, _ := strings.Cut(path, " ")
+	hasOwnCredential := path == "cert renew" || path == "cert request"
+	return slices.Contains([]string{"cert", "join-token", "user", "role", "auth", "member"}, group) && !hasOwnCredential
+}
+
+// withContextRules applies the rules above to commands. before is the path of their parent.
 func withContextRules(commands []*cli.Command, before string) []*cli.Command {
 	for _, command := range commands {
 		path, action := before+command.Name, command.Action
@@ -39,6 +48,9 @@ func withContextRules(commands []*cli.Command, before string) []*cli.Command {
 				session.IgnoreCurrentContext(c)
 				return action(c)
 			}
+		}
+		if action != nil && administers(path) {
+			command.Action = session.WithLocalAdmin(command.Action)
 		}
 		withContextRules(command.Subcommands, path+" ")
 	}

@@ -15,3 +15,17 @@ func TestContextRules_nameCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestAdministers_onlyAccessAndMembers(t *testing.T) {
+	for path, want := range map[string]bool{
+		"cert issue": true, "cert ca rotate": true, "join-token create": true,
+		"user add": true, "role add": true, "auth enable": true, "member list": true,
+
+		"cert renew": false, "cert request": false, "del": false, "export": false, "snapshot save": false,
+		"console": false, "gateway start": false, "grpc-proxy start": false,
+	} {
+		if got := administers(path); got != want {
+			t.Errorf("%s may act as root: %t, want %t", path, got, want)
+		}
+	}
+}

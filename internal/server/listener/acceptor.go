@@ -298,10 +298,10 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 }
 
 // logRejected logs a rejected connection. One that sent nothing was a port check or an idle
-// client, and needs no warning.
+// client, and needs no warning. Nor does RejectsPlaintext.
 func (a *acceptor) logRejected(c *conn, err error) {
 	level := zerolog.WarnLevel
-	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) {
+	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || isProbe(err) {
 		level = zerolog.DebugLevel
 	}
 	a.log.WithLevel(level).

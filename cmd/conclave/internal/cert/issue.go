@@ -33,7 +33,7 @@ func certIssueCommand() *cli.Command {
 		Name:      "issue",
 		Usage:     "Issue a certificate and generate its key",
 		ArgsUsage: "[user or host name]",
-		Description: "Select one of three signers:\n" +
+		Description: "With a context, or on the host of a running member, no flags are needed. Otherwise, select one of three signers:\n" +
 			"  --cluster-secret-file F --data-dir D   the built-in CA in a member's data directory; the member may be stopped\n" +
 			"  --ca-dir D                             a standalone CA (conclave cert ca init)\n" +
 			"  --endpoints E --cacert --cert --key    a running cluster, over its client port\n" +
@@ -78,7 +78,8 @@ type certJob struct {
 	saved   string                                                                      // the message about it
 	signers []string                                                                    // the endpoints of the cluster that signed
 
-	advertised bool // the context has the members' own URLs, and not endpoints that the user chose
+	advertised bool   // the context has the members' own URLs, and not endpoints that the user chose
+	localDir   string // the data directory of the member that signed, if the command found it without flags
 }
 
 // issued is a signer's response.
@@ -250,7 +251,7 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 		return got, exit.Failf(exit.BadArgs, "--member-id: not supported over the client port; use --cluster-secret-file with --data-dir")
 	}
 	err = j.connect(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		j.signers = s.Endpoints
+		j.signers, j.localDir = s.Endpoints, s.LocalDataDir
 		issuer := pb.NewPKIClient(cl.ActiveConnection())
 		if j.renews != nil {
 			if err := j.renewalError(client.CheckRenewable(ctx, cl, j.renews)); err != nil {
@@ -288,10 +289,13 @@ func (j *certJob) result(got issued) session.Fields {
 	return result
 }
 
+// memberDir returns the data directory of the member on this host whose CA signed, or "".
+func (j *certJob) memberDir() string { return cmp.Or(j.c.String("data-dir"), j.localDir) }
+
 // endpoints returns where a client certificate is accepted, or a placeholder.
 func (j *certJob) endpoints() string {
 	list := j.signers
-	if dataDir := j.c.String("data-dir"); dataDir != "" {
+	if dataDir := j.memberDir(); dataDir != "" {
 		list, _ = host.ClientURLs(dataDir) // only for a hint
 	}
 	return cmp.Or(strings.Join(list, ","), "https://HOST:2379")

@@ -81,8 +81,13 @@ func (j *certJob) storeContext() (err error) {
 	if j.context == nil {
 		return nil
 	}
+	if j.localDir != "" {
+		if urls := host.LocalMember(j.localDir); len(urls) > 0 { // otherwise the default endpoint stays
+			j.context.Endpoints, j.advertised = urls, true
+		}
+	}
 	if j.advertised {
-		*j.context = session.PreferDNS(j.c, *j.context, host.RecordedDiscovery(j.c.String("data-dir")))
+		*j.context = session.PreferDNS(j.c, *j.context, host.RecordedDiscovery(j.memberDir()))
 	}
 	if j.saved, err = session.SaveContext(*j.context); err != nil {
 		return fmt.Errorf("the certificate is in %s, but the context was not saved: %w; save it with conclave context add", filepath.Dir(j.out.Cert), err)

@@ -40,6 +40,7 @@ func (s *Session) findEndpoints() error {
 			return exit.Failf(exit.BadArgs, "--endpoints contains an empty endpoint: use host:port, as in 127.0.0.1:2379")
 		}
 		s.Endpoints = slices.Clone(s.Settings.Endpoints)
+		s.useLocalAdmin()
 		return nil
 	}
 	resolver, err := dnssrv.NewResolver(dnssrv.ResolverOptions{Server: server})

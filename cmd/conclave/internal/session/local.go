@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"crypto/tls"
 	"fmt"
 	"os"
 
@@ -21,12 +22,10 @@ const (
 
 // UseLocalMember makes the session connect as root to the member that runs on this host, if no flag,
 // variable or context specifies a cluster or credentials, and that member requires a certificate from
-// the built-in CA. Only commands that change nothing and read no keys may call it: root access must
-// not be implicit for others.
+// the built-in CA. Only commands that change nothing and read no keys may call it; WithLocalAdmin has
+// stricter conditions for those that administer the cluster.
 func (s *Session) UseLocalMember() error {
-	hasCluster := s.Settings.Name != "" || locationGiven(s.CLI)
-	hasCredentials := Given(s.CLI, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify")
-	if s.CLI.App.Name != cmdline.Conclave || hasCluster || hasCredentials {
+	if !s.unconfigured() {
 		return nil
 	}
 	cfg, ok := localSettings(s.CLI)
@@ -41,9 +40,21 @@ func (s *Session) UseLocalMember() error {
 	if err != nil {
 		return fmt.Errorf("cannot authenticate to the member in %s: %w; run the command as the member's user, or use a context", cfg.DataDir, err)
 	}
+	s.actAsRoot(urls, secure)
+	return nil
+}
+
+// unconfigured reports whether the program runs as conclave, and nothing specifies a cluster or credentials.
+func (s *Session) unconfigured() bool {
+	global := cmdline.Globals(s.CLI) // some commands have a --user of their own
+	hasCluster := s.Settings.Name != "" || locationGiven(s.CLI)
+	hasCredentials := Given(global, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify")
+	return s.CLI.App.Name == cmdline.Conclave && !hasCluster && !hasCredentials
+}
+
+func (s *Session) actAsRoot(urls []string, secure *tls.Config) {
 	s.Endpoints, s.Settings.Endpoints, s.LocalTLS = urls, urls, secure
 	s.Identity = Identity{"root", "the member on this host"}
-	return nil
 }
 
 // LocalWait returns what the conclave process on this host is waiting for, or "".

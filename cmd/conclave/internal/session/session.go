@@ -22,7 +22,9 @@ type Session struct {
 	// Settings are those of the flags, the variables and the context. Name is the context's, or empty.
 	Settings contexts.Context
 	Identity Identity
-	ownCert  bool // the command has chosen the certificate; see UseCertificate
+	// LocalDataDir is that of the member through which the session acts as root, or empty; see WithLocalAdmin.
+	LocalDataDir string
+	ownCert      bool // the command has chosen the certificate; see UseCertificate
 }
 
 // New reads the global flags, the environment and the context. It connects to nothing except, with

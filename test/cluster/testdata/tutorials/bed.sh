@@ -70,6 +70,11 @@ works() {
 	done
 }
 
+# serving HOST: waits until the host's member accepts commands without flags. One that starts earlier fails only at its timeout.
+serving() {
+	again on "$1" env CONCLAVE_COMMAND_TIMEOUT=2s conclave member list
+}
+
 patience=1m # of a command of the pages: the machine may be busy
 
 # typed HOST PAGE COMMAND [WORD=VALUE...]: types a command that the page has, with values in place of its words.

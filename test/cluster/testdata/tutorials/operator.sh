@@ -47,7 +47,7 @@ boot infra0
 boot infra1
 boot infra2
 secret='--cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave'
-again typed infra0 install.md "conclave cert issue --profile client --cn root --out \$HOME/conclave $secret"
+again typed infra0 install.md 'conclave cert issue root --out $HOME/conclave' "root=--profile client --cn root $secret" # for the released version
 grep '^ *export CONCLAVE_CACERT=' "$DOCS/install.md" >"$HOSTS/infra0/variables"
 again typed infra0 install.md 'conclave status' 'status=endpoint health' # the released version has no status
 
@@ -115,13 +115,15 @@ for n in 0 1 2; do
 	boot infra$n
 done
 # The new cluster has CAs of its own, as the restore has said.
-again typed infra0 install.md "conclave cert issue --profile client --cn root --out \$HOME/conclave $secret" '--out=--force --out'
+serving infra0
+again typed infra0 install.md 'conclave cert issue root --out $HOME/conclave' '--out=--force --out' \
+	'conclave cert=unset CONCLAVE_CACERT CONCLAVE_CERT CONCLAVE_KEY; conclave cert'
 healthy infra0 infra1 infra2
 [ "$(typed infra0 auth.md 'conclave --user alice put /app/x 1' '--user alice put=get --print-value-only' '/x 1=/x')" = 1 ]
 
 # operations.md and monitoring.md
 again typed infra0 operations.md 'conclave doctor   ' | expect 'data-directory' 'is the leader of 3 voters'
 typed infra0 operations.md 'conclave debug raft --cluster' | expect ', leader' ', follower'
-typed infra0 monitoring.md "conclave cert issue prometheus --lifetime 1y $secret --out prometheus"
+typed infra0 monitoring.md "conclave cert issue prometheus --lifetime 1y --out prometheus"
 on infra0 curl --silent --cacert prometheus/ca.pem --cert prometheus/prometheus.pem --key prometheus/prometheus-key.pem \
 	https://127.0.0.1:2379/metrics | expect 'etcd_server_has_leader 1'

@@ -30,8 +30,8 @@ typed infra0 audit.md 'conclave --audit-log /var/log/conclave/audit.log ...' /va
 	'conclave --audit=echo $$ >pid; exec conclave --audit' "...=--audit-anchor-interval 1s ${srv#conclave }" >>"$HOSTS/infra0.log" 2>&1 &
 boot infra1
 boot infra2
-secret='--cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave'
-again typed infra0 $readme "conclave cert issue root $secret"
+serving infra0
+again typed infra0 $readme 'conclave cert issue root'
 client='conclave --discovery-srv example.com --cacert ca.pem --cert root.pem --key root-key.pem'
 again typed infra0 contexts.md "$client endpoint health"
 typed infra0 contexts.md "$client put greeting hello" | expect OK
@@ -42,7 +42,7 @@ write infra0 variables <<-'EOF'
 EOF
 
 # certificates.md and ca.md
-typed infra0 certificates.md "conclave cert issue alice $secret --out alice"
+typed infra0 certificates.md "conclave cert issue alice --out alice"
 typed infra0 certificates.md 'conclave cert show alice.pem' alice.pem=alice/alice.pem | expect CN=alice
 typed infra0 certificates.md 'conclave cert issue bob --out bob --endpoints https://m1.example.com:2379 --cacert ca.pem --cert root.pem --key root-key.pem'
 typed infra0 certificates.md 'conclave cert renew alice.pem --endpoints https://m1.example.com:2379' alice.pem=alice/alice.pem | expect 'due for renewal'

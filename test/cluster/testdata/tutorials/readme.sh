@@ -22,7 +22,7 @@ done
 healthy() { typed "$1" $readme 'conclave status' | expect 'Healthy: 3 of 3 members'; }
 again healthy infra0
 again typed infra1 operations.md 'conclave doctor' | expect 'ok       endpoints'
-typed infra0 $readme 'conclave cert issue root --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave --save-context prod'
+typed infra0 $readme 'conclave cert issue root --save-context prod'
 typed infra0 $readme 'conclave join-token create --user alice'
 install -m 600 "$HOSTS"/{infra0,hub}/alice.token
 typed hub $readme 'conclave cert request --join-token-file alice.token --save-context prod'

@@ -1,0 +1,89 @@
+package session
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/pki"
+)
+
+// localAdminKey is the key of a command's localAdmin in the metadata of its App.
+const localAdminKey = "local administration"
+
+// localAdmin is shared by the sessions of one command, so that all of them act as the same user.
+type localAdmin struct {
+	decided    bool
+	credential *host.Admin // nil if the command does not act as root
+	// obstacle is why it does not. It matters only if the command cannot connect: it may be meant for another server.
+	obstacle error
+}
+
+// WithLocalAdmin lets a command act as root on a member's host, where it would otherwise fail for lack of TLS.
+// It never changes the address to which the command connects.
+func WithLocalAdmin(action cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		admin := new(localAdmin)
+		remember(c, localAdminKey, admin)
+		err := action(c)
+		if admin.credential != nil {
+			admin.credential.Close()
+		}
+		if _, unreachable := errors.AsType[*client.UnreachableError](err); unreachable && admin.obstacle != nil {
+			Warn(c, "cannot act as root on this host: "+admin.obstacle.Error())
+		}
+		return err
+	}
+}
+
+// useLocalAdmin gives the session the root credential of WithLocalAdmin, if that applies.
+func (s *Session) useLocalAdmin() {
+	admin, allowed := s.CLI.App.Metadata[localAdminKey].(*localAdmin)
+	if !allowed || !s.unconfigured() || Given(s.CLI, "password") {
+		return
+	}
+	address := s.Endpoints[0] // the default
+	if !admin.decided {
+		admin.decided = true
+		admin.credential, admin.obstacle = s.openLocalAdmin(address)
+	}
+	if admin.credential != nil {
+		s.actAsRoot([]string{"https://" + address}, admin.credential.TLS)
+		s.LocalDataDir = admin.credential.DataDir
+	}
+}
+
+// openLocalAdmin returns a root credential, and says so, if this host's member requires one at address. It returns
+// nil without an error if the host has no member.
+func (s *Session) openLocalAdmin(address string) (*host.Admin, error) {
+	cfg, ok := localSettings(s.CLI)
+	if !ok || cfg.ClientTLS.Given() {
+		return nil, nil
+	}
+	switch _, err := os.ReadDir(cfg.DataDir); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("%w; run the command as the member's user, or use a context", err)
+	case !pki.MemberRuns(cfg.DataDir):
+		return nil, fmt.Errorf("no member with the built-in CA is serving from %s; see conclave status", cfg.DataDir)
+	}
+	credential, err := host.NewAdmin(cfg)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := s.Timeout()
+	defer cancel()
+	if !credential.NeededAt(ctx, address) {
+		credential.Close()
+		return nil, fmt.Errorf("the member in %s does not respond at https://%s; use a context", cfg.DataDir, address)
+	}
+	fmt.Fprintf(s.Stderr, "Acting as root through the member on this host (%s).\n", term.Escape(cfg.DataDir))
+	return credential, nil
+}
