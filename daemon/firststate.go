@@ -15,7 +15,15 @@ func (a *attempt) prepareFirstState() (err error) {
 		return nil
 	}
 	a.first, err = a.host.ReadFirstState()
-	return err
+	if err != nil {
+		return err
+	}
+	for _, rule := range a.first.Want.LoginRules {
+		for _, warning := range rule.Warnings() {
+			a.log.Warn().Str("warning", warning).Msg("a login rule of --first-state may not match as intended")
+		}
+	}
+	return nil
 }
 
 // checkFirstLogin refuses a first state in which root needs a client certificate, if the port accepts none,

@@ -130,17 +130,22 @@ func (s *shell) fails(want, script string) string {
 	return out
 }
 
-// cluster has three members with the built-in CA and authentication, and root's shell, which has ca.pem.
+// cluster has members with the built-in CA and authentication, and root's shell, which has ca.pem.
 type cluster struct {
 	*testproc.Cluster
 	root *shell
 	url  string
 }
 
-// startCluster connects root by the commands of docs/kubernetes.md.
 func startCluster(t *testing.T, flags ...string) *cluster {
 	t.Helper()
-	c := &cluster{Cluster: testproc.NewCluster(t, 3), root: newShell(t)}
+	return launchCluster(t, testproc.NewCluster(t, 3), flags...)
+}
+
+// launchCluster connects root by the commands of docs/kubernetes.md.
+func launchCluster(t *testing.T, members *testproc.Cluster, flags ...string) *cluster {
+	t.Helper()
+	c := &cluster{Cluster: members, root: newShell(t)}
 	c.Secret = filepath.Join(c.Dir, "cluster.secret")
 	c.root.run("conclave cluster-secret new --out " + c.Secret)
 	c.Launch(flags...)

@@ -3,7 +3,6 @@ package auth
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -104,6 +103,7 @@ func explainCommand() *cli.Command {
 	return &cli.Command{
 		Name: "explain", Usage: "Explain whether a user is allowed an operation, and by which role", ArgsUsage: "<get|put|del|watch|backup|renew|issue> [key] [endkey]",
 		Description: "Explains operations on keys, the rights backup and renew, and issuing certificates (issue client NAME or issue server HOST).\n" +
+			"Other commands work too, such as lock NAME, export PREFIX or member add. A denial shows the user's nearest permission.\n" +
 			"Without --user, shows who the caller is and how it is identified, and explains the caller's access.\n" +
 			"Exits with 1 if access is denied. Uses the current permissions of the roles, whether or not authentication is enabled.\n" +
 			"While it is enabled, users can query only themselves, and root (by certificate or CONCLAVE_USER=root:password) anyone.",
@@ -113,38 +113,9 @@ func explainCommand() *cli.Command {
 			&cli.BoolFlag{Name: "prefix", Usage: "all keys with the given prefix"},
 			&cli.BoolFlag{Name: "from-key", Usage: "all keys greater than or equal to the given key, in byte order"},
 			&cli.BoolFlag{Name: "prev-kv", Usage: "the operation also returns the previous values"},
+			&cli.BoolFlag{Name: "listen", Usage: "with elect: only observe the election"},
 		},
 	}
-}
-
-// needs are the permissions that an operation needs: to read, to write.
-func needs(op string, prevKV bool) (read, write bool, err error) {
-	switch op {
-	case "get", "watch":
-		return true, false, nil
-	case "put", "del":
-		return prevKV, true, nil
-	}
-	return false, false, fmt.Errorf("unknown operation %q: use get, put, del, watch, backup, renew or issue", op)
-}
-
-// parseQuestion parses the operation to explain.
-func parseQuestion(c *cli.Context) (ask func(r userRoles, user string) (text string, allowed bool), err error) {
-	if right := c.Args().First(); c.NArg() == 1 && slices.Contains(auth.Rights, right) {
-		return func(r userRoles, user string) (string, bool) { return r.explainRight(user, right) }, nil
-	}
-	if certificateAsked(c) != nil {
-		return nil, nil // needs the roles of more than one user
-	}
-	if c.NArg() < 2 || c.NArg() > 3 {
-		return nil, errors.New("auth explain command requires one of: get|put|del|watch KEY [ENDKEY], backup, renew, issue client NAME, issue server HOST")
-	}
-	read, write, err := needs(c.Args().First(), c.Bool("prev-kv"))
-	if err != nil {
-		return nil, err
-	}
-	key, end, err := permissionRange(c, c.Args().Slice()[1:])
-	return func(r userRoles, user string) (string, bool) { return r.explain(user, key, end, read, write) }, err
 }
 
 func runAuthExplain(c *cli.Context) error {
@@ -204,33 +175,6 @@ func (e *explanation) find(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error { return explain(s, cl, login) })
-}
-
-// explain reports, for each required permission, which roles grant it or that none does.
-func (r userRoles) explain(user, key, end string, read, write bool) (text string, allowed bool) {
-	var b strings.Builder
-	allowed = true
-	for _, need := range []struct {
-		needed, write bool
-		verb          string
-	}{{read, false, "read"}, {write, true, "write"}} {
-		if !need.needed {
-			continue
-		}
-		what := permissionText(key, end)
-		reasons := auth.Explain(r.permissions(), need.write, []byte(key), []byte(end))
-		if reasons == nil {
-			allowed = false
-			b.WriteString(term.Escapef("denied: user %s may not %s %s with its roles (%s)\n", user, need.verb, what, strings.Join(r.names(), ", ")))
-			continue
-		}
-		b.WriteString(term.Escapef("allowed: user %s may %s %s\n", user, need.verb, what))
-		for _, reason := range reasons {
-			p := reason.Permission
-			b.WriteString(term.Escapef("\tby role %s: %s %s\n", reason.Role, strings.ToLower(p.GetPermType().String()), permissionText(string(p.GetKey()), string(p.GetRangeEnd()))))
-		}
-	}
-	return b.String(), allowed
 }
 
 const alreadyEnabled = "Authentication is already enabled\n"

@@ -8,9 +8,12 @@ import (
 	"github.com/urfave/cli/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -31,13 +34,13 @@ func certificateAsked(c *cli.Context) *conclavepb.IssueRequest {
 // explainIssue reports why a user may or may not issue a certificate.
 func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.IssueRequest) (text string, allowed bool, err error) {
 	what := term.Escapef("issue a %s certificate for %s", req.GetProfile(), req.GetCn())
-	by := ""
+	by, own := "", req.GetProfile() == "client" && req.GetCn() == user
 	for _, role := range r.names() {
 		if role == auth.Root {
 			return term.Escapef("allowed: user %s may %s\n\tby role %s\n", user, what, role), true, nil
 		}
 		for _, right := range rightsOf(r[role]) {
-			if auth.Covers(right, req) {
+			if auth.Covers(right, req) || own && right == auth.Renew {
 				by += term.Escapef("\tby role %s: right %s\n", role, right)
 			}
 		}
@@ -48,19 +51,49 @@ func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.Issue
 	if by == "" {
 		return denied(term.Escapef("none of its roles (%s) has a right that covers it", strings.Join(r.names(), ", ")))
 	}
-	if req.GetProfile() == "client" && req.GetCn() != user {
-		named, err := b.of(req.GetCn())
-		if errors.Is(err, rpctypes.ErrUserNotFound) {
-			return denied("there is no such user")
-		}
+	if req.GetProfile() == "client" && !own {
+		why, err := b.escalation(r, req)
 		if err != nil {
 			return "", false, err
 		}
-		if more := r.lacks(named); more != "" {
-			return denied(req.GetCn() + " " + more)
+		if why != "" {
+			return denied(why)
 		}
 	}
 	return term.Escapef("allowed: user %s may %s\n", user, what) + by, true, nil
+}
+
+// escalation says why a user with these roles may not act as the user of a certificate, or returns "".
+func (b *roleCache) escalation(r userRoles, req *conclavepb.IssueRequest) (string, error) {
+	named, err := b.of(req.GetCn())
+	switch {
+	case errors.Is(err, rpctypes.ErrUserNotFound):
+		return "there is no such user", nil
+	case errors.Is(err, rpctypes.ErrPermissionDenied):
+		return b.askIssuer(req)
+	case err != nil:
+		return "", err
+	}
+	if more := r.lacks(named); more != "" {
+		return req.GetCn() + " " + more, nil
+	}
+	return "", nil
+}
+
+// askIssuer is escalation for a caller that cannot read other users. A member authorizes a request before it
+// notices the missing CSR, so nothing is issued, and the caller learns no more than from cert issue.
+func (b *roleCache) askIssuer(req *conclavepb.IssueRequest) (string, error) {
+	ctx, cancel := b.s.Timeout()
+	defer cancel()
+	_, err := conclavepb.NewPKIClient(b.client.ActiveConnection()).Issue(ctx, req)
+	switch status.Code(err) {
+	case codes.InvalidArgument:
+		return "", nil
+	case codes.PermissionDenied:
+		return "that user must exist, and have no more access and no issue right", nil
+	default:
+		return "", client.StripStatus(err)
+	}
 }
 
 // lacks describes one thing that other allows and r does not. It returns "" if there is none.

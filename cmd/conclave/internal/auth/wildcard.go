@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 )
 
 // warnWildcard warns about a * in the key of a permission. usePrefix says how to grant a prefix.
@@ -23,11 +24,16 @@ func warnWildcard(c *cli.Context, role, key, usePrefix string) {
 	fmt.Fprintf(c.App.ErrWriter, "Warning: * is not a wildcard: the permission of role %q on %q matches only a literal *.%s\n", role, key, advice)
 }
 
-// warnWildcards is warnWildcard for all permissions of a file.
+// warnWildcards is warnWildcard for all permissions of a file. It also warns about its login rules.
 func warnWildcards(c *cli.Context, state *wanted.State) {
 	for _, role := range state.Roles {
 		for _, p := range role.Permissions {
 			warnWildcard(c, role.Name, string(p.GetKey()), "use prefix instead of key")
+		}
+	}
+	for _, rule := range state.LoginRules {
+		for _, warning := range rule.Warnings() {
+			session.Warn(c, warning)
 		}
 	}
 }

@@ -92,6 +92,7 @@ func runLoginRuleSet(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+	warnAboutRule(c, rule)
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		r, err := pb.NewPKIClient(cl.ActiveConnection()).SetLoginRule(ctx, &pb.SetLoginRuleRequest{Rule: rule}, client.WaitForReady)
 		if err != nil {
@@ -129,6 +130,9 @@ func runLoginRuleList(ctx context.Context, s *session.Session, cl *clientv3.Clie
 	if err != nil {
 		return ExplainError(err)
 	}
+	for _, status := range r.GetLoginRules() {
+		warnAboutRule(s.CLI, status.GetRule())
+	}
 	rows, table := loginRuleTables(r.GetLoginRules())
 	return s.Print.Report(printing.Report{
 		Text:   rowLines(rows, func(row []string) string { return strings.Join(row, ", ") }),
@@ -136,6 +140,12 @@ func runLoginRuleList(ctx context.Context, s *session.Session, cl *clientv3.Clie
 		Table:  rows,
 		Value:  printing.Regular(r),
 	})
+}
+
+func warnAboutRule(c *cli.Context, rule *pb.LoginRule) {
+	for _, warning := range rule.Warnings() {
+		session.Warn(c, warning)
+	}
 }
 
 // loginRuleTables returns login rules as rows with a header, and as a table for a terminal.

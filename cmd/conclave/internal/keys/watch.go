@@ -7,10 +7,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
@@ -107,6 +109,11 @@ func (w *watcher) run(ctx context.Context, req watchRequest) error {
 	for resp := range w.client.Watch(clientv3.WithRequireLeader(ctx), req.key, req.opts...) {
 		if u, ok := errors.AsType[*client.UnreachableError](resp.Err()); ok {
 			return u
+		}
+		// A watch has its reason only as text.
+		if resp.Canceled && strings.Contains(resp.Err().Error(), rpctypes.ErrPermissionDenied.Error()) {
+			keys := clientv3.OpGet(req.key, req.opts...)
+			w.session.RecordDenied(&etcdserverpb.WatchCreateRequest{Key: keys.KeyBytes(), RangeEnd: keys.RangeBytes()})
 		}
 		if err := w.show(&resp); err != nil {
 			return err

@@ -25,6 +25,7 @@ type Session struct {
 	// LocalDataDir is that of the member through which the session acts as root, or empty; see WithLocalAdmin.
 	LocalDataDir string
 	ownCert      bool // the command has chosen the certificate; see UseCertificate
+	denied       *deniedRequest
 }
 
 // New reads the global flags, the environment and the context. It connects to nothing except, with
@@ -61,6 +62,7 @@ func FromFlags(c *cli.Context) (*Session, error) {
 		return nil, err
 	}
 	s.identify()
+	s.recordDenials()
 	remember(c, sessionKey, s)
 	s.PasswordHadBOM = Stdin(c).HadBOM
 	if s.Print, err = newPrinter(c); err != nil {

@@ -1,0 +1,87 @@
+package auth
+
+import (
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+
+	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/term"
+)
+
+// keyAccess is reading or writing a range of keys.
+type keyAccess struct {
+	key, end string
+	write    bool
+}
+
+func (k keyAccess) String() string {
+	verb := "read "
+	if k.write {
+		verb = "write "
+	}
+	return verb + term.Escape(permissionText(k.key, k.end))
+}
+
+// grantedBy returns the permissions that allow the access, or nil if it is denied.
+func (k keyAccess) grantedBy(r userRoles) []auth.Reason {
+	return auth.Explain(r.permissions(), k.write, []byte(k.key), []byte(k.end))
+}
+
+func grantText(p *authpb.Permission) string {
+	return strings.ToLower(p.GetPermType().String()) + " " + permissionText(string(p.GetKey()), string(p.GetRangeEnd()))
+}
+
+// explainKeys reports, for each required access, which roles grant it or that none does.
+func (r userRoles) explainKeys(user string, needs []keyAccess) (text string, allowed bool) {
+	var b strings.Builder
+	allowed = true
+	for _, need := range needs {
+		reasons := need.grantedBy(r)
+		if reasons == nil {
+			allowed = false
+			b.WriteString(term.Escapef("denied: user %s may not %s with its roles (%s)\n", user, need, strings.Join(r.names(), ", ")))
+			b.WriteString("\t" + r.nearest(need) + "\n")
+			continue
+		}
+		b.WriteString(term.Escapef("allowed: user %s may %s\n", user, need))
+		for _, reason := range reasons {
+			b.WriteString(term.Escapef("\tby role %s: %s\n", reason.Role, grantText(reason.Permission)))
+		}
+	}
+	return b.String(), allowed
+}
+
+// nearest describes the permission that comes closest to allowing an access.
+func (r userRoles) nearest(need keyAccess) string {
+	text, permissions := "the user has no permissions on keys", r.permissions()
+	var best []int
+	for _, role := range r.names() {
+		for _, p := range permissions[role] {
+			if score := closeness(p, need); slices.Compare(score, best) > 0 {
+				best, text = score, term.Escapef("nearest permission: %s (role %s)", grantText(p), role)
+			}
+		}
+	}
+	return text
+}
+
+// closeness ranks a permission: by how many levels of its key match, whether it contains the key, how many bytes
+// match, whether it has the required type, and last by brevity. A leading slash is ignored, since it is easily missed.
+func closeness(p *authpb.Permission, need keyAccess) []int {
+	key, end := string(p.GetKey()), string(p.GetRangeEnd())
+	have, want := strings.TrimPrefix(key, "/"), strings.TrimPrefix(need.key, "/")+"/"
+	var common, contains, sameType int
+	for common < min(len(have), len(want)) && have[common] == want[common] {
+		common++
+	}
+	endsAfter := end == openEnd || need.key < end
+	if key == need.key || key < need.key && endsAfter {
+		contains = 1
+	}
+	if t := p.GetPermType(); t == authpb.READWRITE || (t == authpb.WRITE) == need.write {
+		sameType = 1
+	}
+	return []int{strings.Count(want[:common], "/"), contains, common, sameType, -len(key)}
+}

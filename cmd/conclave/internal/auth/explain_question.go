@@ -1,0 +1,77 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/term"
+)
+
+// A question explains whether a user with these roles may do something.
+type question func(r userRoles, user string) (text string, allowed bool)
+
+var errQuestion = errors.New("auth explain command requires a command, such as get KEY [ENDKEY] or member add, " +
+	"or one of: backup, renew, issue client NAME, issue server HOST")
+
+// parseQuestion parses the operation to explain.
+func parseQuestion(c *cli.Context) (question, error) {
+	if certificateAsked(c) != nil {
+		return nil, nil // needs the roles of more than one user
+	}
+	a, err := parseAction(c)
+	switch {
+	case err != nil:
+		return nil, err
+	case a.onKeys():
+		if len(a.args) == 0 || len(a.args) > 2 {
+			return nil, errQuestion
+		}
+		_, _, err := permissionRange(c, a.args) // rejects conflicting flags
+		return func(r userRoles, user string) (string, bool) { return r.explainKeys(user, a.needs()) }, err
+	case commandRights[a.command] != "":
+		return func(r userRoles, user string) (string, bool) { return r.explainRight(user, commandRights[a.command]) }, nil
+	case conditions[a.command] != "":
+		return nil, fmt.Errorf("the result depends on the request: %s requires %s", a.command, conditions[a.command])
+	}
+	return a.explainCommand, nil
+}
+
+// parseAction finds the command that the arguments of auth explain begin with.
+func parseAction(c *cli.Context) (action, error) {
+	args := c.Args().Slice()
+	if len(args) == 1 && slices.Contains(auth.Rights, args[0]) {
+		return action{command: args[0]}, nil
+	}
+	var words []string
+	for command := (&cli.Command{Subcommands: c.App.Commands}); len(command.Subcommands) > 0; args = args[1:] {
+		if len(args) == 0 {
+			return action{}, errQuestion
+		}
+		if command = command.Command(args[0]); command == nil {
+			return action{}, fmt.Errorf("unknown operation %q: %w", args[0], errQuestion)
+		}
+		words = append(words, command.Name)
+	}
+	unset := func(flag string) bool { return !c.Bool(flag) }
+	a := action{strings.Join(words, " "), args, slices.DeleteFunc(slices.Clone(actionFlags), unset)}
+	if a.command == "tree" && len(args) == 0 {
+		a.args = []string{""}
+	}
+	return a, nil
+}
+
+// explainCommand is the question about a command that requires either the role root or nothing.
+func (a action) explainCommand(r userRoles, user string) (text string, allowed bool) {
+	switch _, root := r[auth.Root]; {
+	case !a.needsRoot():
+		return term.Escapef("allowed: user %s may run %s, as may any user\n", user, a.command), true
+	case root:
+		return term.Escapef("allowed: user %s may run %s\n\tby role root\n", user, a.command), true
+	}
+	return term.Escapef("denied: user %s may not run %s, which requires the root role\n", user, a.command), false
+}

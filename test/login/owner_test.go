@@ -1,0 +1,98 @@
+package login
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/released"
+	"github.com/conclave-kv/conclave/test/testissuer"
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+const (
+	github  = "https://token.actions.githubusercontent.com" // never contacted: the rules have a key URL
+	noOwner = "no claim names an owner"
+)
+
+// prints runs a script that must succeed, and print a text.
+func (s *shell) prints(want, script string) {
+	s.t.Helper()
+	if out := s.run("exec 2>&1; " + script); !strings.Contains(out, want) {
+		s.t.Errorf("%s: want %q, got:\n%s", script, want, out)
+	}
+}
+
+// Version 0.4.0 stored rules without an owner.
+func TestOwner_storedRule(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	old := released.All[slices.IndexFunc(released.All, func(r released.Release) bool { return r.Version == "0.4.0" })]
+	issuer, members := testissuer.New(t), testproc.NewCluster(t, 1)
+	members.Program = old.Binary(t)
+	c, m := launchCluster(t, members), members.Members[0]
+	set := " login-rule set ci --user app --audience conclave --issuer " + github + " --key-url " + issuer.URL + "/keys" +
+		" --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA) + " ref=main"
+	c.root.fails(noOwner, "conclave"+set)
+	c.root.run(old.Binary(t) + set)
+	token := issuer.Token(map[string]any{"iss": github, "ref": "main", "repository_id": "1"})
+	c.root.run(c.login(write(t, c.root.dir, "token", token), "job"))
+	c.root.run("conclave snapshot save backup.db")
+	put := "conclave --cert job/app.pem --key job/app-key.pem put /app/k v"
+	restart := func() {
+		t.Helper()
+		c.Launch()
+		c.root.retry(put)
+		c.refuses(token, noOwner)
+		c.root.fails("login-rule remove NAME", "conclave doctor --command-timeout 20s")
+		c.root.prints(`login rule "ci": `+noOwner, "conclave login-rule list")
+	}
+	c.Kill()
+	c.Program = ""
+	restart()
+	c.root.fails(noOwner, old.Binary(t)+set)
+
+	c.Kill()
+	m.DataDir = filepath.Join(m.Home, "restored")
+	c.root.run("conclave snapshot restore backup.db --keep-cas --data-dir " + m.DataDir + " --name " + m.Name +
+		" --initial-cluster " + c.InitialCluster() + " --initial-advertise-peer-urls " + m.PeerURL())
+	restart()
+
+	c.root.prints("revoked 1 certificate", "conclave login-rule remove ci")
+	c.root.fails("Error", put)
+	c.root.run("conclave" + set + " repository_id=1; " + c.login("token", "owned"))
+	c.root.prints("ok       login-rules", "conclave doctor --command-timeout 20s || true")
+}
+
+func TestRules_refusalsAndWarnings(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	c := launchCluster(t, testproc.NewCluster(t, 1))
+	file := func(claims string) string {
+		return write(t, c.root.dir, "rules.yaml", users+
+			"login-rules: [{name: ci, user: app, audience: kv, issuer: '"+github+"', claims: {"+claims+"}}]")
+	}
+	c.root.fails(noOwner, "conclave apply -f "+file("ref: main"))
+	c.root.prints("not a wildcard", "conclave apply -f "+file("repository: acme/*"))
+	c.root.prints("usually a list", "conclave login-rule set ops --user app --audience kv --issuer https://id.invalid groups=ops")
+
+	first := testproc.NewCluster(t, 1)
+	first.Secret = c.Secret
+	refused := first.Members[0].Launch("--first-state", file("ref: main"))
+	refused.AwaitOutput(testproc.RunTimeout, noOwner)
+	refused.Kill()
+	first.Members[0].Launch("--first-state", file("repository: acme/*")).AwaitOutput(testproc.RunTimeout, "not a wildcard")
+}
+
+// A mock stands in for both issuers. Like them, it omits email_verified.
+func TestEntraAndOkta_recipe(t *testing.T) {
+	testkit.SkipUnlessLong(t)
+	issuer, c := testissuer.New(t), launchCluster(t, testproc.NewCluster(t, 1))
+	mock := issuer.URL + " --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA)
+	c.root.run(adapt(t, blocks(t, "login.md", "Entra ID and Okta")[0],
+		"https://login.microsoftonline.com/TENANT_ID/v2.0", mock, "https://example.okta.com", mock))
+	for claim, id := range map[string]string{"oid": "OBJECT_ID", "sub": "USER_ID"} {
+		token := issuer.Token(map[string]any{"aud": "CLIENT_ID", "email": "alice@example.com", claim: id})
+		c.root.run(c.login(write(t, c.root.dir, "token", token), claim))
+	}
+}
