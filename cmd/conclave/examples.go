@@ -110,7 +110,7 @@ var examples = map[string][]string{
 	"cert verify":           {"conclave cert verify alice.pem", "conclave --cacert ca.pem cert verify alice.pem --crl-file conclave.crl"},
 	"cert list":             {"conclave cert list"},
 	"cert renew":            {"conclave cert renew alice.pem", "conclave cert renew alice.pem --daemon --then 'systemctl reload myapp'"},
-	"cert revoke":           {"conclave cert revoke alice.pem", "conclave cert revoke --user alice"},
+	"cert revoke":           {"conclave cert revoke alice.pem", "conclave cert revoke --user alice", "conclave cert revoke --issued-by dave"},
 	"cert crl":              {"conclave cert crl >crl.pem"},
 	"cert ca init":          {"conclave cert ca init --dir ca", "conclave cert ca init --dir ca --csr"},
 	"cert ca import":        {"conclave cert ca import --dir ca signed.pem root.pem"},

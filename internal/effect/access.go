@@ -29,10 +29,7 @@ type Grant struct {
 
 // grantsOf returns the grants of a user, who may be nil.
 func grantsOf(v *auth.View, u *auth.User) (grants []Grant) {
-	if u == nil {
-		return nil
-	}
-	for _, name := range u.Roles() {
+	for _, name := range rolesOf(u) {
 		switch role := v.Role(name); {
 		case name == auth.Root: // it need not exist
 			grants = append(grants, Grant{Role: auth.Root})
@@ -95,6 +92,11 @@ func (a Access) without(other Access) Access {
 }
 
 func (a Access) empty() bool { return !a.Administer && len(a.Read)+len(a.Write)+len(a.Rights) == 0 }
+
+// sameKeys reports whether two grants are permissions of one role on the same keys.
+func (g Grant) sameKeys(other Grant) bool {
+	return g.Right == "" && g.Role == other.Role && g.Keys == other.Keys
+}
 
 // allowsPartOf reports whether a grant allows anything that a does.
 func (g Grant) allowsPartOf(a Access) bool {

@@ -1,6 +1,7 @@
 package effect
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/conclave-kv/conclave/auth"
@@ -25,6 +26,7 @@ type Effect struct {
 	before, after   *State
 	caller          Caller
 	issuersComplete bool
+	byRoles         map[string]AccessChange // many users have the same roles
 }
 
 // UserChange is the effect on one user.
@@ -55,7 +57,7 @@ func Preview(now *State, caller Caller, changes []*pb.AccessChange) ([]*pb.Acces
 
 // Compare returns the effect of the changes that led from one state to the other.
 func Compare(before, after *State, caller Caller) *Effect {
-	e := &Effect{before: before, after: after, caller: caller, issuersComplete: true}
+	e := &Effect{before: before, after: after, caller: caller, issuersComplete: true, byRoles: map[string]AccessChange{}}
 	all := slices.Concat(before.Auth.Users(), after.Auth.Users())
 	slices.Sort(all)
 	all = slices.Compact(all)
@@ -89,29 +91,44 @@ func (e *Effect) compareUser(name string) UserChange {
 	c := UserChange{Name: name, Deleted: old != nil && e.after.ended.users[name]}
 	c.Added = next != nil && (old == nil || c.Deleted)
 	c.NewPassword = !c.Added && !c.Deleted && old.Credential() != next.Credential()
-	had, has := grantsOf(e.before.Auth, old), grantsOf(e.after.Auth, next)
-	switch {
-	case e.enables():
-		c.Lost = fullAccess.without(accessBy(has))
-	case e.disables():
-		c.Gained = fullAccess.without(accessBy(had))
-	default:
-		c.AccessChange = compareGrants(had, has)
+	roles := fmt.Sprintf("%q %q", rolesOf(old), rolesOf(next))
+	if _, known := e.byRoles[roles]; !known {
+		e.byRoles[roles] = e.compareGrants(grantsOf(e.before.Auth, old), grantsOf(e.after.Auth, next))
 	}
+	c.AccessChange = e.byRoles[roles]
 	return c
 }
 
-func compareGrants(had, has []Grant) AccessChange {
+func (e *Effect) compareGrants(had, has []Grant) AccessChange {
 	could, can := accessBy(had), accessBy(has)
+	switch {
+	case e.enables():
+		return AccessChange{Lost: fullAccess.without(can)}
+	case e.disables():
+		return AccessChange{Gained: fullAccess.without(could)}
+	}
 	c := AccessChange{Gained: can.without(could), Lost: could.without(can)}
-	removed, added := except(had, has), except(has, had)
-	c.Replaced = slices.ContainsFunc(removed, func(old Grant) bool {
-		return old.Right == "" && slices.ContainsFunc(added, func(g Grant) bool { return g.Role == old.Role && g.Keys == old.Keys })
-	})
-	if taken := accessBy(removed).without(accessBy(added)); !taken.Administer { // a former root is meant to keep its other roles
+	added := except(has, had)
+	var deliberate []Grant
+	for _, old := range except(had, has) {
+		replaced := slices.ContainsFunc(added, old.sameKeys)
+		c.Replaced = c.Replaced || replaced
+		if !replaced || old.Read && old.Write { // granting write instead of read is rarely meant to remove anything
+			deliberate = append(deliberate, old)
+		}
+	}
+	taken := accessBy(deliberate).without(accessBy(added))
+	if !taken.Administer { // a former root is meant to keep its other roles
 		c.Remaining = slices.DeleteFunc(except(has, added), func(g Grant) bool { return !g.allowsPartOf(taken) })
 	}
 	return c
 }
 
-func isRoot(u *auth.User) bool { return u != nil && slices.Contains(u.Roles(), auth.Root) }
+func rolesOf(u *auth.User) []string {
+	if u == nil {
+		return nil
+	}
+	return u.Roles()
+}
+
+func isRoot(u *auth.User) bool { return slices.Contains(rolesOf(u), auth.Root) }

@@ -61,7 +61,7 @@ func issuers(before, after *auth.View, all []string) []string {
 }
 
 func hasIssueRight(v *auth.View, user string) bool {
-	return v.User(user) != nil && slices.ContainsFunc(v.User(user).Roles(), func(role string) bool {
+	return slices.ContainsFunc(rolesOf(v.User(user)), func(role string) bool {
 		return v.Role(role) != nil && slices.ContainsFunc(v.Role(role).Rights(), auth.IsIssue)
 	})
 }

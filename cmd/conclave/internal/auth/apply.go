@@ -1,10 +1,11 @@
 package auth
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -12,7 +13,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
@@ -26,11 +29,14 @@ func applyCommand() *cli.Command {
 		Name:  "apply",
 		Usage: "Apply users, roles, permissions and limits from a file",
 		Description: "Creates and updates what the file declares, and prints each step. The format is that of --first-state.\n" +
-			"With --prune, everything that the file does not declare is removed, except the user root.",
+			"Lists what the cluster has beyond the file. With --prune, that is removed, except the user root.\n" +
+			"On a terminal, asks before it deletes a user, invalidates a certificate or locks you out.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "file to apply, or - for standard input"},
-			&cli.BoolFlag{Name: "dry-run", Usage: "print the steps without applying them"},
+			&cli.BoolFlag{Name: "dry-run", Usage: "print the steps and their effect on access, without applying them"},
+			&cli.BoolFlag{Name: "check", Usage: "like --dry-run, but exit with 1 if the cluster differs from the file"},
 			&cli.BoolFlag{Name: "prune", Usage: "remove everything that the file does not declare"},
+			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt"},
 		},
 		Action: runApply,
 	}
@@ -59,26 +65,111 @@ func runApply(c *cli.Context) error {
 		}
 	}
 	warnWildcards(c, state)
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(ctx, &conclavepb.AccessApplyRequest{
-			File: text, Passwords: passwords, Prune: c.Bool("prune"), DryRun: c.Bool("dry-run"),
-		}, client.WaitForReady)
-		if status.Code(err) == codes.Unimplemented {
-			return errors.New("this member does not support apply: upgrade it, or select a newer one with --endpoints")
-		}
-		if err != nil {
-			return client.StripStatus(err)
-		}
-		return s.Print.Report(printing.Report{
-			Text:  func(w io.Writer) error { return printSteps(w, resp.GetSteps(), c.Bool("dry-run")) },
-			Value: printing.Regular(resp),
-		})
+	request := &conclavepb.AccessApplyRequest{File: text, Passwords: passwords, Prune: c.Bool("prune")}
+	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
+		a := &application{s: s, cl: cl, request: request, dryRun: c.Bool("dry-run") || c.Bool("check")}
+		return a.run(state)
 	})
 }
 
-func printSteps(w io.Writer, steps []string, dryRun bool) error {
+// application is one run of apply.
+type application struct {
+	s       *session.Session
+	cl      *clientv3.Client
+	request *conclavepb.AccessApplyRequest
+	dryRun  bool
+	review  review
+}
+
+func (a *application) run(want *wanted.State) error {
+	c := a.s.CLI
+	if cmdline.Strict(c.App) && !c.Bool("check") {
+		return a.sendAndPrint()
+	}
+	planned, err := a.send(true)
+	if err != nil {
+		return err
+	}
+	a.review = reviewFile(a.s, a.cl, want, planned.GetSteps())
+	preview.WarnUnknown(c, a.review.err)
+	if a.dryRun {
+		return a.printDryRun(planned)
+	}
+	irreversible := slices.ContainsFunc(a.review.effect, (*conclavepb.AccessFinding).GetIrreversible)
+	ask := irreversible && !c.Bool("yes") && attended(c)
+	if ask {
+		fmt.Fprint(c.App.ErrWriter, preview.Text(a.s, a.review.effect))
+		if err := session.Confirm(c, "apply these changes, which cannot all be undone"); err != nil {
+			return err
+		}
+	}
+	if err := a.sendAndPrint(); err != nil {
+		return err
+	}
+	if !ask {
+		preview.Warn(a.s, a.review.effect)
+	}
+	preview.Warn(a.s, a.review.beyond)
+	return nil
+}
+
+// attended reports whether a person can see a question and answer it.
+func attended(c *cli.Context) bool {
+	in, isFile := c.App.Reader.(*os.File)
+	return isFile && term.IsTerminal(in) && term.IsTerminal(c.App.ErrWriter)
+}
+
+func (a *application) send(dryRun bool) (*conclavepb.AccessApplyResponse, error) {
+	ctx, cancel := a.s.Timeout()
+	defer cancel()
+	a.request.DryRun = dryRun
+	resp, err := conclavepb.NewAccessClient(a.cl.ActiveConnection()).Apply(ctx, a.request, client.WaitForReady)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, errors.New("this member does not support apply: upgrade it, or select a newer one with --endpoints")
+	}
+	return resp, client.StripStatus(err)
+}
+
+func (a *application) sendAndPrint() error {
+	resp, err := a.send(a.dryRun)
+	if err != nil {
+		return err
+	}
+	return a.print(resp)
+}
+
+// printDryRun keeps standard output for the steps, which scripts read. It returns the result of --check.
+func (a *application) printDryRun(planned *conclavepb.AccessApplyResponse) error {
+	if err := a.print(planned); err != nil {
+		return err
+	}
+	fmt.Fprint(a.s.CLI.App.ErrWriter, preview.Text(a.s, a.review.effect))
+	preview.Warn(a.s, a.review.beyond)
+	switch {
+	case !a.s.CLI.Bool("check"):
+		return nil
+	case len(planned.GetSteps())+len(a.review.beyond) > 0:
+		return errors.New("the cluster differs from the file")
+	case a.review.err != nil:
+		return errors.New("cannot tell whether the cluster has more than the file declares")
+	}
+	return nil
+}
+
+func (a *application) print(resp *conclavepb.AccessApplyResponse) error {
+	return a.s.Print.Report(printing.Report{
+		Text:  func(w io.Writer) error { return a.printSteps(w, resp.GetSteps()) },
+		Value: printing.Regular(resp),
+	})
+}
+
+func (a *application) printSteps(w io.Writer, steps []string) error {
 	if len(steps) == 0 {
-		_, err := fmt.Fprintln(w, "Nothing to do: the cluster already matches the file")
+		why := "the cluster already matches the file"
+		if len(a.review.beyond) > 0 || a.review.err != nil {
+			why = "everything that the file declares exists"
+		}
+		_, err := fmt.Fprintln(w, "Nothing to do:", why)
 		return err
 	}
 	for _, step := range steps {
@@ -87,7 +178,7 @@ func printSteps(w io.Writer, steps []string, dryRun bool) error {
 		}
 	}
 	end := "%d steps applied\n"
-	if dryRun {
+	if a.dryRun {
 		end = "%d steps to apply; nothing was changed\n"
 	}
 	_, err := fmt.Fprintf(w, end, len(steps))

@@ -4,13 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Commands returns the top-level commands of this package.
@@ -25,8 +30,9 @@ func authCommand() *cli.Command {
 		Subcommands: []*cli.Command{
 			{Name: "enable", Usage: "Enable authentication", Action: session.WithArgs(0, "auth enable command does not accept any arguments", runAuthEnable),
 				Description: "The user root must exist. The role root is created and granted to it if necessary.",
-				Flags:       []cli.Flag{&cli.BoolFlag{Name: "dry-run", Usage: "show who would lose access, without enabling authentication"}}},
-			{Name: "disable", Usage: "Disable authentication", Action: session.WithArgs(0, "auth disable command does not accept any arguments", runAuthDisable)},
+				Flags:       []cli.Flag{preview.Flag()}},
+			{Name: "disable", Usage: "Disable authentication",
+				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(0, "auth disable command does not accept any arguments", runAuthDisable)},
 			{Name: "status", Usage: "Show the authentication status", Action: session.WithArgs(0, "auth status command does not accept any arguments", runAuthStatus)},
 			explainCommand(),
 		},
@@ -35,25 +41,48 @@ func authCommand() *cli.Command {
 
 func runAuthEnable(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 	if s.CLI.Bool("dry-run") {
-		text, err := dryRunEnable(ctx, s, cl)
+		return dryRunEnable(ctx, s, cl)
+	}
+	return enabling().Run(s, cl, func(ctx context.Context) error {
+		_, err := cl.AuthEnable(ctx)
+		if errors.Is(err, rpctypes.ErrRootRoleNotExist) {
+			if err = grantRoot(ctx, cl); err == nil {
+				_, err = cl.AuthEnable(ctx)
+			}
+		}
 		if err != nil {
 			return err
 		}
-		if text != alreadyEnabled {
-			text += callerLoss(s, cl)
-		}
-		return printDryRun(s.CLI, text)
+		return session.PrintTextOrJSON(s.CLI, "Authentication Enabled\n", session.Fields{"enabled": true})
+	})
+}
+
+// enabling returns the change that auth enable makes, preceded by other requests.
+func enabling(first ...proto.Message) preview.Change {
+	grant := &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}
+	return preview.Of(append(first, grant, &pb.AuthEnableRequest{})...)
+}
+
+// dryRunEnable prints the effect, even if the user root is still missing, and counts the watches that would be canceled.
+func dryRunEnable(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+	status, err := cl.AuthStatus(ctx)
+	if err != nil {
+		return err
 	}
-	_, err := cl.AuthEnable(ctx)
-	if errors.Is(err, rpctypes.ErrRootRoleNotExist) {
-		if err = grantRoot(ctx, cl); err == nil {
-			_, err = cl.AuthEnable(ctx)
-		}
+	if status.Enabled {
+		return preview.PrintDryRun(s.CLI, "Authentication is already enabled\n")
+	}
+	obstacle := ""
+	findings, err := enabling().Findings(s, cl)
+	if errors.Is(err, rpctypes.ErrUserNotFound) {
+		obstacle = session.Advice(s.CLI.App, "would fail: the user root does not exist (conclave user add root)\n")
+		findings, err = enabling(&pb.AuthUserAddRequest{Name: auth.Root}).Findings(s, cl)
+		findings = slices.DeleteFunc(findings, func(f *conclavepb.AccessFinding) bool { return f.GetUser() == auth.Root })
 	}
 	if err != nil {
 		return err
 	}
-	return session.PrintTextOrJSON(s.CLI, "Authentication Enabled\n", session.Fields{"enabled": true})
+	return preview.PrintDryRun(s.CLI, obstacle+preview.Text(s, findings)+canceledWatches(s, cl))
 }
 
 // grantRoot grants the role root to the user root, and creates the role if necessary.
@@ -65,11 +94,13 @@ func grantRoot(ctx context.Context, cl *clientv3.Client) error {
 	return err
 }
 
-func runAuthDisable(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-	if _, err := cl.AuthDisable(ctx); err != nil {
-		return err
-	}
-	return session.PrintTextOrJSON(s.CLI, "Authentication Disabled\n", session.Fields{"enabled": false})
+func runAuthDisable(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+	return preview.Of(&pb.AuthDisableRequest{}).Run(s, cl, func(ctx context.Context) error {
+		if _, err := cl.AuthDisable(ctx); err != nil {
+			return err
+		}
+		return session.PrintTextOrJSON(s.CLI, "Authentication Disabled\n", session.Fields{"enabled": false})
+	})
 }
 
 func runAuthStatus(ctx context.Context, s *session.Session, cl *clientv3.Client) error {

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
@@ -84,48 +83,6 @@ func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, o
 	}
 	fmt.Fprintf(out, "the caller is user %s, identified by %s\n", term.Escape(user), proof)
 	return user, nil
-}
-
-// callerLoss says what the caller would lose if authentication were enabled. It says nothing to
-// an administrator.
-func callerLoss(s *session.Session, cl *clientv3.Client) string {
-	ctx, cancel := s.Timeout()
-	defer cancel()
-	const unknown = "your own access was not checked: %v\n"
-	user := ""
-	if s.Auth != nil {
-		user = s.Auth.Username // a login takes precedence over a certificate
-	}
-	if user == "" {
-		me, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady)
-		if status.Code(err) == codes.Unimplemented {
-			return fmt.Sprintf(unknown, "this server cannot identify the caller")
-		} else if err != nil {
-			return fmt.Sprintf(unknown, client.StripStatus(err))
-		}
-		user = me.GetUser()
-	}
-	switch user {
-	case auth.Root:
-		return ""
-	case "":
-		return "you would be locked out: this command ran without a user. Afterwards, log in with --user root, or with a certificate for root\n"
-	}
-	grant := "\t" + term.Escape(session.Advice(s.CLI.App, "conclave user grant-role ")+term.ShellQuote(user)) + " root\n"
-	found, err := cl.UserGet(ctx, user)
-	switch {
-	case errors.Is(err, rpctypes.ErrUserNotFound):
-		add := term.Escape(session.Advice(s.CLI.App, "conclave user add ") + term.ShellQuote(user))
-		if s.Auth == nil {
-			add += " --no-password"
-		}
-		return fmt.Sprintf("you would be locked out: you are %q, and there is no such user. To remain an administrator, first run:\n\t%s\n%s", user, add, grant)
-	case err != nil:
-		return fmt.Sprintf(unknown, err)
-	case slices.Contains(found.Roles, auth.Root):
-		return ""
-	}
-	return fmt.Sprintf("you are %q, and could no longer manage users or disable authentication. To remain an administrator, first run:\n%s", user, grant)
 }
 
 // canceledWatches counts the watches on all members that enabling authentication would cancel. It returns "" if

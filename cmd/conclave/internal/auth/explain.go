@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -17,7 +16,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // userRoles maps the names of a user's roles to their definitions; nil for a role that does not exist.
@@ -32,8 +30,7 @@ func (r userRoles) permissions() map[string][]*authpb.Permission {
 	return all
 }
 
-// roleCache fetches the roles of users, and each role only once, because there may be many users. Each request has
-// its own --command-timeout.
+// roleCache fetches the roles of users, and each role only once. Each request has its own --command-timeout.
 type roleCache struct {
 	s      *session.Session
 	client *clientv3.Client
@@ -74,27 +71,6 @@ func (b *roleCache) role(name string) (*clientv3.AuthRoleGetResponse, error) {
 	}
 	b.roles[name] = resp
 	return resp, nil
-}
-
-// each calls visit with the roles of every user.
-func (b *roleCache) each(visit func(user string, r userRoles)) error {
-	ctx, cancel := b.s.Timeout()
-	defer cancel()
-	users, err := b.client.UserList(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range users.Users {
-		r, err := b.of(name)
-		if errors.Is(err, rpctypes.ErrUserNotFound) {
-			continue // deleted meanwhile
-		}
-		if err != nil {
-			return err
-		}
-		visit(name, r)
-	}
-	return nil
 }
 
 func (r userRoles) names() []string { return slices.Sorted(maps.Keys(r)) }
@@ -175,83 +151,6 @@ func (e *explanation) find(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error { return explain(s, cl, login) })
-}
-
-const alreadyEnabled = "Authentication is already enabled\n"
-
-// dryRunEnable reports which access each user would lose if authentication were enabled.
-func dryRunEnable(ctx context.Context, s *session.Session, cl *clientv3.Client) (string, error) {
-	status, err := cl.AuthStatus(ctx)
-	if err != nil {
-		return "", err
-	}
-	if status.Enabled {
-		return alreadyEnabled, nil
-	}
-	var b strings.Builder
-	root := false
-	err = newRoleCache(s, cl).each(func(user string, r userRoles) {
-		root = root || user == auth.Root
-		b.WriteString(r.remaining(user))
-	})
-	if err != nil {
-		return "", err
-	}
-	text := "clients without a user, or with a certificate that matches no user: lose all access\n" + canceledWatches(s, cl) + b.String()
-	if !root {
-		text = session.Advice(s.CLI.App, "would fail: the user root does not exist (conclave user add root)\n") + text
-	}
-	return text, nil
-}
-
-// remaining reports the access that a user keeps once permissions are enforced.
-func (r userRoles) remaining(user string) string {
-	_, isRoot := r["root"]
-	if isRoot || user == auth.Root { // who is given the role when authentication is enabled
-		return term.Escapef("user %s: keeps full access (role root)\n", user)
-	}
-	var b strings.Builder
-	for _, role := range r.names() {
-		for _, p := range (*pb.AuthRoleGetResponse)(r[role]).GetPerm() {
-			b.WriteString(term.Escapef("\t%s %s (role %s)\n", strings.ToLower(p.GetPermType().String()), permissionText(string(p.GetKey()), string(p.GetRangeEnd())), role))
-		}
-		for _, right := range rightsOf(r[role]) {
-			b.WriteString(term.Escapef("\tright %s (role %s)\n", right, role))
-		}
-	}
-	if b.Len() == 0 {
-		return term.Escapef("user %s: loses all access (no permissions)\n", user)
-	}
-	return term.Escapef("user %s: loses all access except\n", user) + b.String()
-}
-
-// dryRunGrant says which users a permission of a role would let do more.
-func dryRunGrant(ctx context.Context, s *session.Session, cl *clientv3.Client, role, key, end string, typ clientv3.PermissionType) (string, error) {
-	if _, err := cl.RoleGet(ctx, role); err != nil {
-		return "", err
-	}
-	var b strings.Builder
-	err := newRoleCache(s, cl).each(func(user string, r userRoles) {
-		if _, has := r[role]; has {
-			b.WriteString(term.Escapef("user %s: %s\n", user, r.gain(key, end, typ)))
-		}
-	})
-	if err != nil {
-		return "", err
-	}
-	if b.Len() == 0 {
-		return term.Escapef("no user has the role %s: no user's access would change\n", role), nil
-	}
-	return b.String(), nil
-}
-
-// gain says what a permission would add.
-func (r userRoles) gain(key, end string, typ clientv3.PermissionType) string {
-	verbs := r.missing([]byte(key), []byte(end), authpb.Permission_Type(typ))
-	if len(verbs) == 0 {
-		return "no change"
-	}
-	return term.Escapef("could %s all of %s", strings.Join(verbs, " and "), permissionText(key, end))
 }
 
 // missing returns the parts of access to a range, "read" and "write", that these roles do not allow.

@@ -26,11 +26,6 @@ func (e *explanation) print(c *cli.Context, outcome error) error {
 	return errors.Join(outcome, session.PrintResult(c, text, session.Fields{"user": e.user, "allowed": outcome == nil, "permissions_enforced": !e.disabled, "explanation": textLines(text)}))
 }
 
-// printDryRun prints the effects that a change would have.
-func printDryRun(c *cli.Context, text string) error {
-	return session.PrintResult(c, text, session.Fields{"dry_run": true, "effects": textLines(text)})
-}
-
 // textLines splits text into lines without indentation.
 func textLines(text string) []string {
 	list := []string{}

@@ -14,6 +14,9 @@ var errNotTyped = errors.New("no password provided: enter it at a terminal, or p
 // newPassword reads a password for a user: twice, or without --interactive once
 // and without a question.
 func newPassword(c *cli.Context, user string) (string, error) {
+	if c.Bool("dry-run") { // the effect does not depend on it
+		return "", nil
+	}
 	if !c.Bool("interactive") {
 		line, err := session.Stdin(c).ReadLine()
 		if err != nil && line == "" {

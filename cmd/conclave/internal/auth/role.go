@@ -14,55 +14,64 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 func roleCommand() *cli.Command {
-	ranges := []cli.Flag{
+	permissionFlags := []cli.Flag{
 		&cli.BoolFlag{Name: "prefix", Usage: "apply to all keys with the given prefix"},
 		&cli.BoolFlag{Name: "from-key", Usage: "apply to all keys greater than or equal to the given key, in byte order"},
+		preview.Flag(),
 	}
 	return &cli.Command{
 		Name:  "role",
 		Usage: "Manage roles",
 		Subcommands: []*cli.Command{
-			{Name: "add", Usage: "Add a role", ArgsUsage: "<role name>", Action: session.WithArgs(1, "role add command requires role name as its argument", runRoleAdd)},
-			{Name: "delete", Usage: "Delete a role", ArgsUsage: "<role name>", Action: session.WithArgs(1, "role delete command requires role name as its argument", runRoleDelete)},
+			{Name: "add", Usage: "Add a role", ArgsUsage: "<role name>",
+				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(1, "role add command requires role name as its argument", runRoleAdd)},
+			{Name: "delete", Usage: "Delete a role", ArgsUsage: "<role name>",
+				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(1, "role delete command requires role name as its argument", runRoleDelete)},
 			{Name: "get", Usage: "Show the permissions of a role", ArgsUsage: "<role name>", Action: session.WithArgs(1, "role get command requires role name as its argument", runRoleGet)},
 			{Name: "list", Usage: "List all roles", Action: session.WithArgs(0, "role list command requires no arguments", runRoleList)},
 			{Name: "grant-permission", Usage: "Grant a role a permission on a key or range", ArgsUsage: "<role name> <permission type> <key> [endkey]",
-				Action: runRoleGrant, Description: "The permission type is read, write or readwrite.",
-				Flags: append([]cli.Flag{&cli.BoolFlag{Name: "dry-run", Usage: "show which users would gain access, without granting it"}}, ranges...)},
+				Action: runRoleGrant, Description: "The permission type is read, write or readwrite.", Flags: permissionFlags},
 			{Name: "revoke-permission", Usage: "Revoke a role's permission on a key or range", ArgsUsage: "<role name> <key> [endkey]",
-				Action: runRoleRevoke, Flags: ranges},
-			{Name: "grant-right", Usage: "Grant a role the right to back up, or to renew or issue certificates", ArgsUsage: "<role name> <right>", Action: runRoleGrantRight,
+				Action: runRoleRevoke, Flags: permissionFlags},
+			{Name: "grant-right", Usage: "Grant a role the right to back up, or to renew or issue certificates", ArgsUsage: "<role name> <right>",
+				Flags: []cli.Flag{preview.Flag()}, Action: runRoleGrantRight,
 				Description: "  backup                             save snapshots, which contain all keys and all password hashes\n" +
 					"  renew                              renew the user's own certificate\n" +
 					"  issue client 'app-*' max 20        issue certificates for matching users who have no more access than the requester\n" +
 					"  issue server '*.example.com' max 5 issue certificates for matching hosts, except those of members\n" +
 					"max limits the number of unexpired certificates that each user can have issued."},
-			{Name: "revoke-right", Usage: "Revoke a right from a role", ArgsUsage: "<role name> <right>", Action: runRoleRevokeRight},
+			{Name: "revoke-right", Usage: "Revoke a right from a role", ArgsUsage: "<role name> <right>",
+				Flags: []cli.Flag{preview.Flag()}, Action: runRoleRevokeRight},
 		},
 	}
 }
 
-func runRoleAdd(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+func runRoleAdd(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	role := s.CLI.Args().First()
-	resp, err := cl.RoleAdd(ctx, role)
-	if err != nil {
-		return err
-	}
-	return s.Print.Auth((*pb.AuthRoleAddResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s created\n", role))
+	return preview.Of(&pb.AuthRoleAddRequest{Name: role}).Run(s, cl, func(ctx context.Context) error {
+		resp, err := cl.RoleAdd(ctx, role)
+		if err != nil {
+			return err
+		}
+		return s.Print.Auth((*pb.AuthRoleAddResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s created\n", role))
+	})
 }
 
-func runRoleDelete(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+func runRoleDelete(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	role := s.CLI.Args().First()
-	resp, err := cl.RoleDelete(ctx, role)
-	if err != nil {
-		return err
-	}
-	return s.Print.Auth((*pb.AuthRoleDeleteResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s deleted\n", role))
+	return preview.Of(&pb.AuthRoleDeleteRequest{Role: role}).Run(s, cl, func(ctx context.Context) error {
+		resp, err := cl.RoleDelete(ctx, role)
+		if err != nil {
+			return err
+		}
+		return s.Print.Auth((*pb.AuthRoleDeleteResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s deleted\n", role))
+	})
 }
 
 func runRoleGet(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -102,22 +111,19 @@ func runRoleGrant(c *cli.Context) error {
 	}
 	role := c.Args().First()
 	warnWildcard(c, role, key, "use --prefix")
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		if c.Bool("dry-run") {
-			text, err := dryRunGrant(ctx, s, cl, role, key, end, perm)
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+		granted := &authpb.Permission{PermType: authpb.Permission_Type(perm), Key: []byte(key), RangeEnd: []byte(end)}
+		change := preview.Of(&pb.AuthRoleGrantPermissionRequest{Name: role, Perm: granted})
+		return change.Run(s, cl, func(ctx context.Context) error {
+			resp, err := cl.RoleGrantPermission(ctx, role, key, end, perm)
+			if errors.Is(err, rpctypes.ErrInvalidAuthMgmt) && end != "" && end <= key {
+				return fmt.Errorf("%w: the range end %q must be greater than the start key %q", err, end, key)
+			}
 			if err != nil {
 				return err
 			}
-			return printDryRun(c, text)
-		}
-		resp, err := cl.RoleGrantPermission(ctx, role, key, end, perm)
-		if errors.Is(err, rpctypes.ErrInvalidAuthMgmt) && end != "" && end <= key {
-			return fmt.Errorf("%w: the range end %q must be greater than the start key %q", err, end, key)
-		}
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthRoleGrantPermissionResponse)(resp), term.Sprintf(c.App.Writer, "Role %s updated\n", role))
+			return s.Print.Auth((*pb.AuthRoleGrantPermissionResponse)(resp), term.Sprintf(c.App.Writer, "Role %s updated\n", role))
+		})
 	})
 }
 
@@ -130,16 +136,19 @@ func runRoleRevoke(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 	role, given := c.Args().Get(0), c.Args().Get(1)
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.RoleRevokePermission(ctx, role, key, end)
-		if err != nil {
-			return err
-		}
-		what := "key " + given
-		if end != "" {
-			what = "range " + rangeText(given, end)
-		}
-		return s.Print.Auth((*pb.AuthRoleRevokePermissionResponse)(resp), term.Sprintf(c.App.Writer, "Permission of %s is revoked from role %s\n", what, role))
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+		change := preview.Of(&pb.AuthRoleRevokePermissionRequest{Role: role, Key: []byte(key), RangeEnd: []byte(end)})
+		return change.Run(s, cl, func(ctx context.Context) error {
+			resp, err := cl.RoleRevokePermission(ctx, role, key, end)
+			if err != nil {
+				return err
+			}
+			what := "key " + given
+			if end != "" {
+				what = "range " + rangeText(given, end)
+			}
+			return s.Print.Auth((*pb.AuthRoleRevokePermissionResponse)(resp), term.Sprintf(c.App.Writer, "Permission of %s is revoked from role %s\n", what, role))
+		})
 	})
 }
 

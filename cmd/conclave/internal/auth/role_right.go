@@ -14,9 +14,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
@@ -27,38 +29,48 @@ import (
 var errNoRights = errors.New("this server does not support rights (it is etcd or an older conclave): upgrade the member, or select a newer one with --endpoints")
 
 func runRoleGrantRight(c *cli.Context) error {
-	return changeRight(c, "Role %s has the right %s\n", func(ctx context.Context, access conclavepb.AccessClient, role, right string) (any, error) {
-		return access.GrantRight(ctx, &conclavepb.GrantRightRequest{Role: role, Right: right}, client.WaitForReady)
+	role, right := roleAndRight(c)
+	r := &conclavepb.GrantRightRequest{Role: role, Right: right}
+	return changeRight(c, r, "Role %s has the right %s\n", func(ctx context.Context, access conclavepb.AccessClient) (any, error) {
+		return access.GrantRight(ctx, r, client.WaitForReady)
 	})
 }
 
 func runRoleRevokeRight(c *cli.Context) error {
-	return changeRight(c, "Role %s no longer has the right %s\n", func(ctx context.Context, access conclavepb.AccessClient, role, right string) (any, error) {
-		return access.RevokeRight(ctx, &conclavepb.RevokeRightRequest{Role: role, Right: right}, client.WaitForReady)
+	role, right := roleAndRight(c)
+	r := &conclavepb.RevokeRightRequest{Role: role, Right: right}
+	return changeRight(c, r, "Role %s no longer has the right %s\n", func(ctx context.Context, access conclavepb.AccessClient) (any, error) {
+		return access.RevokeRight(ctx, r, client.WaitForReady)
 	})
 }
 
-func changeRight(c *cli.Context, done string, change func(ctx context.Context, access conclavepb.AccessClient, role, right string) (any, error)) error {
+func roleAndRight(c *cli.Context) (role, right string) {
+	return c.Args().First(), strings.Join(c.Args().Tail(), " ")
+}
+
+func changeRight(c *cli.Context, request proto.Message, done string, send func(context.Context, conclavepb.AccessClient) (any, error)) error {
 	if c.NArg() < 2 {
 		return exit.Failf(exit.BadArgs, "role %s command requires role name and right as its arguments; the rights are %s, issue client and issue server", c.Command.Name, strings.Join(auth.Rights, ", "))
 	}
-	role, right := c.Args().First(), strings.Join(c.Args().Tail(), " ")
+	role, right := roleAndRight(c)
 	if err := auth.CheckRight(right); err != nil {
 		return exit.With(exit.BadArgs, fmt.Errorf("%q: %w", right, err))
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		_, err := change(ctx, conclavepb.NewAccessClient(cl.ActiveConnection()), role, right)
-		switch {
-		case status.Code(err) == codes.Unimplemented:
-			return errNoRights
-		case errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable):
-			return session.ErrFeatureLevel
-		case err != nil:
-			return client.StripStatus(err)
-		}
-		return s.Print.Report(printing.Report{
-			Text:  func(w io.Writer) error { _, err := term.Fprintf(w, done, role, right); return err },
-			Value: session.Fields{"role": role, "right": right},
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+		return preview.Of(request).Run(s, cl, func(ctx context.Context) error {
+			_, err := send(ctx, conclavepb.NewAccessClient(cl.ActiveConnection()))
+			switch {
+			case status.Code(err) == codes.Unimplemented:
+				return errNoRights
+			case errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable):
+				return session.ErrFeatureLevel
+			case err != nil:
+				return client.StripStatus(err)
+			}
+			return s.Print.Report(printing.Report{
+				Text:  func(w io.Writer) error { _, err := term.Fprintf(w, done, role, right); return err },
+				Value: session.Fields{"role": role, "right": right},
+			})
 		})
 	})
 }

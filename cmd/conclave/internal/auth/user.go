@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
@@ -27,17 +28,19 @@ func userCommand() *cli.Command {
 					interactive,
 					&cli.StringFlag{Name: "new-user-password", Usage: "password of the new user"},
 					&cli.BoolFlag{Name: "no-password", Usage: "create a user without a password, who authenticates with a certificate"},
+					preview.Flag(),
 				}},
-			{Name: "delete", Usage: "Delete a user", ArgsUsage: "<user name>", Action: session.WithArgs(1, "user delete command requires user name as its argument", runUserDelete)},
+			{Name: "delete", Usage: "Delete a user", ArgsUsage: "<user name>",
+				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(1, "user delete command requires user name as its argument", runUserDelete)},
 			{Name: "get", Usage: "Show the roles of a user", ArgsUsage: "<user name>", Action: session.WithArgs(1, "user get command requires user name as its argument", runUserGet),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "detail", Usage: "show the permissions of the user's roles"}}},
 			{Name: "list", Usage: "List all users", Action: session.WithArgs(0, "user list command requires no arguments", runUserList)},
 			{Name: "passwd", Usage: "Change a user's password", ArgsUsage: "<user name>", Action: session.Args(1, "user passwd command requires user name as its argument", runUserPasswd),
-				Flags: []cli.Flag{interactive}},
+				Flags: []cli.Flag{interactive, preview.Flag()}},
 			{Name: "grant-role", Usage: "Grant a role to a user", ArgsUsage: "<user name> <role name>",
-				Action: session.WithArgs(2, "user grant command requires user name and role name as its argument", runUserGrantRole)},
+				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(2, "user grant command requires user name and role name as its argument", runUserGrantRole)},
 			{Name: "revoke-role", Usage: "Revoke a role from a user", ArgsUsage: "<user name> <role name>",
-				Action: session.WithArgs(2, "user revoke-role requires user name and role name as its argument", runUserRevokeRole)},
+				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(2, "user revoke-role requires user name and role name as its argument", runUserRevokeRole)},
 		},
 	}
 }
@@ -47,12 +50,14 @@ func runUserAdd(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.UserAddWithOptions(ctx, name, password, &clientv3.UserAddOptions{NoPassword: c.Bool("no-password")})
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthUserAddResponse)(resp), term.Sprintf(c.App.Writer, "User %s created\n", name))
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+		return preview.Of(&pb.AuthUserAddRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
+			resp, err := cl.UserAddWithOptions(ctx, name, password, &clientv3.UserAddOptions{NoPassword: c.Bool("no-password")})
+			if err != nil {
+				return err
+			}
+			return s.Print.Auth((*pb.AuthUserAddResponse)(resp), term.Sprintf(c.App.Writer, "User %s created\n", name))
+		})
 	})
 }
 
@@ -75,13 +80,15 @@ func newUser(c *cli.Context) (name, password string, err error) {
 	return arg, password, err
 }
 
-func runUserDelete(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+func runUserDelete(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	name := s.CLI.Args().First()
-	resp, err := cl.UserDelete(ctx, name)
-	if err != nil {
-		return err
-	}
-	return s.Print.Auth((*pb.AuthUserDeleteResponse)(resp), term.Sprintf(s.CLI.App.Writer, "User %s deleted\n", name))
+	return preview.Of(&pb.AuthUserDeleteRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
+		resp, err := cl.UserDelete(ctx, name)
+		if err != nil {
+			return err
+		}
+		return s.Print.Auth((*pb.AuthUserDeleteResponse)(resp), term.Sprintf(s.CLI.App.Writer, "User %s deleted\n", name))
+	})
 }
 
 func runUserGet(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -130,31 +137,37 @@ func runUserPasswd(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		resp, err := cl.UserChangePassword(ctx, name, password)
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthUserChangePasswordResponse)(resp), "Password updated\n")
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+		return preview.Of(&pb.AuthUserChangePasswordRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
+			resp, err := cl.UserChangePassword(ctx, name, password)
+			if err != nil {
+				return err
+			}
+			return s.Print.Auth((*pb.AuthUserChangePasswordResponse)(resp), "Password updated\n")
+		})
 	})
 }
 
-func runUserGrantRole(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+func runUserGrantRole(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	name, role := s.CLI.Args().Get(0), s.CLI.Args().Get(1)
-	resp, err := cl.UserGrantRole(ctx, name, role)
-	if err != nil {
-		return err
-	}
-	return s.Print.Auth((*pb.AuthUserGrantRoleResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s is granted to user %s\n", role, name))
+	return preview.Of(&pb.AuthUserGrantRoleRequest{User: name, Role: role}).Run(s, cl, func(ctx context.Context) error {
+		resp, err := cl.UserGrantRole(ctx, name, role)
+		if err != nil {
+			return err
+		}
+		return s.Print.Auth((*pb.AuthUserGrantRoleResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s is granted to user %s\n", role, name))
+	})
 }
 
-func runUserRevokeRole(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+func runUserRevokeRole(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	name, role := s.CLI.Args().Get(0), s.CLI.Args().Get(1)
-	resp, err := cl.UserRevokeRole(ctx, name, role)
-	if err != nil {
-		return err
-	}
-	return s.Print.Auth((*pb.AuthUserRevokeRoleResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s is revoked from user %s\n", role, name))
+	return preview.Of(&pb.AuthUserRevokeRoleRequest{Name: name, Role: role}).Run(s, cl, func(ctx context.Context) error {
+		resp, err := cl.UserRevokeRole(ctx, name, role)
+		if err != nil {
+			return err
+		}
+		return s.Print.Auth((*pb.AuthUserRevokeRoleResponse)(resp), term.Sprintf(s.CLI.App.Writer, "Role %s is revoked from user %s\n", role, name))
+	})
 }
 
 // lines is a line for each text.

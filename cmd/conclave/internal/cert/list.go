@@ -3,7 +3,6 @@ package cert
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/effect"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -159,7 +159,7 @@ func certCRLCommand() *cli.Command {
 // withoutPKI explains the error of a member that has no built-in CA.
 func withoutPKI(err error) error {
 	if status.Code(err) == codes.Unimplemented {
-		return errors.New("this member does not use the built-in CA (--cluster-secret-file), or runs an older version")
+		return effect.ErrNoCA
 	}
 	return client.StripStatus(err)
 }

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
@@ -21,6 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/effect"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -45,12 +47,14 @@ func loginRuleCommand() *cli.Command {
 					&cli.BoolFlag{Name: "allow-root", Usage: "allow a user with the role root, although a caller can then create lasting access"},
 					&cli.StringFlag{Name: "key-url", Usage: "https URL of the issuer's key set (default: from its discovery document)"},
 					&cli.StringFlag{Name: "ca-file", Usage: "CA bundle for verifying the issuer's server; stored in the rule (default: the CAs of the members' hosts)"},
+					preview.Flag(),
 				},
 				Action: runLoginRuleSet,
 			},
 			{Name: "list", Usage: "List login rules, with the number of their valid certificates", Action: withoutArgs(runLoginRuleList)},
 			{
 				Name: "remove", Usage: "Remove a login rule and revoke its certificates", ArgsUsage: "<rule name>",
+				Flags:  []cli.Flag{preview.Flag()},
 				Action: session.WithArgs(1, "login-rule remove requires one name; see conclave login-rule list", runLoginRuleRemove),
 			},
 			{
@@ -93,25 +97,36 @@ func runLoginRuleSet(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 	warnAboutRule(c, rule)
-	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		r, err := pb.NewPKIClient(cl.ActiveConnection()).SetLoginRule(ctx, &pb.SetLoginRuleRequest{Rule: rule}, client.WaitForReady)
-		if err != nil {
-			return ExplainError(err)
-		}
-		if status, err := cl.AuthStatus(ctx); err == nil && !status.Enabled {
-			session.Warn(c, "authentication is disabled, so all logins are refused; see conclave auth enable --dry-run")
-		}
-		return reportRuleChange(s, "Set", rule.GetName(), r)
+	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
+		return ruleChange(&pb.LoginRuleChange{Set: rule}).Run(s, cl, func(ctx context.Context) error {
+			r, err := pb.NewPKIClient(cl.ActiveConnection()).SetLoginRule(ctx, &pb.SetLoginRuleRequest{Rule: rule}, client.WaitForReady)
+			if err != nil {
+				return ExplainError(err)
+			}
+			if status, err := cl.AuthStatus(ctx); err == nil && !status.Enabled {
+				session.Warn(c, "authentication is disabled, so all logins are refused; see conclave auth enable --dry-run")
+			}
+			return reportRuleChange(s, "Set", rule.GetName(), r)
+		})
 	})
 }
 
-func runLoginRuleRemove(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+func runLoginRuleRemove(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	name := s.CLI.Args().First()
-	r, err := pb.NewPKIClient(cl.ActiveConnection()).RemoveLoginRule(ctx, &pb.RemoveLoginRuleRequest{Name: name}, client.WaitForReady)
-	if err != nil {
-		return ExplainError(err)
-	}
-	return reportRuleChange(s, "Removed", name, r)
+	return ruleChange(&pb.LoginRuleChange{Remove: name}).Run(s, cl, func(ctx context.Context) error {
+		r, err := pb.NewPKIClient(cl.ActiveConnection()).RemoveLoginRule(ctx, &pb.RemoveLoginRuleRequest{Name: name}, client.WaitForReady)
+		if err != nil {
+			return ExplainError(err)
+		}
+		return reportRuleChange(s, "Removed", name, r)
+	})
+}
+
+// ruleChange leaves to reportRuleChange what the member's response has too.
+func ruleChange(c *pb.LoginRuleChange) preview.Change {
+	change := preview.Of(c)
+	change.Reported = []string{effect.KindCertificates, effect.KindRemains}
+	return change
 }
 
 func reportRuleChange(s *session.Session, verb, name string, r *pb.LoginRuleResponse) error {

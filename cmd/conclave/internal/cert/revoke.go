@@ -12,9 +12,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/effect"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -29,19 +31,28 @@ func certRevokeCommand() *cli.Command {
 			"  conclave cert revoke alice.pem     by file; also lists its holder's other valid certificates\n" +
 			"  conclave cert revoke --user alice  all of a user's, including those issued offline and not yet reported\n" +
 			"  conclave cert revoke --member m1   all of a member's; the member then issues itself new ones\n" +
+			"--issued-by revokes the certificates that a user obtained for others, and their possible renewals.\n" +
 			"With --user, warns if the name is unknown to the cluster.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "user", Usage: "revoke all certificates of this user"},
 			&cli.StringFlag{Name: "member", Usage: "revoke the certificates of the member with this name or ID"},
+			&cli.StringFlag{Name: "issued-by", Usage: "revoke the certificates that this user obtained for others"},
+			preview.Flag(),
 		},
 		Action: runCertRevoke,
 	}
 }
 
+// reportedByRevoke are the findings that the response to a revocation has too.
+var reportedByRevoke = []string{effect.KindCertificates, effect.KindOtherCredentials}
+
 func runCertRevoke(c *cli.Context) error {
 	request, err := revokeRequest(c)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
+	}
+	if c.String("issued-by") != "" {
+		return session.WithConnection(c, runRevokeIssuedBy)
 	}
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if member := c.String("member"); member != "" {
@@ -50,17 +61,21 @@ func runCertRevoke(c *cli.Context) error {
 				return fmt.Errorf("--member: %w", err)
 			}
 		}
-		r, err := pb.NewPKIClient(cl.ActiveConnection()).Revoke(ctx, request, client.WaitForReady)
-		if err != nil {
-			return ExplainError(err)
-		}
-		if r.GetUnmatched() {
-			fmt.Fprintln(c.App.ErrWriter, "Warning:", explainUnmatched(ctx, cl, request.GetUser()))
-		}
-		return s.Print.Report(printing.Report{
-			Text:  printing.Plain(session.Advice(c.App, revokedText(request, r))),
-			Table: certificateRows(r.GetCertificates()),
-			Value: printing.Regular(r),
+		change := preview.Of(request)
+		change.Reported = reportedByRevoke
+		return change.Run(s, cl, func(ctx context.Context) error {
+			r, err := pb.NewPKIClient(cl.ActiveConnection()).Revoke(ctx, request, client.WaitForReady)
+			if err != nil {
+				return ExplainError(err)
+			}
+			if r.GetUnmatched() {
+				fmt.Fprintln(c.App.ErrWriter, "Warning:", explainUnmatched(ctx, cl, request.GetUser()))
+			}
+			return s.Print.Report(printing.Report{
+				Text:  printing.Plain(session.Advice(c.App, revokedText(request, r))),
+				Table: certificateRows(r.GetCertificates()),
+				Value: printing.Regular(r),
+			})
 		})
 	})
 }
@@ -83,17 +98,19 @@ func explainUnmatched(ctx context.Context, cl *clientv3.Client, user string) str
 func revokeRequest(c *cli.Context) (*pb.RevokeRequest, error) {
 	user, member := c.String("user"), c.String("member")
 	given := c.NArg()
-	for _, s := range []string{user, member} {
+	for _, s := range []string{user, member, c.String("issued-by")} {
 		if s != "" {
 			given++
 		}
 	}
 	if given != 1 {
-		return nil, errors.New("cert revoke requires exactly one of: a serial number, a certificate file, --user NAME, --member ID")
+		return nil, errors.New("cert revoke requires exactly one of: a serial number, a certificate file, --user NAME, --member ID, --issued-by NAME")
 	}
 	switch {
 	case user != "":
 		return &pb.RevokeRequest{User: user}, nil
+	case c.String("issued-by") != "":
+		return &pb.RevokeRequest{}, nil // the certificates are looked up in the cluster
 	case member != "":
 		if strings.Trim(member, "0") == "" {
 			return nil, fmt.Errorf("--member %q: use a name or ID from conclave member list", member)
@@ -125,11 +142,17 @@ func ParseSerial(text string) (serial string, ok bool) {
 	return serial, serial != "" && strings.Trim(serial, "0123456789abcdef") == ""
 }
 
-func revokedText(request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
+func revokedLines(list []*pb.CertificateRecord) string {
 	var b strings.Builder
-	for _, r := range resp.GetCertificates() {
+	for _, r := range list {
 		fmt.Fprintf(&b, "revoked %s: %s\n", r.GetSerial(), certificateText(r))
 	}
+	return b.String()
+}
+
+func revokedText(request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
+	var b strings.Builder
+	b.WriteString(revokedLines(resp.GetCertificates()))
 	switch {
 	case request.GetUser() != "":
 		fmt.Fprintf(&b, "All certificates issued to user %q so far are revoked, including any that no member has reported yet.\n", request.GetUser())

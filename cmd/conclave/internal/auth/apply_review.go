@@ -1,0 +1,126 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/effect"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// review is what apply reports besides its steps.
+type review struct {
+	effect []*conclavepb.AccessFinding
+	// beyond is what the cluster has after the steps, and the file does not.
+	beyond []*conclavepb.AccessFinding
+	// err is the reason why either is incomplete.
+	err error
+}
+
+// reviewFile repeats the member's plan, of which a response has only the texts, to compute its effect.
+func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, planned []string) (r review) {
+	now, err := preview.State(s, cl)
+	if err != nil {
+		return review{err: err}
+	}
+	steps, err := plan(now, want, s.CLI.Bool("prune"), planned)
+	if err != nil {
+		return review{err: err}
+	}
+	var change preview.Change
+	for _, step := range steps {
+		change.Requests = append(change.Requests, step.Request)
+	}
+	after, err := now.After(effect.Changes(change.Requests...))
+	if err != nil {
+		return review{err: err}
+	}
+	r.beyond, r.err = beyondFile(s, cl, after, want)
+	if len(steps) > 0 {
+		r.effect, err = change.Findings(s, cl)
+		r.err = errors.Join(r.err, err)
+	}
+	if r.err == nil && now.NoInventory != nil && !errors.Is(now.NoInventory, effect.ErrNoCA) {
+		r.err = fmt.Errorf("cannot list certificates and login rules: %w", now.NoInventory)
+	}
+	return r
+}
+
+// plan returns the steps that concern access. Only the member can compare passwords, so a change of one is
+// included if its text is among planned.
+func plan(now *effect.State, want *wanted.State, prune bool, planned []string) ([]wanted.Step, error) {
+	masked := *want
+	masked.Users, masked.Limits = slices.Clone(want.Users), nil
+	for i, u := range masked.Users {
+		if u.Hash != "" || u.PasswordFile != "" {
+			masked.Users[i].Hash = "masked"
+		}
+	}
+	steps, err := wanted.Plan(now.Auth, &masked, prune)
+	steps = slices.DeleteFunc(steps, func(step wanted.Step) bool {
+		_, password := step.Request.(*pb.AuthUserChangePasswordRequest)
+		return password && !slices.Contains(planned, step.Text)
+	})
+	return wanted.WithLoginRules(steps, now.Rules, want, prune, now.Now), err
+}
+
+// beyondFile describes what a state has beyond a file that has been applied to it, and how to remove that.
+func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, want *wanted.State) ([]*conclavepb.AccessFinding, error) {
+	steps, err := plan(after, want, true, nil)
+	if err != nil {
+		return nil, err
+	}
+	prunable := &conclavepb.AccessFinding{
+		Text: "the cluster has more than the file declares; --prune would also", Surprise: true,
+		Advice:   "To remove all of that, run:",
+		Commands: []string{"conclave apply --prune -f " + term.ShellQuote(s.CLI.String("file"))},
+	}
+	pruned := map[string]bool{}
+	for _, step := range steps {
+		prunable.Details = append(prunable.Details, step.Text)
+		if c, ok := step.Request.(*conclavepb.LoginRuleChange); ok {
+			pruned[c.GetRemove()] = true
+		}
+	}
+	rules := &conclavepb.AccessFinding{
+		Text: "the cluster has login rules, which --prune keeps because the file has no section login-rules", Surprise: true,
+		Advice: "Add them to the file, or run:",
+	}
+	for _, rule := range after.Rules {
+		if !want.HasLoginRules && !pruned[rule.GetName()] {
+			rules.Details = append(rules.Details, fmt.Sprintf("login rule %q, for user %q", rule.GetName(), rule.GetUser()))
+			rules.Commands = append(rules.Commands, "conclave login-rule remove "+term.ShellQuote(rule.GetName()))
+		}
+	}
+	limits, err := limitsBeyond(s, cl, want)
+	prunable.Details = append(prunable.Details, limits...)
+	empty := func(f *conclavepb.AccessFinding) bool { return len(f.GetDetails()) == 0 }
+	return slices.DeleteFunc([]*conclavepb.AccessFinding{prunable, rules}, empty), err
+}
+
+// limitsBeyond returns the steps by which --prune would remove rate limits, unless it is set already.
+func limitsBeyond(s *session.Session, cl *clientv3.Client, want *wanted.State) (steps []string, err error) {
+	if !want.HasLimits || s.CLI.Bool("prune") {
+		return nil, nil
+	}
+	ctx, cancel := s.Timeout()
+	defer cancel()
+	list, err := conclavepb.NewSharesClient(cl.ActiveConnection()).ListLimits(ctx, &conclavepb.ListLimitsRequest{}, client.WaitForReady)
+	for _, state := range list.GetLimits() {
+		subject := state.GetLimit().GetSubject()
+		if !slices.ContainsFunc(want.Limits, func(l *conclavepb.Limit) bool { return proto.Equal(l.GetSubject(), subject) }) {
+			steps = append(steps, "remove the limit of "+subject.Text())
+		}
+	}
+	return steps, client.StripStatus(err)
+}

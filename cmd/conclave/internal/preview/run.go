@@ -1,0 +1,134 @@
+package preview
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/effect"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// maxSimilar bounds the warnings of a kind that a change of one role repeats for each of its users.
+const maxSimilar = 20
+
+// Flag returns the flag --dry-run.
+func Flag() cli.Flag {
+	return &cli.BoolFlag{Name: "dry-run", Usage: "show the effect on access, without changing anything"}
+}
+
+// A Change is what a command is about to request.
+type Change struct {
+	// Requests must contain no password.
+	Requests []proto.Message
+	// Reported are the kinds of findings that the command's own output covers.
+	Reported []string
+}
+
+// Of returns the change that consists of these requests.
+func Of(requests ...proto.Message) Change { return Change{Requests: requests} }
+
+// Run prints the effect of the change if --dry-run is set. Otherwise it calls do, which gets a whole
+// --command-timeout to make the change, and then warns about surprises.
+func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Context) error) error {
+	if s.CLI.Bool("dry-run") {
+		findings, err := c.Findings(s, cl)
+		if err != nil {
+			return err
+		}
+		return PrintDryRun(s.CLI, Text(s, findings))
+	}
+	var findings []*pb.AccessFinding
+	var unknown error
+	if !cmdline.Strict(s.CLI.App) {
+		// An unreachable cluster should not take twice as long to fail.
+		ctx, cancel := context.WithTimeout(s.CLI.Context, s.CommandTimeout/2)
+		defer cancel()
+		findings, unknown = source{s: s, cl: cl, quick: true}.findings(ctx, c.Requests)
+	}
+	ctx, cancel := s.Timeout()
+	defer cancel()
+	if err := do(ctx); err != nil {
+		return err
+	}
+	WarnUnknown(s.CLI, unknown)
+	Warn(s, slices.DeleteFunc(findings, func(f *pb.AccessFinding) bool { return slices.Contains(c.Reported, f.GetKind()) }))
+	return nil
+}
+
+// Findings returns the effect of the change.
+func (c Change) Findings(s *session.Session, cl *clientv3.Client) ([]*pb.AccessFinding, error) {
+	return source{s: s, cl: cl}.findings(s.CLI.Context, c.Requests)
+}
+
+// WarnUnknown says that an effect could not be computed, unless err is nil.
+func WarnUnknown(c *cli.Context, err error) {
+	if err != nil {
+		session.Warn(c, "the effect on access was not checked: "+term.Escape(err.Error()))
+	}
+}
+
+// Warn prints the surprises among the findings about a change that has been made.
+func Warn(s *session.Session, findings []*pb.AccessFinding) {
+	similar := 0
+	for _, f := range findings {
+		if !f.GetSurprise() {
+			continue
+		}
+		switch f.GetKind() {
+		case effect.KindLockout: // it is too late for the advice
+			f = &pb.AccessFinding{Text: f.GetText()}
+		case effect.KindLoss, effect.KindRemains:
+			similar++
+			if similar > maxSimilar {
+				continue
+			}
+		}
+		fmt.Fprint(s.CLI.App.ErrWriter, "Warning: ", text(s, f))
+	}
+	if similar > maxSimilar {
+		session.Warn(s.CLI, fmt.Sprintf("omitted %d more warnings about lost or remaining access", similar-maxSimilar))
+	}
+}
+
+// Text returns findings as lines. Their commands reach the session's cluster.
+func Text(s *session.Session, findings []*pb.AccessFinding) string {
+	var b strings.Builder
+	for _, f := range findings {
+		b.WriteString(text(s, f))
+	}
+	return b.String()
+}
+
+func text(s *session.Session, f *pb.AccessFinding) string {
+	var b strings.Builder
+	b.WriteString(term.Escapef("%s\n", f.GetText()))
+	for _, line := range f.GetDetails() {
+		b.WriteString(term.Escapef("\t%s\n", line))
+	}
+	if f.GetAdvice() != "" {
+		b.WriteString(term.Escapef("%s\n", f.GetAdvice()))
+	}
+	for _, command := range f.GetCommands() {
+		program := term.ShellJoin(append([]string{cmdline.Conclave}, s.ConnectionFlags(false)...))
+		b.WriteString(term.Escapef("\t%s%s\n", program, strings.TrimPrefix(command, cmdline.Conclave)))
+	}
+	return b.String()
+}
+
+// PrintDryRun prints the result of a dry run.
+func PrintDryRun(c *cli.Context, text string) error {
+	effects := []string{}
+	for line := range strings.Lines(text) {
+		effects = append(effects, strings.TrimSpace(line))
+	}
+	return session.PrintResult(c, text, session.Fields{"dry_run": true, "effects": effects})
+}
