@@ -23,12 +23,13 @@ export function open(main, params, session) {
     access = {users: r.users ?? [], roles: r.roles ?? [], enabled: r.enabled};
     draw();
   };
-  // act does something and shows what became of it. A change returns a message, or nothing if it was not made.
+  // act does something and shows what became of it. A change returns a message, or a message and what is left
+  // to do, or nothing if it was not made.
   const act = change => async () => {
     try {
-      const text = await change();
+      const [text, followUp] = [await change()].flat();
       if (!text) return;
-      show(told, notice('good', text));
+      show(told, notice('good', text), followUp);
       await load();
     } catch (e) { session.failed(e); }
   };
@@ -42,17 +43,17 @@ export function open(main, params, session) {
     (u.roles ?? []).length > 0 ? h('div', {class: 'row'}, u.roles.map(role => badge('neutral name', role))) : h('span', {class: 'empty'}, 'none (no access)'),
     h('div', {class: 'row'}, button('Roles', 'Edit roles of ' + u.name, () => giveRoles(access, u)),
       u.password && button('Password', 'Change password of ' + u.name, () => changePassword(u.name)),
-      !(access.enabled && u.name === 'root') && button('Delete', 'Delete user ' + u.name, () => removeUser(access, u, session.cluster), 'bad'))]);
+      !(access.enabled && u.name === 'root') && button('Delete', 'Delete user ' + u.name, () => removeUser(u, session.cluster), 'bad'))]);
 
   const roles = () => section('Roles', 'role', access.roles, act(addRole), r => r.name, ['Role', 'Permissions', 'Users', ''], r => [
     h('b', null, r.name),
     r.name === 'root' ? 'full access' : h('ul', {class: 'plain'}, (r.permissions ?? []).map(p => h('li', null,
       (p.read && p.write ? 'read and write ' : p.read ? 'read ' : 'write ') + words(spanOf(p)), ' ',
-      button('Remove', 'Remove the permission on ' + words(spanOf(p)) + ' from ' + r.name, () => forbid(access, r, p, session.cluster)))),
+      button('Remove', 'Remove the permission on ' + words(spanOf(p)) + ' from ' + r.name, () => forbid(r, p, session.cluster)))),
     (r.rights ?? []).map(right => h('li', null, right)), !r.permissions && !r.rights && h('li', {class: 'empty'}, 'none')),
     access.users.filter(u => (u.roles ?? []).includes(r.name)).length,
-    r.name !== 'root' && h('div', {class: 'row'}, button('Add permission', 'Add a permission to ' + r.name, () => allow(access, r)),
-      button('Delete', 'Delete role ' + r.name, () => removeRole(access, r, session.cluster), 'bad'))]);
+    r.name !== 'root' && h('div', {class: 'row'}, button('Add permission', 'Add a permission to ' + r.name, () => allow(r)),
+      button('Delete', 'Delete role ' + r.name, () => removeRole(r, session.cluster), 'bad'))]);
 
   const button = (text, label, change, kind = '') => h('button', {type: 'button', class: 'quiet small ' + kind, 'aria-label': label, onclick: act(change)}, text);
 

@@ -1,35 +1,24 @@
-// Changes of users and roles: each shows first who could do less or more, and the command that does the same.
+// Changes of users and roles: each shows first its effect, and the command that does the same.
 import {call} from './api.js';
+import {preview} from './effect.js';
 import {unspell} from './keyname.js';
-import {rulesOfUser} from './loginrules.js';
-import {changes, rangeOf, scopes, shell, spanOf, words} from './ranges.js';
+import {rangeOf, scopes, shell, spanOf, words} from './ranges.js';
 import {command, danger, dialog, h, quote, show} from './ui.js';
 
-const shown = 20; // users, and ranges of each, in a preview
-
-const list = texts => texts.slice(0, shown).join('; ') + (texts.length > shown ? '; and ' + (texts.length - shown) + ' more' : '');
-
-// preview says who could do less or more.
-function preview(access, next) {
-  const all = changes(access, next);
-  if (all.length === 0) return h('p', null, 'No user’s access changes.');
-  return h('div', {class: 'preview'}, h('p', null, all.length === 1 ? 'This changes access for one user:' : 'This changes access for ' + all.length + ' users:'),
-    h('ul', null, all.slice(0, shown).map(c => h('li', null, h('b', null, c.user),
-      c.less.length > 0 && [' can no longer ', list(c.less)], c.less.length > 0 && c.more.length > 0 && ', and', c.more.length > 0 && [' can also ', list(c.more)]))),
-    all.length > shown && h('p', null, 'And ' + (all.length - shown) + ' more.'));
-}
-
-const without = (access, kind, name) => ({...access, [kind]: access[kind].filter(x => x.name !== name)});
-const replaced = (access, kind, item) => ({...access, [kind]: access[kind].map(x => x.name === item.name ? item : x)});
-
-// ask shows a form in a dialog. state returns the preview and the command, and is called again after each input.
+// ask shows a form in a dialog. state returns the changes and the command, and is called again after each input.
 function ask(title, fields, state) {
   return dialog(title, close => {
     const about = h('div', {'aria-live': 'polite'}), go = h('button', {type: 'submit', class: 'primary'}, title);
-    const again = () => {
-      const {line, more, ready = true} = state();
-      go.disabled = !ready;
-      show(about, more, command(line));
+    let previewed, effect;
+    const again = async () => {
+      const {line, changes, ready} = state(), request = ready && JSON.stringify(changes);
+      if (request !== previewed) effect = ready && preview(...changes);
+      previewed = request;
+      go.disabled = true;
+      show(about, effect.element, command(line));
+      const awaited = effect;
+      await awaited.loaded;
+      if (awaited === effect) go.disabled = !ready;
     };
     const form = h('form', {class: 'dialog-form', method: 'dialog', oninput: again, onsubmit: e => { e.preventDefault(); close(true); }}, fields, about,
       h('div', {class: 'dialog-actions'}, go, h('button', {type: 'button', onclick: () => close(null)}, 'Cancel')));
@@ -45,7 +34,8 @@ export async function addUser() {
   const password = h('input', {type: 'password', autocomplete: 'new-password'});
   const sure = await ask('Add a user', [field('Name', name), field('Password', password),
     h('p', {class: 'hint'}, 'Without a password, the user authenticates with a client certificate for that name.')],
-  () => ({ready: name.value !== '', line: 'conclave user add ' + quote(name.value || 'NAME') + (password.value ? '' : ' --no-password')}));
+  () => ({ready: name.value !== '', changes: [{user_add: {name: name.value, options: {no_password: password.value === ''}}}],
+    line: 'conclave user add ' + quote(name.value || 'NAME') + (password.value ? '' : ' --no-password')}));
   if (!sure) return '';
   await call('auth/user/add', {name: name.value, password: password.value, options: {no_password: password.value === ''}});
   return 'Added user ' + name.value + '. It has no access until you grant it a role.';
@@ -53,7 +43,9 @@ export async function addUser() {
 
 export async function addRole() {
   const name = h('input', {type: 'text', required: true, autocomplete: 'off', spellcheck: 'false'});
-  if (!await ask('Add a role', field('Name', name), () => ({ready: name.value !== '', line: 'conclave role add ' + quote(name.value || 'NAME')}))) return '';
+  const sure = await ask('Add a role', field('Name', name),
+    () => ({ready: name.value !== '', changes: [{role_add: {name: name.value}}], line: 'conclave role add ' + quote(name.value || 'NAME')}));
+  if (!sure) return '';
   await call('auth/role/add', {name: name.value});
   return 'Added role ' + name.value + '.';
 }
@@ -61,7 +53,7 @@ export async function addRole() {
 export async function changePassword(user) {
   const password = h('input', {type: 'password', required: true, autocomplete: 'new-password'});
   if (!await ask('Change password', [h('p', null, 'User ', h('b', null, user), '. Existing tokens of this user are invalidated.'), field('New password', password)],
-    () => ({ready: password.value !== '', line: 'conclave user passwd ' + quote(user)}))) return '';
+    () => ({ready: password.value !== '', changes: [{user_change_password: {name: user}}], line: 'conclave user passwd ' + quote(user)}))) return '';
   await call('auth/user/changepw', {name: user, password: password.value});
   return 'Changed the password of ' + user + '.';
 }
@@ -71,55 +63,54 @@ export async function giveRoles(access, user) {
   const had = user.roles ?? [], boxes = access.roles.map(r => h('input', {type: 'checkbox', value: r.name, checked: had.includes(r.name)}));
   const chosen = () => boxes.filter(b => b.checked).map(b => b.value);
   const steps = () => [...chosen().filter(r => !had.includes(r)).map(r => ['grant', r]), ...had.filter(r => !chosen().includes(r)).map(r => ['revoke', r])];
+  const request = (verb, role) => verb === 'grant' ? {user: user.name, role} : {name: user.name, role};
   const sure = await ask('Update roles', h('fieldset', null, h('legend', null, 'Roles of ' + user.name),
     boxes.map(b => h('label', {class: 'choice'}, b, ' ', b.value)), boxes.length === 0 && h('p', {class: 'empty'}, 'There are no roles yet.')),
-  () => ({ready: steps().length > 0, more: steps().length > 0 && preview(access, replaced(access, 'users', {...user, roles: chosen()})),
+  () => ({ready: steps().length > 0, changes: steps().map(([verb, role]) => ({['user_' + verb + '_role']: request(verb, role)})),
     line: steps().length === 0 ? 'conclave user get ' + quote(user.name) :
       steps().map(([verb, r]) => 'conclave user ' + verb + '-role ' + quote(user.name) + ' ' + quote(r))}));
   if (!sure) return '';
-  for (const [verb, role] of steps()) await call('auth/user/' + verb, verb === 'grant' ? {user: user.name, role} : {name: user.name, role});
+  for (const [verb, role] of steps()) await call('auth/user/' + verb, request(verb, role));
   return 'Changed the roles of ' + user.name + '.';
 }
 
 // allow gives a role a permission.
-export async function allow(access, role) {
+export async function allow(role) {
   const what = h('select', null, [['read', 'read'], ['write', 'write'], ['readwrite', 'read and write']].map(([v, t]) => h('option', {value: v}, t)));
   const scope = h('select', null, Object.entries(scopes).map(([v, t]) => h('option', {value: v}, t)));
   const key = h('input', {type: 'text', class: 'key', autocomplete: 'off', spellcheck: 'false', placeholder: '/config/'});
-  const permission = () => ({...rangeOf(scope.value, unspell(key.value)), read: what.value !== 'write', write: what.value !== 'read'});
+  const request = () => ({name: role.name, perm: {permType: what.value.toUpperCase(), ...rangeOf(scope.value, unspell(key.value))}});
   const sure = await ask('Add a permission', [h('p', null, 'Role ', h('b', null, role.name)), field('Access', what), field('Scope', scope), field('Key', key)], () => {
     key.disabled = scope.value === 'all';
-    const p = permission(), same = (role.permissions ?? []).filter(o => o.key !== p.key || o.range_end !== p.range_end);
-    return {ready: key.disabled || key.value !== '', more: (key.disabled || key.value !== '') && preview(access, replaced(access, 'roles', {...role, permissions: [...same, p]})),
-      line: 'conclave role grant-permission ' + quote(role.name) + ' ' + what.value + ' ' + shell(spanOf(p))};
+    return {ready: key.disabled || key.value !== '', changes: [{role_grant_permission: request()}],
+      line: 'conclave role grant-permission ' + quote(role.name) + ' ' + what.value + ' ' + shell(spanOf(request().perm))};
   });
   if (!sure) return '';
-  const {key: from, range_end} = permission();
-  await call('auth/role/grant', {name: role.name, perm: {permType: what.value.toUpperCase(), key: from, range_end}});
-  return 'Users with role ' + role.name + ' can now ' + what.selectedOptions[0].textContent + ' ' + words(spanOf({key: from, range_end})) + '.';
+  await call('auth/role/grant', request());
+  return 'Users with role ' + role.name + ' can now ' + what.selectedOptions[0].textContent + ' ' + words(spanOf(request().perm)) + '.';
 }
 
 // forbid takes a permission from a role.
-export async function forbid(access, role, p, cluster) {
-  const next = replaced(access, 'roles', {...role, permissions: role.permissions.filter(o => o !== p)});
-  if (!await danger('Remove permission', cluster, 'conclave role revoke-permission ' + quote(role.name) + ' ' + shell(spanOf(p)), preview(access, next))) return '';
-  await call('auth/role/revoke', {role: role.name, key: p.key, range_end: p.range_end});
+export async function forbid(role, p, cluster) {
+  const request = {role: role.name, key: p.key, range_end: p.range_end};
+  const line = 'conclave role revoke-permission ' + quote(role.name) + ' ' + shell(spanOf(p));
+  if (!await danger('Remove permission', cluster, line, preview({role_revoke_permission: request}).element)) return '';
+  await call('auth/role/revoke', request);
   return 'Removed the permission on ' + words(spanOf(p)) + ' from role ' + role.name + '.';
 }
 
-export async function removeUser(access, user, cluster) {
-  const rules = await rulesOfUser(user.name);
-  const sure = await danger('Delete user ' + user.name, cluster, 'conclave user delete ' + quote(user.name), preview(access, without(access, 'users', user.name)),
-    h('p', null, 'Certificates for this name will no longer authenticate.'),
-    rules?.length !== 0 && h('p', null, rules ? 'The login rules of this user are removed too: ' + list(rules) + '.' : 'Any login rules of this user are removed too.'));
-  if (!sure) return '';
-  await call('auth/user/delete', {name: user.name});
-  return 'Deleted user ' + user.name + '.';
+export async function removeUser(user, cluster) {
+  const request = {name: user.name}, effect = preview({user_delete: request});
+  if (!await danger('Delete user ' + user.name, cluster, 'conclave user delete ' + quote(user.name), effect.element)) return '';
+  await effect.loaded;
+  await call('auth/user/delete', request);
+  return ['Deleted user ' + user.name + '.', effect.followUp()];
 }
 
-export async function removeRole(access, role, cluster) {
-  if (!await danger('Delete role ' + role.name, cluster, 'conclave role delete ' + quote(role.name), preview(access, without(access, 'roles', role.name)))) return '';
-  await call('auth/role/delete', {role: role.name});
+export async function removeRole(role, cluster) {
+  const request = {role: role.name}, effect = preview({role_delete: request});
+  if (!await danger('Delete role ' + role.name, cluster, 'conclave role delete ' + quote(role.name), effect.element)) return '';
+  await call('auth/role/delete', request);
   return 'Deleted role ' + role.name + '.';
 }
 

@@ -1,6 +1,7 @@
 // Certificates that the cluster has issued, its CAs, login rules and join tokens.
 import {call, proxy} from './api.js';
 import {now as clock} from './clock.js';
+import {preview} from './effect.js';
 import {icon} from './icons.js';
 import {addClient, tokenID} from './jointoken.js';
 import {loginRules, loginWarning} from './loginrules.js';
@@ -45,15 +46,6 @@ function stateOf(c) {
 // inUse tells whether conclave console connects with a certificate.
 const inUse = c => Boolean(proxy?.certificate_serial) && BigInt('0x' + proxy.certificate_serial) === BigInt('0x' + c.serial);
 
-// lockoutWarning is shown before a user revokes their own certificate. A page cannot see which
-// certificate the browser presents, so there it applies to each one with the user's name.
-function lockoutWarning(c, session) {
-  const advice = ' If you revoke it, you lose access immediately. Issue another certificate first.';
-  if (inUse(c)) return notice('bad', h('b', null, 'This console uses this certificate.'), advice);
-  const maybe = !proxy && c.profile === 'client' && [session.user, session.named].includes(c.subject);
-  return maybe && notice('bad', h('b', null, 'This browser may be using this certificate.'), advice);
-}
-
 const seenOf = c => Number(c.seen) ? when(c.seen) : c.watched ? 'never' : 'unknown';
 const loading = () => h('p', {class: 'empty', role: 'status'}, 'Loading.');
 
@@ -92,10 +84,11 @@ export function open(main, params, session) {
 
   const revoke = c => async () => {
     const sure = await danger('Revoke certificate', session.cluster, 'conclave cert revoke ' + c.serial,
-      lockoutWarning(c, session),
-      h('p', null, 'The certificate of ', h('b', null, holder(c)), ', which expires ', when(c.not_after), ', will be rejected. Connections that use it are closed within two seconds.'),
+      h('p', null, 'The certificate of ', h('b', null, holder(c)), ', which expires ', when(c.not_after), ', will be rejected. Connections that use it are closed within two seconds.',
+        inUse(c) && h('b', null, ' This console uses this certificate.')),
       h('p', null, c.member ? 'The member issues itself a new one automatically.' : 'This cannot be undone: its holder will need a new certificate.'),
-      c.login_rule && h('p', null, 'It was issued by ' + c.by + '.'));
+      c.login_rule && h('p', null, 'It was issued by ' + c.by + '.'),
+      preview({revoke: {serial: c.serial}}).element);
     if (!sure) return '';
     const {login_rules: rules} = await ask('certificates/revoke', {serial: c.serial});
     return ['Revoked the certificate of ' + holder(c) + '.', loginWarning(rules)];

@@ -1,5 +1,4 @@
 // Login rules, which grant certificates for OIDC tokens. The console shows them, and commands change them.
-import {call} from './api.js';
 import {badge, command, countOf, h, notice, number, pagedTable, quote, sectionHeader} from './ui.js';
 
 // lifetime is a number of seconds in the largest unit that divides it.
@@ -29,13 +28,3 @@ export function loginRules(list, session, select) {
 export const loginWarning = (names = []) => names.map(name => [
   notice('warn', 'Login rule ', h('b', null, name), ' lets the caller obtain a new certificate. To prevent that, remove the rule, which revokes all its certificates:'),
   command('conclave login-rule remove ' + quote(name))]);
-
-// rulesOfUser resolves to the names of a user's rules, or to null if the member does not tell.
-export async function rulesOfUser(user) {
-  try {
-    const {login_rules: list = []} = await call('conclave/login-rules/list', {}, {signal: AbortSignal.timeout(10000)});
-    return list.filter(({rule}) => rule.user === user).map(({rule}) => rule.name);
-  } catch (e) {
-    return e.status === 404 || e.status === 501 ? [] : null; // an older version, or no built-in CA
-  }
-}

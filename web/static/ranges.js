@@ -77,30 +77,3 @@ export function explain(access, user, kind, span) {
   const alone = roles.filter(r => minus([span], allowed(access, [r], kind)).length === 0);
   return alone.length > 0 ? alone.slice(0, 1) : roles.filter(r => minus([span], allowed(access, [r], kind)).some(s => s.from !== span.from || s.to !== span.to));
 }
-
-// verbs says what is read, written, or both.
-const verbs = ({read, write}) => [...read.map(r => (write.includes(r) ? 'read and write ' : 'read ') + r), ...write.filter(w => !read.includes(w)).map(w => 'write ' + w)];
-
-// changes lists who could do less, or more, if access became next: {user, less, more}, each in words.
-export function changes(access, next) {
-  const out = [];
-  for (const {name, roles = []} of access.users) {
-    const then = next.users.find(u => u.name === name)?.roles ?? [], less = [], more = [];
-    const lost = {}, won = {};
-    for (const kind of ['read', 'write']) {
-      const before = allowed(access, roles, kind), later = allowed(next, then, kind);
-      lost[kind] = minus(before, later).map(s => words(s));
-      won[kind] = minus(later, before).map(s => words(s));
-    }
-    less.push(...verbs(lost));
-    more.push(...verbs(won));
-    const rights = (a, list) => a.roles.filter(r => list.includes(r.name)).flatMap(r => r.rights ?? []);
-    const had = rights(access, roles), has = rights(next, then);
-    less.push(...had.filter(r => !has.includes(r)));
-    more.push(...has.filter(r => !had.includes(r)));
-    if (roles.includes('root') && !then.includes('root')) less.unshift('administer the cluster');
-    if (!roles.includes('root') && then.includes('root')) more.unshift('administer the cluster');
-    if (less.length > 0 || more.length > 0) out.push({user: name, less, more});
-  }
-  return out;
-}

@@ -26,7 +26,7 @@ func TestAccess_deletedRoleTellsWhoLosesWhat(t *testing.T) {
 	p.on("combobox", "read or write", `function() { this.value = 'read'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
 	p.shows("alice can read /config/x, through role readers")
 	p.click("button", "delete role readers")
-	p.shows("alice can no longer read keys under /config/", "conclave --endpoints "+m.url+" role delete readers")
+	p.shows("user alice: loses read on [/config/, /config0)", "conclave --endpoints "+m.url+" role delete readers")
 	if !eval[bool](p, `document.querySelector('dialog [type=submit]').disabled`) {
 		t.Error("the role can be deleted without typing the cluster's name")
 	}

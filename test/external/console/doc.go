@@ -19,6 +19,7 @@
 //	charts the load from before the page was opened                      TestCluster_history
 //	creates join tokens, and warns before a lockout                      TestCertificates_*
 //	shows login rules, and stays usable with 49,000 certificates         TestLoginRules_*
+//	previews changes of access as --dry-run does                         TestEffect_*
 //	offers commands that work, without control characters                TestCommands_*
 //	escapes control and direction characters in names                    TestNames_escaped
 //	has enough contrast, in light and dark                               TestColors_contrast

@@ -63,7 +63,7 @@ func TestLoginRules_shown(t *testing.T) {
 
 	p.click("link", "^users and roles$")
 	p.click("button", "delete user shop")
-	p.shows("the login rules of this user are removed too: pods.")
+	p.shows(`login rule "pods" is removed`)
 	p.fill("textbox", "cluster name", "shop-production")
 	p.on("dialog", "delete user shop", `function() { this.querySelector('[type=submit]').click(); }`)
 	p.shows("deleted user shop")

@@ -22,8 +22,8 @@ func TestCertificates_revoked(t *testing.T) {
 	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#certificates?name=alice")
 	p.shows("alice", "no certificates are due for renewal", "active", "conclave --endpoints "+m.url+" cert ca rotate")
 	p.click("button", "revoke the certificate of alice")
-	p.shows("conclave --endpoints "+m.url+" cert revoke", "its holder will need a new certificate")
-	if strings.Contains(p.text(), "using this certificate") {
+	p.shows("conclave --endpoints "+m.url+" cert revoke", "its holder will need a new certificate", "stop working permanently")
+	if strings.Contains(p.text(), "locks you out") {
 		t.Error("the page warns of a lockout for another user's certificate")
 	}
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
@@ -39,7 +39,7 @@ func TestCertificates_revoked(t *testing.T) {
 		t.Errorf("the certificates are not sorted by expiry: %v", expiries)
 	}
 	p.click("button", "revoke the certificate of root")
-	p.shows("this browser may be using this certificate")
+	p.shows("this change locks you out")
 	p.quiet()
 }
 
@@ -48,7 +48,7 @@ func TestCertificates_inUse(t *testing.T) {
 	p := shared(t).open(t, printedLink(t, t.TempDir(), "dev", "--members", "1", "--dir", filepath.Join(t.TempDir(), "dev")))
 	p.click("link", "^certificates$")
 	p.click("button", "revoke the certificate of root")
-	p.shows("this console uses this certificate", "conclave --context dev cert revoke")
+	p.shows("this console uses this certificate", "this change locks you out", "conclave --context dev cert revoke")
 	p.quiet()
 }
 

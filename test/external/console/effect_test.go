@@ -1,0 +1,127 @@
+package console_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+// showsDryRun waits until the page has each line that a command prints with --dry-run.
+func (p *page) showsDryRun(m *member, command string) {
+	p.t.Helper()
+	out := m.run(strings.Fields(command + " --dry-run")...)
+	if out == "" {
+		p.t.Fatalf("%s printed nothing", command)
+	}
+	for line := range strings.Lines(out) {
+		if !strings.Contains(line, "conclave ") { // the page has other connection flags
+			p.shows(strings.TrimSpace(line))
+		}
+	}
+}
+
+// submit confirms the open dialog, once it allows that.
+func (p *page) submit() {
+	p.t.Helper()
+	const button = `document.querySelector('dialog [type=submit]')`
+	p.until("an enabled button", func() bool { return eval[bool](p, "!"+button+".disabled") })
+	eval[bool](p, button+".click(), true")
+}
+
+func TestEffect_sameAsDryRun(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m.withReaders()
+	p := shared(t).open(t, m.url+"/console/#access")
+	p.click("button", "add a user")
+	p.fill("textbox", "^name$", "alice")
+	p.shows("user name already exists")
+	p.fill("textbox", "^name$", "bob")
+	eval[bool](p, `document.querySelector('dialog [type=password]').value = 'secret', true`)
+	p.submit()
+
+	p.click("button", "change password of bob")
+	p.fill("textbox", "new password", "another")
+	p.showsDryRun(m, "user passwd bob")
+	p.submit()
+	p.shows("changed the password")
+
+	p.click("button", "add a role")
+	p.fill("textbox", "^name$", "writers")
+	p.showsDryRun(m, "role add writers")
+	p.submit()
+	p.shows("added role writers")
+
+	p.click("button", "edit roles of bob")
+	p.click("checkbox", "readers")
+	p.showsDryRun(m, "user grant-role bob readers")
+	p.submit()
+	p.shows("changed the roles")
+
+	p.click("button", "add a permission to readers")
+	eval[bool](p, `document.querySelector('dialog select').value = 'write', true`)
+	p.fill("textbox", "^key$", "/config/")
+	p.shows("user bob: loses read")
+	p.showsDryRun(m, "role grant-permission readers write --prefix /config/")
+	p.submit()
+	p.shows("can now write")
+
+	p.click("button", "remove the permission")
+	p.showsDryRun(m, "role revoke-permission readers --prefix /config/")
+	p.click("button", "^cancel$")
+
+	// An older member has no preview. The change is still possible.
+	eval[bool](p, `{
+		const real = fetch;
+		fetch = async (url, init) => url.endsWith('/preview') ? new Response('', {status: 404}) : real(url, init);
+		true }`)
+	p.click("button", "edit roles of alice")
+	p.click("checkbox", "readers")
+	p.shows("the member runs an older version")
+	p.submit()
+	p.shows("changed the roles of alice")
+	p.quiet()
+}
+
+func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
+	members, a := launchAsShop(t, testproc.NewCluster(t, 1))
+	m, dir := members[0], t.TempDir()
+	for _, line := range []string{
+		"user add root --no-password", "user grant-role root root", "user add shop --no-password",
+		"user add dan --no-password", "user grant-role dan root", "auth enable", "cert issue dan --out " + dir,
+	} {
+		m.run(strings.Fields(line)...)
+	}
+	testproc.Run(t, dir, conclave(t, "--endpoints", m.url, "--cacert", "ca.pem", "--cert", "dan.pem", "--key", "dan-key.pem",
+		"cert", "issue", "shop", "--out", "shop")...)
+	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#access")
+	p.click("button", "delete user dan")
+	p.showsDryRun(m, "user delete dan")
+	if *everyWay {
+		p.picture("effect", 1280, "light")
+	}
+	p.fill("textbox", "cluster name", "shop-production")
+	p.submit()
+	p.shows("deleted user dan", "cert revoke")
+	p.quiet()
+}
+
+// "Check access" decides in the page, so it is compared with the command.
+func TestAccess_checkAgreesWithExplain(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m.withReaders()
+	m.run("role", "grant-permission", "readers", "write", "/config/", "/config/m")
+	m.run("role", "grant-permission", "readers", "readwrite", "--from-key", "/config/m")
+	for _, key := range []string{"/config", "/config/", "/z"} {
+		for verb, command := range map[string]string{"read": "get", "write": "del"} {
+			args := slices.Concat(m.client, []string{"auth", "explain", "--user", "alice", command, "--prefix", key})
+			want := "Yes. alice"
+			if out, _ := testproc.Try("", "", conclave(t, args...)...); !strings.Contains(out, "allowed: user") {
+				want = "No. alice"
+			}
+			shared(t).open(t, fmt.Sprintf("%s/console/#access?who=alice&scope=below&do=%s&key=%s", m.url, verb, key)).shows(want)
+		}
+	}
+}
