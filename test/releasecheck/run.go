@@ -17,9 +17,15 @@ import (
 // killAfter is how long a script's processes may take to exit.
 const killAfter = 10 * time.Second
 
-// testFlags make go test report each test, and use no cached result. The linter has already run vet.
-// With the prefix "test.", only go test reads a flag.
-var testFlags = []string{"-test.v", "-test.count=1", "-vet=off"}
+// testFlags are added to GOFLAGS. With the prefix "test.", only go test reads a flag.
+var testFlags = []string{
+	"-test.v",       // reports each skip
+	"-test.count=1", // uses no cached result
+	"-vet=off",      // the linter runs all of vet
+	// Debug tables take a tenth of the compiler's time, which is minutes with an empty cache.
+	"-gcflags=all=-dwarf=false",
+	"-ldflags=-w",
+}
 
 // A script is the text of a suite or stage, and how to run it.
 type script struct {
