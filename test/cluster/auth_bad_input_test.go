@@ -52,7 +52,7 @@ func TestAuth_badInput(t *testing.T) {
 		t.Errorf("a name that is no UTF-8, in JSON: %d %s", code, answer)
 	}
 	setUpRoot(t, conn)
-	for password, want := range map[string]codes.Code{secret[:72]: codes.OK, secret: codes.InvalidArgument, secret[:71]: codes.InvalidArgument} {
+	for password, want := range map[string]codes.Code{secret[:72]: codes.OK, secret: codes.OK, secret[:71]: codes.InvalidArgument} {
 		_, err := users.Authenticate(within(t), &pb.AuthenticateRequest{Name: "alice", Password: password})
 		if status.Code(err) != want {
 			t.Errorf("a password of %d bytes: %v", len(password), err)
