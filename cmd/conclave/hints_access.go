@@ -19,9 +19,8 @@ func commandHint(line cmdline.Line, err error) string {
 	if len(line.Words) == 0 || line.App.Name != cmdline.Conclave {
 		return ""
 	}
-	_, watchDenied := session.Last(line.App).Denied().(*pb.WatchCreateRequest) // its error does not say so
 	switch text := err.Error(); {
-	case strings.Contains(text, "etcdserver: permission denied"), watchDenied:
+	case strings.Contains(text, "etcdserver: permission denied"), deniedSilently(line):
 		return auth.DenialHint(line)
 	case strings.Contains(text, "etcdserver: user name is empty") && !slices.Contains(line.Rest, ""):
 		return "authentication is enabled: set --user, or --cert with a user's certificate; if you did, the user may have been deleted: check with conclave cert verify FILE. " +
@@ -40,4 +39,15 @@ func commandHint(line cmdline.Line, err error) string {
 		return "to find the cause, run conclave doctor"
 	}
 	return ""
+}
+
+// deniedSilently reports whether a command was denied although its error, which is etcdctl's, does not say so.
+func deniedSilently(line cmdline.Line) bool {
+	switch session.Last(line.App).Denied().(type) {
+	case *pb.WatchCreateRequest:
+		return true
+	case *pb.RangeRequest:
+		return line.Words[0].Name == "elect"
+	}
+	return false
 }
