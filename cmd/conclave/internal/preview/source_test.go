@@ -22,15 +22,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
-// slowEtcd has only etcd's API, and takes a second for each user. The user and the role "gone" are in its lists, but
+// slowEtcd has etcd 3.4's API, and takes a second for each user. The user and the role "gone" are in its lists, but
 // have been deleted since.
 type slowEtcd struct {
 	pb.UnimplementedAuthServer
 	users int
-}
-
-func (slowEtcd) AuthStatus(context.Context, *pb.AuthStatusRequest) (*pb.AuthStatusResponse, error) {
-	return &pb.AuthStatusResponse{Enabled: true}, nil
 }
 
 func (e slowEtcd) UserList(context.Context, *pb.AuthUserListRequest) (*pb.AuthUserListResponse, error) {

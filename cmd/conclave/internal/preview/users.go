@@ -20,7 +20,9 @@ const maxQuickRequests = 100
 // listOneByOne is Access.List for a server that has only etcd's API. It skips what is deleted meanwhile.
 func (from source) listOneByOne(ctx context.Context, api etcdserverpb.AuthClient) (*pb.AccessListResponse, error) {
 	status, err := call(ctx, from, api.AuthStatus, &etcdserverpb.AuthStatusRequest{})
-	if err != nil {
+	if errors.Is(err, errors.ErrUnsupported) { // etcd 3.4
+		status = &etcdserverpb.AuthStatusResponse{Enabled: true}
+	} else if err != nil {
 		return nil, err
 	}
 	users, usersErr := call(ctx, from, api.UserList, &etcdserverpb.AuthUserListRequest{})
