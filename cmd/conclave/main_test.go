@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 		syscall.Umask(0o022)        // a command that ran in the test's process may have changed it
 		// On a busy machine, a cluster takes longer to answer than a shell may wait.
 		override.CompletionTime = 20 * time.Second
+		override.RenewTimeout = time.Minute
 		main()
 	}
 	testscript.Main(unset{m}, map[string]func(){"conclave": run, "etcd": run, "etcdctl": run, "etcdutl": run})

@@ -20,6 +20,9 @@ import (
 // ErrRenewalDenied means that the caller's roles do not allow a renewal.
 var ErrRenewalDenied = errors.New("may not renew it")
 
+// LongLifetimeRule explains why no right allows a request for more than certificate.ClientLifetime.
+const LongLifetimeRule = "a lifetime of more than 90 days requires the role root"
+
 // IssueRequest returns the request with which a cluster signs r.
 func IssueRequest(r certificate.Request) *pb.IssueRequest {
 	return &pb.IssueRequest{
@@ -85,7 +88,7 @@ func CheckMayRenew(ctx context.Context, cl *clientv3.Client, r certificate.Reque
 	allows := func(right string) bool { return own && right == auth.Renew || auth.Covers(right, IssueRequest(r)) }
 	switch {
 	case r.Lifetime > certificate.ClientLifetime:
-		return fmt.Errorf("user %q %w: a lifetime of more than 90 days requires the role root", user, ErrRenewalDenied)
+		return fmt.Errorf("user %q %w: %s", user, ErrRenewalDenied, LongLifetimeRule)
 	case slices.ContainsFunc(grants.Rights, allows):
 		return nil
 	case own:

@@ -4,9 +4,11 @@ package override
 
 import "time"
 
-// See SegmentBytes in wal.Options, HealthInterval in member.Config, and candidatesTime in commands.
+// See SegmentBytes in wal.Options, HealthInterval in member.Config, candidatesTime in commands, and renewTimeout
+// in login.
 var (
 	LogSegmentBytes int
 	HealthInterval  time.Duration
 	CompletionTime  time.Duration
+	RenewTimeout    time.Duration
 )

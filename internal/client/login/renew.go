@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -88,6 +90,13 @@ func (c Cluster) renew(ctx context.Context, saved contexts.Context, old *x509.Ce
 	if err != nil || !old.Equal(saved.Leaf()) { // --save-context --force takes no lock
 		return err
 	}
+	cert, err := certificate.FirstCertificate(issued.GetCertificatePem())
+	if err != nil {
+		return err
+	}
+	if err := contexts.SetHookPending(saved.Cert, cert); err != nil {
+		return err
+	}
 	var files []durable.File
 	if saved.Owns(saved.CACert) { // first, because only another renewal would update it
 		files = append(files, durable.File{Path: saved.CACert, Data: issued.GetCaPem()})
@@ -116,7 +125,7 @@ func (c Cluster) reissue(ctx context.Context, saved contexts.Context, old *x509.
 		return nil, err
 	}
 	defer cl.Close() //nolint:errcheck // the response tells the outcome
-	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(override.RenewTimeout, renewTimeout))
 	defer cancel()
 	if err := client.CheckMayRenew(ctx, cl, r); errors.Is(err, client.ErrRenewalDenied) {
 		return nil, err // after any other error, the cluster decides

@@ -259,12 +259,8 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 			}
 		}
 		resp, err := issuer.Issue(ctx, client.IssueRequest(r), client.WaitForReady)
-		if status.Code(err) == codes.PermissionDenied {
-			return fmt.Errorf("request a certificate from the cluster: %w: users other than root need an issue right for other users, and the right renew "+
-				"for their own name (conclave role grant-right --help); they cannot issue certificates for users with more access", client.StripStatus(err))
-		}
 		if err != nil {
-			return fmt.Errorf("request a certificate from the cluster: %w", client.StripStatus(err))
+			return fmt.Errorf("request a certificate from the cluster: %w", issueError(r, err))
 		}
 		if j.renews != nil { // a revocation may have come in between; the new key is then discarded
 			if err := client.CheckRenewable(ctx, cl, j.renews); err != nil && !errors.Is(err, certificate.ErrForeign) {
@@ -272,12 +268,24 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 			}
 		}
 		if j.mayLackAccess() {
-			warnNoAccess(ctx, j.c, cl, r.CN)
+			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}
 		got = issued{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
 		return nil
 	})
 	return got, err
+}
+
+// issueError explains why a cluster did not sign r.
+func issueError(r certificate.Request, err error) error {
+	switch {
+	case status.Code(err) != codes.PermissionDenied:
+		return client.StripStatus(err)
+	case r.Lifetime > certificate.ClientLifetime: // the cluster's own text would get a hint about rights, which do not help
+		return errors.New("permission denied: " + client.LongLifetimeRule)
+	}
+	return fmt.Errorf("%w: users other than root need an issue right for other users, and the right renew for their own name "+
+		"(conclave role grant-right --help); they cannot issue certificates for users with more access", client.StripStatus(err))
 }
 
 // result describes a new certificate in JSON.

@@ -159,7 +159,7 @@ func runJoinTokenCreate(c *cli.Context) error {
 		if member != "" {
 			defer s.NoteAutopilot(ctx, cl)
 		} else {
-			warnNoAccess(ctx, c, cl, user)
+			warnNoAccess(ctx, c, cl, user, 0)
 		}
 		if f.Path == "-" {
 			return f.PrintUsage(c.App.ErrWriter, r)

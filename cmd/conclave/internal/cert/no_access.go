@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -18,8 +19,9 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// warnNoAccess warns if a certificate of a user will allow nothing. It is silent if the caller cannot find out.
-func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string) {
+// warnNoAccess warns if a certificate of a user will allow nothing, or if its context cannot renew it because of
+// contextLifetime. It is silent if the caller cannot find out.
+func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string, contextLifetime time.Duration) {
 	if state, err := cl.AuthStatus(ctx); err != nil || !state.Enabled {
 		return
 	}
@@ -38,7 +40,17 @@ func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user
 	case err == nil && grants.None():
 		session.Warn(c, fmt.Sprintf(prefix+"has no permissions; to grant a role, run: conclave user grant-role %s ROLE",
 			user, term.ShellQuote(user)))
+	case err == nil && !grants.Root && contextLifetime > certificate.ClientLifetime:
+		session.Warn(c, "the context cannot renew this certificate: "+client.LongLifetimeRule)
 	}
+}
+
+// contextLifetime returns --lifetime if the certificate is for a context, and otherwise 0.
+func (j *certJob) contextLifetime() time.Duration {
+	if j.context == nil {
+		return 0
+	}
+	return j.request.Lifetime
 }
 
 // mayLackAccess reports whether warnNoAccess applies to the job. With authentication, root always has access.
@@ -49,7 +61,7 @@ func (j *certJob) mayLackAccess() bool {
 // warnNoAccessOffline is warnNoAccess for a certificate from the directory of a running member.
 func (j *certJob) warnNoAccessOffline(dataDir string) {
 	_ = j.askMemberAsRoot(dataDir, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
-		warnNoAccess(ctx, j.c, cl, j.request.CN)
+		warnNoAccess(ctx, j.c, cl, j.request.CN, j.contextLifetime())
 		return nil
 	})
 }

@@ -112,9 +112,6 @@ func (r *certRenewal) once() (due time.Time, err error) {
 		return due, exit.Failf(exit.BadArgs, "%s contains no certificate: %v", r.file, err)
 	}
 	if due = certificate.RenewAt(cert); !r.force && !certificate.IsLogin(cert) && time.Now().Before(due) {
-		if r.hookPending {
-			return due, r.runHook()
-		}
 		if !r.c.Bool("daemon") {
 			r.report(fmt.Sprintf("%s was not renewed: it expires on %s, and is due for renewal on %s\n", r.file, printing.Time(cert.NotAfter), printing.Time(due)), false, cert)
 		}
@@ -122,7 +119,7 @@ func (r *certRenewal) once() (due time.Time, err error) {
 			r.checked = true
 			r.warnIfDenied(cert, text)
 		}
-		return due, nil
+		return due, r.runPendingHook(cert)
 	}
 	r.checked = true
 	job, err := r.newJob(cert, text)
@@ -143,15 +140,15 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	if keyPEM, err = r.encrypt(keyPEM); err != nil {
 		return due, err
 	}
-	if err := r.replace(got, keyPEM); err != nil {
-		return due, err
-	}
-	r.hookPending, r.force = true, false
 	if cert, err = certificate.FirstCertificate(got.certPEM); err != nil {
 		return due, err
 	}
+	if err := r.replace(cert, got, keyPEM); err != nil {
+		return due, err
+	}
+	r.hookPending, r.force = true, false
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(got.notAfter)), true, cert)
-	return certificate.RenewAt(cert), r.runHook()
+	return certificate.RenewAt(cert), r.runPendingHook(cert)
 }
 
 // newJob returns the job that renews cert. text is the content of its file.
@@ -242,13 +239,16 @@ func (r *certRenewal) connect(do func(context.Context, *session.Session, *client
 }
 
 // replace writes all of the files or none, and preserves their owners and modes.
-func (r *certRenewal) replace(got issued, keyPEM []byte) error {
+func (r *certRenewal) replace(cert *x509.Certificate, got issued, keyPEM []byte) error {
 	if contexts.IsStored(r.file) { // another command may be renewing the certificate of the old key
 		lock, err := login.LockFiles(r.c.Context, r.file)
 		if err != nil {
 			return err
 		}
 		defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
+		if err := contexts.SetHookPending(r.file, cert); err != nil {
+			return err
+		}
 	}
 	files := []durable.File{{Path: r.key, Data: keyPEM}, {Path: r.file, Data: got.certPEM}}
 	if r.key == r.file {
@@ -270,6 +270,19 @@ func (r *certRenewal) encrypt(keyPEM []byte) ([]byte, error) {
 
 // hookTimeout bounds the command of --then with --daemon, where it would delay all later renewals.
 const hookTimeout = 5 * time.Minute
+
+// runPendingHook calls runHook if this command has renewed cert, or another one has renewed it for its context, and
+// no hook has succeeded since.
+func (r *certRenewal) runPendingHook(cert *x509.Certificate) error {
+	pending := r.hookPending || contexts.HookPending(r.file, cert)
+	if !pending || r.c.String("then") == "" {
+		return nil
+	}
+	if err := r.runHook(); err != nil {
+		return err
+	}
+	return contexts.ClearHookPending(r.file, cert)
+}
 
 // runHook runs the command of --then. It terminates the command if this process is interrupted.
 func (r *certRenewal) runHook() error {

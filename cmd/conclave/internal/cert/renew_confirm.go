@@ -32,18 +32,21 @@ func (r *certRenewal) confirm(j *certJob, dataDir string) error {
 		if err = j.awaitMember(pki.CatchUp, dataDir); err == nil {
 			return pki.CheckRenewable(dataDir, j.renews)
 		}
-	} else { // the member rejects a temporary certificate if root's were ever revoked
+	}
+	// The member rejects a temporary certificate if root's were ever revoked, and CatchUp needs a writable directory.
+	if r.ca() != "" && !errors.Is(err, context.DeadlineExceeded) {
 		holder := client.Options{
 			TLS:         clientv3.SecureConfig{Cert: r.file, Key: r.key, Cacert: r.ca()},
 			Passphrases: session.Passphrases(r.c),
 		}
-		if err := j.askMember(dataDir, holder, check); r.ca() != "" && isVerdict(err) {
+		if err := j.askMember(dataDir, holder, check); isVerdict(err) {
 			return err
 		}
 	}
 	return fmt.Errorf("cannot renew the certificate of %s: no member with a quorum confirmed that it is not revoked: %w\n"+
-		"Retry when the member in --data-dir runs and has a quorum, or create a new one with conclave cert issue",
-		certificate.Holder(j.renews), err)
+		"Retry when the member in --data-dir runs and has a quorum. To create a new one without a quorum, "+
+		"run conclave cert issue with the same --data-dir and --%s",
+		certificate.Holder(j.renews), err, j.keyFile())
 }
 
 // isVerdict reports whether a result of client.CheckRenewable is the cluster's decision.

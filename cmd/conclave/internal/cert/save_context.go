@@ -1,16 +1,22 @@
 package cert
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -76,6 +82,30 @@ func (j *certJob) clusterLocation(tokenURLs []string) (at contexts.Context, err 
 	return at, err
 }
 
+// addOtherMembers adds the other voters to a context that has the URLs of this host's member, so that it works while
+// that member is down. If the member does not respond, the context stays as it is.
+func (j *certJob) addOtherMembers() {
+	saved, dataDir := j.context, j.memberDir()
+	if saved.UsesDNS() || dataDir == "" || !pki.MemberRuns(dataDir) {
+		return
+	}
+	holder := client.Options{TLS: clientv3.SecureConfig{Cacert: saved.CACert, Cert: saved.Cert, Key: saved.Key}}
+	_ = j.askMember(dataDir, holder, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
+		list, err := cl.MemberList(ctx, clientv3.WithSerializable())
+		if err != nil {
+			return err
+		}
+		for _, m := range list.Members {
+			for _, url := range m.ClientURLs {
+				if !m.IsLearner && strings.HasPrefix(url, "https://") && !slices.Contains(saved.Endpoints, url) {
+					saved.Endpoints = append(saved.Endpoints, url)
+				}
+			}
+		}
+		return nil
+	})
+}
+
 // storeContext saves the context of planContext, if there is one, after the files were written.
 func (j *certJob) storeContext() (err error) {
 	if j.context == nil {
@@ -88,6 +118,7 @@ func (j *certJob) storeContext() (err error) {
 	}
 	if j.advertised {
 		*j.context = session.PreferDNS(j.c, *j.context, host.RecordedDiscovery(j.memberDir()))
+		j.addOtherMembers()
 	}
 	if j.saved, err = session.SaveContext(*j.context); err != nil {
 		return fmt.Errorf("the certificate is in %s, but the context was not saved: %w; save it with conclave context add", filepath.Dir(j.out.Cert), err)

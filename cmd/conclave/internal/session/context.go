@@ -35,7 +35,7 @@ func Given(c *cli.Context, flags ...string) bool {
 
 // locationGiven reports whether a flag or a variable says where the cluster is.
 func locationGiven(c *cli.Context) bool {
-	return Given(c, "endpoints", "discovery-srv", "discovery-dns")
+	return Given(c, locationFlags...)
 }
 
 // explicitOnly is the key in the application's metadata that IgnoreCurrentContext sets.

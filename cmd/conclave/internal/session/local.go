@@ -20,6 +20,12 @@ const (
 	usualDataDir     = "/var/lib/conclave"
 )
 
+// The global flags that say where a cluster is, and how to authenticate to it.
+var (
+	locationFlags   = []string{"endpoints", "discovery-srv", "discovery-dns"}
+	credentialFlags = []string{"cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify"}
+)
+
 // UseLocalMember makes the session connect as root to the member that runs on this host, if no flag,
 // variable or context specifies a cluster or credentials, and that member requires a certificate from
 // the built-in CA. Only commands that change nothing and read no keys may call it; WithLocalAdmin has
@@ -48,7 +54,7 @@ func (s *Session) UseLocalMember() error {
 func (s *Session) unconfigured() bool {
 	global := cmdline.Globals(s.CLI) // some commands have a --user of their own
 	hasCluster := s.Settings.Name != "" || locationGiven(s.CLI)
-	hasCredentials := Given(global, "cacert", "cert", "key", "user", "auth-jwt-token", "insecure-transport", "insecure-skip-tls-verify")
+	hasCredentials := Given(global, credentialFlags...)
 	return s.CLI.App.Name == cmdline.Conclave && !hasCluster && !hasCredentials
 }
 

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/globals"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/host"
@@ -66,13 +69,16 @@ func (s *Session) openLocalAdmin(address string) (*host.Admin, error) {
 	if !ok || cfg.ClientTLS.Given() {
 		return nil, nil
 	}
-	switch _, err := os.ReadDir(cfg.DataDir); {
+	switch err := checkReadable(cfg.DataDir); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
+	case emptyVariable() != "":
+		return nil, fmt.Errorf("%s is set but empty; give it a value, or unset it", emptyVariable())
 	case err != nil:
 		return nil, fmt.Errorf("%w; run the command as the member's user, or use a context", err)
 	case !pki.MemberRuns(cfg.DataDir):
-		return nil, fmt.Errorf("no member with the built-in CA is serving from %s; see conclave status", cfg.DataDir)
+		return nil, fmt.Errorf("no member with the built-in CA is serving from %s; see conclave status. "+
+			"While it is stopped, cert issue works with --data-dir and --cluster-secret-file", cfg.DataDir)
 	}
 	credential, err := host.NewAdmin(cfg)
 	if err != nil {
@@ -86,4 +92,27 @@ func (s *Session) openLocalAdmin(address string) (*host.Admin, error) {
 	}
 	fmt.Fprintf(s.Stderr, "Acting as root through the member on this host (%s).\n", term.Escape(cfg.DataDir))
 	return credential, nil
+}
+
+// checkReadable returns an error if the caller cannot read a data directory, or the more private one with its CA.
+func checkReadable(dataDir string) error {
+	if _, err := os.ReadDir(filepath.Join(dataDir, "pki")); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	_, err := os.ReadDir(dataDir)
+	return err
+}
+
+// emptyVariable returns a variable for a cluster or credentials that is set to nothing, or "". Such a variable usually
+// comes from an unset one in a script, which was meant for another cluster or user.
+func emptyVariable() string {
+	for _, flag := range slices.Concat(locationFlags, credentialFlags, []string{globals.Context, "password"}) {
+		for _, prefix := range globals.Prefixes {
+			name := globals.Variable(prefix, flag)
+			if value, set := os.LookupEnv(name); set && value == "" {
+				return name
+			}
+		}
+	}
+	return ""
 }

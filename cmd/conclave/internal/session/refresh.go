@@ -6,12 +6,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 // Keys in the application's metadata.
@@ -74,26 +74,34 @@ func expiryAdvice(c *cli.Context, e *login.ExpiryError) string {
 		save += " --endpoints " + term.ShellQuote(strings.Join(saved.Endpoints, ","))
 	}
 	user := term.ShellQuote(name.User)
-	return "\nTo replace it on a member's host, run:" +
+	return "\nTo replace it on the host of a member of its cluster, run:" +
 		"\n  conclave cert issue --cn " + user + " " + term.ShellJoin(signerFlags(c, e)) + save +
-		"\nOn another host, ask an administrator for a join token, and use it:" +
+		"\nOn another host, ask an administrator of that cluster for a join token, and use it:" +
 		"\n  conclave join-token create --user " + user + " --out " + saved.Name + ".token" +
 		"\n  conclave cert request --join-token-file " + saved.Name + ".token" + save
 }
 
 // signerFlags returns the flags with which cert issue uses the CA of this host's member, if that belongs to the
-// certificate's cluster. Otherwise they have the usual paths.
+// certificate's cluster. Otherwise they have placeholders: the usual paths may hold the CA of another cluster.
 func signerFlags(c *cli.Context, e *login.ExpiryError) []string {
+	placeholders := []string{"--data-dir", "DIR", "--cluster-secret-file", "FILE"}
 	member, ok := localSettings(c)
-	if ok {
-		err := pki.CheckRenewable(member.DataDir, e.Cert)
-		ok = err == nil || errors.Is(err, certificate.ErrRevoked)
+	if !ok {
+		return placeholders
 	}
-	switch {
-	case !ok:
-		return []string{"--data-dir", usualDataDir, "--cluster-secret-file", daemon.DefaultClusterSecretFile}
-	case member.ClusterSecretFile == "":
-		return []string{"--data-dir", member.DataDir, "--host-key-file", config.HostKeyFile(member)}
+	if err := pki.CheckRenewable(member.DataDir, e.Cert); err != nil && !errors.Is(err, certificate.ErrRevoked) {
+		return placeholders
 	}
-	return []string{"--data-dir", member.DataDir, "--cluster-secret-file", member.ClusterSecretFile}
+	// Either key may be outdated, as the secret is after a rotation. cert issue tries both.
+	var keys []string
+	if _, err := vault.LoadSecret(member.ClusterSecretFile); err == nil {
+		keys = append(keys, "--cluster-secret-file", member.ClusterSecretFile)
+	}
+	if _, err := vault.LoadHostKey(config.HostKeyFile(member)); err == nil {
+		keys = append(keys, "--host-key-file", config.HostKeyFile(member))
+	}
+	if keys == nil {
+		return placeholders
+	}
+	return append([]string{"--data-dir", member.DataDir}, keys...)
 }

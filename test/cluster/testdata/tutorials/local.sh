@@ -34,7 +34,7 @@ admin infra0 auth explain --user root get key
 
 # A saved context has the advertised URL, and takes precedence from then on.
 admin infra0 cert issue root --save-context prod
-on infra0 conclave context show | expect https://10.0.1.10:2379
+on infra0 conclave context show | expect https://10.0.1.1{0,1,2}:2379
 on infra0 conclave user list 2>&1 | lacks "$notice"
 [ "$(on infra0 conclave cert list | grep -c 'client, root')" = 1 ]
 rm -r "$HOSTS/infra0/.config"

@@ -31,6 +31,9 @@ done
 for variable in {CONCLAVE,ETCDCTL}_{ENDPOINTS=127.0.0.1:2379,USER=alice:secret}; do
 	refused infra0 $variable conclave member list
 done
+for variable in CONCLAVE_{ENDPOINTS,CONTEXT} ETCDCTL_USER; do
+	refused infra0 $variable= conclave member list | expect "$variable is set but empty"
+done
 on infra0 conclave context add plain --endpoints 127.0.0.1:2379
 refused infra0 conclave member list
 rm -r "$HOSTS/infra0/.config"
@@ -38,8 +41,11 @@ rm -r "$HOSTS/infra0/.config"
 # Another user of the host. It may not be able to enter the directory of the binary.
 on infra0 install -m 755 /usr/local/bin/conclave /var/lib/copy
 chmod 755 "$HOSTS/infra0/lib"
-refused infra0 XDG_CONFIG_HOME=/var/lib/none setpriv --reuid 65534 --regid 65534 --clear-groups /var/lib/copy member list |
-	expect "run the command as the member's user"
+for mode in 755 700; do
+	on infra0 chmod $mode /var/lib/conclave
+	refused infra0 XDG_CONFIG_HOME=/var/lib/none setpriv --reuid 65534 --regid 65534 --clear-groups /var/lib/copy member list |
+		expect "run the command as the member's user"
+done
 
 # The secret alone is enough, also where a variable or the packaged file names it. The data directory alone is not.
 rm "$HOSTS/infra0/etc/conclave/host.key"
@@ -52,6 +58,17 @@ write infra0 /etc/conclave/conclave.yaml <<-'EOF'
 	cluster-secret-file: /etc/moved.secret
 EOF
 admin infra0 member list
+
+# With a read-only directory, and root's certificates revoked, the member confirms a renewal to the holder.
+renew_read_only() {
+	on infra0 unshare --mount sh -c 'mount --bind -o ro /var/lib/conclave /var/lib/conclave &&
+		conclave cert renew --force alice.pem --data-dir /var/lib/conclave --cluster-secret-file /etc/moved.secret'
+}
+admin infra0 cert issue alice
+admin infra0 cert revoke --user root
+renew_read_only | expect 'renewed alice.pem'
+admin infra0 cert revoke --user alice
+fails renew_read_only | expect 'cannot renew'
 
 # The member listens elsewhere. At the default endpoint there is nothing, and then a server without TLS.
 member infra1 $other $other
