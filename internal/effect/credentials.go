@@ -13,7 +13,7 @@ import (
 type RuleChange struct {
 	// Before is nil for a new rule, and After for a removed one.
 	Before, After *pb.LoginRule
-	// Worked and Works say whether members accept its logins and certificates.
+	// Worked and Works say whether members accept its certificates and, if it has an owner, its logins.
 	Worked, Works bool
 	// StillAcceptedBy are the other rules that accept all tokens of a removed or narrowed one.
 	StillAcceptedBy []string
@@ -28,7 +28,7 @@ func compareRules(before, after *State) (list []RuleChange) {
 		}
 		if next == nil || !next.Includes(old) {
 			for _, other := range after.Rules {
-				if other != next && other.AcceptsTokensOf(old) {
+				if other != next && hasOwner(other) && other.AcceptsTokensOf(old) {
 					c.StillAcceptedBy = append(c.StillAcceptedBy, other.GetName())
 				}
 			}
@@ -41,6 +41,25 @@ func compareRules(before, after *State) (list []RuleChange) {
 		}
 	}
 	return list
+}
+
+// hasOwner is false for a stored rule that admits no new login, although its certificates stay valid.
+func hasOwner(r *pb.LoginRule) bool { return r.CheckOwner() == nil }
+
+// compareCertificates fills in Invalidated and Unrevoked.
+func (e *Effect) compareCertificates() {
+	disabled := !e.after.Auth.Enabled()
+	for _, c := range e.after.Certificates {
+		invalidated := e.before.valid(c) && !e.after.valid(c)
+		switch {
+		case disabled && e.after.connects(c):
+			if invalidated || e.disables() && c.GetNameless() {
+				e.Unrevoked = append(e.Unrevoked, c)
+			}
+		case invalidated, e.before.connects(c) && !e.after.connects(c):
+			e.Invalidated = append(e.Invalidated, c)
+		}
+	}
 }
 
 // OtherCredentials are the ways in which a user can still log in after its password is changed, or certificates of
@@ -72,7 +91,7 @@ func (e *Effect) otherCredentials() (list []OtherCredentials) {
 			Certificates: e.after.validWhere(func(c *pb.CertificateRecord) bool { return holderOf(c) == subject }),
 		}
 		for _, r := range e.after.Rules {
-			if r.GetUser() == name && e.after.works(r) {
+			if r.GetUser() == name && e.after.works(r) && hasOwner(r) {
 				others.Rules = append(others.Rules, r.GetName())
 			}
 		}

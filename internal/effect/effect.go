@@ -17,9 +17,11 @@ type Effect struct {
 	Rules   []RuleChange
 	// Invalidated are the certificates that stop working permanently.
 	Invalidated []*pb.CertificateRecord
+	// Unrevoked are the certificates of deleted users that keep or regain access, because authentication is disabled.
+	Unrevoked []*pb.CertificateRecord
 	// Others are the credentials that remain to those who lose one.
 	Others []OtherCredentials
-	// Obtained is what deleted and revoked users have obtained for others.
+	// Obtained is what deleted, revoked and demoted users have obtained for others.
 	Obtained []Obtained
 	Lockout  Lockout
 
@@ -72,13 +74,9 @@ func Compare(before, after *State, caller Caller) *Effect {
 		e.Issuers, e.issuersComplete = compareIssuers(before.Auth.Enforced(), after.Auth.Enforced(), all, changed)
 	}
 	e.Rules = compareRules(before, after)
-	for _, c := range after.Certificates {
-		if before.valid(c) && !after.valid(c) {
-			e.Invalidated = append(e.Invalidated, c)
-		}
-	}
+	e.compareCertificates()
 	e.Others = e.otherCredentials()
-	e.Obtained = obtainedByLeavers(before, after)
+	e.Obtained = e.obtainedByLeavers()
 	e.Lockout = lockoutOf(before, after, caller)
 	return e
 }

@@ -3,9 +3,9 @@ package effect
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,6 +24,7 @@ const (
 	KindOtherCredentials = "other-credentials" //nolint:gosec // not a credential
 	KindObtained         = "obtained"
 	KindLockout          = "lockout"
+	KindUnknownName      = "unknown-name"
 	KindNote             = "note"
 )
 
@@ -46,12 +47,17 @@ func (e *Effect) Findings() []*pb.AccessFinding {
 	for _, c := range e.Rules {
 		r.rule(c)
 	}
+	r.promoted()
 	r.invalidated()
+	r.unrevoked()
 	for _, o := range e.Others {
 		r.others(o)
 	}
 	for _, o := range e.Obtained {
 		r.obtained(o)
+	}
+	for _, user := range slices.Sorted(maps.Keys(e.after.ended.revoked)) {
+		r.unknown(user)
 	}
 	r.lockout()
 	r.notes()
@@ -76,7 +82,7 @@ func (r *report) authentication() {
 	case r.enables():
 		r.add(KindLoss, "clients without a user, or with a certificate that matches no user: lose all access")
 	case r.disables():
-		r.add(KindGain, "every client that can connect: gains full access")
+		r.add(KindGain, "every client that can connect: gains full access").Surprise = true
 	}
 }
 
@@ -148,6 +154,8 @@ func (r *report) rule(c RuleChange) {
 		if c.Before != nil && ruleText(c.Before) != ruleText(c.After) {
 			f.Details = []string{term.Escape("previously: " + ruleText(c.Before))}
 		}
+	case c.Works && !hasOwner(c.After):
+		r.add(KindRule, "login rule %q %s, but its certificates work again", name, ruleText(c.After)).Surprise = true
 	case c.Works:
 		r.add(KindRule, "login rule %q starts working: it %s", name, ruleText(c.After)).Surprise = !r.enables()
 	case r.disables():
@@ -162,52 +170,10 @@ func (r *report) rule(c RuleChange) {
 }
 
 func ruleText(r *pb.LoginRule) string {
+	if !hasOwner(r) {
+		return "refuses new logins because no claim names an owner"
+	}
 	return fmt.Sprintf("admits %s from %s as user %s", strings.Join(r.ClaimList(), " and "), r.GetIssuer(), r.GetUser())
-}
-
-func (r *report) invalidated() {
-	if len(r.Invalidated) > 0 {
-		f := r.add(KindCertificates, "these certificates stop working permanently")
-		f.Details, f.Surprise, f.Irreversible = certificateLines(r.Invalidated), true, true
-	}
-}
-
-func (r *report) others(o OtherCredentials) {
-	if o.Password {
-		r.about(o.User, KindRemains, "can still log in with its password").Surprise = true
-	}
-	lines := certificateLines(o.Certificates)
-	for _, rule := range o.Rules {
-		lines = append(lines, fmt.Sprintf("login rule %q", rule))
-	}
-	if len(lines) > 0 {
-		f := r.about(o.User, KindOtherCredentials, "can still log in with")
-		f.Details, f.Surprise = lines, true
-	}
-}
-
-func (r *report) obtained(o Obtained) {
-	if len(o.Certificates) > 0 {
-		f := r.about(o.User, KindObtained, "obtained certificates for others, and may hold their keys; "+
-			"they and their possible renewals stay valid")
-		f.Details, f.Surprise = certificateLines(o.Certificates), true
-		f.Advice = "To revoke them, run:"
-		f.Commands = []string{command("cert", "revoke", "--issued-by", o.User)}
-	}
-	if len(o.Untraced) > 0 {
-		f := r.about(o.User, KindObtained, "could issue certificates for these names, "+
-			"and the cluster no longer knows who obtained the originals of these renewals")
-		f.Details, f.Surprise = certificateLines(o.Untraced), true
-		f.Advice = "To revoke one, run:"
-		f.Commands = []string{command("cert", "revoke", "SERIAL")}
-	}
-	if len(o.JoinTokens) > 0 {
-		f := r.about(o.User, KindObtained, "created join tokens that can still be used")
-		f.Advice, f.Surprise = "To revoke them, run:", true
-		for _, t := range o.JoinTokens {
-			f.Commands = append(f.Commands, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
-		}
-	}
 }
 
 func (r *report) lockout() {
@@ -253,7 +219,8 @@ func (r *report) notes() {
 	if len(r.findings) == 0 {
 		r.add(KindNote, "no user's access changes")
 	} else if !r.before.Auth.Enabled() && !r.enables() && len(r.Users)+len(r.Rules) > 0 {
-		r.add(KindNote, "authentication is disabled: every client has full access until it is enabled")
+		f := r.add(KindNote, "authentication is disabled: every client has full access until it is enabled")
+		f.Surprise = slices.ContainsFunc(r.Users, func(u UserChange) bool { return u.Deleted || !u.Lost.empty() })
 	}
 	if !r.issuersComplete {
 		r.add(KindNote, "too many users have the right to issue certificates to check for whom each can use it")
@@ -275,15 +242,6 @@ func grantLines(grants []Grant) (lines []string) {
 func userLines(names []string) (lines []string) {
 	for _, name := range names {
 		lines = append(lines, "user "+term.Escape(name))
-	}
-	return lines
-}
-
-func certificateLines(list []*pb.CertificateRecord) (lines []string) {
-	for _, c := range list {
-		expiry := time.Unix(c.GetNotAfter(), 0).UTC().Format(time.DateOnly)
-		line := term.Escapef("%s certificate %s of %q, expires %s", c.GetProfile(), c.GetSerial(), c.GetSubject(), expiry)
-		lines = append(lines, strings.TrimSpace(line)) // the profile may be unknown
 	}
 	return lines
 }

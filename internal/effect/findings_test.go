@@ -46,7 +46,7 @@ func TestPreview_surprises(t *testing.T) {
 	}{
 		{permit("a", authpb.READWRITE, "/a/", "/a0"), ""},
 		{&etcd.AuthRoleRevokePermissionRequest{Role: "a", Key: []byte("/only")}, ""},
-		{&etcd.AuthUserRevokeRoleRequest{Name: "bob", Role: "root"}, ""},
+		{&etcd.AuthUserRevokeRoleRequest{Name: "bob", Role: "root"}, "can still be used | conclave join-token revoke 02"},
 		{permit("a", authpb.WRITE, "/only", ""), "user app: loses read on /only, because"},
 		{&etcd.AuthRoleDeleteRequest{Role: "a"}, "user app: still has access through | readwrite /a/x (role b)"},
 		{&pb.RevokeRightRequest{Role: "a", Right: narrow}, "through | right issue server *.example max 1 (role b)"},
@@ -107,7 +107,7 @@ func TestObtainedBy_followsRenewals(t *testing.T) {
 	expired, earlier := issued("expired", "app", "dave", "own"), issued("earlier", "app", "app", "gone")
 	expired.NotAfter, earlier.Issued = 99, 49
 	member := &pb.CertificateRecord{Serial: "member", Profile: "peer", Member: 1, By: "dave, join token 01", NotAfter: 200}
-	s := &State{Now: 100, Certificates: []*pb.CertificateRecord{
+	s := &State{Auth: cluster(t).Auth, Now: 100, Certificates: []*pb.CertificateRecord{
 		issued("own", "dave", "dave", ""), expired, earlier, member,
 		issued("renewal", "app", "app", "expired"), issued("second", "app", "app", "renewal"),
 		issued("possible", "app", "app", "gone"), issued("token", "web", "dave, join token 02", "own"),
@@ -115,7 +115,8 @@ func TestObtainedBy_followsRenewals(t *testing.T) {
 		issued("similar name", "db", "dave2", ""),
 	}}
 	var got []string
-	for _, c := range s.ObtainedBy("dave") {
+	obtained, _ := s.ObtainedBy("dave", "")
+	for _, c := range obtained {
 		got = append(got, c.GetSerial())
 	}
 	slices.Sort(got)

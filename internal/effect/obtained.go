@@ -3,27 +3,34 @@ package effect
 import (
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/conclave-kv/conclave/auth"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Obtained has the valid credentials of others whose keys a user may hold.
 type Obtained struct {
 	User string
-	// Certificates is the result of State.ObtainedBy.
+	// Certificates are those that the user requested for others, directly or through a join token, and those that
+	// were requested with one of them. If the origin of a renewal is not recorded, it is included if the user
+	// obtained an earlier certificate for the same name.
 	Certificates []*pb.CertificateRecord
+	// Spared would be among Certificates, but are the caller's own, or descend from it.
+	Spared []*pb.CertificateRecord
 	// Untraced are the other renewals of unknown origin, for names for which the user could issue certificates.
 	Untraced []*pb.CertificateRecord
 	// JoinTokens are those that the user created, and nobody has used.
 	JoinTokens []*pb.JoinToken
 }
 
-// ObtainedBy returns the valid certificates that a user requested for others, directly or through a join token, and
-// those that were requested with one of them. If the origin of a renewal is not recorded, it is included if the user
-// obtained an earlier certificate for the same name.
-func (s *State) ObtainedBy(user string) []*pb.CertificateRecord {
-	return s.lineage().obtainedBy(user)
+// ObtainedBy returns the certificates that cert revoke --issued-by revokes, and findings about what it leaves.
+// own is the serial number of the caller's certificate.
+func (s *State) ObtainedBy(user, own string) (revoke []*pb.CertificateRecord, left []*pb.AccessFinding) {
+	o := s.lineage().obtainedBy(s, user, own)
+	r := &report{Effect: &Effect{before: s, after: s, caller: Caller{Serial: own}}}
+	r.unknown(user)
+	r.leftByRevocation(o)
+	return o.Certificates, r.findings
 }
 
 // lineage is an index of who requested which certificate. It leaves out those of members.
@@ -45,8 +52,7 @@ func (s *State) lineage() *lineage {
 		if c.GetMember() != 0 || c.GetLoginRule() != "" || c.GetBy() == "" {
 			continue
 		}
-		by, _, _ := strings.Cut(c.GetBy(), ", join token ")
-		by = subjectOf(by)
+		by := subjectOf(requesterOf(c))
 		parent := c.GetRequestedWith()
 		l.children[parent] = append(l.children[parent], c)
 		if by != holderOf(c) {
@@ -58,8 +64,46 @@ func (s *State) lineage() *lineage {
 	return l
 }
 
-func (l *lineage) obtainedBy(user string) []*pb.CertificateRecord {
-	return l.descendants(l.requested[subjectOf(user)], user)
+// obtainedBy takes the user's rights from before. own is the serial number of the caller's certificate.
+func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
+	o := Obtained{User: user}
+	callers, traced := l.family(own, user), map[string]bool{}
+	for _, c := range l.descendants(l.requested[subjectOf(user)], user) {
+		traced[c.GetSerial()] = true
+		if callers[c.GetSerial()] {
+			o.Spared = append(o.Spared, c)
+		} else {
+			o.Certificates = append(o.Certificates, c)
+		}
+	}
+	o.Untraced = slices.DeleteFunc(l.untracedWithinReach(before, user), func(c *pb.CertificateRecord) bool {
+		return traced[c.GetSerial()]
+	})
+	for _, t := range l.state.JoinTokens {
+		usable := t.GetUsed() == 0 && t.GetRevoked() == 0 && t.GetNotAfter() > l.state.Now
+		if usable && t.GetBy() == user && !l.state.ended.holders[subjectOf(t.GetUser())] {
+			o.JoinTokens = append(o.JoinTokens, t)
+		}
+	}
+	return o
+}
+
+// family returns a serial number, which may be empty, and those that are known to descend from it. It stops
+// at what a user requested with a descendant: having issued that user's certificate must not spare all it obtained.
+func (l *lineage) family(serial, user string) map[string]bool {
+	found := map[string]bool{}
+	for queue := []string{serial}; len(queue) > 0; queue = queue[1:] {
+		if queue[0] == "" || found[queue[0]] {
+			continue
+		}
+		found[queue[0]] = true
+		for _, c := range l.children[queue[0]] {
+			if queue[0] == serial || subjectOf(requesterOf(c)) != subjectOf(user) {
+				queue = append(queue, c.GetSerial())
+			}
+		}
+	}
+	return found
 }
 
 // descendants returns the valid certificates among roots and what may descend from them, except a user's own.
@@ -84,28 +128,39 @@ func (l *lineage) descendants(roots []*pb.CertificateRecord, user string) (valid
 	return valid
 }
 
-// obtainedByLeavers returns an Obtained for each user that was deleted, or whose certificates were all revoked.
-func obtainedByLeavers(before, after *State) (list []Obtained) {
-	leavers := maps.Clone(after.ended.revoked)
-	maps.Copy(leavers, after.ended.users)
+// obtainedByLeavers returns an Obtained for each user that is deleted or demoted, or whose certificates are all revoked.
+func (e *Effect) obtainedByLeavers() (list []Obtained) {
+	leavers := map[string]bool{}
+	maps.Copy(leavers, e.after.ended.revoked)
+	for _, u := range e.Users {
+		if u.Deleted || e.demotes(u.Name) {
+			leavers[u.Name] = true
+		}
+	}
 	if len(leavers) == 0 {
 		return nil
 	}
-	l := after.lineage()
+	l := e.after.lineage()
 	for _, user := range slices.Sorted(maps.Keys(leavers)) {
-		o := Obtained{User: user, Certificates: l.obtainedBy(user)}
-		o.Untraced = slices.DeleteFunc(l.untracedWithinReach(before, user), func(c *pb.CertificateRecord) bool {
-			return slices.Contains(o.Certificates, c)
-		})
-		for _, t := range after.JoinTokens {
-			usable := t.GetUsed() == 0 && t.GetRevoked() == 0 && t.GetNotAfter() > after.Now
-			if usable && t.GetBy() == user && !after.ended.holders[subjectOf(t.GetUser())] {
-				o.JoinTokens = append(o.JoinTokens, t)
-			}
-		}
-		list = append(list, o)
+		list = append(list, l.obtainedBy(e.before, user, e.caller.Serial))
 	}
 	return list
+}
+
+// demotes reports whether a user loses the role root, or the right to issue certificates for some names.
+func (e *Effect) demotes(user string) bool {
+	old, next := e.before.Auth.User(user), e.after.Auth.User(user)
+	if isRoot(old) || isRoot(next) {
+		return !isRoot(next)
+	}
+	if !hasIssueRight(e.before.Auth, user) {
+		return false
+	}
+	kept := accessBy(grantsOf(e.after.Auth, next)).Rights
+	return slices.ContainsFunc(grantsOf(e.before.Auth, old), func(g Grant) bool {
+		covers := func(right string) bool { return coversNames(right, g.Right) }
+		return auth.IsIssue(g.Right) && !slices.ContainsFunc(kept, covers)
+	})
 }
 
 // untracedWithinReach returns the valid renewals of unknown origin whose first certificate a user may have issued.

@@ -86,6 +86,33 @@ func (s *State) valid(c *pb.CertificateRecord) bool {
 	return c.GetNotAfter() > s.Now && !refused && !invalidated
 }
 
+// connects reports whether members accept a certificate while authentication is disabled. Unlike a revocation, the
+// deletion of its user does not prevent that.
+func (s *State) connects(c *pb.CertificateRecord) bool {
+	revokedEarlier := c.GetRevoked() != 0 && !c.GetNameless()
+	revoked := revokedEarlier || s.revokes(c) || s.revokesHolder(c)
+	refused := c.GetRejected() != "" || c.GetLoginRule() != ""
+	return c.GetNotAfter() > s.Now && !revoked && !refused
+}
+
+func (s *State) revokesHolder(c *pb.CertificateRecord) bool {
+	for user := range s.ended.revoked {
+		if subjectOf(user) == holderOf(c) {
+			return true
+		}
+	}
+	return false
+}
+
+// knows reports whether a name is that of a user, or appears in a certificate or join token.
+func (s *State) knows(user string) bool {
+	subject := subjectOf(user)
+	inCertificate := func(c *pb.CertificateRecord) bool { return holderOf(c) == subject || requesterOf(c) == user }
+	inToken := func(t *pb.JoinToken) bool { return t.GetUser() == subject || t.GetBy() == user }
+	return s.Auth.User(user) != nil || slices.ContainsFunc(s.Certificates, inCertificate) ||
+		slices.ContainsFunc(s.JoinTokens, inToken)
+}
+
 // revokes reports whether the changes have revoked a certificate by its serial number, member or login rule.
 func (s *State) revokes(c *pb.CertificateRecord) bool {
 	return s.ended.serials[c.GetSerial()] || s.ended.members[c.GetMember()] || s.ended.rules[c.GetLoginRule()]
@@ -107,6 +134,12 @@ func holderOf(c *pb.CertificateRecord) string {
 		return ""
 	}
 	return subjectOf(c.GetSubject())
+}
+
+// requesterOf returns who requested a certificate, or created the join token for it.
+func requesterOf(c *pb.CertificateRecord) string {
+	by, _, _ := strings.Cut(c.GetBy(), ", join token ")
+	return by
 }
 
 // subjectOf returns the subject of a user's certificates. With --client-cert-user uri, those of alice log in as

@@ -20,10 +20,12 @@ func TestReleased_commandsComputeEffects(t *testing.T) {
 		g.AwaitReady()
 		m := g.Members[0]
 		m.Retry("wrote", conclave, "cert", "issue", "dave", "--out", "dave")
-		asDave := []string{"--endpoints", m.ClientURL(), "--cacert", "dave/ca.pem", "--cert", "dave/dave.pem", "--key", "dave/dave-key.pem"}
+		caller := "dave"
 		says := func(want string, args ...string) {
 			t.Helper()
-			testproc.Retry(t, g.Dir, want, slices.Concat([]string{conclave}, asDave, args)...)
+			stem := caller + "/" + caller
+			flags := []string{"--endpoints", m.ClientURL(), "--cacert", "dave/ca.pem", "--cert", stem + ".pem", "--key", stem + "-key.pem"}
+			testproc.Retry(t, g.Dir, want, slices.Concat([]string{conclave}, flags, args)...)
 		}
 		says("created", "user", "add", "dave", "--no-password")
 		says("created", "role", "add", "readers")
@@ -35,6 +37,8 @@ func TestReleased_commandsComputeEffects(t *testing.T) {
 			return
 		}
 		says("wrote", "cert", "issue", "app", "--out", "app")
+		m.Retry("wrote", conclave, "cert", "issue", "erin", "--out", "erin")
+		caller = "erin" // --issued-by spares what the caller has issued
 		says("cert revoke --issued-by dave", "user", "delete", "dave", "--dry-run")
 		says(`client certificate of "app"`, "cert", "revoke", "--issued-by", "dave")
 	})

@@ -26,6 +26,12 @@ func NewInput(in io.Reader, out io.Writer) *Input {
 	return &Input{LineReader: textfile.NewLineReader(in), file: file, prompts: out}
 }
 
+// Attended reports whether in is a terminal that this process can read. Reading would stop a background job.
+func Attended(in io.Reader) bool {
+	file, isFile := in.(*os.File)
+	return isFile && IsTerminal(file) && !inBackground(int(file.Fd()))
+}
+
 // Confirm prints prompt and returns ErrNotConfirmed unless the user types yes. Without a
 // terminal, it does not prompt, and adds hint to the error.
 func (in *Input) Confirm(prompt, hint string) error {

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"slices"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -95,28 +93,18 @@ func (a *application) run(want *wanted.State) error {
 	if a.dryRun {
 		return a.printDryRun(planned)
 	}
-	irreversible := slices.ContainsFunc(a.review.effect, (*conclavepb.AccessFinding).GetIrreversible)
-	ask := irreversible && !c.Bool("yes") && attended(c)
-	if ask {
-		fmt.Fprint(c.App.ErrWriter, preview.Text(a.s, a.review.effect))
-		if err := session.Confirm(c, "apply these changes, which cannot all be undone"); err != nil {
-			return err
-		}
+	asked, err := a.confirm()
+	if err != nil {
+		return err
 	}
 	if err := a.sendAndPrint(); err != nil {
 		return err
 	}
-	if !ask {
+	if !asked || !term.IsTerminal(c.App.ErrWriter) {
 		preview.Warn(a.s, a.review.effect)
 	}
 	preview.Warn(a.s, a.review.beyond)
 	return nil
-}
-
-// attended reports whether a person can see a question and answer it.
-func attended(c *cli.Context) bool {
-	in, isFile := c.App.Reader.(*os.File)
-	return isFile && term.IsTerminal(in) && term.IsTerminal(c.App.ErrWriter)
 }
 
 func (a *application) send(dryRun bool) (*conclavepb.AccessApplyResponse, error) {

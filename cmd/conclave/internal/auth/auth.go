@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -95,7 +96,9 @@ func grantRoot(ctx context.Context, cl *clientv3.Client) error {
 }
 
 func runAuthDisable(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-	return preview.Of(&pb.AuthDisableRequest{}).Run(s, cl, func(ctx context.Context) error {
+	change := preview.Of(&pb.AuthDisableRequest{})
+	change.Reported = []string{effect.KindGain}
+	return change.Run(s, cl, func(ctx context.Context) error {
 		if _, err := cl.AuthDisable(ctx); err != nil {
 			return err
 		}

@@ -61,6 +61,9 @@ func subject(ctx context.Context, s *session.Session, cl *clientv3.Client, out i
 func printCaller(ctx context.Context, s *session.Session, cl *clientv3.Client, out io.Writer) (string, error) {
 	me, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady)
 	switch {
+	case status.Code(err) == codes.Unimplemented && s.Auth != nil && s.Auth.Username != "":
+		fmt.Fprintf(out, "the caller is user %s, identified by a password\n", term.Escape(s.Auth.Username))
+		return s.Auth.Username, nil
 	case status.Code(err) == codes.Unimplemented:
 		return "", exit.Failf(exit.BadArgs, "--user is required, because this server cannot identify the caller")
 	case err != nil:

@@ -21,6 +21,9 @@ import (
 // others.
 func certificateAsked(c *cli.Context) *conclavepb.IssueRequest {
 	args := c.Args().Slice()
+	if len(args) == 3 && args[0] == "cert" && args[1] == "issue" {
+		args = []string{"issue", "client", args[2]}
+	}
 	if len(args) != 3 || args[0] != "issue" || !slices.Contains([]string{"client", "server"}, args[1]) {
 		return nil
 	}

@@ -35,6 +35,10 @@ func parseQuestion(c *cli.Context) (question, error) {
 		return func(r userRoles, user string) (string, bool) { return r.explainKeys(user, a.needs()) }, err
 	case commandRights[a.command] != "":
 		return func(r userRoles, user string) (string, bool) { return r.explainRight(user, commandRights[a.command]) }, nil
+	case (a.command == "user get" || a.command == "role get") && len(a.args) == 1:
+		return a.explainGet, nil
+	case a.command == "cert issue":
+		return nil, errors.New("the result depends on the certificate: ask about issue client NAME or issue server HOST")
 	case conditions[a.command] != "":
 		return nil, fmt.Errorf("the result depends on the request: %s requires %s", a.command, conditions[a.command])
 	}
@@ -63,6 +67,22 @@ func parseAction(c *cli.Context) (action, error) {
 		a.args = []string{""}
 	}
 	return a, nil
+}
+
+// explainGet is the question about user get NAME or role get NAME.
+func (a action) explainGet(r userRoles, user string) (text string, allowed bool) {
+	name := a.args[0]
+	_, own := r[name]
+	if a.command == "user get" {
+		own = name == user
+	}
+	switch _, root := r[auth.Root]; {
+	case root:
+		return term.Escapef("allowed: user %s may run %s %s\n\tby role root\n", user, a.command, name), true
+	case own:
+		return term.Escapef("allowed: user %s may run %s %s, which shows its own access\n", user, a.command, name), true
+	}
+	return term.Escapef("denied: user %s may not run %s %s, which requires the root role\n", user, a.command, name), false
 }
 
 // explainCommand is the question about a command that requires either the role root or nothing.

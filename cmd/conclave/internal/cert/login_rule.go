@@ -97,6 +97,7 @@ func runLoginRuleSet(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 	warnAboutRule(c, rule)
+	warnAboutSlash(c, rule.GetIssuer())
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		return ruleChange(&pb.LoginRuleChange{Set: rule}).Run(s, cl, func(ctx context.Context) error {
 			r, err := pb.NewPKIClient(cl.ActiveConnection()).SetLoginRule(ctx, &pb.SetLoginRuleRequest{Rule: rule}, client.WaitForReady)
@@ -109,6 +110,15 @@ func runLoginRuleSet(c *cli.Context) error {
 			return reportRuleChange(s, "Set", rule.GetName(), r)
 		})
 	})
+}
+
+// warnAboutSlash warns about a trailing slash after the URL of a shared issuer. Other issuers may have one.
+func warnAboutSlash(c *cli.Context, issuer string) {
+	trimmed := strings.TrimRight(issuer, "/")
+	shared := (&pb.LoginRule{Issuer: trimmed}).CheckOwner() != nil
+	if shared && trimmed != issuer {
+		session.Warn(c, "the issuer must match exactly, and this one has no trailing slash: use --issuer "+trimmed)
+	}
 }
 
 func runLoginRuleRemove(_ context.Context, s *session.Session, cl *clientv3.Client) error {

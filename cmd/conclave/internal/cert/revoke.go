@@ -32,7 +32,8 @@ func certRevokeCommand() *cli.Command {
 			"  conclave cert revoke --user alice  all of a user's, including those issued offline and not yet reported\n" +
 			"  conclave cert revoke --member m1   all of a member's; the member then issues itself new ones\n" +
 			"--issued-by revokes the certificates that a user obtained for others, and their possible renewals.\n" +
-			"With --user, warns if the name is unknown to the cluster.",
+			"It spares your own certificate, and those issued with it. First replace those that are in use.\n" +
+			"With --user or --issued-by, warns if the name is unknown to the cluster.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "user", Usage: "revoke all certificates of this user"},
 			&cli.StringFlag{Name: "member", Usage: "revoke the certificates of the member with this name or ID"},
@@ -44,7 +45,7 @@ func certRevokeCommand() *cli.Command {
 }
 
 // reportedByRevoke are the findings that the response to a revocation has too.
-var reportedByRevoke = []string{effect.KindCertificates, effect.KindOtherCredentials}
+var reportedByRevoke = []string{effect.KindCertificates, effect.KindOtherCredentials, effect.KindUnknownName}
 
 func runCertRevoke(c *cli.Context) error {
 	request, err := revokeRequest(c)

@@ -3,6 +3,7 @@ package cert
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/effect"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -23,24 +25,28 @@ type issuedBy struct {
 	s       *session.Session
 	cl      *clientv3.Client
 	user    string
+	own     string // the serial number of the caller's certificate
 	revoked pb.RevokeResponse
 }
 
 func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
-	r := &issuedBy{s: s, cl: cl, user: s.CLI.String("issued-by")}
-	serials, err := r.list()
+	r := &issuedBy{s: s, cl: cl, user: s.CLI.String("issued-by"), own: preview.OwnSerial(s)}
+	serials, left, err := r.list()
 	if err != nil {
 		return err
 	}
-	change := preview.Change{Reported: reportedByRevoke}
+	change := preview.Change{Reported: reportedByRevoke, Extra: left}
 	for _, serial := range serials {
 		change.Requests = append(change.Requests, &pb.RevokeRequest{Serial: serial})
+	}
+	if err := r.refuseLockout(change); err != nil {
+		return err
 	}
 	return change.Run(s, cl, func(context.Context) error {
 		err := r.revokeAll()
 		text := revokedLines(r.revoked.GetCertificates())
 		if text == "" && err == nil {
-			text = fmt.Sprintf("The inventory has no valid certificate that user %q obtained for others.\n", r.user)
+			text = fmt.Sprintf("Found nothing to revoke among the certificates that user %q obtained for others.\n", r.user)
 		}
 		return cmp.Or(err, s.Print.Report(printing.Report{ // even after an error, since some may be revoked
 			Text:  printing.Plain(text),
@@ -50,31 +56,36 @@ func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 	})
 }
 
-func (r *issuedBy) list() (serials []string, err error) {
-	now, err := preview.State(r.s, r.cl)
-	if err != nil {
-		return nil, err
+// refuseLockout protects a caller whose certificate only the member can identify, such as one read from a pipe.
+func (r *issuedBy) refuseLockout(change preview.Change) error {
+	findings, err := change.Findings(r.s, r.cl)
+	if slices.ContainsFunc(findings, func(f *pb.AccessFinding) bool { return f.GetKind() == effect.KindLockout }) {
+		return errors.New("--issued-by would revoke your own certificate: to spare it, pass --cert as a regular file")
 	}
-	for _, c := range now.ObtainedBy(r.user) {
-		serials = append(serials, c.GetSerial())
-	}
-	return serials, now.NoInventory
+	return err
 }
 
-// revokeAll repeats until none is left, because a holder may renew a certificate just before it is revoked. The
-// caller's own certificate comes last.
+// list returns what to revoke, and findings about what stays valid.
+func (r *issuedBy) list() (serials []string, left []*pb.AccessFinding, err error) {
+	now, err := preview.State(r.s, r.cl)
+	if err != nil {
+		return nil, nil, err
+	}
+	certificates, left := now.ObtainedBy(r.user, r.own)
+	for _, c := range certificates {
+		serials = append(serials, c.GetSerial())
+	}
+	return serials, left, now.NoInventory
+}
+
+// revokeAll repeats until none is left, because a holder may renew a certificate just before it is revoked.
 func (r *issuedBy) revokeAll() error {
-	own := preview.OwnSerial(r.s)
 	for range maxRevokeRounds {
-		serials, err := r.list()
-		if err != nil {
+		serials, _, err := r.list()
+		if err != nil || len(serials) == 0 {
 			return err
 		}
-		others := slices.DeleteFunc(slices.Clone(serials), func(serial string) bool { return serial == own })
-		if len(others) == 0 {
-			return r.revoke(serials)
-		}
-		if err := r.revoke(others); err != nil {
+		if err := r.revoke(serials); err != nil {
 			return err
 		}
 	}

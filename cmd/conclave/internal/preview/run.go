@@ -31,6 +31,8 @@ type Change struct {
 	Requests []proto.Message
 	// Reported are the kinds of findings that the command's own output covers.
 	Reported []string
+	// Extra are findings that do not follow from the requests.
+	Extra []*pb.AccessFinding
 }
 
 // Of returns the change that consists of these requests.
@@ -44,7 +46,7 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 		if err != nil {
 			return err
 		}
-		return PrintDryRun(s.CLI, Text(s, findings))
+		return PrintDryRun(s.CLI, Text(s, findings)+Text(s, c.Extra))
 	}
 	var findings []*pb.AccessFinding
 	var unknown error
@@ -61,6 +63,7 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 	}
 	WarnUnknown(s.CLI, unknown)
 	Warn(s, slices.DeleteFunc(findings, func(f *pb.AccessFinding) bool { return slices.Contains(c.Reported, f.GetKind()) }))
+	Warn(s, c.Extra)
 	return nil
 }
 

@@ -1,0 +1,140 @@
+package effect
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/term"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// promoted lists the certificates that exist already for users who are added, or become root.
+func (r *report) promoted() {
+	holders := map[string]bool{}
+	for _, u := range r.Users {
+		holders[subjectOf(u.Name)] = u.Added || u.Gained.Administer
+	}
+	list := r.after.validWhere(func(c *pb.CertificateRecord) bool { return holders[holderOf(c)] && c.GetLoginRule() == "" })
+	if len(list) == 0 || r.disables() {
+		return
+	}
+	f := r.add(KindGain, "these existing certificates get their user's new access")
+	f.Details = r.certificateLines(list)
+	f.Surprise = r.before.Auth.Enabled() && slices.ContainsFunc(list, func(c *pb.CertificateRecord) bool {
+		requester := r.before.Auth.User(requesterOf(c))
+		return requester != nil && !isRoot(requester)
+	})
+}
+
+// unrevoked advises no command that revokes the caller's certificate, or that of a new user with the same name.
+func (r *report) unrevoked() {
+	if len(r.Unrevoked) == 0 {
+		return
+	}
+	f := r.add(KindCertificates, "these certificates of deleted users never log in again, "+
+		"but have full access while authentication is disabled")
+	f.Details, f.Surprise = r.certificateLines(r.Unrevoked), true
+	inUse := map[string]bool{subjectOf(r.caller.User): true}
+	for _, c := range r.after.Certificates {
+		if r.after.valid(c) || c.GetSerial() == r.caller.Serial {
+			inUse[holderOf(c)] = true
+		}
+	}
+	for _, c := range r.Unrevoked {
+		holder := holderOf(c)
+		switch {
+		case c.GetSerial() == r.caller.Serial:
+		case holder == "", inUse[holder], r.after.Auth.User(holder) != nil:
+			f.Commands = append(f.Commands, command("cert", "revoke", c.GetSerial()))
+		default:
+			f.Commands = append(f.Commands, command("cert", "revoke", "--user", holder))
+		}
+	}
+	slices.Sort(f.Commands)
+	f.Commands = slices.Compact(f.Commands)
+	if len(f.Commands) > 0 {
+		f.Advice = "To revoke them, run:"
+	}
+}
+
+func (r *report) invalidated() {
+	if len(r.Invalidated) > 0 {
+		f := r.add(KindCertificates, "these certificates stop working permanently")
+		f.Details, f.Surprise, f.Irreversible = r.certificateLines(r.Invalidated), true, true
+	}
+}
+
+func (r *report) others(o OtherCredentials) {
+	if o.Password {
+		r.about(o.User, KindRemains, "can still log in with its password").Surprise = true
+	}
+	lines := r.certificateLines(o.Certificates)
+	for _, rule := range o.Rules {
+		lines = append(lines, fmt.Sprintf("login rule %q", rule))
+	}
+	if len(lines) > 0 {
+		f := r.about(o.User, KindOtherCredentials, "can still log in with")
+		f.Details, f.Surprise = lines, true
+	}
+}
+
+func (r *report) obtained(o Obtained) {
+	if len(o.Certificates) > 0 {
+		f := r.about(o.User, KindObtained, "obtained certificates for others, and may hold their keys; "+
+			"they and their possible renewals stay valid")
+		f.Details, f.Surprise = r.certificateLines(o.Certificates), true
+		f.Advice = "First replace those that are in use. Then, to revoke them, run (--dry-run shows the effect):"
+		f.Commands = []string{command("cert", "revoke", "--issued-by", o.User)}
+	}
+	r.leftByRevocation(o)
+}
+
+// leftByRevocation reports what cert revoke --issued-by does not revoke.
+func (r *report) leftByRevocation(o Obtained) {
+	if len(o.Spared) > 0 {
+		f := r.about(o.User, KindObtained, "may hold the keys of these certificates, "+
+			"but cert revoke --issued-by spares your own, and those issued with it")
+		f.Details, f.Surprise = r.certificateLines(o.Spared), true
+		f.Advice = "To replace them, get a new certificate from another administrator, or with the cluster secret; " +
+			"a renewal is not enough. Use it to issue the others again, and then to run cert revoke --issued-by."
+	}
+	if len(o.Untraced) > 0 {
+		f := r.about(o.User, KindObtained, "could issue certificates for these names, "+
+			"and the cluster no longer knows who obtained the originals of these renewals")
+		f.Details, f.Surprise = r.certificateLines(o.Untraced), true
+		f.Advice = "To revoke one, first replace it if it is in use, and then run:"
+		f.Commands = []string{command("cert", "revoke", "SERIAL")}
+	}
+	if len(o.JoinTokens) > 0 {
+		f := r.about(o.User, KindObtained, "created join tokens that can still be used")
+		f.Advice, f.Surprise = "To revoke them, run:", true
+		for _, t := range o.JoinTokens {
+			f.Commands = append(f.Commands, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
+		}
+	}
+}
+
+// unknown keeps a misspelled name from reading as if nothing were left to revoke.
+func (r *report) unknown(user string) {
+	if !r.before.knows(user) {
+		const text = "no certificate, join token or user is named %q: check the name with conclave cert list"
+		r.add(KindUnknownName, text, user).Surprise = true
+	}
+}
+
+func (r *report) certificateLines(list []*pb.CertificateRecord) (lines []string) {
+	for _, c := range list {
+		expiry := time.Unix(c.GetNotAfter(), 0).UTC().Format(time.DateOnly)
+		line := term.Escapef("%s certificate %s of %q, expires %s", c.GetProfile(), c.GetSerial(), c.GetSubject(), expiry)
+		if c.GetBy() != "" {
+			line += ", issued by " + term.Escape(c.GetBy())
+		}
+		if c.GetSerial() == r.caller.Serial {
+			line += " (yours)"
+		}
+		lines = append(lines, strings.TrimSpace(line)) // the profile may be unknown
+	}
+	return lines
+}

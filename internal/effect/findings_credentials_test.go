@@ -1,0 +1,55 @@
+package effect
+
+import (
+	"regexp"
+	"testing"
+
+	etcd "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+func warns(t *testing.T, s *State, caller Caller, request proto.Message, pattern string) {
+	t.Helper()
+	if got := surprises(t, s, caller, Changes(request)); !regexp.MustCompile(pattern).MatchString(got) {
+		t.Errorf("%T{%[1]v}: got %q, want %q", request, got, pattern)
+	}
+}
+
+func TestPreview_deletedUsersWithoutAuthentication(t *testing.T) {
+	deleted, revoked := issued("1", "dave", "root", ""), issued("2", "erin", "root", "")
+	deleted.Revoked, deleted.Nameless, revoked.Revoked = 60, true, 60
+	s := cluster(t, addUser("bob"), &etcd.AuthDisableRequest{})
+	s.Certificates = []*pb.CertificateRecord{deleted, revoked, issued("3", "bob", "root", "")}
+	warns(t, s, asRoot, deleteUser("bob"), `^these certificates of deleted .* revoke --user bob \| authentication is disabled`)
+	warns(t, s, Caller{User: "bob", Serial: "3"}, deleteUser("bob"), `\(yours\) \| authentication is disabled`)
+	warns(t, s, asRoot, &pb.RevokeRequest{User: "dave"}, `permanently \| client certificate 1 `)
+	s.Auth = cluster(t).Auth
+	warns(t, s, asRoot, &etcd.AuthDisableRequest{}, `^every client .* by root \| conclave cert revoke --user dave$`)
+	s.Auth = cluster(t, addUser("dave")).Auth
+	warns(t, s, asRoot, &etcd.AuthDisableRequest{}, `by root \| conclave cert revoke 1$`)
+}
+
+func TestPreview_demotionListsObtained(t *testing.T) {
+	const right = "issue client app-* max 2"
+	s := cluster(t, addUser("bob"), grantRole("bob", "root"), addUser("app-1"),
+		addRole("d"), &pb.GrantRightRequest{Role: "d", Right: right}, addUser("dave"), grantRole("dave", "d"))
+	s.Certificates = []*pb.CertificateRecord{issued("1", "root", "bob", ""), issued("2", "app-1", "dave", "")}
+	warns(t, s, asRoot, &etcd.AuthUserRevokeRoleRequest{Name: "bob", Role: "root"}, `certificate 1 .*--issued-by bob$`)
+	warns(t, s, asRoot, &pb.RevokeRightRequest{Role: "d", Right: right}, `certificate 2 .*--issued-by dave$`)
+	warns(t, s, asRoot, &etcd.AuthRoleDeleteRequest{Role: "d"}, `certificate 2 .*--issued-by dave$`)
+	warns(t, s, asRoot, &pb.GrantRightRequest{Role: "d", Right: "issue client app-* max 1"}, `^$`)
+	warns(t, s, asRoot, grantRole("app-1", "root"), `new access \| client certificate 2 .*issued by dave$`)
+}
+
+func TestPreview_ruleWithoutOwnerAdmitsNobody(t *testing.T) {
+	s := cluster(t, addUser("app"), setRule("old", "app", "ref:x"), setRule("twin", "app", "ref:x"))
+	for _, rule := range s.Rules {
+		rule.Issuer = "https://token.actions.githubusercontent.com"
+	}
+	warns(t, s, asRoot, &pb.LoginRuleChange{Remove: "twin"}, `^$`)
+	warns(t, s, asRoot, &etcd.AuthUserChangePasswordRequest{Name: "app"}, `^$`)
+	s.Auth = cluster(t, addUser("app"), &etcd.AuthDisableRequest{}).Auth
+	warns(t, s, asRoot, &etcd.AuthEnableRequest{}, `^login rule "old" refuses new logins .* certificates work again`)
+}
