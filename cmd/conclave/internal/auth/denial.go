@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // DenialHint says what the user of a denied command lacks. It reads only that user's own roles.
@@ -30,6 +31,8 @@ func DenialHint(line cmdline.Line) string {
 		return hint + missingAccess(s, a.needs()) + a.advice()
 	case a.onKeys(), a.command == "txn":
 		return hint + missingAccess(s, needsOf(request))
+	case issue.GetLifetimeSeconds() > int64(certificate.ClientLifetime.Seconds()):
+		return "" // no right would help, and the error says why
 	case issue != nil && (issue.GetProfile() != "client" || issue.GetCn() != s.Identity.User):
 		asked := action{command: "issue", args: []string{issue.GetProfile(), issue.GetCn()}}
 		return hint + " to issue this certificate" + asked.advice()

@@ -281,8 +281,8 @@ func issueError(r certificate.Request, err error) error {
 	switch {
 	case status.Code(err) != codes.PermissionDenied:
 		return client.StripStatus(err)
-	case r.Lifetime > certificate.ClientLifetime: // the cluster's own text would get a hint about rights, which do not help
-		return errors.New("permission denied: " + client.LongLifetimeRule)
+	case r.Lifetime > certificate.ClientLifetime:
+		return fmt.Errorf("%w: %s", client.StripStatus(err), client.LongLifetimeRule)
 	}
 	return fmt.Errorf("%w: users other than root need an issue right for other users, and the right renew for their own name "+
 		"(conclave role grant-right --help); they cannot issue certificates for users with more access", client.StripStatus(err))
