@@ -53,3 +53,17 @@ func TestPreview_ruleWithoutOwnerAdmitsNobody(t *testing.T) {
 	s.Auth = cluster(t, addUser("app"), &etcd.AuthDisableRequest{}).Auth
 	warns(t, s, asRoot, &etcd.AuthEnableRequest{}, `^login rule "old" refuses new logins .* certificates work again`)
 }
+
+func TestObtainedBy_sparesWhatTheCallerIssuedBeforeARenewal(t *testing.T) {
+	s := cluster(t)
+	s.Certificates = []*pb.CertificateRecord{
+		issued("1", "dave", "root", ""),
+		issued("2", "carol", "dave", "1"),
+		issued("3", "app", "dave", "1"),
+		issued("4", "app", "carol", "2"),   // replaces 3
+		issued("5", "carol", "carol", "2"), // the caller's
+	}
+	if revoke, _ := s.ObtainedBy("dave", "5"); len(revoke) != 1 || revoke[0].GetSerial() != "3" {
+		t.Errorf("revokes %v, want only certificate 3", revoke)
+	}
+}

@@ -39,11 +39,12 @@ type lineage struct {
 	requested map[string][]*pb.CertificateRecord // by the user who requested them
 	children  map[string][]*pb.CertificateRecord // by the serial number with which they were requested
 	untraced  map[string][]*pb.CertificateRecord // renewals of a certificate that is not in the inventory, by holder
+	renews    map[string]string                  // the serial number of the predecessor, for each renewal
 }
 
 func (s *State) lineage() *lineage {
 	type index = map[string][]*pb.CertificateRecord
-	l := &lineage{state: s, requested: index{}, children: index{}, untraced: index{}}
+	l := &lineage{state: s, requested: index{}, children: index{}, untraced: index{}, renews: map[string]string{}}
 	recorded := map[string]bool{}
 	for _, c := range s.Certificates {
 		recorded[c.GetSerial()] = c.GetProfile() != ""
@@ -57,7 +58,10 @@ func (s *State) lineage() *lineage {
 		l.children[parent] = append(l.children[parent], c)
 		if by != holderOf(c) {
 			l.requested[by] = append(l.requested[by], c)
-		} else if !recorded[parent] {
+			continue
+		}
+		l.renews[c.GetSerial()] = parent
+		if !recorded[parent] {
 			l.untraced[by] = append(l.untraced[by], c)
 		}
 	}
@@ -67,7 +71,7 @@ func (s *State) lineage() *lineage {
 // obtainedBy takes the user's rights from before. own is the serial number of the caller's certificate.
 func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 	o := Obtained{User: user}
-	callers, traced := l.family(own, user), map[string]bool{}
+	callers, traced := l.family(l.withPredecessors(own), user), map[string]bool{}
 	for _, c := range l.descendants(l.requested[subjectOf(user)], user) {
 		traced[c.GetSerial()] = true
 		if callers[c.GetSerial()] {
@@ -88,17 +92,26 @@ func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 	return o
 }
 
-// family returns a serial number, which may be empty, and those that are known to descend from it. It stops
-// at what a user requested with a descendant: having issued that user's certificate must not spare all it obtained.
-func (l *lineage) family(serial, user string) map[string]bool {
+// withPredecessors returns a serial number, which may be empty, and those of which it is a renewal.
+func (l *lineage) withPredecessors(serial string) (serials []string) {
+	for serial != "" && !slices.Contains(serials, serial) {
+		serials = append(serials, serial)
+		serial = l.renews[serial]
+	}
+	return serials
+}
+
+// family returns the caller's serial numbers, and those that are known to descend from them. It stops at what a
+// user requested with a descendant: having issued that user's certificate must not spare all it obtained.
+func (l *lineage) family(own []string, user string) map[string]bool {
 	found := map[string]bool{}
-	for queue := []string{serial}; len(queue) > 0; queue = queue[1:] {
-		if queue[0] == "" || found[queue[0]] {
+	for queue := slices.Clone(own); len(queue) > 0; queue = queue[1:] {
+		if found[queue[0]] {
 			continue
 		}
 		found[queue[0]] = true
 		for _, c := range l.children[queue[0]] {
-			if queue[0] == serial || subjectOf(requesterOf(c)) != subjectOf(user) {
+			if slices.Contains(own, queue[0]) || subjectOf(requesterOf(c)) != subjectOf(user) {
 				queue = append(queue, c.GetSerial())
 			}
 		}

@@ -46,7 +46,7 @@ func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 		err := r.revokeAll()
 		text := revokedLines(r.revoked.GetCertificates())
 		if text == "" && err == nil {
-			text = fmt.Sprintf("Found nothing to revoke among the certificates that user %q obtained for others.\n", r.user)
+			text = fmt.Sprintf("Found nothing to revoke among the recorded certificates that user %q obtained for others.\n", r.user)
 		}
 		return cmp.Or(err, s.Print.Report(printing.Report{ // even after an error, since some may be revoked
 			Text:  printing.Plain(text),

@@ -11,6 +11,9 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 )
 
+const unrecordedAfterRestore = "Certificates that were issued after the backup can still work, " +
+	"but `cert list` and `cert revoke --issued-by` do not know them."
+
 // revocationSources sets the newer revocations of a restore. The command calls done when the
 // restore has finished.
 func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), err error) {
@@ -50,8 +53,10 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 		fmt.Fprintf(out, "Applied %s. Revoked certificates added: %d.\n", cfg.CRLFile, kept.Revoked)
 		fmt.Fprintf(warn, "Warning: revocations newer than the CRL (valid from %s) are undone. So are changes to users, evictions and secret rotations after\n"+
 			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Start all members, then repeat them.\n", kept.ListSigned.UTC().Format(time.RFC3339))
+		fmt.Fprintln(warn, unrecordedAfterRestore)
 	case cfg.Backup == nil: // otherwise printBuilt has said which revocations are kept
 		fmt.Fprintln(warn, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates, passwords, login rules and cluster secrets are valid again.\n"+
+			unrecordedAfterRestore+"\n"+
 			"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+
 			"         or --crl-file (from `conclave cert crl`) before the first start. Otherwise start all members, then repeat those commands.")
 	}
