@@ -37,6 +37,7 @@ func keysOf(t *testing.T, f Found) (keys []string) {
 
 // Records are found over rotated files, the newest first, and page by page.
 func TestFind_newestFirst(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "searches a large log sequentially")
 	t.Parallel()
 	const n = 10_000 // some MiB, in files of one
 	l := open(t, options(filepath.Join(t.TempDir(), "audit.log"), &memory{}))

@@ -84,6 +84,7 @@ func TestInstall_continues(t *testing.T) {
 
 // Whatever the part has, the state is installed as the leader has it.
 func TestInstall_continuesWithDamage(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "repeats a large transfer for each kind of damage")
 	t.Parallel()
 	args, content := largeState(50, 3, 1)
 	for name, damage := range map[string]func(part []byte) []byte{
@@ -117,6 +118,7 @@ func TestInstall_continuesWithDamage(t *testing.T) {
 
 // Installs of several leaders break off anywhere, and the last one is installed.
 func TestInstall_breaksAnywhere(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "repeats a transfer for each point of interruption")
 	t.Parallel()
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

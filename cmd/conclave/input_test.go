@@ -22,6 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var goText = regexp.MustCompile(`strconv\.|time: (invalid (duration|location)|unknown|missing)|json: |Go (value|struct)|looking for beginning|rpc error|x509: |asn1: |parse error|%!|<nil>|unexpected EOF|first path segment|invalid URL escape`)
@@ -81,6 +82,7 @@ func eachCommand(commands []*cli.Command, before []string, visit func(words []st
 }
 
 func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "runs every command with many inputs")
 	enterJunkDir(t)
 	endpoint := refusingEndpoint(t, status.Error(codes.FailedPrecondition, "refused by the test"))
 	runs := 0

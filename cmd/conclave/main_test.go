@@ -78,6 +78,7 @@ func TestScripts(t *testing.T) {
 
 // TestCertScripts runs the sessions in testdata/certs.
 func TestCertScripts(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "starts hundreds of short processes")
 	files, _ := filepath.Glob("testdata/certs/*.txtar")
 	runScripts(t, files)
 }

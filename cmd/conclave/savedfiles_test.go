@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -44,6 +45,7 @@ var savedForms = map[string]func(string) string{
 // Every kind of input file gives the same result in every form, and an error names a file of
 // another kind or a pasted character.
 func TestSavedFiles(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "repeats the same commands for many files")
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
 	_, err := w.Write(bytes.Repeat([]byte("text\n"), 100))

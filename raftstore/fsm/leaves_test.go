@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // An unread is a state file that is large enough for a light check, with a saved index and few newer records.
@@ -102,6 +103,7 @@ func (x *unread) told(err error) {
 // A damaged leaf that a start does not read is found before a commit reads it, or by CheckPages. The next
 // start then ends at once, as one does that needs the leaf.
 func TestUnreadLeaves_damage(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "repeats one check for many damaged pages")
 	t.Parallel()
 	x := newUnread(t)
 	old, newest := x.leaves[3], x.leaves[len(x.leaves)-1]

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -147,6 +148,7 @@ func TestCompressValues_amongMembers(t *testing.T) {
 // A defragmentation gives all values the form that the option asks for, while others are written. A
 // crash before its end changes nothing.
 func TestCompressValues_defragment(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "spends its time compressing values")
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")

@@ -21,6 +21,7 @@ import (
 	oidclogin "github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/test/testissuer"
@@ -168,6 +169,7 @@ func (r *effectRun) step(random *rand.Rand) {
 
 // A certificate stops working exactly when the preview of a change says so.
 func TestPreview_agreesWithMemberOnCertificates(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "tries every certificate after each change")
 	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 	root := secureClient(t, c, "root")

@@ -14,12 +14,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // Three members decide random requests of users with random roles alike. Decisions about single
 // keys equal those of a plain search through all permissions.
 func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "compares many requests, one after the other")
 	t.Parallel()
 	const users, roles, grants, requests = 5, 4, 4, 400
 	rng := rand.New(rand.NewPCG(11, 11))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -46,6 +47,7 @@ var quotedValue = regexp.MustCompile(`(--(?:at|since|until|to|restore-to|id-toke
 // The program accepts every command line in the documentation. The program itself parses each
 // line, and --help keeps it from doing anything.
 func TestDocs_commandsAndFlagsExist(t *testing.T) {
+	testkit.SkipSlowUnderRace(t, "starts a process for each documented command")
 	t.Parallel()
 	checked := map[string]bool{}
 	for _, name := range pages(t) {
