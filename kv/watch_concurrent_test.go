@@ -17,6 +17,8 @@ type liveHub struct {
 	*hubFixture
 	over chan struct{} // closed after the last write
 
+	reading sync.RWMutex // consumers hold it shared while they may read the file
+
 	mu     sync.Mutex
 	keyAt  []string // key written at each revision
 	writes int      // writes left
@@ -57,17 +59,25 @@ func (h *liveHub) writeAll() {
 		if len(h.queue) > 20 {
 			h.flush(10)
 		}
-		if rnd.IntN(300) == 0 { // an install
-			h.flushAll()
-			old := h.s
-			h.open()
-			h.hub.Reset(h.s.View())
-			old.Close()
+		if rnd.IntN(300) == 0 {
+			h.install()
 		}
 		if rnd.IntN(4) == 0 {
 			time.Sleep(rand.N(100 * time.Microsecond)) // lets watches catch up
 		}
 	}
+}
+
+// install replaces the store. A member also replaces the file, but here both stores share one. So reads of
+// the old store must finish before the new one compacts records away.
+func (h *liveHub) install() {
+	h.flushAll()
+	old := h.s
+	h.open()
+	h.hub.Reset(h.s.View())
+	old.Close()
+	h.reading.Lock()
+	defer h.reading.Unlock()
 }
 
 func (h *liveHub) route() {
@@ -178,7 +188,9 @@ func (c *liveClient) consume() {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for {
+		c.reading.RLock()
 		u, ok, err := c.Next()
+		c.reading.RUnlock()
 		if err != nil {
 			c.t.Error(err)
 			return
