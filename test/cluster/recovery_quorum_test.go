@@ -48,6 +48,8 @@ func recovered(t *testing.T, m *testcluster.Member, o daemon.RecoverOptions) dae
 // that were named.
 func TestRecover_twoOfThreeDisks(t *testing.T) {
 	t.Parallel()
+	// Beside the other cluster tests, and with the race detector, a busy host makes fewer than ten writes a second.
+	const writeLimit = 5 * time.Minute
 	for seed := range *recoveries {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
@@ -59,11 +61,11 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 			}
 			load := testproc.StartLoad(0, writers...)
 			defer load.Stop()
-			load.AwaitWrites(t, time.Minute, 1+rng.IntN(500))
+			load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
 			survivor := rng.IntN(3)
 			if seed%2 == 0 {
 				c.Isolate(survivor)
-				load.AwaitWrites(t, time.Minute, 1+rng.IntN(500))
+				load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
 			}
 			for i, m := range c.Members {
 				if i != survivor {
