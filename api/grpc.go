@@ -18,7 +18,6 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
 	"github.com/conclave-kv/conclave/internal/server/listener"
@@ -57,12 +56,10 @@ func (s registrars) RegisterService(d *grpc.ServiceDesc, service any) {
 // newGRPC creates the gRPC servers with all services.
 func (s *Server) newGRPC() {
 	o := s.opts
-	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
-	s.authn = authenticator{backend: o.Backend, certificateUser: o.CertificateUser, certificateOptional: o.CertificateOptional, unknownUsers: unknown}
 	s.audit = newAuditor(o, s.authn)
 	i := &interceptor{
 		authn:   s.authn,
-		shares:  newMeter(s.authn, o),
+		shares:  s.meter,
 		bulk:    newBulk(o),
 		audit:   s.audit,
 		metrics: s.metrics,

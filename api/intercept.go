@@ -74,6 +74,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	cause := err
 	if err != nil {
 		i.authn.logDenial(auth.FromContext(ctx))
+		i.shares.failed(ctx, req, err)
 		resp, err = nil, errorOf(info.FullMethod, err)
 	} else {
 		mm.msgSent.Inc()
@@ -132,6 +133,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	err = handler(srv, stream)
 	if err != nil {
 		i.authn.logDenial(auth.FromContext(ctx))
+		i.shares.failed(ctx, nil, err)
 	}
 	// If this server ended the stream, the handler only knows that its context is done. The
 	// client must get the cause.

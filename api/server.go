@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health"
 
+	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 	"github.com/conclave-kv/conclave/internal/server/listener"
@@ -38,6 +39,7 @@ type Server struct {
 	relay   *relay.Relay
 
 	authn    authenticator
+	meter    *meter
 	health   *health.Server
 	streams  *streams
 	metrics  *rpcMetrics
@@ -64,6 +66,9 @@ func New(o Options) (*Server, error) {
 	}
 	s := &Server{opts: o, closed: make(chan struct{}), streams: newStreams(o.Backend.Leader, o.ElectionTimeout)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
+	s.authn = authenticator{backend: o.Backend, certificateUser: o.CertificateUser, certificateOptional: o.CertificateOptional, unknownUsers: unknown}
+	s.meter = newMeter(s.authn, o)
 	if s.mux, err = listener.New(listener.Options{
 		Listeners: o.Listeners, TLS: o.TLS, CertificateOptional: o.CertificateOptional, Registry: o.Registry, Log: o.Log,
 		Ready: o.Ready, Revoked: o.Revoked, Extra: o.Guests, InferCloseReasons: o.GRPCServer,

@@ -14,16 +14,18 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/refusal"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
 // meter counts requests by caller, and enforces the cluster's limits.
 type meter struct {
-	authn   authenticator
-	usage   shares.Usage
-	limiter shares.Limiter
-	log     zerolog.Logger // for report-only limits; rate-limited
+	authn    authenticator
+	usage    shares.Usage
+	limiter  shares.Limiter
+	log      zerolog.Logger // for report-only limits; rate-limited
+	refusals *refusals
 
 	enforced  atomic.Pointer[auth.Limits] // the limits in limiter
 	enforcing sync.Mutex                  // held while they are replaced
@@ -31,6 +33,7 @@ type meter struct {
 
 func newMeter(authn authenticator, o Options) *meter {
 	m := &meter{authn: authn, log: o.Log.Sample(&zerolog.BurstSampler{Burst: 10, Period: time.Minute})}
+	m.refusals = newRefusals(o)
 	o.Registry.MustRegister(&usageMetrics{meter: m})
 	return m
 }
@@ -47,7 +50,9 @@ func (m *meter) serve(ctx context.Context, req any, began time.Time, handler grp
 		return nil, err
 	}
 	resp, err := handler(ctx, req)
-	m.record(&u, resp, began)
+	if lackingResource(err) == "" { // the interceptor counts a refusal
+		m.record(&u, resp, began)
+	}
 	return resp, err
 }
 
@@ -64,7 +69,7 @@ func (m *meter) admit(ctx context.Context, u *request) error {
 			Msg("request exceeds a report-only limit and was allowed")
 	}
 	if refused, ok := errors.AsType[*shares.LimitError](err); ok {
-		m.usage.Add(time.Now(), u.caller, u.key, shares.Counts{Refused: 1})
+		m.countRefusal(ctx, refusedCaller{u.caller, refusal.RateLimit}, u.key)
 		return status.Error(codes.ResourceExhausted, "etcdserver: too many requests: "+refused.Error())
 	}
 	return err

@@ -786,7 +786,9 @@ type RaftMemory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Keys  int64                  `protobuf:"varint,1,opt,name=keys,proto3" json:"keys,omitempty"`
 	// The memory that its host or its control group allows, in bytes; unknown: 0.
-	LimitBytes    int64 `protobuf:"varint,2,opt,name=limit_bytes,json=limitBytes,proto3" json:"limit_bytes,omitempty"`
+	LimitBytes int64 `protobuf:"varint,2,opt,name=limit_bytes,json=limitBytes,proto3" json:"limit_bytes,omitempty"`
+	// The memory that it takes apart from its clients' requests, in bytes; unknown: 0.
+	DataBytes     int64 `protobuf:"varint,3,opt,name=data_bytes,json=dataBytes,proto3" json:"data_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -831,6 +833,13 @@ func (x *RaftMemory) GetKeys() int64 {
 func (x *RaftMemory) GetLimitBytes() int64 {
 	if x != nil {
 		return x.LimitBytes
+	}
+	return 0
+}
+
+func (x *RaftMemory) GetDataBytes() int64 {
+	if x != nil {
+		return x.DataBytes
 	}
 	return 0
 }
@@ -2017,12 +2026,14 @@ const file_debug_proto_rawDesc = "" +
 	"\x13lost_earlier_values\x18\x0e \x01(\x03R\x11lostEarlierValuesB\x13\n" +
 	"\x11_scrubbed_seconds\"9\n" +
 	"\bCAReport\x12-\n" +
-	"\x12evicted_generation\x18\x01 \x01(\x04R\x11evictedGeneration\"A\n" +
+	"\x12evicted_generation\x18\x01 \x01(\x04R\x11evictedGeneration\"`\n" +
 	"\n" +
 	"RaftMemory\x12\x12\n" +
 	"\x04keys\x18\x01 \x01(\x03R\x04keys\x12\x1f\n" +
 	"\vlimit_bytes\x18\x02 \x01(\x03R\n" +
-	"limitBytes\"\xfd\x03\n" +
+	"limitBytes\x12\x1d\n" +
+	"\n" +
+	"data_bytes\x18\x03 \x01(\x03R\tdataBytes\"\xfd\x03\n" +
 	"\fBackupReport\x12#\n" +
 	"\revery_seconds\x18\x01 \x01(\x01R\feverySeconds\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +

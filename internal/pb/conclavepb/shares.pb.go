@@ -577,7 +577,7 @@ type Usage struct {
 	BytesOut uint64   `protobuf:"varint,8,opt,name=bytes_out,json=bytesOut,proto3" json:"bytes_out,omitempty"`
 	// How long the requests took together.
 	Microseconds uint64 `protobuf:"varint,9,opt,name=microseconds,proto3" json:"microseconds,omitempty"`
-	// Requests that a limit refused.
+	// Requests and connections that were refused, by a limit or for lack of a resource.
 	Refused       uint64 `protobuf:"varint,10,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

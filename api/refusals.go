@@ -1,0 +1,121 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/refusal"
+	"github.com/conclave-kv/conclave/kv"
+	"github.com/conclave-kv/conclave/member"
+	"github.com/conclave-kv/conclave/member/shares"
+)
+
+// In each refusalPeriod, the log names a client once per resource, and has at most refusalLines
+// such lines. So a client that is refused constantly does not hide the others.
+const (
+	refusalPeriod = 10 * time.Second
+	refusalLines  = 20
+)
+
+// refusalErrors are the errors by which a handler refuses a request. refusal.For overrides a row.
+var refusalErrors = []struct {
+	err      error
+	resource refusal.Resource
+}{
+	{errTooManyRequests, refusal.Memory},
+	{kv.ErrOverBudget, refusal.Memory},
+	{member.ErrResponseTooLarge, refusal.Memory},
+	{member.ErrTooManyRequests, refusal.Queue},
+	{member.ErrTooManySnapshots, refusal.Snapshots},
+	{member.ErrLoginsBusy, refusal.PasswordChecks},
+	{member.ErrLoginsSlowed, refusal.PasswordChecks},
+}
+
+// lackingResource returns the resource for which err refuses a request, or "" if err is not a refusal.
+func lackingResource(err error) refusal.Resource {
+	if err == nil {
+		return ""
+	}
+	if r := refusal.ResourceOf(err); r != "" {
+		return r
+	}
+	for _, row := range refusalErrors {
+		if errors.Is(err, row.err) {
+			return row.resource
+		}
+	}
+	return ""
+}
+
+// refusals counts and logs the refusals of all clients.
+type refusals struct {
+	total *prometheus.CounterVec
+	log   zerolog.Logger
+
+	mu     sync.Mutex
+	since  time.Time // start of the period
+	logged map[refusedCaller]bool
+}
+
+type refusedCaller struct {
+	caller   shares.Caller
+	resource refusal.Resource
+}
+
+func newRefusals(o Options) *refusals {
+	total := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "conclave_refusals_total",
+		Help: "Total number of client requests and connections that were refused or reset, by the resource that was lacking.",
+	}, []string{"resource"})
+	for _, r := range refusal.Resources() {
+		total.WithLabelValues(string(r)) // rate() misses the first increase of a new series
+	}
+	o.Registry.MustRegister(total)
+	return &refusals{total: total, log: o.Log, logged: make(map[refusedCaller]bool)}
+}
+
+func (r *refusals) add(ctx context.Context, now time.Time, who refusedCaller) {
+	r.total.WithLabelValues(string(who.resource)).Inc()
+	if r.shouldLog(now, who) {
+		r.log.Warn().Stringer("client", who.caller).Str("remote-addr", remoteAddr(ctx)).
+			Str("resource", string(who.resource)).Msg("refused a client")
+	}
+}
+
+func (r *refusals) shouldLog(now time.Time, who refusedCaller) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now.Sub(r.since) >= refusalPeriod {
+		r.since = now
+		clear(r.logged)
+	}
+	if r.logged[who] || len(r.logged) >= refusalLines {
+		return false
+	}
+	r.logged[who] = true
+	return true
+}
+
+// refused is the refusal.Reporter for whatever does not pass the interceptor as an error.
+func (m *meter) refused(ctx context.Context, r refusal.Resource) {
+	m.countRefusal(ctx, refusedCaller{m.authn.caller(ctx), r}, nil)
+}
+
+// failed reports the error of a call if it is a refusal. req is nil for a stream.
+func (m *meter) failed(ctx context.Context, req any, err error) {
+	if r := lackingResource(err); r != "" {
+		u, _ := describeUsage(req)
+		m.countRefusal(ctx, refusedCaller{m.authn.caller(ctx), r}, u.key)
+	}
+}
+
+func (m *meter) countRefusal(ctx context.Context, who refusedCaller, key []byte) {
+	now := time.Now()
+	m.usage.Add(now, who.caller, key, shares.Counts{Refused: 1})
+	m.refusals.add(ctx, now, who)
+}
