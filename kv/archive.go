@@ -41,7 +41,7 @@ type archive struct {
 }
 
 // replay is View.replayKey for any watch whose events are part of a scope. It returns events
-// until their size reaches bytes. The last revision may exceed that.
+// until their size reaches bytes. The last revision may exceed that. It adds its work to the credit of w.
 func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (events []*Event, end int64, err error) {
 	if from < v.compactRev {
 		return nil, 0, ErrCompacted
@@ -51,7 +51,7 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 	// than many small ones.
 	looked, read, size := 0, 0, 0
 	for end < v.rev && looked < a.limits.revisions && read < a.limits.bytes && size < bytes {
-		c, err := a.segment(v, of, end+1)
+		c, cost, err := a.segment(v, of, end+1)
 		switch unreadable := valueDamageIn(err) != nil; {
 		case unreadable && end >= from:
 			return events, end, nil
@@ -78,34 +78,36 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 			end = rest[n-1].rev.main
 		}
 		looked += n
+		if !of.one {
+			w.credit.wasted += cost + n
+		}
 	}
 	return events, end, nil
 }
 
 // segment returns a segment that contains revision rev, if the view has it. The segment may
-// begin earlier.
-func (a *archive) segment(v *View, of scope, rev int64) (*segment, error) {
+// begin earlier. cost is its readCost if this call had to read it.
+func (a *archive) segment(v *View, of scope, rev int64) (c *segment, cost int, err error) {
 	if c := a.find(of, rev); c != nil {
-		return c, nil
+		return c, 0, nil
 	}
 	a.reading.Lock()
 	defer a.reading.Unlock()
 	if c := a.find(of, rev); c != nil { // another watch has read it meanwhile
-		return c, nil
+		return c, 0, nil
 	}
-	c := &segment{of: of, from: rev}
-	var err error
+	c = &segment{of: of, from: rev}
 	if of.one {
 		c.events, c.end, err = v.replayKey(&watch{key: of.key, single: true}, rev, a.limits)
 	} else {
 		c.events, c.end, err = v.replayAll(rev, a.limits)
 	}
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	c.bytes = sizeOf(c.events)
 	a.add(c)
-	return c, nil
+	return c, readCost(c.events), nil
 }
 
 func (a *archive) find(of scope, rev int64) *segment {

@@ -45,7 +45,7 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 						t.Fatal(err)
 					}
 				})
-				if _, err := a.segment(v, tt.of, v.rev); err != nil {
+				if _, _, err := a.segment(v, tt.of, v.rev); err != nil {
 					t.Fatal(err)
 				}
 			}

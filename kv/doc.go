@@ -80,7 +80,8 @@
 //   - hash.go, compaction_hash.go: etcd's HashKV.
 //   - hub.go, stream.go, stream_next.go, watch.go, watch_state.go: watches; intervals.go: finds
 //     the watches of a key.
-//   - replay.go, archive.go: history for watches, read once for many.
+//   - replay.go, archive.go: history for watches, read once for many; replay_index.go: history
+//     of a range, found in the index; replay_source.go: the choice between the two.
 //
 // The index always lists exactly the records that the key bucket holds once all changes
 // are written.

@@ -18,20 +18,15 @@ type replayLimits struct {
 // pages of the file from being reused.
 var defaultReplay = replayLimits{revisions: 1000, bytes: 256 << 10}
 
-// replayKey reads the events of a one-key watch from revision from on. It returns whole revisions,
+// replayAll reads the events of all keys from revision from on. It returns whole revisions,
 // and end, the revision up to which it has read: at least from, or the newest of the view. Errors:
 // ErrCompacted, ErrCorrupt, ErrLost, ErrClosed, and errors from reading the file. A value that cannot be
 // read ends the step before its revision, so it is an error only in revision from.
-func (v *View) replayKey(w *watch, from int64, l replayLimits) (events []*Event, end int64, err error) {
-	return v.replay(from, l, func(r *replayer) error { return r.key(w) })
-}
-
-// replayAll is replayKey for the events of all keys.
 func (v *View) replayAll(from int64, l replayLimits) (events []*Event, end int64, err error) {
 	return v.replay(from, l, (*replayer).records)
 }
 
-// replayRange is replayKey for any watch. It does not depend on the values of other keys.
+// replayRange is replayAll for one watch. It does not depend on the values of other keys.
 func (v *View) replayRange(w *watch, from int64, l replayLimits) (events []*Event, end int64, err error) {
 	return v.replay(from, l, func(r *replayer) error {
 		r.only = w
@@ -121,56 +116,6 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 	}
 	r.events = append(r.events, newEvent(rev, enc))
 	return true, nil
-}
-
-// key reads the history of one key, whose revisions the index lists.
-func (r *replayer) key(w *watch) error {
-	e := r.view.root.get([]byte(w.key))
-	if e == nil {
-		return nil
-	}
-	revs, more := r.revisionsOf(e)
-	err := r.view.st.read(func(tx *bbolt.Tx) error {
-		records := r.view.st.reader(tx)
-		for _, rev := range revs {
-			if !r.fits(rev) {
-				return nil
-			}
-			if w.ignores(rev.tomb) {
-				continue
-			}
-			enc, err := r.encoding(&records, e, rev)
-			if more, err := r.add(rev, enc, err); !more {
-				return err
-			}
-		}
-		return nil
-	})
-	r.full = r.full || more
-	return err
-}
-
-// revisionsOf returns the revisions of e for this step, without splitting one, and whether there
-// are more.
-func (r *replayer) revisionsOf(e *entry) (revs []revision, more bool) {
-	from := r.last + 1
-	old := e.old()
-	old = old[sort.Search(len(old), func(i int) bool { return old[i].main() >= from }):]
-	revs = make([]revision, 0, min(len(old), r.limits.revisions)+1)
-	for i := range len(old) + 1 {
-		rev := e.rev()
-		if i < len(old) {
-			rev = old[i].unpack()
-		}
-		switch n := len(revs); {
-		case rev.main < from:
-			continue
-		case n >= r.limits.revisions && rev.main != revs[n-1].main:
-			return revs, true
-		}
-		revs = append(revs, rev)
-	}
-	return revs, false
 }
 
 // encoding returns the record of e's key at a revision.

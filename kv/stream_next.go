@@ -264,16 +264,7 @@ func (s *Stream) history(w *watch) (events []*Event, end, compacted int64, err e
 	}
 	defer s.h.bytes.Add(-reserved)
 	err = s.read(func(v *View) (err error) {
-		// Other watches want recent history too, whatever key they watch, so the archive reads
-		// it once for all. For older history of one key, the index is faster.
-		switch recent := v.rev-w.next < int64(limits.revisions); {
-		case !w.single || recent:
-			events, end, err = s.h.archive.replay(v, w, scope{}, w.next, limits.bytes)
-		case !w.noPut && !w.noDelete && s.h.shared(w):
-			events, end, err = s.h.keys.replay(v, w, scope{w.key, true}, w.next, limits.bytes)
-		default:
-			events, end, err = v.replayKey(w, w.next, limits)
-		}
+		events, end, err = s.h.replay(v, w, limits)
 		if errors.Is(err, ErrCompacted) {
 			compacted = v.st.View().compactRev
 		}

@@ -39,6 +39,8 @@ type watch struct {
 	updated bool // the watch got an update since the last Notify
 	pending []*Event
 
+	credit replayCredit // used by the consumer
+
 	touched                 bool // used by Route
 	compacted               bool // see WatchReport
 	single                  bool

@@ -109,7 +109,7 @@ var recordedSizes = map[string]int{
 	"api":           6600,
 	"bench":         9300,
 	"daemon":        5600,
-	"kv":            9300,
+	"kv":            9500,
 	"member":        6000,
 	"pki":           5700,
 	"raftstore":     9600,
