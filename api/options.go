@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -46,6 +47,8 @@ type Options struct {
 	Registry *prometheus.Registry
 	Log      zerolog.Logger
 
+	// Memory is the budget for clients, shared with the Backend; nil: one for this Server alone.
+	Memory *budget.Budget
 	// Ready is closed when clients are accepted; nil means immediately. Until then the Server
 	// serves only the metrics URLs and debug reports (conclave debug raft). Other
 	// clients wait for their connection.
@@ -145,6 +148,9 @@ func (o Options) withDefaults() (Options, error) {
 		return o, errors.New("api: Options.Listeners is required")
 	case o.Registry == nil:
 		return o, errors.New("api: Options.Registry is required")
+	}
+	if o.Memory == nil {
+		o.Memory = budget.ForProcess()
 	}
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, DefaultMaxRequestBytes)
 	o.MaxTxnOps = cmp.Or(o.MaxTxnOps, DefaultMaxTxnOps)

@@ -18,7 +18,7 @@ import (
 
 // minCountedResponse is the size, in bytes, from which the memory of a response counts until its
 // client has read it.
-const minCountedResponse = 64 << 10
+const minCountedResponse = 8 << 10
 
 // jsonWeight is how many times the memory of a response counts for a JSON client. The gateway receives
 // the encoded response, decodes it, and encodes it again with base64.

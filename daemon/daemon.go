@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
@@ -24,6 +25,7 @@ type Daemon struct {
 	log     zerolog.Logger
 	startID string // see package copies
 	ports   *Ports
+	memory  *budget.Budget
 
 	current  atomic.Pointer[attempt]
 	serving  atomic.Pointer[attempt] // the newest attempt that has served clients
@@ -38,7 +40,7 @@ func New(cfg Config, log zerolog.Logger) (*Daemon, error) {
 	if cfg.RestoreDryRun {
 		return nil, errors.New("a member cannot run with RestoreDryRun: call PreviewRestore")
 	}
-	d := &Daemon{cfg: cfg, log: log, startID: rand.Text()[:startIDLength], ready: make(chan struct{})}
+	d := &Daemon{cfg: cfg, log: log, startID: rand.Text()[:startIDLength], memory: budget.ForProcess(), ready: make(chan struct{})}
 	if err := d.prepare(handover{}); err != nil {
 		return nil, err
 	}
@@ -82,6 +84,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 		}
 	}
 }
+
+// Memory returns the member's memory budget, for the program that controls Go's garbage collector.
+func (d *Daemon) Memory() *budget.Budget { return d.memory }
 
 // UsePorts gives the member the sockets of Config.BindPorts. Call it before Run, which closes them.
 func (d *Daemon) UsePorts(p *Ports) { d.ports = p }

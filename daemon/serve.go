@@ -25,6 +25,7 @@ func (a *attempt) serve(context.Context) error {
 		Listeners:           a.clients,
 		Registry:            a.registry,
 		Log:                 a.log,
+		Memory:              a.process.memory,
 		Ready:               a.ready,
 		Audit:               a.audit,
 		Discovery:           a.discovery(),

@@ -244,6 +244,7 @@ func (a *attempt) memberConfig() member.Config {
 		ClientURLs:      a.host.ID.ClientURLs,
 		RequestTimeout:  c.RequestTimeout(),
 		MaxRequestBytes: int(c.MaxRequestBytes),
+		Memory:          a.process.memory,
 		Quota:           c.QuotaBackendBytes,
 		Compaction:      keep,
 		CompactionBatch: c.CompactionBatchLimit,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -48,6 +50,8 @@ type Config struct {
 	RequestTimeout time.Duration
 	// MaxRequestBytes bounds one encoded request.
 	MaxRequestBytes int
+	// Memory is the budget for clients, shared with api.Options. Nil means one for this Member alone.
+	Memory *budget.Budget
 	// Quota is how many bytes of the state file may be in use before writes are
 	// refused. Zero means 2 GiB, as in etcd; below zero there is none.
 	Quota int64
@@ -141,7 +145,7 @@ type Member struct {
 	mesh         *raftstore.Mesh
 	machine      *fsm.Machine
 	proposer     *proposal.Proposer
-	responses    *responseLimiter
+	builders     shares.Semaphore // held while a potentially long response is built
 	committer    *committer
 	lessor       *lease.Lessor
 	renewals     renewals
@@ -189,6 +193,9 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	if cfg.SameURL == nil {
 		cfg.SameURL = func(a, b string) bool { return a == b }
 	}
+	if cfg.Memory == nil {
+		cfg.Memory = budget.ForProcess()
+	}
 	m := &Member{
 		cfg:       cfg,
 		mesh:      mesh,
@@ -198,7 +205,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 
 		backlogLimit: maxBacklog,
 		hashing:      make(turns, 1),
-		responses:    newResponseLimiter(responseBytes),
+		builders:     shares.Semaphore{Seats: buildersPerProcessor * runtime.GOMAXPROCS(0)},
 		sightings:    sightings{queue: make(chan sighting, maxSightings), seen: map[sighting]time.Time{}},
 
 		passwords: cfg.Passwords,

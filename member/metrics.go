@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
@@ -133,7 +134,9 @@ func (m *Member) stateCollectors() []prometheus.Collector {
 	}
 	return []prometheus.Collector{
 		gauge("etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes.", func() float64 { return float64(m.quota()) }),
-		gauge("conclave_answers_bytes", "Memory held by large responses that clients have not received yet, in bytes.", func() float64 { return float64(m.responses.now()) }),
+		gauge("conclave_answers_bytes", "Memory held by large responses that clients have not received yet, in bytes.", func() float64 {
+			return float64(m.cfg.Memory.Usage().Held[budget.Responses])
+		}),
 		gauge("etcd_debugging_mvcc_current_revision", "The current revision of store.", func() float64 { return float64(m.View().KV.Rev()) }),
 		gauge("etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.", func() float64 { return float64(m.View().KV.CompactRev()) }),
 		gauge("etcd_debugging_mvcc_keys_total", "Total number of keys.", func() float64 { return float64(m.View().KV.Len()) }),

@@ -38,7 +38,7 @@ const streamParts = 4
 // no reference to the part stays on the caller's stack.
 func (m *Member) sendPart(ctx context.Context, r *pb.RangeRequest, scan *kv.Scan, send func(*pb.RangeResponse) error) (last bool, err error) {
 	var part *pb.RangeResponse
-	err = m.responses.fairly(ctx, m.caller(ctx).About(r.Key), func(*kv.Budget) (err error) {
+	err = m.fairly(ctx, m.caller(ctx).About(r.Key), func(*kv.Budget) (err error) {
 		part, err = read(m, func(v *fsm.View) (resp *pb.RangeResponse, err error) {
 			if err := authorize(ctx, v, pb.KV_RangeStream_FullMethodName, r); err != nil {
 				return nil, err

@@ -2,7 +2,6 @@ package member
 
 import (
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -25,7 +24,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 	r.Corrupt, r.Integrity, r.Autopilot = m.Corrupt(), m.integrityReport(), m.AutopilotReport()
 	saved := m.saved.Load()
 	r.UnsavedSeconds, r.NeverSaved = time.Since(*saved).Seconds(), saved == &m.created
-	r.Memory = &conclavepb.RaftMemory{Keys: int64(m.View().KV.Len()), LimitBytes: memoryLimit(os.DirFS("/"))}
+	r.Memory = &conclavepb.RaftMemory{Keys: int64(m.View().KV.Len()), LimitBytes: m.cfg.Memory.Limit()}
 	r.Cas = new(conclavepb.CAReport)
 	for _, g := range m.View().Ledger.Trust().GetGenerations() {
 		if g.GetDistrusted() != 0 && g.GetRetired() == 0 {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,7 +13,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/kv"
+	"github.com/conclave-kv/conclave/member/shares"
 )
 
 // inTenParts builds an answer of n bytes in ten parts.
@@ -29,65 +30,72 @@ func inTenParts(n int64) func(*kv.Budget) error {
 	}
 }
 
+// withRoomForResponses returns a Member that only builds responses, and has n bytes for them.
+func withRoomForResponses(t *testing.T, n int64) *Member {
+	t.Helper()
+	cfg := Config{RequestTimeout: time.Minute, Memory: budget.New(4 * n)}
+	return &Member{cfg: cfg, builders: shares.Semaphore{Seats: 8}, ctx: t.Context()}
+}
+
+func heldByResponses(m *Member) int64 { return m.cfg.Memory.Usage().Held[budget.Responses] }
+
 func TestAnswers_waitForEachOther(t *testing.T) {
-	const limit = 10 << 20
-	m := &Member{cfg: Config{RequestTimeout: time.Minute}, responses: newResponseLimiter(limit), ctx: t.Context()}
-	get := func(ctx context.Context, n int64) (*ResponseMemory, error) {
-		ctx, a := WithResponseMemory(ctx)
-		return a, withinMemory(ctx, m, inTenParts(n))
-	}
-	first, err := get(t.Context(), 7<<20)
-	if err != nil || first.Bytes() != 7<<20/10*10 {
-		t.Fatalf("the first took %d, %v", first.Bytes(), err)
-	}
-	short, err := get(t.Context(), shortResponse/2)
-	if err != nil {
-		t.Fatalf("a short one: %v", err)
-	}
-	short.Sent()
-	gone, cancel := context.WithCancel(t.Context())
-	cancel()
-	if a, err := get(gone, 7<<20); !errors.Is(err, context.Canceled) || a.Bytes() != 0 {
-		t.Errorf("one whose client has gone took %d, %v", a.Bytes(), err)
-	}
-	m.cfg.RequestTimeout = time.Millisecond
-	if a, err := get(t.Context(), 7<<20); !errors.Is(err, ErrTooManyRequests) || a.Bytes() != 0 {
-		t.Errorf("one that waited too long took %d, %v", a.Bytes(), err)
-	}
-	m.cfg.RequestTimeout = time.Minute
-	var huge *ResponseMemory
-	done := make(chan error)
-	go func() {
-		var err error
-		huge, err = get(t.Context(), 30<<20) // more than the limit, so it waits until all memory is free
-		done <- err
-	}()
-	for m.responses.long.Waiting() == 0 {
-		time.Sleep(time.Millisecond)
-	}
-	first.Shrink(100)
-	select {
-	case err := <-done:
-		t.Fatalf("a huge one did not wait: %v", err)
-	case <-time.After(20 * time.Millisecond):
-	}
-	first.Sent()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	huge.Sent()
-	if n := m.responses.now(); n != 0 {
-		t.Errorf("%d bytes are left", n)
+	synctest.Test(t, func(t *testing.T) {
+		m := withRoomForResponses(t, 10<<20)
+		get := func(ctx context.Context, n int64) (*ResponseMemory, error) {
+			ctx, a := WithResponseMemory(ctx)
+			return a, withinMemory(ctx, m, inTenParts(n))
+		}
+		first, err := get(t.Context(), 7e6)
+		if err != nil || first.Bytes() != 7e6 {
+			t.Fatalf("the first took %d, %v", first.Bytes(), err)
+		}
+		short, err := get(t.Context(), 5e5)
+		if err != nil {
+			t.Fatalf("a short one: %v", err)
+		}
+		short.Sent()
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		if a, err := get(gone, 7e6); !errors.Is(err, context.Canceled) || a.Bytes() != 0 {
+			t.Errorf("one whose client has gone took %d, %v", a.Bytes(), err)
+		}
+		if a, err := get(t.Context(), 7e6); !errors.Is(err, ErrTooManyRequests) || a.Bytes() != 0 {
+			t.Errorf("one that waited too long took %d, %v", a.Bytes(), err)
+		}
+		began := time.Now()
+		time.AfterFunc(time.Second, first.Sent)
+		second, err := get(t.Context(), 7e6)
+		if took := time.Since(began); err != nil || took != time.Second {
+			t.Errorf("the second waited for %v, and got %v", took, err)
+		}
+		second.Sent()
+		if n := heldByResponses(m); n != 0 {
+			t.Errorf("%d bytes are left", n)
+		}
+	})
+}
+
+func TestAnswers_tinyOneNeverWaits(t *testing.T) {
+	m := withRoomForResponses(t, 10<<20)
+	all := m.cfg.Memory.Hold(budget.Responses, budget.Client{})
+	all.Force(m.cfg.Memory.Limit())
+	var a ResponseMemory
+	a.bind(t.Context(), m)
+	if !a.charge(tinyResponse) || a.charge(1) {
+		t.Error("only a tiny response may be built while all memory is in use")
 	}
 }
 
-// Counting a short answer takes neither memory nor a lock while nobody waits.
-func TestAnswers_shortOneCostsNothing(t *testing.T) {
-	a := &ResponseMemory{of: newResponseLimiter(10 << 20)}
-	a.of.mu.Lock() // it would hang if it waited for others
-	defer a.of.mu.Unlock()
-	if n := testing.AllocsPerRun(100, func() { a.charge(1000); a.Sent() }); n > 0 {
-		t.Errorf("counting an answer takes %v allocations", n)
+func TestAnswers_largest(t *testing.T) {
+	m := withRoomForResponses(t, 256<<20)
+	for weight, want := range map[int64]error{1: nil, 4: ErrResponseTooLarge} {
+		ctx, a := WithResponseMemory(t.Context())
+		a.Weigh(weight)
+		if err := withinMemory(ctx, m, inTenParts(512<<20)); !errors.Is(err, want) {
+			t.Errorf("weight %d: %v, want %v", weight, err, want)
+		}
+		a.Sent()
 	}
 }
 
@@ -95,9 +103,10 @@ func TestAnswers_shortOneCostsNothing(t *testing.T) {
 // answers. Answers that do not fit into memory together are built one after the other.
 func TestAnswers_manyLongOnes(t *testing.T) {
 	parallelUnlessShort(t)
-	m := startCluster(t, 1)[0]
+	m := newFixtures(t, 1)[0]
 	const limit, size, keys = 16 << 20, 100 << 10, 50 // 10 MiB an answer while it is built
-	m.responses.limit = limit
+	m.cfg.Memory = budget.New(4 * limit)
+	m.begin(t)
 	for i := range keys {
 		if _, err := m.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%03d", i), Value: make([]byte, size)}); err != nil {
 			t.Fatal(err)
@@ -130,16 +139,16 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 				t.Errorf("%d keys in %d bytes, %v", n, a.Bytes(), err)
 			}
 			mu.Lock()
-			most = max(most, m.responses.now())
+			most = max(most, heldByResponses(m.Member))
 			mu.Unlock()
 			a.Sent()
 		})
 	}
 	wg.Wait()
-	if slack := int64(12 * shortResponse); most > limit+slack || most < keys*size {
+	if slack := int64(limit); most > limit+slack || most < keys*size {
 		t.Errorf("answers took %d bytes at once, at most %d may be", most, limit+slack)
 	}
-	if n := m.responses.now(); n != 0 {
+	if n := heldByResponses(m.Member); n != 0 {
 		t.Errorf("%d bytes are left", n)
 	}
 }
@@ -149,7 +158,7 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	f.cfg.RequestTimeout = time.Second
-	f.responses.limit = 8 << 20
+	f.cfg.Memory = budget.New(32 << 20)
 	f.begin(t)
 	for _, k := range []string{"p1", "p2", "p3", "p4"} {
 		if _, err := f.Put(limited(t), &pb.PutRequest{Key: []byte(k), Value: make([]byte, 900<<10)}); err != nil {
@@ -157,14 +166,10 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 		}
 	}
 	// Clients that do not read their answers use up the memory for answers.
-	ctx, held := WithResponseMemory(limited(t))
-	held.of = f.responses
-	if err := held.reserve(ctx, f.responses.limit); err != nil {
-		t.Fatal(err)
-	}
-	defer held.Sent()
+	held := f.cfg.Memory.Hold(budget.Responses, budget.Client{})
+	held.Force(32 << 20)
 
-	ctx, _ = WithResponseMemory(limited(t))
+	ctx, _ := WithResponseMemory(limited(t))
 	_, err := f.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{
 		putOp(&pb.PutRequest{Key: []byte("x"), Value: []byte("applied")}),
 		{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}}},
@@ -186,7 +191,7 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 func TestAnswers_inTurnsByCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 10 << 20
-		m := &Member{cfg: Config{RequestTimeout: time.Minute}, responses: newResponseLimiter(limit), ctx: t.Context()}
+		m := withRoomForResponses(t, limit)
 		ended := make(chan string, 100)
 		get := func(who string) {
 			ctx, a := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: who}))
@@ -216,41 +221,10 @@ func TestAnswers_inTurnsByCaller(t *testing.T) {
 	})
 }
 
-// An answer that waits for all memory does not stop the long answers of callers that have none in
-// memory.
-func TestAnswers_hugeOneStopsNoOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := &Member{cfg: Config{RequestTimeout: time.Minute}, responses: newResponseLimiter(20 << 20), ctx: t.Context()}
-		get := func(who string, n int64) *ResponseMemory {
-			ctx, a := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: who}))
-			if err := withinMemory(ctx, m, inTenParts(n)); err != nil {
-				t.Errorf("%s: %v", who, err)
-			}
-			return a
-		}
-		first := get("flood", 5<<20) // its client reads slowly
-		ended := make(chan *ResponseMemory, 2)
-		go func() { ended <- get("flood", 30<<20) }()
-		synctest.Wait()
-		get("polite", 5<<20).Sent()
-		go func() { ended <- get("flood", 5<<20) }()
-		synctest.Wait()
-		if len(ended) > 0 {
-			t.Error("the flood's next answer did not wait")
-		}
-		first.Sent()
-		(<-ended).Sent()
-		(<-ended).Sent()
-		if m.responses.now() != 0 || len(m.responses.has) != 0 {
-			t.Errorf("%d bytes are left, of %v", m.responses.now(), m.responses.has)
-		}
-	})
-}
-
 // One caller cannot take all memory with answers that its clients do not read.
 func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &Member{cfg: Config{RequestTimeout: time.Minute}, responses: newResponseLimiter(20 << 20), ctx: t.Context()}
+		m := withRoomForResponses(t, 20<<20)
 		get := func(who string) (*ResponseMemory, error) {
 			ctx, a := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: who}))
 			return a, withinMemory(ctx, m, inTenParts(4<<20))
@@ -273,8 +247,8 @@ func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 		a.Sent()
 		close(read)
 		flood.Wait()
-		if m.responses.now() != 0 || len(m.responses.has) != 0 {
-			t.Errorf("%d bytes are left, of %v", m.responses.now(), m.responses.has)
+		if n := heldByResponses(m); n != 0 {
+			t.Errorf("%d bytes are left", n)
 		}
 	})
 }
@@ -283,7 +257,7 @@ func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 // processors to short requests.
 func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &Member{cfg: Config{RequestTimeout: time.Minute}, responses: newResponseLimiter(10 << 20), ctx: t.Context()}
+		m := withRoomForResponses(t, 10<<20)
 		var now, most atomic.Int64
 		for range 200 {
 			go func() {
@@ -302,43 +276,8 @@ func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 			}()
 		}
 		time.Sleep(time.Minute)
-		if seats := int64(m.responses.building.Seats); most.Load() != seats || now.Load() != 0 {
+		if seats := int64(m.builders.Seats); most.Load() != seats || now.Load() != 0 {
 			t.Errorf("%d answers were built at once, with room for %d", most.Load(), seats)
 		}
 	})
-}
-
-// Short answers do not wait for memory, unless very many of them are not read.
-func TestAnswers_manyShortOnes(t *testing.T) {
-	of := newResponseLimiter(10 << 20)
-	held := make([]ResponseMemory, maxShort)
-	for i := range held {
-		if held[i].of = of; !held[i].charge(shortResponse) {
-			t.Fatalf("short answer %d was refused", i)
-		}
-	}
-	if (&ResponseMemory{of: of}).charge(shortResponse) || !(&ResponseMemory{of: of}).charge(tinyResponse) {
-		t.Error("one more short answer must wait, and a tiny one must not")
-	}
-	if held[0].Sent(); !(&ResponseMemory{of: of}).charge(shortResponse) {
-		t.Error("a short answer was refused after another one was sent")
-	}
-}
-
-func TestAnswers_largest(t *testing.T) {
-	for _, c := range [][3]int64{{4 << 30, math.MaxInt64, 2 << 30}, {4 << 30, 1 << 30, 512 << 20}, {0, 2 << 30, 1 << 30}, {100 << 20, math.MaxInt64, responseBytes}} {
-		if got := largestResponse(c[0], c[1]); got != c[2] {
-			t.Errorf("largestAnswer(%d, %d) = %d, want %d", c[0], c[1], got, c[2])
-		}
-	}
-	m := &Member{cfg: Config{RequestTimeout: time.Minute}, responses: newResponseLimiter(10 << 20), ctx: t.Context()}
-	m.responses.largest = 30 << 20
-	for weight, want := range map[int64]error{1: nil, 4: ErrResponseTooLarge} {
-		ctx, a := WithResponseMemory(t.Context())
-		a.Weigh(weight)
-		if err := withinMemory(ctx, m, inTenParts(20<<20)); !errors.Is(err, want) {
-			t.Errorf("weight %d: %v, want %v", weight, err, want)
-		}
-		a.Sent()
-	}
 }

@@ -6,7 +6,9 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -29,30 +31,68 @@ func growthPercent(alive uint64) int {
 	return int(growth * 100 / alive)
 }
 
-// paceCollector keeps to the bounds above until ctx is done, unless the user has
-// set GOGC. It looks at the heap after each collection.
-func paceCollector(ctx context.Context) {
-	if os.Getenv("GOGC") != "" {
-		return
+// settleTime is how long the process may go without a collection before it counts as idle.
+const settleTime = 3 * time.Second
+
+// paceCollector controls Go's garbage collector until ctx is done. It sets the memory limit unless the user has
+// set GOMEMLIMIT, and keeps to the bounds above unless the user has set GOGC. After each collection, it tells the
+// budget how much memory is alive.
+func paceCollector(ctx context.Context, memory *budget.Budget) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory.HeapLimit()))
+	}
+	paces, percent := os.Getenv("GOGC") == "", 100
+	if paces {
+		defer debug.SetGCPercent(100)
 	}
 	collected := make(chan struct{}, 1)
 	announceCollections(ctx, collected)
-	alive := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	last := 100
-	defer func() { debug.SetGCPercent(100) }()
+	idle := time.NewTimer(settleTime)
+	defer idle.Stop()
 	for {
 		select {
 		case <-collected:
+		case <-idle.C:
+			// The last collection may have measured full queues, and Go starts the next one only after two minutes.
+			if memory.Constrained() {
+				runtime.GC()
+			}
+			idle.Reset(settleTime)
+			continue
 		case <-ctx.Done():
 			return
 		}
-		metrics.Read(alive)
-		// Setting it stops everybody for a moment: not for less than a tenth.
-		if percent := growthPercent(alive[0].Value.Uint64()); percent*10 < last*9 || percent*10 > last*11 {
-			debug.SetGCPercent(percent)
-			last = percent
+		heap, all := aliveBytes()
+		if paces {
+			percent = setGrowth(percent, growthPercent(heap))
 		}
+		memory.Measured(int64(all))
+		idle.Reset(settleTime)
 	}
+}
+
+// aliveBytes returns the size of the heap after the last collection, and that size plus the stacks and Go's own data.
+func aliveBytes() (heap, all uint64) {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/heap/stacks:bytes"},
+		{Name: "/memory/classes/metadata/other:bytes"},
+	}
+	metrics.Read(samples)
+	for _, s := range samples {
+		all += s.Value.Uint64()
+	}
+	return samples[0].Value.Uint64(), all
+}
+
+// setGrowth changes the collector's setting, and returns the one in effect. A change stops all goroutines for
+// a moment, so it skips those of less than a tenth.
+func setGrowth(current, wanted int) int {
+	if wanted*10 >= current*9 && wanted*10 <= current*11 {
+		return current
+	}
+	debug.SetGCPercent(wanted)
+	return wanted
 }
 
 // announceCollections signals on c now, and after each collection. The collector then cleans up

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
 func TestGrowthPercent_bounds(t *testing.T) {
@@ -26,7 +28,7 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
-	work.Go(func() { paceCollector(ctx) })
+	work.Go(func() { paceCollector(ctx, budget.ForProcess()) })
 	set := func() uint64 {
 		now := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 		metrics.Read(now)

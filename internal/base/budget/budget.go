@@ -1,0 +1,182 @@
+package budget
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// A Kind is a use of memory.
+type Kind uint8
+
+// The kinds. A client decides how long it keeps the first two.
+const (
+	Connections Kind = iota // with their handshakes and buffers
+	Streams                 // streaming calls and watches
+	Requests                // from their first byte until their handler returns
+	Responses               // from when they are built until they are sent
+	Events                  // of watches, until they are sent
+	Kinds                   // the number of kinds
+)
+
+func (k Kind) String() string {
+	return [Kinds]string{"connections", "streams", "requests", "responses", "events"}[k]
+}
+
+// A Client is a user, or the address of clients without a name.
+type Client struct {
+	Name string
+	Addr netip.Addr
+}
+
+// StallTimeout is how long a client may hold memory without progress while others wait for it. It is shorter
+// than the default request timeout, so that those who wait are still served.
+const StallTimeout = 5 * time.Second
+
+const (
+	// maxOutgoing bounds responses and events on a large host, where more would not make them faster.
+	maxOutgoing = 256 << 20
+	// contentionPeriod is how long a kind counts as contended after it refused memory.
+	contentionPeriod = 2 * time.Second
+)
+
+// A Budget divides the memory of a process among its clients. It is safe for concurrent use.
+type Budget struct {
+	limit  int64 // to stay within
+	system int64 // at which the process is killed; above limit if GOMEMLIMIT is lower
+
+	mu     sync.Mutex
+	own    int64 // the server's own data, as last measured
+	used   int64 // by all holds
+	peak   int64 // of used, since the last measurement
+	kinds  [Kinds]kindState
+	held   map[account]int64 // without oversize holds
+	queues map[account]*queue
+	turns  []*queue // the values of queues; the one that was served last is at the end
+}
+
+type kindState struct {
+	shared   int64 // held within the shares
+	oversize int64 // held by the one hold that exceeds them
+	waiting  int
+	refused  time.Time
+}
+
+// An account is the unit of fairness.
+type account struct {
+	client Client
+	kind   Kind
+	large  bool
+}
+
+// New returns a Budget for a process that may use limit bytes.
+func New(limit int64) *Budget {
+	return &Budget{limit: limit, system: limit, held: make(map[account]int64), queues: make(map[account]*queue)}
+}
+
+// ForProcess returns a Budget for the lowest of the host's memory, the limit of the process's control group,
+// and GOMEMLIMIT.
+func ForProcess() *Budget {
+	system, configured := processLimits()
+	b := New(min(system, configured))
+	b.system = system
+	return b
+}
+
+// Limit returns how many bytes the process may use, or 0 if that is unknown.
+func (b *Budget) Limit() int64 {
+	if b.limit == unlimited {
+		return 0
+	}
+	return b.limit
+}
+
+// HeapLimit returns the value for debug.SetMemoryLimit. The rest of the limit is for memory that Go does not
+// count, such as the program's code, socket buffers and pages of files.
+func (b *Budget) HeapLimit() int64 { return b.limit - b.limit/8 }
+
+// Largest returns the size above which a hold is refused without waiting.
+func (b *Budget) Largest() int64 { return min(max(b.limit/2, maxOutgoing), b.loneLimit()) }
+
+// loneLimit returns how much memory the process may use while it serves only one large request.
+func (b *Budget) loneLimit() int64 { return b.system - b.system/16 }
+
+// Measured tells the Budget how many bytes of the process were alive in a garbage collection that has just
+// ended. Without such calls, the Budget assumes that the server's own data is small.
+func (b *Budget) Measured(alive int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// Holds are upper bounds, so clients had between nothing and b.peak of these bytes.
+	b.own = min(max(b.own, alive-b.peak), alive)
+	b.peak = b.used
+	b.serveWaiters()
+}
+
+// Usage describes a Budget at one moment, in bytes.
+type Usage struct {
+	Own      int64 // the server's own data and queues; 0 if they are not measured
+	Capacity int64 // for all clients
+	Held     [Kinds]int64
+}
+
+// Usage returns the current state.
+func (b *Budget) Usage() Usage {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	u := Usage{Own: b.own, Capacity: b.capacity()}
+	for kind, k := range b.kinds {
+		u.Held[kind] = k.shared + k.oversize
+	}
+	return u
+}
+
+// Contended reports whether anybody waits for memory of one of the kinds, or was just refused some.
+// A nil Budget is never contended.
+func (b *Budget) Contended(kinds ...Kind) bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, kind := range kinds {
+		if k := &b.kinds[kind]; k.waiting > 0 || time.Since(k.refused) < contentionPeriod {
+			return true
+		}
+	}
+	return false
+}
+
+// Constrained reports whether clients wait for memory while the server's own data, as last measured, reduces
+// their capacity. A new measurement may then let them through.
+func (b *Budget) Constrained() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.turns) > 0 && b.capacity() < b.limit/2
+}
+
+// capacity returns the memory for all clients. They always get some, so that they can delete data. b.mu is held.
+func (b *Budget) capacity() int64 {
+	garbage := b.limit / 8 // with less room, the collector would run all the time
+	return min(max(b.HeapLimit()-garbage-b.own, b.limit/16), b.limit/2)
+}
+
+// share returns how much an account may hold, by the first two rules of the package comment. b.mu is held.
+func (b *Budget) share(a account) int64 {
+	capacity, k := b.capacity(), &b.kinds[a.kind]
+	otherKinds := b.used - k.shared
+	ofKind := max((capacity-otherKinds)/2, capacity/16)
+	if a.kind == Responses || a.kind == Events {
+		ofKind = min(ofKind, maxOutgoing)
+	}
+	otherAccounts := k.shared - b.held[a]
+	return (ofKind - otherAccounts) / 4 * 3
+}
+
+// hasRoomFor reports whether the process has n bytes for an oversize hold. b.mu is held.
+func (b *Budget) hasRoomFor(n int64) bool {
+	limit := b.HeapLimit()
+	if idle := b.used <= b.limit/16; idle {
+		limit = b.loneLimit()
+	}
+	return b.own+b.used+n <= limit
+}

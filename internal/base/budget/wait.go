@@ -1,0 +1,90 @@
+package budget
+
+import (
+	"container/list"
+	"slices"
+	"time"
+)
+
+// A queue has the waiters of one account, oldest first.
+type queue struct {
+	account account
+	waiters list.List
+}
+
+// A waiter is a call of Hold.Grow.
+type waiter struct {
+	hold    *Hold
+	bytes   int64
+	granted chan struct{}
+	queue   *queue // nil once it has stopped waiting
+	place   *list.Element
+}
+
+// growOrEnqueue adds n bytes to the hold, or returns a waiter for them.
+func (h *Hold) growOrEnqueue(n int64) (*waiter, error) {
+	b := h.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if h.bytes+n > b.Largest() {
+		return nil, ErrTooLarge
+	}
+	if h.growInTurn(n) {
+		return nil, nil
+	}
+	a := h.accountAfter(n)
+	q := b.queues[a]
+	if q == nil {
+		q = &queue{account: a}
+		b.queues[a] = q
+		b.turns = append(b.turns, q)
+	}
+	w := &waiter{hold: h, bytes: n, granted: make(chan struct{}), queue: q}
+	w.place = q.waiters.PushBack(w)
+	b.kinds[a.kind].waiting++
+	return w, nil
+}
+
+// abandon ends a wait, and returns the error for Hold.Grow.
+func (b *Budget) abandon(w *waiter, cause error) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if w.queue == nil { // granted at the same moment
+		return nil
+	}
+	a := w.queue.account
+	b.kinds[a.kind].refused = time.Now()
+	b.dequeue(w)
+	b.serveWaiters() // a smaller one may have waited behind it
+	if a.large && b.own+w.hold.bytes+w.bytes > b.loneLimit() {
+		return ErrTooLarge
+	}
+	return cause
+}
+
+// serveWaiters grants what has become available. The accounts take turns. b.mu is held.
+func (b *Budget) serveWaiters() {
+	for i := 0; i < len(b.turns); {
+		q := b.turns[i]
+		w := q.waiters.Front().Value.(*waiter)
+		if !w.hold.grow(w.bytes) {
+			i++
+			continue
+		}
+		b.turns = append(slices.Delete(b.turns, i, i+1), q)
+		b.dequeue(w)
+		close(w.granted)
+	}
+}
+
+// dequeue removes a waiter, and its queue if that is then empty. b.mu is held.
+func (b *Budget) dequeue(w *waiter) {
+	q := w.queue
+	w.queue = nil
+	q.waiters.Remove(w.place)
+	b.kinds[q.account.kind].waiting--
+	if q.waiters.Len() == 0 {
+		delete(b.queues, q.account)
+		b.turns = slices.DeleteFunc(b.turns, func(other *queue) bool { return other == q })
+	}
+}
