@@ -44,6 +44,7 @@ type Caller struct {
 	mu        sync.Mutex
 	finished  bool
 	callbacks []func()
+	unwritten []messageCallback // in the order of their messages
 }
 
 type callerKey struct{}

@@ -87,6 +87,7 @@ func New(o Options) (*Gateway, error) {
 		grpc.WithMaxHeaderListSize(o.MaxHeaderBytes),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithNoProxy(),
+		grpc.WithChainStreamInterceptor(info.callers.reportWritten),
 		grpc.WithUnaryInterceptor(releaseAfterCall),
 	)
 	if err != nil {
