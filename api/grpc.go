@@ -74,6 +74,7 @@ func (s *Server) newGRPC() {
 		readReplica:   o.ReadReplica,
 	}
 	enc := newAccountingCodec(codec{encoding.GetCodecV2(proto.Name)})
+	i.lists = newListings(o, s.authn, enc)
 	s.grpc = newGRPCServer(o, i, enc, s.mux.Credentials())
 	to := registrars{s.grpc}
 	if !o.GRPCServer {
@@ -92,7 +93,7 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 		maxWrite = 0
 	}
 	pb.RegisterKVServer(to, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite, codec: enc})
-	leases := &leaseService{backend: b, relay: s.relay, authn: authn, audit: s.audit, receive: &s.wg}
+	leases := &leaseService{backend: b, relay: s.relay, codec: enc, authn: authn, audit: s.audit, receive: &s.wg}
 	pb.RegisterLeaseServer(to, leases)
 	locks.Register(to, locks.Options{
 		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite}, Leases: leases,

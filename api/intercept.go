@@ -38,6 +38,7 @@ type interceptor struct {
 	streams *streams
 	shares  *meter
 	bulk    *bulk
+	lists   *listings
 	ready   <-chan struct{} // nil: immediately
 	log     zerolog.Logger
 	slow    time.Duration // 0: slow calls are not logged
@@ -69,7 +70,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		err = record.ensureRecordable(ctx)
 	}
 	if err == nil {
-		resp, err = i.shares.serve(ctx, req, start, handler)
+		resp, err = i.shares.serve(ctx, req, start, i.lists.counted(info.FullMethod, handler))
 	}
 	cause := err
 	if err != nil {

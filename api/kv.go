@@ -103,8 +103,13 @@ func (s *kvService) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingS
 	if err := checkRangeStream(r); err != nil {
 		return err
 	}
-	return s.store().RangeStream(stream.Context(), r, func(part *pb.RangeResponse) error {
-		return stream.Send(&pb.RangeStreamResponse{RangeResponse: part})
+	ctx, memory := newResponseMemory(stream.Context(), r)
+	defer memory.Sent()
+	empty := *memory
+	return s.store().RangeStream(ctx, r, func(part *pb.RangeResponse) error {
+		ofPart := *memory
+		*memory = empty // for the next part
+		return s.codec.sendCounted(stream, &pb.RangeStreamResponse{RangeResponse: part}, &ofPart)
 	})
 }
 

@@ -14,6 +14,7 @@ type leaseService struct {
 	pb.UnimplementedLeaseServer
 	backend LeaseBackend
 	relay   *relay.Relay
+	codec   *accountingCodec
 	authn   authenticator
 	audit   *auditor        // nil: nothing is recorded
 	receive *sync.WaitGroup // for goroutines that outlive their calls
@@ -41,9 +42,11 @@ func (s *leaseService) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest
 }
 
 func (s *leaseService) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
-	return s.store().LeaseTimeToLive(ctx, r)
+	return withResponseMemory(ctx, s.codec, r, s.store().LeaseTimeToLive)
 }
 
-func (s *leaseService) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
-	return s.store().LeaseLeases(ctx)
+func (s *leaseService) LeaseLeases(ctx context.Context, r *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
+	return withResponseMemory(ctx, s.codec, r, func(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
+		return s.store().LeaseLeases(ctx)
+	})
 }

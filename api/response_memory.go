@@ -24,18 +24,24 @@ const minCountedResponse = 8 << 10
 // the encoded response, decodes it, and encodes it again with base64.
 const jsonWeight = 4
 
-// accountingCodec counts the memory of responses to ranges, from their handler until gRPC has sent them.
+// heldMemory is the memory that is counted for one response.
+type heldMemory interface {
+	Shrink(to int64)
+	Sent()
+}
+
+// accountingCodec counts the memory of large responses, from their handler until gRPC has sent them.
 // It is the server's codec, because gRPC returns a response's buffer when it has sent that.
 type accountingCodec struct {
 	encoding.CodecV2
 	mu    sync.Mutex
-	held  map[any]*member.ResponseMemory // by response message
-	count atomic.Int32                   // len(held)
+	held  map[any]heldMemory // by response message
+	count atomic.Int32       // len(held)
 }
 
 // newAccountingCodec returns a codec that uses c for all other messages.
 func newAccountingCodec(c encoding.CodecV2) *accountingCodec {
-	return &accountingCodec{CodecV2: c, held: make(map[any]*member.ResponseMemory)}
+	return &accountingCodec{CodecV2: c, held: make(map[any]heldMemory)}
 }
 
 // withResponseMemory runs a call whose response may be large. It counts the memory of the response until it is
@@ -45,35 +51,60 @@ func withResponseMemory[Q any, T proto.Message](ctx context.Context, s *accounti
 	if s == nil {
 		return call(ctx, request)
 	}
-	ctx, a := member.WithResponseMemory(ctx)
-	a.To(request)
-	c := jsongateway.CallerOf(ctx)
-	if c != nil {
-		a.Weigh(jsonWeight)
-	}
+	ctx, a := newResponseMemory(ctx, request)
 	resp, err := call(ctx, request)
 	if err != nil || a.Bytes() < minCountedResponse {
 		a.Sent()
 		return resp, err
 	}
 	kept := *a
-	if c != nil { // the JSON client gets another form, made from this response
-		c.AfterResponse(kept.Sent)
-		return resp, nil
+	s.countUntilSent(ctx, resp, &kept)
+	return resp, nil
+}
+
+// newResponseMemory returns a context in which the member counts the memory of the response to a request.
+func newResponseMemory(ctx context.Context, request any) (context.Context, *member.ResponseMemory) {
+	ctx, a := member.WithResponseMemory(ctx)
+	a.To(request)
+	if jsongateway.CallerOf(ctx) != nil {
+		a.Weigh(jsonWeight)
 	}
+	return ctx, a
+}
+
+// countUntilSent releases the memory of a unary call's response when the client has received it, or has gone.
+func (s *accountingCodec) countUntilSent(ctx context.Context, resp any, memory heldMemory) {
+	if c := jsongateway.CallerOf(ctx); c != nil { // the JSON client gets another form, made from this response
+		c.AfterResponse(memory.Sent)
+		return
+	}
+	s.add(ctx, resp, memory)
+}
+
+// sendCounted sends a message of a stream, and releases its memory when the server has written it.
+func (s *accountingCodec) sendCounted(stream grpc.ServerStream, message any, memory heldMemory) error {
+	s.add(stream.Context(), message, memory)
+	err := stream.SendMsg(message)
+	if unsent := s.remove(message); unsent != nil {
+		unsent.Sent()
+	}
+	return err
+}
+
+// add makes Marshal tie the memory of a response to its buffer.
+func (s *accountingCodec) add(ctx context.Context, resp any, memory heldMemory) {
 	if grpc.ServerTransportStreamFromContext(ctx) != nil {
 		// grpc-go would return the buffer after compressing it, and keep the result without counting it.
 		_ = grpc.SetSendCompressor(ctx, encoding.Identity)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.held[resp] = &kept
+	s.held[resp] = memory
 	s.count.Add(1)
-	return resp, nil
 }
 
 // remove removes a response from the held ones, and returns its memory.
-func (s *accountingCodec) remove(v any) *member.ResponseMemory {
+func (s *accountingCodec) remove(v any) heldMemory {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.held[v]
@@ -86,12 +117,7 @@ func (s *accountingCodec) remove(v any) *member.ResponseMemory {
 
 // Marshal encodes every message that the server sends.
 func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
-	if s.count.Load() == 0 {
-		return s.CodecV2.Marshal(v)
-	}
-	switch v.(type) {
-	case *pb.RangeResponse, *pb.TxnResponse, *pb.DeleteRangeResponse, *pb.PutResponse:
-	default:
+	if _, isMessage := v.(proto.Message); !isMessage || s.count.Load() == 0 {
 		return s.CodecV2.Marshal(v)
 	}
 	a := s.remove(v)

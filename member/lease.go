@@ -120,9 +120,18 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 		return nil, err
 	}
 	resp.TTL, resp.GrantedTTL = left, granted
-	if r.Keys {
-		resp.Keys = view.LeaseKeys(r.ID)
+	if !r.Keys {
+		return resp, nil
 	}
+	size := 0
+	view.EachLeaseKey(r.ID, func(key []byte) bool {
+		size += len(key)
+		return true
+	})
+	if err := withinMemory(ctx, m, func(room *kv.Budget) error { return take(room, view.LeaseKeyCount(r.ID), size) }); err != nil {
+		return nil, err
+	}
+	resp.Keys = view.LeaseKeys(r.ID)
 	return resp, nil
 }
 
@@ -130,6 +139,9 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, error) {
 	r := &pb.LeaseLeasesRequest{}
 	if err := m.Authorize(ctx, pb.Lease_LeaseLeases_FullMethodName, r); err != nil {
+		return nil, err
+	}
+	if err := withinMemory(ctx, m, func(room *kv.Budget) error { return take(room, m.View().KV.LeaseCount(), 0) }); err != nil {
 		return nil, err
 	}
 	state := m.View()

@@ -62,7 +62,7 @@ func newMemberMetrics(m *Member) *memberMetrics {
 		constant("etcd_server_version", "Which version is running. 1 for 'server_version' label with current version.", "server_version", version.EtcdServer),
 		constant("etcd_server_go_version", "Which Go version server is running with. 1 for 'server_go_version' label with current version.", "server_go_version", runtime.Version()),
 	)
-	reg.MustRegister(slices.Concat(m.raftCollectors(), m.stateCollectors(), m.keyCollectors(), m.loginCollectors())...)
+	reg.MustRegister(slices.Concat(m.raftCollectors(), m.stateCollectors(), m.keyCollectors(), m.loginCollectors(), m.memoryCollectors())...)
 	return own
 }
 
@@ -134,9 +134,6 @@ func (m *Member) stateCollectors() []prometheus.Collector {
 	}
 	return []prometheus.Collector{
 		gauge("etcd_server_quota_backend_bytes", "Current backend storage quota size in bytes.", func() float64 { return float64(m.quota()) }),
-		gauge("conclave_answers_bytes", "Memory held by large responses that clients have not received yet, in bytes.", func() float64 {
-			return float64(m.cfg.Memory.Usage().Held[budget.Responses])
-		}),
 		gauge("etcd_debugging_mvcc_current_revision", "The current revision of store.", func() float64 { return float64(m.View().KV.Rev()) }),
 		gauge("etcd_debugging_mvcc_compact_revision", "The revision of the last compaction in store.", func() float64 { return float64(m.View().KV.CompactRev()) }),
 		gauge("etcd_debugging_mvcc_keys_total", "Total number of keys.", func() float64 { return float64(m.View().KV.Len()) }),
@@ -146,6 +143,29 @@ func (m *Member) stateCollectors() []prometheus.Collector {
 		gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Total size of the underlying database logically in use in bytes.",
 			size(func(_, inUse int64) int64 { return inUse })),
 	}
+}
+
+// memoryCollectors returns the metrics of the memory budget.
+func (m *Member) memoryCollectors() []prometheus.Collector {
+	memory := m.cfg.Memory
+	held := func(kind budget.Kind) func() float64 {
+		return func() float64 { return float64(memory.Usage().Held[kind]) }
+	}
+	all := []prometheus.Collector{
+		gauge("conclave_memory_limit_bytes", "Memory that the member may use, in bytes; 0 if it is unknown.",
+			func() float64 { return float64(memory.Limit()) }),
+		gauge("conclave_memory_own_bytes", "Memory of the member's own data and queues after the last garbage collection, in bytes.",
+			func() float64 { return float64(memory.Usage().Own) }),
+		gauge("conclave_answers_bytes", "Memory held by large responses that clients have not received yet, in bytes.",
+			held(budget.Responses)),
+	}
+	for kind := range budget.Kinds {
+		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "conclave_memory_held_bytes", Help: "Memory that is reserved for clients, by kind of use, in bytes.",
+			ConstLabels: prometheus.Labels{"kind": kind.String()},
+		}, held(kind)))
+	}
+	return all
 }
 
 // quota returns the quota in bytes. It is negative if there is none.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -12,7 +13,7 @@ import (
 // RangeStream reads a range, and calls send with the parts of the response. r must ask for the
 // order of keys, and for no minimum or maximum revision. The stream waits only once for a
 // linearizable state, before the first part. While send blocks, the stream keeps only that part
-// in memory. An error of send ends the stream.
+// in memory. An error of send ends the stream. If ctx has a ResponseMemory, send must release or take over its bytes.
 func (m *Member) RangeStream(ctx context.Context, r *pb.RangeRequest, send func(*pb.RangeResponse) error) error {
 	if err := m.awaitReadable(ctx, r.Serializable); err != nil {
 		return err
@@ -37,17 +38,20 @@ const streamParts = 4
 // sendPart reads and sends one part, if r is still allowed. It is a function of its own, so that
 // no reference to the part stays on the caller's stack.
 func (m *Member) sendPart(ctx context.Context, r *pb.RangeRequest, scan *kv.Scan, send func(*pb.RangeResponse) error) (last bool, err error) {
-	var part *pb.RangeResponse
-	err = m.fairly(ctx, m.caller(ctx).About(r.Key), func(*kv.Budget) (err error) {
-		part, err = read(m, func(v *fsm.View) (resp *pb.RangeResponse, err error) {
-			if err := authorize(ctx, v, pb.KV_RangeStream_FullMethodName, r); err != nil {
-				return nil, err
-			}
-			resp, last, err = scan.Next(v.KV)
-			return resp, err
-		})
-		return err
-	})(nil)
+	before := *scan
+	part, err := readWithin(ctx, m, func(v *fsm.View, room *kv.Budget) (part *pb.RangeResponse, err error) {
+		if err := authorize(ctx, v, pb.KV_RangeStream_FullMethodName, r); err != nil {
+			return nil, err
+		}
+		*scan = before // a part that had to wait for its memory is read again
+		if part, last, err = scan.Next(v.KV); err != nil {
+			return nil, err
+		}
+		if err := take(room, len(part.Kvs), proto.Size(part)); err != nil || measures(room) {
+			return nil, err
+		}
+		return part, nil
+	})
 	if err != nil {
 		return false, err
 	}

@@ -178,6 +178,21 @@ func (m *Member) memoryTimeout(ctx context.Context) error {
 	return refusal.For(refusal.Memory, ErrTooManyRequests)
 }
 
+// itemBytes is the approximate memory of an item of a response, such as a key or a lease, without its content.
+const itemBytes = 128
+
+// take accounts for a response that the store does not count itself. Its content exists twice while it is encoded.
+// room may be nil. Error: kv.ErrOverBudget.
+func take(room *kv.Budget, items, contentBytes int) error {
+	if room != nil && !room.Take(int64(items)*itemBytes+2*int64(contentBytes)) {
+		return kv.ErrOverBudget
+	}
+	return nil
+}
+
+// measures reports whether a response is only being measured, and must not be kept.
+func measures(room *kv.Budget) bool { return room != nil && room.Measure }
+
 // quickTxn is the number of single keys that a transaction may read without fair queuing.
 const quickTxn = 8
 

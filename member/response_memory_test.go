@@ -14,6 +14,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/shares"
 )
@@ -280,4 +281,54 @@ func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 			t.Errorf("%d answers were built at once, with room for %d", most.Load(), seats)
 		}
 	})
+}
+
+// Lists of leases and of their keys, and the parts of a stream, wait for memory and then are complete.
+func TestAnswers_leasesAndStreams(t *testing.T) {
+	f := newFixtures(t, 1)[0]
+	f.cfg.Memory = budget.New(32 << 20)
+	f.begin(t)
+	const items = 100
+	for id := int64(1); id <= items; id++ {
+		if _, err := f.LeaseGrant(limited(t), &pb.LeaseGrantRequest{ID: id, TTL: 3600}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.Put(limited(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%d", id), Value: make([]byte, 1000), Lease: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, list := range map[string]func(context.Context) (int, error){
+		"leases": func(ctx context.Context) (int, error) {
+			resp, err := f.LeaseLeases(ctx)
+			return len(resp.GetLeases()), err
+		},
+		"keys of a lease": func(ctx context.Context) (int, error) {
+			resp, err := f.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 1, Keys: true})
+			return len(resp.GetKeys()), err
+		},
+		"stream": func(ctx context.Context) (n int, err error) {
+			err = f.RangeStream(ctx, &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}, func(part *pb.RangeResponse) error {
+				n += len(part.Kvs)
+				responseMemoryOf(ctx).Sent()
+				return nil
+			})
+			return n, err
+		},
+	} {
+		memory := f.cfg.Memory
+		others := memory.Hold(budget.Responses, budget.Client{})
+		memory.Measured(memory.Limit()) // Constrained now reports any waiter
+		others.Force(memory.Limit())
+		var call sync.WaitGroup
+		call.Go(func() {
+			ctx, a := WithResponseMemory(limited(t))
+			defer a.Sent()
+			if n, err := list(ctx); n != items || err != nil {
+				t.Errorf("%s: %d items, %v", name, n, err)
+			}
+		})
+		testkit.Until(t, name+" to wait for memory", memory.Constrained)
+		others.Release()
+		call.Wait()
+	}
 }

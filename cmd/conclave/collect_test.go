@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"testing"
@@ -26,9 +27,11 @@ func TestGrowthPercent_bounds(t *testing.T) {
 // collection. In the end it restores the old value.
 func TestPaceCollector_followsTheHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
+	t.Setenv("GOMEMLIMIT", "")
+	memory := budget.New(8 << 30)
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
-	work.Go(func() { paceCollector(ctx, budget.ForProcess()) })
+	work.Go(func() { paceCollector(ctx, memory) })
 	set := func() uint64 {
 		now := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 		metrics.Read(now)
@@ -46,6 +49,10 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 	await("a small heap", func(p uint64) bool { return p > 200 })
 	held := make([]byte, 400<<20)
 	await("a large heap", func(p uint64) bool { return p < 60 })
+	await("the budget to learn of it", func(uint64) bool { return memory.Usage().Own >= 400<<20 })
+	if limit := debug.SetMemoryLimit(-1); limit != 7<<30 {
+		t.Errorf("Go's memory limit is %d, want 7 GiB", limit)
+	}
 	held[0] = 1
 	cancel()
 	work.Wait()

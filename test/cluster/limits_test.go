@@ -225,7 +225,7 @@ func limitOfAllResponses(c *capped) {
 			return nil
 		})
 		p.expect(1, rangeRoute, &pb.RangeRequest{Key: []byte("absent")}, "")
-		p.expect(1, txnRoute, repeated(24, rangeOp(allKeys())), "too many requests") // takes the request timeout
+		p.expect(1, rangeRoute, allKeys(), "", "too many requests") // served if enough of the others were reset
 	})
 }
 
