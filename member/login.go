@@ -71,6 +71,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 		return "", auth.ErrNoPassword
 	case u == nil:
 		if _, err := m.passwords.Check(ctx, nil, password); err != nil {
+			attempt.Unchecked(password)
 			return "", err
 		}
 		return "", auth.ErrFailed
@@ -78,6 +79,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	login, err := m.logins.Enter(ctx, user, u.PasswordHash(), password)
 	switch {
 	case err != nil:
+		attempt.Unchecked(password)
 		return "", err
 	case login == nil:
 		return "", auth.ErrFailed

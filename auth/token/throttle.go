@@ -3,6 +3,8 @@ package token
 import (
 	"container/list"
 	"context"
+	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -45,6 +47,8 @@ var ErrSlowed = errors.New("too many failed logins of this user from this addres
 // Memory is bounded: the Throttle remembers only pairs that have failed. Those that are delayed have a
 // list of their own, so that failures with random names do not push them out.
 type Throttle struct {
+	secret string // the key of the hashes in pair.unchecked
+
 	mu      sync.Mutex
 	pairs   map[pairKey]*pair
 	idle    [2]list.List  // pairs that nobody is in, latest first: not delayed, delayed
@@ -65,6 +69,8 @@ type pair struct {
 	last     time.Time     // of them
 	inside   int           // logins, waiting ones included
 	element  *list.Element // nil while some are inside
+	// unchecked is a keyed hash of the latest password among the failures that was not checked, "" for none.
+	unchecked string
 }
 
 // An Attempt is a login of a pair that has its turn.
@@ -72,11 +78,12 @@ type Attempt struct {
 	t            *Throttle
 	p            *pair
 	tried, right bool
+	unchecked    string // see pair.unchecked
 }
 
 // NewThrottle returns a Throttle without failures.
 func NewThrottle() *Throttle {
-	return &Throttle{pairs: make(map[pairKey]*pair), delayed: make(chan struct{}, maxDelayed)}
+	return &Throttle{secret: rand.Text(), pairs: make(map[pairKey]*pair), delayed: make(chan struct{}, maxDelayed)}
 }
 
 // Counts returns how many logins failed, were delayed, and were refused.
@@ -107,10 +114,18 @@ func (t *Throttle) Enter(ctx context.Context, user, source string) (*Attempt, er
 	return a, nil
 }
 
-// Try must be called before the password is checked. Unless Right follows, the login counts as failed, even
-// if something else prevented the check. Otherwise a client could guess passwords without being counted: a
-// cached password is accepted at once, so it could cancel every slower attempt.
+// Try must be called before the password is checked. Unless Right or Unchecked follows, the login counts as failed.
 func (a *Attempt) Try() { a.tried = true }
+
+// Unchecked says that the login ended before its password was checked, because it was canceled or the member
+// was busy. That still uses up a guess: a cached password is accepted at once, so a client could cancel every
+// slower attempt. But repeating the password is not another guess, so a client that retries is not delayed.
+func (a *Attempt) Unchecked(password string) {
+	mac := hmac.New(sha256.New, []byte(a.t.secret))
+	mac.Write(a.p.key[:])
+	mac.Write([]byte(password[:min(len(password), maxPassword)]))
+	a.unchecked = string(mac.Sum(nil))
+}
 
 // Right says that the password was right.
 func (a *Attempt) Right() { a.right = true }
@@ -120,15 +135,28 @@ func (a *Attempt) Leave() {
 	a.t.mu.Lock()
 	switch {
 	case a.right:
-		a.p.failures = 0
+		a.p.reset()
+	case a.unchecked != "":
+		a.countUnchecked()
 	case a.tried:
-		a.p.failures++
-		a.p.last = time.Now()
+		a.p.countGuess()
 		a.t.failed.Add(1)
 	}
 	a.t.mu.Unlock()
 	<-a.p.turn
 	a.t.leavePair(a.p)
+}
+
+// countUnchecked counts a password that was not checked, unless it is a retry. The caller holds the lock.
+func (a *Attempt) countUnchecked() {
+	if a.unchecked == a.p.unchecked {
+		return
+	}
+	if a.p.unchecked != "" { // one of the two passwords is wrong
+		a.t.failed.Add(1)
+	}
+	a.p.unchecked = a.unchecked
+	a.p.countGuess()
 }
 
 func keyOf(user, source string) (k pairKey) {
@@ -154,7 +182,7 @@ func (t *Throttle) enterPair(k pairKey) (*pair, error) {
 		t.idle[p.class()].Remove(p.element)
 		p.element = nil
 		if p.stale() {
-			p.failures = 0
+			p.reset()
 		}
 	case p.inside >= maxQueued:
 		return nil, ErrBusy
@@ -210,6 +238,13 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 	}
 	return nil
 }
+
+func (p *pair) countGuess() {
+	p.failures++
+	p.last = time.Now()
+}
+
+func (p *pair) reset() { p.failures, p.unchecked = 0, "" }
 
 // class returns the list of idle pairs that the pair belongs to: 1 if its logins are delayed,
 // otherwise 0.

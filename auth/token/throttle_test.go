@@ -202,3 +202,49 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 		}
 	})
 }
+
+// abandon makes a login that ends before its password is checked, and returns how long it had to wait.
+func abandon(t *testing.T, th *Throttle, password string) time.Duration {
+	t.Helper()
+	begun := time.Now()
+	a, err := th.Enter(t.Context(), "app", "10.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.Try()
+	a.Unchecked(password)
+	a.Leave()
+	return time.Since(begun)
+}
+
+func TestThrottle_uncheckedRetriesAreNotFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := NewThrottle()
+		for _, password := range []string{"old", "new"} {
+			for range 50 {
+				abandon(t, th, password)
+			}
+			if _, err := try(t, th, "app", "10.0.0.1", true); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if failed, waited, refused := th.Counts(); failed+waited+refused != 0 {
+			t.Errorf("%d failed, %d waited, %d refused", failed, waited, refused)
+		}
+	})
+}
+
+// Canceled guesses have the same delays as those in TestThrottle_delays.
+func TestThrottle_uncheckedGuessesAreDelayed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := NewThrottle()
+		for i, want := range []int64{0, 0, 0, 100, 200, 400, 800, 1600, 3200} {
+			if waited := abandon(t, th, fmt.Sprint("guess", i)); waited.Milliseconds() != want {
+				t.Errorf("guess %d waited %v, want %d ms", i+1, waited, want)
+			}
+		}
+		if failed, _, _ := th.Counts(); failed != 8 {
+			t.Errorf("%d failed, want all but one of 9", failed)
+		}
+	})
+}
