@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"net/url"
+	"slices"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -58,7 +59,10 @@ func callerSerial(ctx context.Context) []byte {
 // callerOf returns who requests a certificate, with the quotas that limit that user.
 func (c *certificates) callerOf(ctx context.Context, r *conclavepb.IssueRequest) (by ledger.Caller, err error) {
 	by = ledger.Caller{Name: c.callerName(ctx), Serial: callerSerial(ctx)}
-	by.Within, err = c.backend.AuthView().Quotas(by.Name, r)
+	view := c.backend.AuthView()
+	user := view.User(by.Name)
+	by.Limited = view.Enabled() && user != nil && !slices.Contains(user.Roles(), auth.Root)
+	by.Within, err = view.Quotas(by.Name, r)
 	if err != nil || len(by.Within) == 0 || r.GetProfile() != "server" {
 		return by, err
 	}

@@ -47,9 +47,14 @@ type LevelCluster interface {
 // storesOrigins reports whether all members understand the commands of ledger.OriginLevel.
 func storesOrigins(c Cluster) bool { return hasLevel(c, ledger.OriginLevel) }
 
-func hasLevel(c Cluster, level uint32) bool {
-	l, ok := c.(LevelCluster)
-	return ok && l.Level() >= level
+func hasLevel(c Cluster, level uint32) bool { return levelOf(c) >= level }
+
+// levelOf returns the cluster's feature level, 0 if it is not known.
+func levelOf(c Cluster) uint32 {
+	if l, ok := c.(LevelCluster); ok {
+		return l.Level()
+	}
+	return 0
 }
 
 // errJustFormed is the error of the certificate service before Attach.

@@ -103,6 +103,11 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 			return nil, err
 		}
 	}
+	if by.Limited {
+		if err := c.Ledger().CheckShare(truncateName(by.Name), levelOf(c), r.Now.Unix()); err != nil {
+			return nil, err
+		}
+	}
 	cert, err := ring.cas.client.Issue(r)
 	if err != nil {
 		return nil, err

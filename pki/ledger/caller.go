@@ -6,6 +6,8 @@ import pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 type Caller struct {
 	// Name is the user's name, empty if the user is unknown.
 	Name string
+	// Limited is set for a user without the role root, to whom View.CheckShare applies.
+	Limited bool
 	// Within are the quotas of a user who may issue only some certificates. At least one must not be
 	// exhausted.
 	Within []*pb.Quota

@@ -9,7 +9,7 @@ import (
 )
 
 // grace is how long an expired certificate stays in the inventory, in seconds. It is more than
-// the clocks of proposing members can differ.
+// the clocks of proposing members can differ. See trim for the exception.
 const grace = 24 * 60 * 60
 
 // Ledger applies commands. It is not safe for concurrent use. Readers use Views.
@@ -155,11 +155,13 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 		added, err := l.recordLogin(r, now)
 		return dropped || added, err
 	}
+	used := l.current().usageFor(r, now)
+	dropped = l.trim(used.trimmable, now) || dropped
 	if have := len(l.current().issued); have+len(list) > maxIssued {
 		// Dropped records stay dropped: every member has dropped the same.
 		return dropped, reject("inventory is full with %d certificates; wait until some have expired", have)
 	}
-	if err := l.checkQuotas(r, now); err != nil {
+	if err := checkQuotas(r, used); err != nil {
 		return dropped, err
 	}
 	l.revokeLate(list, now)

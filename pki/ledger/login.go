@@ -231,8 +231,6 @@ func (l *Ledger) dropLogin(i *pb.Issued) {
 	delete(d.issued, serial)
 	l.changes.issued[serial], d.tally = nil, nil
 	if d.revoked[serial] != nil {
-		copyOnce(&d.revoked, &l.owned.revoked)
-		delete(d.revoked, serial)
-		l.changes.revoked[serial] = nil
+		l.dropRevocation(serial)
 	}
 }

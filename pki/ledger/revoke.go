@@ -204,12 +204,16 @@ func (l *Ledger) dropRevoked(now int64) (earliest int64, dropped bool) {
 		expired = expired[:min(len(expired), max(len(l.current().revoked)-keptRevoked, 0))]
 	}
 	for _, r := range expired {
-		d := l.openDraft()
-		copyOnce(&d.revoked, &l.owned.revoked)
-		delete(d.revoked, string(r.GetSerial()))
-		l.changes.revoked[string(r.GetSerial())] = nil
+		l.dropRevocation(string(r.GetSerial()))
 	}
 	return earliest, len(expired) > 0
+}
+
+func (l *Ledger) dropRevocation(serial string) {
+	d := l.openDraft()
+	copyOnce(&d.revoked, &l.owned.revoked)
+	delete(d.revoked, serial)
+	l.changes.revoked[serial] = nil
 }
 
 // hasSurplus reports whether dropRevoked has revocations to remove that it kept earlier.

@@ -66,9 +66,7 @@ func (v *View) Members() []*pb.CertifiedMember {
 
 // Issued returns the inventory, ordered by expiry and then serial number.
 func (v *View) Issued() []*pb.Issued {
-	return slices.SortedFunc(maps.Values(v.orEmpty().issued), func(a, b *pb.Issued) int {
-		return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), bytes.Compare(a.GetSerial(), b.GetSerial()))
-	})
+	return slices.SortedFunc(maps.Values(v.orEmpty().issued), byExpiry)
 }
 
 // Record returns the inventory's record of a certificate, nil if there is none.

@@ -16,7 +16,7 @@ import (
 
 // NewestLevel is the highest feature level that this program understands. Each version that adds a
 // kind of request, or changes the meaning of one, raises it by one.
-const NewestLevel = 7
+const NewestLevel = 8
 
 // FirstLevel is the level until a log entry raises it.
 const FirstLevel = 1

@@ -1,0 +1,64 @@
+package ledger
+
+import pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+
+const (
+	// The inventory is nearly full with nearlyFull records. If there are login rules, it is also nearly full
+	// with nearlyFullForLogins records that are not from logins.
+	nearlyFull          = 60_000
+	nearlyFullForLogins = 40_000
+
+	// maxUnexpired bounds the unexpired certificates of one caller, including revoked ones.
+	maxUnexpired = 30_000
+	// smallShare replaces maxUnexpired while unexpired certificates nearly fill the inventory.
+	smallShare = 256
+	// untrimmedShare bounds all records of one caller in a nearly full inventory, below trimLevel.
+	untrimmedShare = 10_000
+)
+
+// occupancy counts records of the inventory.
+type occupancy struct{ all, logins, own int }
+
+func (o *occupancy) add(i *pb.Issued, caller string) {
+	o.all++
+	switch {
+	case i.GetLogin() != nil:
+		o.logins++
+	case i.GetBy() == caller:
+		o.own++
+	}
+}
+
+func (v *View) nearlyFullWith(o occupancy) bool {
+	return o.all >= nearlyFull || len(v.rules) > 0 && o.all-o.logins >= nearlyFullForLogins
+}
+
+// CheckShare returns an error that wraps ErrRejected if another certificate for a caller would take space that
+// others need. It covers what quotas do not: revoked certificates, several callers together, and an inventory that
+// is not trimmed at this feature level. It runs before the log, so concurrent requests can exceed its limits.
+func (v *View) CheckShare(caller string, level uint32, now int64) error {
+	if len(v.orEmpty().issued) < maxUnexpired {
+		return nil
+	}
+	var stored, unexpired occupancy
+	for _, i := range v.issued {
+		if i.GetNotAfter() >= now-grace { // the next command drops the others
+			stored.add(i, caller)
+		}
+		if i.GetNotAfter() >= now {
+			unexpired.add(i, caller)
+		}
+	}
+	switch {
+	case unexpired.own >= maxUnexpired:
+		return reject("%q has requested %d certificates that have not expired, including revoked ones: "+
+			"wait until some expire, or ask an administrator to issue the certificate", caller, unexpired.own)
+	case v.nearlyFullWith(unexpired) && unexpired.own >= smallShare:
+		return reject("the inventory is nearly full, and %q has requested %d certificates that have not expired: "+
+			"wait until some expire, or ask an administrator to issue the certificate", caller, unexpired.own)
+	case level < trimLevel && v.nearlyFullWith(stored) && stored.own >= untrimmedShare:
+		return reject("the inventory is nearly full, and %q has requested %d of its certificates: "+
+			"to drop expired ones sooner, run conclave upgrade finish", caller, stored.own)
+	}
+	return nil
+}
