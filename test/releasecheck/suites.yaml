@@ -156,6 +156,24 @@
   run: go test ./test/cluster -run '^TestCluster_heavyRequests$' -heavybatches 48
   check: {lane: main, limit: 10m}
 
+- name: overload
+  group: soak
+  about: No mix of client loads takes down a member with 512 MiB and 1,024 descriptors; SYSTEM=etcd compares (15 minutes)
+  run: |
+    [ "$SYSTEM" != etcd ] || make interop-programs
+    go test ./test/overload -timeout 0 -run '^TestOverload$' \
+      -system $SYSTEM -seed $SEED -duration $DURATION -data-mb $DATA_MB -loads "$LOADS"
+  sizes: {SYSTEM: conclave, SEED: 0, DURATION: 10m, DATA_MB: 300, LOADS: ""}
+  # It keeps all processors busy, so it runs alone.
+  check: {lane: first, limit: 30m}
+
+- name: overload-short
+  group: soak
+  about: Every load of the overload suite, once
+  run: go test ./test/overload -timeout 15m -run '^TestOverload$' -system conclave -seed $SEED
+  sizes: {SEED: 1}
+  check: {lane: first, limit: 15m}
+
 - name: recoveries
   group: soak
   about: Recovery after two of three disks are destroyed under load

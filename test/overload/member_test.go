@@ -1,0 +1,175 @@
+package overload_test
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+const (
+	memoryLimit     = 512 << 20
+	descriptorLimit = 1024
+)
+
+// member is a process with limits, which is restarted when it exits.
+type member struct {
+	testproc.URLs
+	t       *testing.T
+	name    string
+	dir     string
+	output  string // the beginning of the paths of its log and its profiles
+	cgroup  string // empty if the memory limit is not enforced
+	nearing chan struct{}
+	running sync.WaitGroup
+
+	// These are valid when nothing is running.
+	exits, peakMemory, peakDescriptors int
+}
+
+func newMember(t *testing.T, name, outputDir string) *member {
+	urls, err := testproc.NewURLs("https")
+	must(t, err)
+	m := &member{
+		URLs: urls, t: t, name: name, dir: t.TempDir(), output: filepath.Join(outputDir, name),
+		nearing: make(chan struct{}, 1),
+	}
+	if *enforce {
+		if m.cgroup, err = newCgroup(t, m.dir); err != nil {
+			m.logf("gets GOMEMLIMIT instead of a cgroup: %v", err)
+		}
+	}
+	t.Cleanup(m.running.Wait)
+	return m
+}
+
+func (m *member) dataDir() string { return filepath.Join(m.dir, "data") }
+
+func (m *member) logf(format string, args ...any) {
+	m.t.Logf("%s %s: %s", time.Now().Format(time.TimeOnly), m.name, fmt.Sprintf(format, args...))
+}
+
+// command sets the limits before the program starts, because it reads them only then.
+func (m *member) command(argv []string) *exec.Cmd {
+	limitMemory := `echo $$ >"$CGROUP/cgroup.procs" && unset GOMEMLIMIT`
+	if m.cgroup == "" {
+		limitMemory = fmt.Sprint("export GOMEMLIMIT=", memoryLimit)
+	}
+	script := fmt.Sprintf(`%s && ulimit -n %d && exec "$@"`, limitMemory, descriptorLimit)
+	cmd := exec.Command("sh", append([]string{"-c", script, m.name}, argv...)...)
+	cmd.Dir = m.dir
+	cmd.Env = append(testproc.Environ(), "CGROUP="+m.cgroup)
+	return cmd
+}
+
+// supervise keeps the program running until ctx is done.
+func (m *member) supervise(ctx context.Context, argv []string) {
+	for ctx.Err() == nil {
+		p, err := testproc.Start(m.command(argv), m.output+".log")
+		if err != nil {
+			m.t.Error(err)
+			return
+		}
+		err = m.monitor(ctx, p)
+		p.Kill()
+		if err != nil {
+			m.exits++
+			m.logf("%v", err)
+			wait.For(ctx, time.Second)
+		}
+	}
+}
+
+// monitor returns an error as soon as the process exits or passes its memory limit.
+func (m *member) monitor(ctx context.Context, p *testproc.Process) error {
+	memory := 0
+	profileAt := memoryLimit * 7 / 10
+	for range wait.Every(ctx, 25*time.Millisecond) {
+		if !p.Running() {
+			return fmt.Errorf("exited (%v) after it had used %d MiB", p.Cmd.ProcessState, memory>>20)
+		}
+		memory = max(memory, anonymousMemory(p.Pid()))
+		m.peakMemory = max(m.peakMemory, memory)
+		m.peakDescriptors = max(m.peakDescriptors, openDescriptors(p.Pid()))
+		if memory > memoryLimit {
+			return fmt.Errorf("passed its limit with %d MiB, and was killed", memory>>20)
+		}
+		if memory > profileAt {
+			profileAt = memory + memoryLimit/20
+			wait.Signal(m.nearing)
+		}
+	}
+	return nil
+}
+
+var rssAnon = regexp.MustCompile(`RssAnon:\s*(\d+) kB`)
+
+// anonymousMemory leaves out the mapped database, whose pages the kernel can reclaim. It is 0 after an exit.
+func anonymousMemory(pid int) int {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	match := rssAnon.FindSubmatch(status)
+	if match == nil {
+		return 0
+	}
+	kib, _ := strconv.Atoi(string(match[1]))
+	return kib << 10
+}
+
+func openDescriptors(pid int) int {
+	dir := fmt.Sprintf("/proc/%d/fd", pid)
+	if info, err := os.Stat(dir); err == nil && info.Size() > 0 {
+		return int(info.Size()) // recent kernels report the number, which is much cheaper
+	}
+	entries, _ := os.ReadDir(dir)
+	return len(entries)
+}
+
+// saveProfiles saves a heap profile whenever the member comes nearer to its limit.
+func (m *member) saveProfiles(ctx context.Context, root *tls.Config) {
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: root}, Timeout: 10 * time.Second}
+	defer client.CloseIdleConnections()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(2 * time.Second):
+			download(client, m.ClientURL+"/version") // keeps a connection, since a full member accepts none
+		case <-m.nearing:
+			path := m.output + time.Now().Format("-150405.000") + ".heap"
+			profile, err := download(client, m.ClientURL+"/debug/pprof/heap")
+			if err == nil {
+				err = os.WriteFile(path, profile, 0o600)
+			}
+			if err != nil {
+				m.logf("is near its limit; no heap profile: %v", err)
+			} else {
+				m.logf("is near its limit; saved %s", filepath.Base(path))
+			}
+		}
+	}
+}
+
+func download(client *http.Client, url string) ([]byte, error) {
+	resp, err := client.Get(url)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, errors.New(resp.Status)
+	}
+	return io.ReadAll(resp.Body)
+}

@@ -1,0 +1,67 @@
+package overload
+
+import "fmt"
+
+// Count says how many of some checks failed.
+type Count struct{ Failed, Total int }
+
+func (c Count) String() string { return fmt.Sprintf("%d of %d", c.Failed, c.Total) }
+
+func (c *Count) record(ok bool) {
+	c.Total++
+	if !ok {
+		c.Failed++
+	}
+}
+
+func (c *Count) add(other Count) {
+	c.Failed += other.Failed
+	c.Total += other.Total
+}
+
+// Result is what the clients observed. Whoever runs the members must check their exits and their memory.
+type Result struct {
+	Durable   Count // acknowledged writes, counted once for each member that could be read
+	Leases    Count
+	Events    Count
+	Status    Count
+	Health    Count
+	Recovered Count // members
+	Writes    Count // of the well-behaved user; an overloaded member may delay or refuse them
+
+	Other []string // broken promises that have no row
+}
+
+// Row is a line of the published table.
+type Row struct {
+	Title    string
+	Count    Count
+	promised bool
+}
+
+// Rows returns the counts with their titles.
+func (r *Result) Rows() []Row {
+	return []Row{
+		{"Acknowledged writes lost, summed over the members", r.Durable, true},
+		{"Leases lost", r.Leases, true},
+		{"Watch events missed", r.Events, true},
+		{"Status requests failed", r.Status, true},
+		{"Health checks failed", r.Health, true},
+		{"Members that did not recover", r.Recovered, true},
+		{"Writes of the well-behaved client failed", r.Writes, false},
+	}
+}
+
+// Problems returns the promises that were broken, or that could not be checked.
+func (r *Result) Problems() (problems []string) {
+	for _, row := range r.Rows() {
+		if row.promised && (row.Count.Failed > 0 || row.Count.Total == 0) {
+			problems = append(problems, fmt.Sprintf("%s: %v", row.Title, row.Count))
+		}
+	}
+	return append(problems, r.Other...)
+}
+
+func (r *Result) problemf(format string, args ...any) {
+	r.Other = append(r.Other, fmt.Sprintf(format, args...))
+}
