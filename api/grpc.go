@@ -140,7 +140,7 @@ func newLoop(o Options, i *interceptor, enc *accountingCodec, closed func(net.Ad
 		MaxMessage: o.MaxRequestBytes + grpcOverhead, MaxCalls: o.MaxStreams, MaxHeaders: listener.MaxHeaderList,
 		Workers: streamWorkers, PrefaceTimeout: o.HandshakeTimeout, CloseTimeout: drainCloseTimeout,
 		Pings: o.pings(), ClientPings: o.pingPolicy(),
-		Closed: closed,
+		Closed: closed, Memory: requestMemory(o, i.shares),
 		Panicked: func(v any) {
 			o.Log.Error().Str("panic", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("an HTTP handler panicked")
 		},

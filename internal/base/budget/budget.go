@@ -13,14 +13,16 @@ type Kind uint8
 const (
 	Connections Kind = iota // with their handshakes and buffers
 	Streams                 // streaming calls and watches
-	Requests                // from their first byte until their handler returns
+	Requests                // from their admission until their handler returns
 	Responses               // from when they are built until they are sent
 	Events                  // of watches, until they are sent
+	Queued                  // requests that have arrived, in part or in full, and are not admitted yet
+	Elements                // of admitted requests that are much larger decoded than encoded
 	Kinds                   // the number of kinds
 )
 
 func (k Kind) String() string {
-	return [Kinds]string{"connections", "streams", "requests", "responses", "events"}[k]
+	return [Kinds]string{"connections", "streams", "requests", "responses", "events", "queued", "elements"}[k]
 }
 
 // A Client is a user, or the address of clients without a name.

@@ -137,7 +137,8 @@ func (b *Budget) fits(a account, size int64) bool { return b.held[a]+size <= b.s
 
 // allowsOversize is the third rule of the package comment. It excludes the kinds that a client may keep forever.
 func (b *Budget) allowsOversize(a account, size int64) bool {
-	if a.kind == Connections || a.kind == Streams || b.kinds[a.kind].oversize > 0 {
+	excluded := a.kind == Connections || a.kind == Streams || a.kind == Queued
+	if excluded || b.kinds[a.kind].oversize > 0 {
 		return false
 	}
 	return size > b.share(a) && size <= b.Largest() && b.hasRoomFor(size)

@@ -22,8 +22,6 @@ type call struct {
 	canceled atomic.Bool                // the call was canceled, or has ended
 
 	// A unary call.
-	body    []byte // what came of a message that takes several frames
-	unread  int    // bytes of the stream's window that the client does not have back
 	message any
 	info    *grpc.UnaryServerInfo
 	handler grpc.UnaryHandler
@@ -31,17 +29,23 @@ type call struct {
 	stream *stream // nil for a unary call
 
 	// Under conn.mu.
-	expires   int64           // the age of the connection at which the stream is reset; 0: never
-	received  bool            // the client sends no more
-	running   bool            // a handler has to end
-	counted   bool            // among conn.abandoned
-	opened    bool            // the headers of the response were sent
-	window    int64           // bytes that the client takes on this stream
-	pending   mem.BufferSlice // messages that wait for a window
-	taken     int             // bytes of the first one that were sent
-	left      int             // bytes of all that were not
-	hasStatus bool            // the call ends with status when everything else is sent
-	status    *status.Status
+	body       []byte          // what came of a unary message that takes several frames, or waits
+	waiter     *waiter         // nil unless the message waits for memory
+	unread     int             // bytes of the stream's window that the client does not have back; negative: it has more
+	receivedAt uint32          // the last progress of the request, in conn.checks
+	sentAt     uint32          // the same for pending
+	expires    int64           // the age of the connection at which the stream is reset; 0: never
+	received   bool            // the client sends no more
+	running    bool            // a handler has to end
+	counted    bool            // among conn.abandoned
+	opened     bool            // the headers of the response were sent
+	window     int64           // bytes that the client takes on this stream
+	pending    mem.BufferSlice // messages that wait for a window
+	taken      int             // bytes of the first one that were sent
+	left       int             // bytes of all that were not
+	hasStatus  bool            // the call ends with status when everything else is sent
+	status     *status.Status
+	callMemory
 }
 
 // cancelable is the ordinary context behind a call.
@@ -104,16 +108,17 @@ func (c *call) cancel() {
 }
 
 // begin starts a call whose headers are there. ended: the client sends nothing more.
-func (c *call) begin(ended bool) error {
-	if c.request.plain != nil || c.request.method.stream != nil {
+func (c *call) begin(ended bool) {
+	switch {
+	case c.request.streams():
 		c.openStream()
-		return nil
+	case ended:
+		c.fail(errNoMessage)
 	}
-	if ended {
-		return c.decode(nil)
-	}
-	return nil
 }
+
+// open reports whether the stream has neither ended nor been reset. conn.mu is held.
+func (c *call) open() bool { return c.conn.calls[c.id] == c }
 
 func (c *call) run() {
 	if c.stream != nil {

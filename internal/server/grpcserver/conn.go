@@ -61,13 +61,16 @@ type conn struct {
 	controlFramesAt    uint64 // what was sent before the first of them
 	controlFramesSince int64  // when the first of them came
 	output
+	connMemory
+	checker
 }
 
 func newConn(s *Server, nc net.Conn, who credentials.AuthInfo) *conn {
 	c := &conn{Server: s, net: nc, born: time.Now(), calls: make(map[uint32]*call)}
 	c.base = peer.NewContext(context.Background(), &peer.Peer{Addr: nc.RemoteAddr(), LocalAddr: nc.LocalAddr(), AuthInfo: who})
 	c.output.init(&c.mu)
-	c.headers.init(s.opts.MaxHeaders)
+	c.initMemory()
+	c.headers.init(s.opts.MaxHeaders, c.reserveHeaders)
 	c.reader = bufio.NewReaderSize(source{c}, readBuffer)
 	c.framer = http2.NewFramer(&c.out, c.reader)
 	c.framer.SetReuseFrames()
@@ -182,7 +185,7 @@ func (c *conn) sendSettings() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	settings := []http2.Setting{
-		{ID: http2.SettingInitialWindowSize, Val: streamWindow},
+		{ID: http2.SettingInitialWindowSize, Val: uint32(c.receiveWindow)},
 		{ID: http2.SettingMaxHeaderListSize, Val: c.opts.MaxHeaders},
 	}
 	if c.opts.MaxCalls < 1<<32-1 {
@@ -303,6 +306,8 @@ func (c *conn) removeCall(call *call) {
 	if call.running {
 		call.counted = true
 		c.abandoned++
+	} else {
+		call.releaseMemory()
 	}
 	delete(c.calls, call.id)
 	if call.stream != nil {
@@ -320,6 +325,7 @@ func (c *conn) handlerReturned(call *call) {
 	if call.counted {
 		call.counted = false
 		c.abandoned--
+		call.releaseMemory()
 		c.eased.Broadcast()
 	}
 }
@@ -396,7 +402,7 @@ func (c *conn) cancelAll() error {
 	defer c.mu.Unlock()
 	c.ended = true
 	reason := c.reason
-	for _, t := range []*time.Timer{c.keepaliveTimer, c.expiry} {
+	for _, t := range []*time.Timer{c.keepaliveTimer, c.expiry, c.checkTimer} {
 		if t != nil {
 			t.Stop()
 		}
@@ -405,5 +411,8 @@ func (c *conn) cancelAll() error {
 	for _, call := range c.calls {
 		c.abandon(call)
 	}
+	c.trimPools()
+	c.headerBuffers.Release()
+	c.writeBuffers.Release()
 	return reason
 }

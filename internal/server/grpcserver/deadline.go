@@ -41,7 +41,7 @@ func parseTimeout(s string) (time.Duration, error) {
 
 // setTimeout sets the deadline of a call. It returns the refusal that takes precedence: that of the
 // other headers, or that of the timeout.
-func (c *call) setTimeout(timeout string, refused *refusal) *refusal {
+func (c *call) setTimeout(timeout string, refused *rejection) *rejection {
 	d, err := parseTimeout(timeout)
 	switch {
 	case refused.badHeaders():

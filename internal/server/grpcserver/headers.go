@@ -21,7 +21,8 @@ const (
 type headerReader struct {
 	decoder *hpack.Decoder
 	limit   uint32
-	known   []*request // by their last use, the latest first
+	reserve func(bytes int64) error // counts the memory of an incomplete block
+	known   []*request              // by their last use, the latest first
 
 	// Of the present block.
 	fields   []hpack.HeaderField // all but the timeout, which is another one for each call
@@ -29,10 +30,11 @@ type headerReader struct {
 	timed    bool // there is a timeout, even if it is empty
 	size     uint32
 	tooLarge bool
+	bytes    int64 // the memory that its call keeps alive
 }
 
-func (h *headerReader) init(limit uint32) {
-	h.limit = limit
+func (h *headerReader) init(limit uint32, reserve func(int64) error) {
+	h.limit, h.reserve = limit, reserve
 	h.decoder = hpack.NewDecoder(tableSize, h.add)
 	h.decoder.SetMaxStringLength(int(limit))
 }
@@ -66,6 +68,9 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 		if ended {
 			break
 		}
+		if err := h.reserve(2 * (int64(taken) + int64(h.size))); err != nil { // in buffers that double
+			return err
+		}
 		next, err := more() // a CONTINUATION, or an error: the framer sees to it
 		if err != nil {
 			return err
@@ -84,6 +89,7 @@ func (h *headerReader) read(f *http2.HeadersFrame, more func() (http2.Frame, err
 
 // request returns the meaning of the fields: the remembered one if they came before.
 func (h *headerReader) request(parse func([]hpack.HeaderField) *request) *request {
+	h.bytes = int64(h.size)
 	for i, r := range h.known {
 		if slices.Equal(r.fields, h.fields) { // fast: the strings are mostly the very same
 			copy(h.known[1:i+1], h.known[:i])
@@ -92,7 +98,9 @@ func (h *headerReader) request(parse func([]hpack.HeaderField) *request) *reques
 		}
 	}
 	r := parse(slices.Clone(h.fields))
+	h.bytes *= copies
 	if h.size > maxKnownSize {
+		h.fields = nil
 		return r
 	}
 	h.known = slices.Insert(h.known, 0, r)

@@ -42,6 +42,7 @@ func (c *call) unmarshal(b []byte, v any) (err error) {
 		if b, err = c.decompress(format, b); err != nil {
 			return err
 		}
+		c.decompressed(len(b))
 	}
 	if o := &c.conn.opts; o.Decode != nil {
 		err = o.Decode(b, v)

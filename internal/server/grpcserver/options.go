@@ -1,15 +1,20 @@
 package grpcserver
 
 import (
+	"context"
 	"net"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
-// Options configure a Server. All fields but Append, Decode, Closed and Panicked are required.
+// Options configure a Server. All fields but Append, Decode, Closed, Panicked and Memory are required.
 type Options struct {
 	Unary  grpc.UnaryServerInterceptor
 	Stream grpc.StreamServerInterceptor
@@ -39,10 +44,29 @@ type Options struct {
 
 	Pings       keepalive.ServerParameters // only Time and Timeout
 	ClientPings keepalive.EnforcementPolicy
+
+	Memory MemoryOptions
+}
+
+// MemoryOptions bound the memory of all calls together. Without a Budget, there is no such bound.
+type MemoryOptions struct {
+	Budget *budget.Budget
+	// Client returns whose memory a call or a connection uses. It must not block.
+	Client func(context.Context) budget.Client
+	// Timeout is how long calls wait for memory while none of them gets any.
+	Timeout time.Duration
+	// Exhausted is the status of a call that gets no memory. Its handler has not run.
+	Exhausted *status.Status
+	Refused   refusal.Reporter
+
+	// Blocking reports whether a unary method may wait indefinitely. Its calls count as streams. nil: none does.
+	Blocking func(method string) bool
+	// Paced has the streaming methods whose handlers deal with slow readers themselves.
+	Paced []string
 }
 
 const (
-	// streamWindow is how much a client may send on a stream before a handler reads it.
+	// streamWindow is the most that a client may send on a stream before the server asks for it; see windowFor.
 	streamWindow = 2 << 20
 	// connWindow is the same for a connection.
 	connWindow = 2 * streamWindow

@@ -28,6 +28,7 @@ type output struct {
 	ackTimer *time.Timer // sends them
 	volume   int         // bytes of messages since the last response to a ping
 	spare    buffer      // the array of the last write
+	inWrite  int         // the size of the array that is being written
 	soon     bool        // a goroutine that writes was started
 	writing  bool        // by some goroutine
 	closing  bool        // the connection ends after the last write
@@ -135,16 +136,19 @@ func (c *conn) send(call *call, data encoded) {
 	c.openResponse(call)
 	n := len(data.short)
 	oneFrame := n > 0 && n <= c.frame && int64(n) <= min(c.window, call.window)
-	if oneFrame && call.left == 0 && len(c.out) < maxOutput {
+	if oneFrame && call.left == 0 && len(c.out) < min(maxOutput, c.receiveWindow) {
 		c.out = append(appendFrame(c.out, n, http2.FrameData, 0, call.id), data.short...)
 		c.window -= int64(n)
 		call.window -= int64(n)
 		c.volume += n
 		c.sent++
+		c.dataSentAt = c.checks
 		return
 	}
 	if call.left == 0 {
 		c.blocked = append(c.blocked, call)
+		call.sentAt = c.checks
+		c.checkSoon()
 	}
 	call.left += data.size()
 	if data.long != nil {
@@ -210,8 +214,13 @@ func (c *conn) fill() {
 		moved = false
 		waiting := c.blocked
 		c.blocked = c.blocked[:0]
-		for _, call := range waiting {
-			if n := int(min(int64(call.left), int64(c.frame), c.window, call.window)); n > 0 {
+		for i, call := range waiting {
+			if len(c.out) >= maxFill { // the others come first next time
+				c.blocked = append(waiting[i:], c.blocked...)
+				clear(waiting[:i])
+				return
+			}
+			if n := int(min(int64(call.left), int64(c.frame), maxFill, c.window, call.window)); n > 0 {
 				c.sendPart(call, n)
 				moved = true
 			}
@@ -220,9 +229,6 @@ func (c *conn) fill() {
 				c.blocked = append(c.blocked, call)
 			case call.hasStatus:
 				c.sendStatus(call, call.status, http.StatusOK)
-			}
-			if call.stream != nil && call.left <= maxUnsent {
-				call.stream.room.notify()
 			}
 		}
 		clear(waiting[len(c.blocked):])
@@ -237,6 +243,7 @@ func (c *conn) sendPart(call *call, n int) {
 	call.window -= int64(n)
 	c.volume += n
 	call.left -= n
+	call.sentAt, c.dataSentAt = c.checks, c.checks
 	for n > 0 {
 		first := call.pending[0]
 		take := min(n, first.Len()-call.taken)
@@ -247,6 +254,12 @@ func (c *conn) sendPart(call *call, n int) {
 			call.pending[0] = nil
 			call.pending, call.taken = call.pending[1:], 0
 		}
+	}
+	if call.left == 0 {
+		c.lower(&call.unsent, 0)
+	}
+	if call.stream != nil && call.left <= maxUnsent {
+		call.stream.room.notify()
 	}
 }
 
@@ -276,9 +289,14 @@ func (c *conn) flush() {
 		}
 		b := c.out
 		c.out, c.spare = c.spare[:0], nil
+		c.inWrite = cap(b)
+		if c.inWrite > idleBuffer {
+			c.checkSoon()
+		}
 		c.mu.Unlock()
 		_, err := c.net.Write(b)
 		c.mu.Lock()
+		c.inWrite = 0
 		if cap(b) <= 2*maxFill {
 			c.spare = b
 		}

@@ -125,15 +125,13 @@ func (x *exchange) take(p []byte) (int, error) {
 	if x.closed {
 		return 0, http.ErrBodyReadAfterClose
 	}
-	if x.expects && !s.opened && c.calls[s.id] == s.call {
+	if x.expects && !s.opened && s.open() {
 		x.expects = false
 		c.out = appendHeaders(c.out, s.id, httpStatus(c.answers.begin(nil), http.StatusContinue), c.frame, false)
 		c.flushSoon()
 	}
 	n := copy(p, s.in)
-	if s.in = s.in[n:]; len(s.in) == 0 {
-		s.in = nil
-	}
+	s.consume(n)
 	if s.releaseWindow(len(s.in)) {
 		c.flushSoon()
 	}
@@ -233,7 +231,7 @@ func (x *exchange) start(body []byte) {
 	s, c := x.s, x.s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.calls[s.id] == s.call {
+	if s.open() {
 		s.opened = true
 		c.sent++
 		c.out = appendHeaders(c.out, s.id, plainFields(httpStatus(c.answers.begin(nil), x.code), h), c.frame, false)

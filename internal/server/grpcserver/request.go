@@ -30,13 +30,16 @@ type request struct {
 	compressor encoding.Compressor // for both directions; nil without an encoding
 
 	malformed bool // not HTTP/2
-	refused   *refusal
+	refused   *rejection
 }
 
 const grpcType = "application/grpc"
 
 // usual reports whether the headers of the response are those that responseHeaders abbreviates.
 func (r *request) usual() bool { return r.subtype == "" && r.compressor == nil }
+
+// streams reports whether a request that is not refused needs a stream.
+func (r *request) streams() bool { return r.plain != nil || r.method.stream != nil }
 
 func (r *request) contentType() string {
 	if r.subtype == "" {
@@ -45,14 +48,14 @@ func (r *request) contentType() string {
 	return grpcType + "+" + r.subtype
 }
 
-// A refusal rejects a request that is not a call of a method.
-type refusal struct {
+// A rejection is the response to a request that is not a call of a method.
+type rejection struct {
 	http int // the status of HTTP
 	why  *status.Status
 }
 
-func refuse(http int, code codes.Code, format string, args ...any) *refusal {
-	return &refusal{http, status.Newf(code, format, args...)}
+func refuse(http int, code codes.Code, format string, args ...any) *rejection {
+	return &rejection{http, status.Newf(code, format, args...)}
 }
 
 // pseudo are the pseudo-header fields of a request (RFC 9113, 8.3.1).
@@ -63,7 +66,7 @@ type pseudo struct{ method, scheme, path, authority string }
 func (c *conn) parse(fields []hpack.HeaderField) *request {
 	r := &request{fields: fields, ctx: c.base}
 	var p pseudo
-	var badValue *refusal
+	var badValue *rejection
 	md := make(metadata.MD, len(fields))
 	for i, f := range fields {
 		ok := validField(f)
@@ -109,7 +112,7 @@ func (c *conn) parse(fields []hpack.HeaderField) *request {
 }
 
 // find sets the method that is called, and the compressor.
-func (c *conn) find(r *request, path string) *refusal {
+func (c *conn) find(r *request, path string) *rejection {
 	if r.method = c.methods[path]; r.method != nil {
 		if r.compressor = encoding.GetCompressor(r.encoding); r.compressor == nil && r.encoding != "" {
 			return refuse(http.StatusOK, codes.Unimplemented, "grpc: Decompressor is not installed for grpc-encoding %q", r.encoding)
@@ -166,7 +169,7 @@ func validField(f hpack.HeaderField) bool {
 }
 
 // note adds a field to the metadata, unless it is gRPC's own.
-func (r *request) note(md metadata.MD, f hpack.HeaderField) *refusal {
+func (r *request) note(md metadata.MD, f hpack.HeaderField) *rejection {
 	value := f.Value
 	switch {
 	case f.Name == "grpc-encoding":
@@ -225,7 +228,8 @@ func (c *conn) handleHeaders(f *http2.HeadersFrame) error {
 		call.refuse(refused)
 		return nil
 	}
-	return call.begin(ended)
+	call.begin(ended)
+	return nil
 }
 
 // with returns a copy of r that has one more field.
@@ -236,12 +240,12 @@ func (r *request) with(f hpack.HeaderField) *request {
 }
 
 // badHeaders reports whether a request is refused before it counts as a stream.
-func (r *refusal) badHeaders() bool {
+func (r *rejection) badHeaders() bool {
 	return r != nil && (r.http == http.StatusBadRequest || r.http == http.StatusUnsupportedMediaType)
 }
 
 // accept adds a stream, and reports whether it did. invalid is the stream error of its headers.
-func (c *conn) accept(call *call, invalid error, refused *refusal) (bool, error) {
+func (c *conn) accept(call *call, invalid error, refused *rejection) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if call.id <= c.last {
@@ -261,6 +265,9 @@ func (c *conn) accept(call *call, invalid error, refused *refusal) (bool, error)
 	}
 	call.window = c.firstWindow
 	c.calls[call.id] = call
+	if refused == nil && !call.reserve(c.headers.bytes) {
+		return false, nil
+	}
 	if !call.deadline.IsZero() {
 		c.resetAt(call, call.deadline)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -24,7 +25,8 @@ type Server struct {
 	workers atomic.Int64
 	stopped chan struct{}
 
-	sweeper sweeper
+	receiveWindow int // of a new stream
+	sweeper       sweeper
 
 	mu       sync.Mutex
 	conns    map[*conn]struct{}
@@ -38,11 +40,14 @@ type method struct {
 	unary   *grpc.MethodDesc
 	stream  *grpc.StreamDesc
 	info    *grpc.StreamServerInfo
+
+	blocking, paced bool // see MemoryOptions
 }
 
 // New returns a Server.
 func New(o Options) *Server {
 	s := &Server{opts: o, methods: make(map[string]*method), idle: make(chan *call), stopped: make(chan struct{}), conns: make(map[*conn]struct{})}
+	s.receiveWindow = windowFor(o.Memory.Budget)
 	s.sweeper = sweeper{Server: s, conns: make(map[*conn]*call)}
 	return s
 }
@@ -51,13 +56,14 @@ func New(o Options) *Server {
 func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	for i := range d.Methods {
 		name := "/" + d.ServiceName + "/" + d.Methods[i].MethodName
-		s.methods[name] = &method{service: service, unary: &d.Methods[i]}
+		blocking := s.opts.Memory.Blocking != nil && s.opts.Memory.Blocking(name)
+		s.methods[name] = &method{service: service, unary: &d.Methods[i], blocking: blocking}
 	}
 	for i := range d.Streams {
 		desc := &d.Streams[i]
 		name := "/" + d.ServiceName + "/" + desc.StreamName
 		s.methods[name] = &method{
-			service: service, stream: desc,
+			service: service, stream: desc, paced: slices.Contains(s.opts.Memory.Paced, name),
 			info: &grpc.StreamServerInfo{FullMethod: name, IsClientStream: desc.ClientStreams, IsServerStream: desc.ServerStreams},
 		}
 	}

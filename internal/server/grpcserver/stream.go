@@ -1,6 +1,7 @@
 package grpcserver
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/base/refusal"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -39,7 +41,7 @@ var _ grpc.ServerStream = (*stream)(nil)
 func (c *call) openStream() {
 	s := &stream{call: c, came: make(signal, 1), room: make(signal, 1)}
 	c.conn.mu.Lock()
-	if c.conn.calls[c.id] != c { // its deadline has passed
+	if !c.open() { // its deadline has passed
 		c.conn.mu.Unlock()
 		return
 	}
@@ -72,12 +74,29 @@ func (s signal) notify() { wait.Signal(s) }
 
 // appendData adds received data, which used length bytes of the window. conn.mu is held.
 func (s *stream) appendData(b []byte, length int) error {
-	if s.unread += length; s.unread > streamWindow {
+	if s.unread += length; s.unread > s.conn.receiveWindow {
 		return http2.StreamError{StreamID: s.id, Code: http2.ErrCodeFlowControl}
+	}
+	if !s.raise(&s.input, int64(len(s.in)+len(b)-s.admitted-streamBuffer)) {
+		s.interrupt(refusal.Memory)
+		return nil
 	}
 	s.in = append(s.in, b...)
 	s.came.notify()
 	return nil
+}
+
+// consume removes the first n bytes of what came. conn.mu is held.
+func (s *stream) consume(n int) {
+	switch s.in = s.in[n:]; {
+	case len(s.in) == 0:
+		s.in = nil
+	case len(s.in) < n:
+		s.in = bytes.Clone(s.in) // a short rest must not keep a long message in memory
+	default:
+		return
+	}
+	s.conn.lower(&s.input, int64(max(len(s.in)-streamBuffer, 0)))
 }
 
 // await waits for a signal, or the end of the call.
@@ -101,7 +120,7 @@ func (s *stream) RecvMsg(m any) error {
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.conn.mu.Lock()
-		if s.conn.calls[s.id] == s.call {
+		if s.open() {
 			s.conn.setStatus(s.call, statusOf(err), http.StatusOK)
 			s.conn.flushSoon()
 		}
@@ -154,6 +173,12 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if s.admitted == 0 && s.request.method.info.IsClientStream {
+		s.releaseHold() // the handler is done with the previous message
+	}
+	if err := s.admitNext(); err != nil {
+		return nil, false, err
+	}
 	if len(s.in) < prefix {
 		switch {
 		case !s.received:
@@ -169,12 +194,13 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 		return nil, false, err
 	case len(s.in) >= prefix+size:
 		b = s.in[: prefix+size : prefix+size]
-		if s.in = s.in[prefix+size:]; len(s.in) == 0 {
-			s.in = nil // b keeps the memory as long as it needs it
-		}
+		s.consume(len(b))
+		s.admitted = 0
 		return b, s.releaseWindow(len(s.in)), nil
 	case s.received:
 		return nil, false, errWithinMessage
+	case s.admitted > 0:
+		return nil, s.open() && s.invite(len(s.in)), nil
 	}
 	return nil, s.releaseWindow(0), nil
 }
@@ -183,7 +209,7 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 // is held.
 func (s *stream) releaseWindow(kept int) bool {
 	n := s.unread - kept
-	if n < streamWindow/4 || s.received || s.conn.calls[s.id] != s.call {
+	if n < s.conn.receiveWindow/4 || s.received || !s.open() {
 		return false
 	}
 	s.unread -= n
@@ -220,18 +246,31 @@ func (s *stream) trySend(data encoded) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.calls[s.id] != s.call || s.hasStatus:
+	case !s.open() || s.hasStatus:
 		data.free()
-		if s.expired() {
-			return false, status.FromContextError(context.DeadlineExceeded).Err()
-		}
-		return false, status.Error(codes.Canceled, "the client has ended the call")
+		return false, s.closedError()
 	case s.left > maxUnsent:
+		return false, nil
+	case s.left > 0 && !s.tryRaise(&s.unsent, s.unsentBytes(data.size())): // one message at a time needs no memory
 		return false, nil
 	}
 	c.send(s.call, data)
 	c.flushSoon()
 	return true, nil
+}
+
+// unsentBytes returns the memory of the waiting responses with n more bytes. The codec counts long messages.
+// conn.mu is held.
+func (s *stream) unsentBytes(n int) int64 {
+	return int64(min(s.left+n, maxUnsent) + len(s.pending)*bufferBytes - streamBuffer)
+}
+
+// closedError is what the handler gets when it uses a stream that has ended.
+func (s *stream) closedError() error {
+	if s.expired() {
+		return status.FromContextError(context.DeadlineExceeded).Err()
+	}
+	return status.Error(codes.Canceled, "the client has ended the call")
 }
 
 var errHeadersSent = errors.New("grpcserver: the response headers were already sent")
@@ -251,7 +290,7 @@ func (s *stream) SendHeader(md metadata.MD) error {
 		return err
 	}
 	s.conn.mu.Lock()
-	if s.conn.calls[s.id] == s.call {
+	if s.open() {
 		s.conn.openResponse(s.call)
 	}
 	s.conn.mu.Unlock()

@@ -170,7 +170,7 @@ func (t *twin) connect(serve func(net.Conn)) {
 	}}
 	d := s.desc()
 	d.Streams = append(d.Streams,
-		grpc.StreamDesc{StreamName: "List", ServerStreams: true, Handler: list},
+		grpc.StreamDesc{StreamName: "List", ServerStreams: true, Handler: repeat},
 		grpc.StreamDesc{StreamName: "Deaf", ServerStreams: true, ClientStreams: true, Handler: func(_ any, ss grpc.ServerStream) error {
 			<-ss.Context().Done()
 			return ss.Context().Err()
@@ -234,7 +234,7 @@ func (*twin) talk(ss grpc.ServerStream) error {
 	}
 }
 
-func list(_ any, ss grpc.ServerStream) error {
+func repeat(_ any, ss grpc.ServerStream) error {
 	m := new(message)
 	err := ss.RecvMsg(m)
 	if err == nil {

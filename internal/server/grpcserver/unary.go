@@ -8,27 +8,30 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
 // handleData takes a part of what the client sends in a call.
 func (c *conn) handleData(f *http2.DataFrame) error {
-	call, err := c.receive(f)
-	if call == nil || err != nil {
+	call, message, err := c.receive(f)
+	if message == nil || !call.decode(message) {
 		return err
 	}
-	return call.appendPart(f.Data(), int(f.Length), f.StreamEnded())
+	return c.serve(call)
 }
 
-// receive counts a data frame. It gives the data to a stream, or returns the unary call that it is for.
-func (c *conn) receive(f *http2.DataFrame) (*call, error) {
+// receive counts a data frame. It gives the data to its call, and returns the message of a unary call whose
+// handler can start.
+func (c *conn) receive(f *http2.DataFrame) (*call, []byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f.StreamID > c.last {
-		return nil, violation(f, notOpened)
+		return nil, nil, violation(f, notOpened)
 	}
 	if f.Length == 0 && !f.StreamEnded() {
 		if err := c.countControlFrame(); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	// Padding, and data for calls that are gone, use up the window too.
@@ -38,79 +41,117 @@ func (c *conn) receive(f *http2.DataFrame) (*call, error) {
 	}
 	call := c.calls[f.StreamID]
 	if call == nil || call.hasStatus {
-		return nil, nil // it has ended or crossed the final GOAWAY, and the client does not know yet
+		return nil, nil, nil // it has ended or crossed the final GOAWAY, and the client does not know yet
 	}
 	if call.received {
-		return nil, http2.StreamError{StreamID: f.StreamID, Code: http2.ErrCodeStreamClosed}
+		return nil, nil, http2.StreamError{StreamID: f.StreamID, Code: http2.ErrCodeStreamClosed}
 	}
 	call.received = f.StreamEnded()
-	if call.stream != nil { // under this lock, or the handler could see the end before the last message
-		return nil, call.stream.appendData(f.Data(), int(f.Length))
+	if len(f.Data()) > 0 {
+		call.receivedAt = c.checks
 	}
-	call.running = call.received // its handler begins now
-	return call, nil
+	if call.stream != nil { // under this lock, or the handler could see the end before the last message
+		return nil, nil, call.stream.appendData(f.Data(), int(f.Length))
+	}
+	call.unread += int(f.Length)
+	return call, call.collect(f.Data()), nil
 }
 
-// appendPart collects the message of a unary call. Most messages come in one frame, and are
-// decoded where they are.
-func (c *call) appendPart(b []byte, length int, ended bool) error {
-	if ended && len(c.body) == 0 {
-		return c.decode(b)
+// collect collects the message of a unary call, and returns it when it is complete and admitted. Most messages
+// come in one frame, and are decoded where they are. conn.mu is held.
+func (c *call) collect(b []byte) []byte {
+	if c.admitted == 0 && c.waiter == nil && !c.readPrefix(b) {
+		return nil
 	}
-	if size := len(c.body) + len(b); size > cap(c.body) { // append would grow by a quarter, and copy a long message five times
-		if !ended {
-			size *= 2
-		}
-		c.body = append(make([]byte, 0, size), c.body...)
-	}
-	c.body = append(c.body, b...)
-	if len(c.body) >= prefix {
-		if _, err := c.sizeOf(c.body); err != nil {
-			c.fail(err)
-			return nil
-		}
-	}
+	ready := c.received && c.admitted > 0
 	switch {
-	case ended:
-		return c.decode(c.body)
+	case ready && len(c.body) == 0:
+		c.running = true
+		return b
+	case !c.appendBody(b):
+		c.turnAway(refusal.Memory)
+	case ready:
+		return c.takeBody()
 	case len(c.body) > prefix+c.conn.opts.MaxMessage:
-		c.fail(errManyMessages)
-	default:
-		if c.unread += length; c.unread >= streamWindow/4 {
-			c.conn.releaseWindow(c, c.unread)
-			c.unread = 0
-		}
+		c.reject(errManyMessages)
+	case c.waiter == nil:
+		c.invite(len(c.body))
 	}
 	return nil
 }
 
-// releaseWindow lets the client send n bytes more in a call.
-func (c *conn) releaseWindow(call *call, n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if n > 0 && !call.received && c.calls[call.id] == call {
-		_ = c.framer.WriteWindowUpdate(call.id, uint32(n))
+// readPrefix asks for the admission of the message if b completes its prefix. It reports whether the call
+// is still open. conn.mu is held.
+func (c *call) readPrefix(b []byte) bool {
+	var head [prefix]byte
+	n := copy(head[:], c.body)
+	n += copy(head[n:], b)
+	switch {
+	case n == prefix:
+		size, err := c.sizeOf(head[:])
+		if err != nil {
+			c.reject(err)
+			return false
+		}
+		c.admit(head[0], size)
+		return c.admitted > 0 || c.waiter != nil
+	case !c.received:
+		return true
+	case n == 0:
+		c.reject(errNoMessage)
+	default:
+		c.reject(errWithinMessage)
 	}
+	return false
 }
 
-// decode decodes the message of a unary call, and serves the call. Error: errReaderReplaced.
-func (c *call) decode(b []byte) error {
+// appendBody keeps b, and reports whether there was memory for it. conn.mu is held.
+func (c *call) appendBody(b []byte) bool {
+	if size := len(c.body) + len(b); size > cap(c.body) { // append would copy a long message five times
+		switch window := c.conn.receiveWindow; {
+		case c.received:
+		case size <= c.admitted:
+			size = min(8*size, c.admitted) // a prefix alone must not cause a large allocation
+		case size <= window:
+			size = min(2*size, window)
+		default:
+			size *= 2
+		}
+		if !c.tryRaise(&c.input, int64(size-max(c.admitted, 2*prefix))) {
+			return false
+		}
+		c.body = append(make([]byte, 0, size), c.body...)
+	}
+	c.body = append(c.body, b...)
+	return true
+}
+
+// takeBody returns the message for the handler, which counts as running from now on. conn.mu is held.
+func (c *call) takeBody() []byte {
+	b := c.body
+	c.body, c.running = nil, true
+	return b
+}
+
+// reject is fail for an open call without a handler. conn.mu is held.
+func (c *call) reject(err error) {
+	c.conn.setStatus(c, statusOf(err), http.StatusOK)
+	c.cancel()
+}
+
+// decode decodes the message of a unary call. If that is not valid, it ends the call and returns false.
+func (c *call) decode(b []byte) bool {
 	m := c.request.method
 	// The generated code decodes the message, and gives it to capture.
 	_, err := m.unary.Handler(m.service, c, func(v any) error { return c.unmarshalOnly(b, v) }, capture)
-	c.body = nil
 	if err != nil {
 		c.fail(err)
-		return nil
 	}
-	return c.conn.serve(c)
+	return err == nil
 }
 
 // unmarshalOnly decodes b, which must be exactly one message.
 func (c *call) unmarshalOnly(b []byte, v any) error {
-	if len(b) == 0 {
-		return errNoMessage
-	}
 	for first := true; len(b) > 0; first = false {
 		if len(b) < prefix {
 			return errWithinMessage
@@ -134,7 +175,7 @@ func (c *call) unmarshalOnly(b []byte, v any) error {
 }
 
 // fail rejects a call whose message is not valid.
-func (c *call) fail(err error) { c.refuse(&refusal{http.StatusOK, statusOf(err)}) }
+func (c *call) fail(err error) { c.refuse(&rejection{http.StatusOK, statusOf(err)}) }
 
 // capture is an interceptor that only keeps what it is given, for runUnary.
 func capture(ctx context.Context, message any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
@@ -168,7 +209,7 @@ func (c *call) finish(data encoded, err error) (busy bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.handlerReturned(c)
-	if k.calls[c.id] != c {
+	if !c.open() {
 		data.free()
 		return false
 	}
@@ -176,16 +217,19 @@ func (c *call) finish(data encoded, err error) (busy bool) {
 		k.send(c, data)
 	}
 	k.setStatus(c, statusOf(err), http.StatusOK)
+	if c.left > 0 {
+		c.lowerWork(handlerBytes)
+	}
 	return len(k.calls) > 0 && !k.writing
 }
 
 // refuse rejects a call that no handler gets.
-func (c *call) refuse(r *refusal) {
+func (c *call) refuse(r *rejection) {
 	k := c.conn
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.handlerReturned(c)
-	if k.calls[c.id] == c {
+	if c.open() {
 		k.setStatus(c, r.why, r.http)
 	}
 }

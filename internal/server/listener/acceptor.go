@@ -114,6 +114,7 @@ func (a *acceptor) run() {
 		switch {
 		case err == nil && a.reserveSlot():
 			backoff.Reset()
+			limitUnsent(raw)
 			a.dispatch(newConn(tcpconn.Wrap(raw)))
 		case err == nil:
 			_ = raw.Close()

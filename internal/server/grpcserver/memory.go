@@ -1,0 +1,213 @@
+package grpcserver
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"golang.org/x/net/http2"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/refusal"
+)
+
+// Estimates of memory, in bytes.
+const (
+	callBytes    = 640      // a call without its headers and its handler
+	handlerBytes = 16 << 10 // the goroutine of a unary call, and a short response
+	streamBytes  = 32 << 10 // the goroutines of a stream, and a streamBuffer in each direction
+	streamBuffer = 2 << 10
+	bufferBytes  = 64 // an element of call.pending, without its data
+
+	// copies is how often a message is in memory: as received, decoded, and twice more if it is stored.
+	copies = 4
+
+	// Whoever accepts a connection counts these bytes with it.
+	includedQueued   = 12 << 10
+	includedRequests = 20 << 10
+)
+
+// exemptWindows bounds the memory of a connection's exempt calls, in stream windows.
+const exemptWindows = 3
+
+// connMemory is what a connection has of the budget. The conn's mu protects it.
+type connMemory struct {
+	queuedPool, requestPool, streamPool pool
+
+	shortCalls, longCalls line
+	exempt                []*call // have exceeded the budget; at most one for each method
+	holds                 int     // calls that have a hold
+
+	headerBuffers budget.Hold // for the longest header block so far: the decoder keeps its buffer
+	writeBuffers  budget.Hold // as of the last check
+}
+
+// callMemory is what a call has of the budget. The conn's mu protects it.
+type callMemory struct {
+	itself   charge       // with its headers
+	input    charge       // data that came without being admitted
+	work     charge       // the handler of a unary call, with a short message
+	unsent   charge       // the responses of a stream
+	hold     *budget.Hold // a message that is long, or had to wait
+	admitted int          // the length of the message that work or hold is for, with its prefix
+}
+
+func (c *conn) initMemory() {
+	c.queuedPool = pool{kind: budget.Queued, included: includedQueued}
+	c.requestPool = pool{kind: budget.Requests, included: includedRequests}
+	c.streamPool = pool{kind: budget.Streams}
+	c.headerBuffers = c.holdFor(c.base, budget.Connections)
+	c.writeBuffers = c.holdFor(c.base, budget.Connections)
+}
+
+// trimPools returns unused memory to the budget. c.mu is held.
+func (c *conn) trimPools() {
+	c.queuedPool.trim()
+	c.requestPool.trim()
+	c.streamPool.trim()
+}
+
+// windowFor returns how much a client may send on a stream before the server admits it. At least several
+// hundred such windows fit one client's share of the budget.
+func windowFor(b *budget.Budget) int {
+	const windowsInLimit = 8192
+	if b == nil || b.Limit() == 0 {
+		return streamWindow
+	}
+	// A client may use initialWindow before it has seen the server's settings.
+	return int(min(max(b.Limit()/windowsInLimit, initialWindow), streamWindow))
+}
+
+func (s *Server) holdFor(ctx context.Context, kind budget.Kind) budget.Hold {
+	m := &s.opts.Memory
+	if m.Budget == nil {
+		return budget.Hold{}
+	}
+	return m.Budget.Hold(kind, m.Client(ctx))
+}
+
+func (c *call) newHold(kind budget.Kind) budget.Hold { return c.conn.holdFor(c.request.ctx, kind) }
+
+// reserveHeaders counts n bytes for a header block that continues in another frame. The connection cannot go on
+// without decoding the block, so it ends if they are not available.
+func (c *conn) reserveHeaders(n int64) error {
+	more := n - maxKnownSize - c.headerBuffers.Bytes()
+	if more <= 0 || c.headerBuffers.TryGrow(more) {
+		return nil
+	}
+	c.opts.Memory.Refused.Report(c.base, refusal.Memory)
+	return flood("not enough memory for a long header block")
+}
+
+// reserve counts a new call, or refuses it. conn.mu is held.
+func (c *call) reserve(headerBytes int64) bool {
+	k := c.conn
+	c.itself.pool, c.input.pool = &k.queuedPool, &k.queuedPool
+	c.work.pool, c.unsent.pool = &k.requestPool, &k.streamPool
+	c.receivedAt = k.checks
+	n, lacking := callBytes+headerBytes, refusal.Memory
+	switch {
+	case c.request.streams():
+		c.itself.pool = &k.streamPool
+		n, lacking = n+streamBytes, refusal.Streams
+	case c.request.method.blocking:
+		c.itself.pool, c.work.pool = &k.streamPool, &k.streamPool
+		lacking = refusal.Streams
+	}
+	if !c.raise(&c.itself, n) {
+		c.turnAway(lacking)
+		return false
+	}
+	return true
+}
+
+// raise is tryRaise, followed by raiseExempt. conn.mu is held.
+func (c *call) raise(ch *charge, n int64) bool { return c.tryRaise(ch, n) || c.raiseExempt(ch, n) }
+
+// raiseExempt lets one small call of each method exceed the budget. So a flood of calls does not stop the
+// connection's calls of other methods. conn.mu is held.
+func (c *call) raiseExempt(ch *charge, n int64) bool {
+	k := c.conn
+	total := c.charged() - ch.bytes + n
+	for _, other := range k.exempt {
+		if other == c {
+			continue
+		}
+		if other.request.method == c.request.method {
+			return false
+		}
+		total += other.charged()
+	}
+	if total > int64(exemptWindows*k.receiveWindow) {
+		return false
+	}
+	if !slices.Contains(k.exempt, c) {
+		k.exempt = append(k.exempt, c)
+	}
+	c.forceRaise(ch, n)
+	return true
+}
+
+func (c *call) charged() int64 { return c.itself.bytes + c.input.bytes + c.work.bytes }
+
+// turnAway refuses an open call whose handler has not started. conn.mu is held.
+func (c *call) turnAway(lacking refusal.Resource) {
+	k := c.conn
+	k.opts.Memory.Refused.Report(c.request.ctx, lacking)
+	if c.request.plain != nil {
+		_ = k.framer.WriteRSTStream(c.id, http2.ErrCodeRefusedStream)
+		k.removeCall(c)
+	} else {
+		k.setStatus(c, k.opts.Memory.Exhausted, http.StatusOK)
+	}
+	c.cancel()
+}
+
+// interrupt resets an open call whose handler has started. gRPC's clients report the code Internal, which does
+// not suggest that the call had no effect, and after which etcd's client resumes a watch. conn.mu is held.
+func (c *call) interrupt(lacking refusal.Resource) {
+	k := c.conn
+	k.opts.Memory.Refused.Report(c.request.ctx, lacking)
+	_ = k.framer.WriteRSTStream(c.id, http2.ErrCodeInternal)
+	k.abandon(c)
+}
+
+// keepHold makes hold that of the call's message. conn.mu is held.
+func (c *call) keepHold(hold *budget.Hold) {
+	c.releaseHold()
+	c.hold = hold
+	c.conn.holds++
+	c.conn.checkSoon()
+}
+
+// releaseHold reverses keepHold. conn.mu is held.
+func (c *call) releaseHold() {
+	if c.hold != nil {
+		c.hold.Release()
+		c.hold = nil
+		c.conn.holds--
+	}
+}
+
+// lowerWork lowers the memory of a call's handler and message to at most n bytes. conn.mu is held.
+func (c *call) lowerWork(n int64) {
+	c.conn.lower(&c.work, n)
+	if c.hold != nil {
+		c.hold.Shrink(c.hold.Bytes() - n)
+	}
+}
+
+// releaseMemory is called when a call is closed and has no running handler. conn.mu is held.
+func (c *call) releaseMemory() {
+	k := c.conn
+	c.body = nil
+	c.leaveLine()
+	c.releaseHold()
+	for _, ch := range [...]*charge{&c.itself, &c.input, &c.work, &c.unsent} {
+		k.lower(ch, 0)
+	}
+	if i := slices.Index(k.exempt, c); i >= 0 {
+		k.exempt = slices.Delete(k.exempt, i, i+1)
+		k.trimPools() // or other calls would reuse what exceeded the budget
+	}
+}
