@@ -52,6 +52,9 @@ func TestCallerOf_quotas(t *testing.T) {
 		if err == nil && caller.Name != user {
 			t.Errorf("%q asks, and the issuer hears of %q", user, caller.Name)
 		}
+		if caller.Limited != (user != auth.Root) {
+			t.Errorf("%q is limited: %t", user, caller.Limited)
+		}
 		return caller.Within, caller.Reserved, err
 	}
 	if within, _, err := ask(auth.Root, "any"); err != nil || within != nil {

@@ -140,6 +140,35 @@ func TestIssuer_boundForAll(t *testing.T) {
 	}
 }
 
+// Below feature level 8, only the check before the log limits expired certificates.
+func TestIssuer_nearlyFullInventory(t *testing.T) {
+	w := newWorld(t)
+	members, _ := w.formed(1)
+	now := pkitest.Start.Unix()
+	w.log.mu.Lock()
+	for n := 0; n < 60_000; {
+		var list []*pb.Issued
+		for ; len(list) < 50; n++ {
+			list = append(list, &pb.Issued{
+				Serial: fmt.Append(nil, n), Profile: "client", Subject: "x", NotAfter: now - 1, Generation: 1, By: "busy",
+			})
+		}
+		cmd, err := ledger.Record(list, now)
+		must(t, err)
+		_, err = w.log.l.Apply(cmd) // in one batch, since each batch copies the inventory
+		must(t, err)
+	}
+	w.log.mu.Unlock()
+	ask := func(by ledger.Caller) error {
+		req := &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))}
+		_, err := members[0].Issuer().IssueFor(t.Context(), by, req)
+		return err
+	}
+	must(t, ask(ledger.Caller{Name: "other", Limited: true}))
+	pkitest.WantError(t, ask(ledger.Caller{Name: "busy", Limited: true}), ledger.ErrRejected, "upgrade finish")
+	must(t, ask(ledger.Caller{Name: "busy"}))
+}
+
 // Until all members understand it nothing new is in the log, and nobody has what only a bound makes safe.
 func TestIssuer_beforeTheUpgrade(t *testing.T) {
 	w := newWorld(t)
