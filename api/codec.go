@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/server/outbox"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -32,6 +33,8 @@ type codec struct{ encoding.CodecV2 }
 // Marshal returns buffers that belong to the caller. They share no memory with the store.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
+	case *outbox.Message:
+		return m.Buffers(), nil
 	case *eventsResponse:
 		size, header := m.size()
 		return encodeInto(size, func(b []byte) ([]byte, error) { return m.append(b, header) })

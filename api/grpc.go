@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
 	"github.com/conclave-kv/conclave/internal/server/listener"
@@ -97,14 +98,15 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	pb.RegisterLeaseServer(to, leases)
 	locks.Register(to, locks.Options{
 		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite}, Leases: leases,
-		Member: b, Status: toGRPC, CleanupTimeout: o.RequestTimeout,
-		Track: func(ctx context.Context) (context.Context, func()) { return s.streams.add(ctx, requiresLeader(ctx)) },
+		Member: b, Status: toGRPC, CleanupTimeout: o.RequestTimeout, Memory: o.Memory, Grow: growSoon,
+		Client: func(ctx context.Context) budget.Client { return budget.Client(authn.caller(ctx)) },
+		Track:  func(ctx context.Context) (context.Context, func()) { return s.streams.add(ctx, requiresLeader(ctx)) },
 	})
 	s.watchLog = newWatchLog(o.Log, s.metrics.canceled)
 	watches := &openWatches{streams: make(map[*watchStream]struct{})}
 	pb.RegisterWatchServer(to, &watchService{
 		backend: b, authn: authn, audit: s.audit, fragment: o.MaxRequestBytes + grpcOverhead, notify: o.WatchProgressInterval, receive: &s.wg, open: watches,
-		times: s.metrics.watches, log: s.watchLog, mux: s.mux,
+		times: s.metrics.watches, log: s.watchLog, mux: s.mux, memory: o.Memory, meter: s.meter,
 	})
 	pb.RegisterAuthServer(to, authService{UserBackend: b, relay: s.relay})
 	cluster := &clusterService{ClusterBackend: b, resize: o.Resize, acceptCopy: o.AcceptCopy}

@@ -5,6 +5,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/conclave-kv/conclave/internal/server/outbox"
 )
 
 // payloadSize returns how many bytes of keys and values a request or a response has for keys with a
@@ -60,6 +62,8 @@ func payloadSize(m any, prefix []byte) (n int) {
 		for _, e := range m.events {
 			n += e.FieldSize(fieldEvents)
 		}
+	case *outbox.Message:
+		return m.Payload
 	case *pb.WatchResponse:
 		for _, e := range m.GetEvents() {
 			n += len(e.GetKv().GetKey()) + len(e.GetKv().GetValue()) + len(e.GetPrevKv().GetValue())

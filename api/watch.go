@@ -11,15 +11,16 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/internal/server/outbox"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -36,6 +37,8 @@ type watchService struct {
 	times    *watchTimes
 	log      *watchLog
 	mux      *listener.Mux
+	memory   *budget.Budget
+	meter    *meter
 }
 
 // errWatchCanceled ends a stream that its client canceled.
@@ -50,6 +53,8 @@ type watchStream struct {
 	grpc.BidiStreamingServer[pb.WatchRequest, pb.WatchResponse]
 	updates     *kv.Stream
 	authz       *watchAuthorizer
+	account     *watchAccount
+	out         *outbox.Outbox   // sends all responses
 	allReceived chan struct{}    // closed when the client will request nothing more
 	anyCreated  bool             // the client requested a watch; read it once allReceived is closed
 	response    pb.WatchResponse // holds the update being sent; free again when Send returns
@@ -60,7 +65,11 @@ type watchStream struct {
 // goroutine exits soon after this call does, since Recv then fails.
 func (s *watchService) Watch(srv pb.Watch_WatchServer) error {
 	w := &watchStream{watchService: s, BidiStreamingServer: srv, updates: s.backend.NewWatchStream(), allReceived: make(chan struct{})}
+	w.account = &watchAccount{memory: s.memory, meter: s.meter}
+	defer w.account.close() // once no watch can be created
 	defer w.updates.Close()
+	w.out = outbox.New(srv, s.memory, w.account.owner)
+	defer w.out.Close()
 	w.authz = newWatchAuthorizer(srv.Context(), s.authn, s.audit, w.updates)
 	s.log.observe(srv.Context(), w.updates)
 	defer s.open.add(w)()
@@ -119,7 +128,7 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) {
 	w.anyCreated = true
 	spec := kv.Watch{
 		Key: r.GetKey(), End: r.GetRangeEnd(), Start: r.GetStartRevision(),
-		PrevKV: r.GetPrevKv(), Notify: r.GetProgressNotify(), Fragment: r.GetFragment(),
+		PrevKV: r.GetPrevKv(), Notify: r.GetProgressNotify(), Fragment: r.GetFragment(), InParts: true,
 		NoPut:    slices.Contains(r.GetFilters(), pb.WatchCreateRequest_NOPUT),
 		NoDelete: slices.Contains(r.GetFilters(), pb.WatchCreateRequest_NODELETE),
 	}
@@ -127,7 +136,7 @@ func (w *watchStream) create(ctx context.Context, r *pb.WatchCreateRequest) {
 		spec.Key = []byte{0}
 		r.Key = spec.Key
 	}
-	if err := w.authz.create(ctx, r, spec); err != nil {
+	if err := w.authz.create(ctx, r, spec, w.account); err != nil {
 		refused := kv.WatchReport{Key: string(spec.Key), End: string(spec.End), Revision: spec.Start}
 		w.log.cancel(ctx, causeOf(err), refused, 0, err)
 	}
@@ -140,7 +149,7 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 	// Up to 10% of jitter keeps the streams from sending their notifications at the same time.
 	tick := time.NewTicker(w.notify + rand.N(max(w.notify/10, 1)))
 	defer tick.Stop()
-	feed := watchFeed{updates: w.updates, progress: tick.C}
+	feed := watchFeed{updates: w.updates, progress: tick.C, idle: w.out.Unreserve}
 	isJSON := jsongateway.CallerOf(w.Context()) != nil
 	var halfClosed <-chan struct{} // nil once it has been seen closed
 	if isJSON {
@@ -154,7 +163,7 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 		changed = w.authn.backend.Changed()
 		w.authz.reauthorize() // after next: its update may be newer than a change of permissions
 		if ok && !w.updates.Lost(u) {
-			if err := w.sendUpdate(u); err != nil {
+			if err := w.sendUpdate(ctx, &u); err != nil {
 				return err
 			}
 		}
@@ -172,7 +181,7 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 	}
 }
 
-func (w *watchStream) sendUpdate(u kv.Update) error {
+func (w *watchStream) sendUpdate(ctx context.Context, u *kv.Update) error {
 	start := time.Now()
 	w.sending.Store(start.UnixNano())
 	defer w.sending.Store(0)
@@ -190,17 +199,16 @@ func (w *watchStream) sendUpdate(u kv.Update) error {
 		if u.Err != nil {
 			resp.CancelReason = cancelReason(u.Err)
 		}
-		w.logCanceled(u)
+		w.logCanceled(*u)
+		w.account.remove(watchCost(len(u.Ended.Key) + len(u.Ended.End)))
 	case kv.Events:
-		err := w.sendEvents(resp, u)
-		w.times.sent(len(u.Events), time.Since(start))
-		return err
+		return w.sendEvents(ctx, resp, u, start)
 	case kv.Progress:
-		err := w.Send(resp)
+		err := w.out.Send(resp)
 		w.times.progress.Observe(time.Since(start).Seconds())
 		return err
 	}
-	err := w.Send(resp)
+	err := w.out.Send(resp)
 	w.times.control.Observe(time.Since(start).Seconds())
 	return err
 }
@@ -213,34 +221,8 @@ func cancelReason(err error) string {
 		return "etcdserver: mvcc: " + kv.ErrCompacted.Error()
 	case errors.Is(err, kv.ErrEmptyRange), errors.Is(err, kv.ErrDuplicateWatch):
 		return "mvcc: " + err.Error()
+	case errors.Is(err, errTooManyRequests):
+		return status.Convert(err).Message()
 	}
 	return namingKeys(err).Error()
-}
-
-// sendEvents sends events in one response. It splits a large response if the watch allows that.
-func (w *watchStream) sendEvents(resp *pb.WatchResponse, u kv.Update) error {
-	if !u.PrevKV && !u.Fragment {
-		return w.SendMsg(&eventsResponse{header: resp.Header, id: resp.WatchId, events: u.Events})
-	}
-	size := 0
-	resp.Events = make([]*mvccpb.Event, 0, len(u.Events))
-	for _, e := range u.Events {
-		ev := e.Proto()
-		if u.PrevKV {
-			ev = e.WithPrev()
-		}
-		if u.Fragment {
-			n := sizeOf(ev)
-			if size > 0 && size+n >= w.fragment {
-				part := &pb.WatchResponse{Header: resp.Header, WatchId: resp.WatchId, Events: resp.Events, Fragment: true}
-				if err := w.Send(part); err != nil {
-					return err
-				}
-				resp.Events, size = nil, 0
-			}
-			size += n
-		}
-		resp.Events = append(resp.Events, ev)
-	}
-	return w.Send(resp)
 }

@@ -32,9 +32,14 @@ func newWatchAuthorizer(ctx context.Context, authn authenticator, audit *auditor
 }
 
 // create creates a watch, or returns why it was refused. The client gets a response in both cases.
-func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, spec kv.Watch) error {
+func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, spec kv.Watch, account *watchAccount) error {
+	cost := int64(0)
 	if spec.Start >= 0 { // a negative start is refused for that reason, as in etcd
 		known, err := w.authorize(ctx, r)
+		if err == nil {
+			cost = watchCost(len(spec.Key) + len(spec.End))
+			err = account.add(known, cost)
+		}
 		if err != nil {
 			w.updates.Refuse(err)
 			return err
@@ -46,6 +51,7 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 	defer w.mu.Unlock()
 	id, err := w.updates.Create(r.GetWatchId(), spec)
 	if err != nil {
+		account.remove(cost)
 		return err
 	}
 	created := kv.WatchReport{ID: id, Key: string(spec.Key), End: string(spec.End), Owner: spec.Owner}

@@ -12,6 +12,7 @@ import (
 type watchFeed struct {
 	updates  *kv.Stream
 	progress <-chan time.Time // ticks when progress notifications are due
+	idle     func()           // if set, it is called before next waits
 	throttle throttle
 }
 
@@ -28,6 +29,9 @@ func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{
 			return u, ok, err
 		} else {
 			f.throttle.left = 0
+		}
+		if f.idle != nil {
+			f.idle()
 		}
 		select {
 		case <-f.updates.Wake():

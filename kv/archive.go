@@ -1,14 +1,15 @@
 package kv
 
 import (
+	"errors"
 	"slices"
 	"sort"
 	"sync"
 )
 
-// Bounds of an archive: bytes of records, and number of segments.
+// Bounds of an archive: the weight of its events in bytes, and number of segments.
 const (
-	archiveBytes    = 8 << 20
+	archiveBytes    = 16 << 20
 	archiveSegments = 64
 )
 
@@ -24,6 +25,7 @@ type segment struct {
 	from, end int64
 	events    []*Event
 	bytes     int
+	large     bool // the segment is one largeRevision, and has no events
 }
 
 // An archive reads history once for many watches: watches of ranges, or of a key that many
@@ -32,8 +34,9 @@ type segment struct {
 // only one watch at a time reads from the file. A thousand watches that resumed over 20,000
 // records took half a second with an archive, and ten seconds without.
 type archive struct {
-	limits  replayLimits // of one read
-	reading sync.Mutex   // held to read the file; before mu
+	limits   replayLimits // of one read
+	capacity int          // in bytes
+	reading  sync.Mutex   // held to read the file; before mu
 
 	mu    sync.Mutex
 	kept  []*segment // most recently used last
@@ -56,9 +59,13 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 		case unreadable && end >= from:
 			return events, end, nil
 		case unreadable && !of.one: // the watch may not need that value
-			return v.replayRange(w, from, replayLimits{revisions: 1, bytes: bytes})
+			return v.replayRange(w, from, replayLimits{revisions: 1, bytes: bytes, large: a.limits.large})
 		case err != nil:
 			return nil, 0, err
+		case c.large && end >= from:
+			return events, end, nil
+		case c.large:
+			return nil, 0, errLargeRevision
 		}
 		rest := c.events[sort.Search(len(c.events), func(i int) bool { return c.events[i].rev.main > end }):]
 		if of.one {
@@ -102,10 +109,12 @@ func (a *archive) segment(v *View, of scope, rev int64) (c *segment, cost int, e
 	} else {
 		c.events, c.end, err = v.replayAll(rev, a.limits)
 	}
-	if err != nil {
+	if errors.Is(err, errLargeRevision) {
+		c.end, c.large = rev, true
+	} else if err != nil {
 		return nil, 0, err
 	}
-	c.bytes = sizeOf(c.events)
+	c.bytes = weightOf(c.events)
 	a.add(c)
 	return c, readCost(c.events), nil
 }
@@ -129,7 +138,7 @@ func (a *archive) add(c *segment) {
 	defer a.mu.Unlock()
 	a.kept = append(a.kept, c)
 	a.bytes += c.bytes
-	for len(a.kept) > archiveSegments || a.bytes > archiveBytes {
+	for len(a.kept) > archiveSegments || a.bytes > a.capacity {
 		a.bytes -= a.kept[0].bytes
 		a.kept[0] = nil
 		a.kept = a.kept[1:]

@@ -82,6 +82,7 @@
 //     the watches of a key.
 //   - replay.go, archive.go: history for watches, read once for many; replay_index.go: history
 //     of a range, found in the index; replay_source.go: the choice between the two.
+//   - hub_memory.go: the memory of updates; large_revision.go: a revision that is read in parts.
 //
 // The index always lists exactly the records that the key bucket holds once all changes
 // are written.

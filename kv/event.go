@@ -16,7 +16,7 @@ type Event struct {
 	enc   []byte // of mvccpb.KeyValue
 	proto atomic.Pointer[mvccpb.Event]
 	prev  atomic.Pointer[mvccpb.Event] // the event with prev_kv
-	// heavy is a copy of the event that has a long prev_kv. The archive counts only enc, so it
+	// heavy is a copy of the event that has a long prev_kv. The archive does not count prev_kv, so it
 	// must not keep that copy in memory.
 	heavy atomic.Pointer[weak.Pointer[Event]]
 }
@@ -91,7 +91,7 @@ func (e *Event) WithPrev() *mvccpb.Event {
 
 // lightPrev is by how many bytes a previous value may exceed twice its event's record and still
 // stay in memory with the event.
-const lightPrev = 1 << 10
+const lightPrev = 2 * eventOverhead
 
 // withPrev returns an event whose WithPrev has the key's value at the previous revision. It has
 // none if the key did not exist then, or if v has compacted that revision. The first watch that needs

@@ -7,8 +7,8 @@ import (
 
 // Limits on the number and size of events that wait for consumers or were handed to
 // them. An event that many watches share counts once for each. A message that is
-// being sent has its own copy of the records and the values of prev_kv; these copies are
-// not counted.
+// being sent has its own copy of the records and the values of prev_kv; the consumer
+// counts these copies. Hub.Scale lowers the limits of the whole hub.
 const (
 	// streamBytes and streamEvents bound one stream. If the next event of a watch
 	// exceeds them, the watch falls behind.
@@ -36,6 +36,7 @@ type Hub struct {
 	bytes    atomic.Int64 // size of the events that are pending, or that consumers hold, on all streams
 	wake     chan struct{}
 	limits   hubLimits
+	readers  readers
 	archive  archive // history of all keys
 	keys     archive // history of single keys with many watches; separate, so that it cannot evict from archive
 
@@ -73,6 +74,7 @@ func NewHub(v *View) *Hub {
 		wake: make(chan struct{}, 1), singles: make(map[string]*watch), streams: make(map[*Stream]struct{}),
 	}
 	h.bound(hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay})
+	h.Scale(func(ample int64) int64 { return ample })
 	h.newest.Store(v)
 	h.routed.Store(v.rev)
 	return h

@@ -258,9 +258,9 @@ func TestHub_sharedEventBeforeCompaction(t *testing.T) {
 func TestHub_sharedHistoryBounded(t *testing.T) {
 	f := newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, replayLimits{revisions: 2, bytes: 1 << 20}})
 	const puts = 3 * archiveSegments
-	value := strings.Repeat("v", 200<<10)
+	value := strings.Repeat("v", 400<<10)
 	for i := range puts {
-		f.put("k", value[:(i%2)*len(value)]) // 100 KiB on average: 64 segments are 12 MiB
+		f.put("k", value[:(i%2)*len(value)]) // 200 KiB on average: 64 segments are 25 MiB
 	}
 	f.flushAll()
 	f.hub.Reset(f.s.View())

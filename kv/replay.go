@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"slices"
 	"sort"
 
 	"go.etcd.io/bbolt"
@@ -12,7 +13,10 @@ import (
 type replayLimits struct {
 	revisions int // revisions examined
 	bytes     int // size of the events found
+	large     int // weight beyond which a revision is a largeRevision; 0: none is
 }
+
+func (l replayLimits) isLarge(weight int) bool { return l.large > 0 && weight > l.large }
 
 // A step examines only as many records as some milliseconds allow: its read transaction keeps
 // pages of the file from being reused.
@@ -21,7 +25,8 @@ var defaultReplay = replayLimits{revisions: 1000, bytes: 256 << 10}
 // replayAll reads the events of all keys from revision from on. It returns whole revisions,
 // and end, the revision up to which it has read: at least from, or the newest of the view. Errors:
 // ErrCompacted, ErrCorrupt, ErrLost, ErrClosed, and errors from reading the file. A value that cannot be
-// read ends the step before its revision, so it is an error only in revision from.
+// read ends the step before its revision, so it is an error only in revision from. The same holds for
+// errLargeRevision.
 func (v *View) replayAll(from int64, l replayLimits) (events []*Event, end int64, err error) {
 	return v.replay(from, l, (*replayer).records)
 }
@@ -50,12 +55,11 @@ func (v *View) replay(from int64, l replayLimits, read func(*replayer) error) (e
 	if err != nil {
 		return nil, 0, err
 	}
-	if d := r.damage; d != nil {
-		if d.Revision == from {
-			return nil, 0, d
+	if r.obstacle != nil {
+		if r.last == from {
+			return nil, 0, r.obstacle
 		}
-		n := sort.Search(len(r.events), func(i int) bool { return r.events[i].rev.main >= d.Revision })
-		return r.events[:n], d.Revision - 1, nil
+		return slices.DeleteFunc(r.events, func(e *Event) bool { return e.rev.main == r.last }), r.last - 1, nil
 	}
 	if !r.full {
 		r.last = v.rev
@@ -70,12 +74,13 @@ type replayer struct {
 	pending []*Changes
 	only    *watch // if set, records gives only the events of this watch
 
-	events []*Event
-	size   int
-	looked int
-	last   int64   // last revision that was read, at least in part
-	full   bool    // the step ends after revision last
-	damage *Damage // the value that ended the step
+	events   []*Event
+	size     int
+	looked   int
+	last     int64 // last revision that was read, at least in part
+	full     bool  // the step ends after revision last
+	weight   int   // of the events of revision last
+	obstacle error // why revision last cannot be read: *Damage or errLargeRevision
 }
 
 // fits reports whether a record still belongs in this step.
@@ -84,7 +89,13 @@ func (r *replayer) fits(rev revision) bool {
 		r.full = true
 		return false
 	}
-	r.last = rev.main
+	if rev.main != r.last {
+		r.last, r.weight = rev.main, 0
+	}
+	if r.limits.isLarge(r.weight) {
+		r.obstacle, r.full = errLargeRevision, true
+		return false
+	}
 	r.looked++
 	return true
 }
@@ -111,10 +122,11 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 		return true, nil
 	}
 	if d != nil {
-		r.damage, r.full = d, true
+		r.obstacle, r.full = d, true
 		return false, nil
 	}
 	r.events = append(r.events, newEvent(rev, enc))
+	r.weight += len(enc) + eventOverhead
 	return true, nil
 }
 

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 	"sort"
@@ -16,31 +17,28 @@ type plan struct {
 	end     int64 // records is complete up to this revision
 }
 
+// maxPlanned bounds the records of a plan. A plan ends before a revision that would exceed it.
+const maxPlanned = 16 << 10
+
 // plan finds about n records of w from revision from on, without splitting a revision. ok is false
 // if the range has more than maxKeys keys, including deleted ones.
 func (v *View) plan(w *watch, from int64, n, maxKeys int) (p plan, ok bool) {
 	p.end = v.rev
 	cutAt := 2 * n
-	add := func(e *entry, rev revision) {
-		if rev.main > p.end || w.ignores(rev.tomb) {
-			return
-		}
-		p.records = append(p.records, hit{e, rev})
-		if len(p.records) > cutAt {
-			p.cut(n)
-			cutAt = 2 * len(p.records)
-		}
-	}
 	v.visit(w, func(e *entry) bool {
-		maxKeys--
-		if e.main >= from {
-			old := e.old()
-			first := sort.Search(len(old), func(i int) bool { return old[i].main() >= from })
-			for i := first; i < len(old) && old[i].main() <= p.end; i++ {
-				add(e, old[i].unpack())
+		for rev := range e.since(from) {
+			if rev.main > p.end {
+				break
 			}
-			add(e, e.rev())
+			if !w.ignores(rev.tomb) {
+				p.records = append(p.records, hit{e, rev})
+			}
+			if len(p.records) > cutAt {
+				p.cut(n)
+				cutAt = 2 * max(n, len(p.records))
+			}
 		}
+		maxKeys--
 		return maxKeys >= 0
 	})
 	if maxKeys < 0 {
@@ -48,6 +46,23 @@ func (v *View) plan(w *watch, from int64, n, maxKeys int) (p plan, ok bool) {
 	}
 	p.cut(n)
 	return p, true
+}
+
+// since returns the revisions of e from a main revision on, in order.
+func (e *entry) since(from int64) iter.Seq[revision] {
+	return func(yield func(revision) bool) {
+		if e.main < from {
+			return
+		}
+		old := e.old()
+		first := sort.Search(len(old), func(i int) bool { return old[i].main() >= from })
+		for _, rev := range old[first:] {
+			if !yield(rev.unpack()) {
+				return
+			}
+		}
+		yield(e.rev())
+	}
 }
 
 // visit calls fn for the entries in the range of w until it returns false.
@@ -68,8 +83,12 @@ func (p *plan) cut(n int) {
 	for ; n < len(p.records); n++ {
 		if next := p.records[n].rev.main; next != p.records[n-1].rev.main {
 			p.records, p.end = p.records[:n], next-1
-			return
+			break
 		}
+	}
+	if len(p.records) > maxPlanned {
+		p.end = p.records[maxPlanned].rev.main - 1
+		p.records = slices.DeleteFunc(p.records, func(h hit) bool { return h.rev.main > p.end })
 	}
 }
 
@@ -81,6 +100,9 @@ func (v *View) replayKey(w *watch, from int64, l replayLimits) (events []*Event,
 
 // replayPlan is replayAll for the records of a plan that v made.
 func (v *View) replayPlan(p plan, from int64, l replayLimits) (events []*Event, end int64, err error) {
+	if p.end < from && from <= v.rev {
+		return nil, 0, errLargeRevision
+	}
 	events, end, err = v.replay(from, l, func(r *replayer) error { return r.listed(p.records) })
 	return events, max(min(end, p.end), from-1), err
 }

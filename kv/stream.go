@@ -46,7 +46,8 @@ type Update struct {
 	// PrevKV and Fragment are the options of the watch.
 	PrevKV, Fragment bool
 
-	watch *watch // the watch whose events these are
+	watch *watch         // the watch whose events these are
+	large *largeRevision // in place of Events
 }
 
 // A Stream is a set of watches with one consumer. The consumer calls Next until it returns

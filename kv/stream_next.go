@@ -10,11 +10,9 @@ import (
 // update. These errors end the stream: ErrClosed, ErrCorrupt, and errors from reading the
 // state file.
 func (s *Stream) Next() (u Update, ok bool, err error) {
-	s.mu.Lock()
-	s.releaseHanded()
-	s.mu.Unlock()
 	for {
 		s.mu.Lock()
+		s.releaseHanded()
 		switch {
 		case s.closed:
 			s.mu.Unlock()
@@ -127,70 +125,113 @@ func (s *Stream) dequeue(w *watch) []*Event {
 // update returns an update with events. It looks up previous values if the watch wants them.
 // If those are long, it returns only the first revisions, and the watch reads the rest from history.
 func (s *Stream) update(w *watch, events []*Event) (u Update, ok bool, err error) {
-	if w.prevKV {
-		own := false // events are shared with other watches
-		size := 0
-		for i, e := range events {
-			if size > prevBytes && e.rev.main != events[i-1].rev.main {
-				s.rewind(w, events[i:])
-				events = events[:i]
-				break
-			}
-			var known *Event
-			if err := s.read(func(v *View) (err error) {
-				known, err = e.withPrev(v)
-				return err
-			}); errors.Is(err, ErrLost) {
-				first := slices.IndexFunc(events, func(o *Event) bool { return o.rev.main == e.rev.main })
-				s.rewind(w, events[first:])
-				events = events[:first]
-				if first == 0 {
-					u, ok = s.cancelLost(w, err)
-					return u, ok, nil
-				}
-				break
-			} else if err != nil {
-				return u, false, err
-			}
-			size += len(known.WithPrev().GetPrevKv().GetValue())
-			if known == e {
-				continue
-			}
-			if !own {
-				events, own = slices.Clone(events), true
-			}
-			events[i] = known
-		}
+	if !w.prevKV {
+		return s.eventsUpdate(w, events), true, nil
 	}
+	known, err := s.withPrevs(events)
+	if rest := events[len(known):]; len(rest) > 0 {
+		s.rewind(w, rest[0].rev.main, len(rest))
+	}
+	switch {
+	case errors.Is(err, errLargeRevision):
+		w.large = events[len(known)].rev.main
+	case errors.Is(err, ErrLost):
+		if len(known) == 0 { // without its previous value, the event would claim that the key did not exist
+			s.cancelUnreadable(w, err)
+		}
+	case err != nil:
+		return u, false, err
+	}
+	if len(known) == 0 {
+		return u, false, nil
+	}
+	return s.eventsUpdate(w, known), true, nil
+}
+
+func (s *Stream) eventsUpdate(w *watch, events []*Event) Update {
 	return Update{
 		Kind: Events, ID: w.id, Rev: s.h.newest.Load().rev, Events: events,
 		PrevKV: w.prevKV, Fragment: w.fragment, watch: w,
-	}, true, nil
+	}
 }
 
-// cancelLost ends a watch whose next event has a lost previous value. Without that value, the event
-// would claim that the key did not exist.
-func (s *Stream) cancelLost(w *watch, err error) (u Update, ok bool) {
+// withPrevs returns the first revisions of events with their previous values. An error concerns the
+// revision after those.
+func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
+	if slices.ContainsFunc(events, func(e *Event) bool { return e.prev.Load() == nil }) {
+		s.h.readers.previous.acquire()
+		defer s.h.readers.previous.release()
+	}
+	own := false // events are shared with other watches
+	size := 0
+	first, weight := 0, 0 // of the current revision
+	for i, e := range events {
+		if e.rev.main != events[first].rev.main {
+			if size > prevBytes {
+				return events[:i], nil
+			}
+			first, weight = i, 0
+		}
+		if s.h.limits.replay.isLarge(weight) {
+			return events[:first], errLargeRevision
+		}
+		known, err := s.withPrev(e)
+		if err != nil {
+			return events[:first], err
+		}
+		n := len(known.WithPrev().GetPrevKv().GetValue())
+		size += n
+		weight += n + eventOverhead
+		if known == e {
+			continue
+		}
+		if !own {
+			events, own = slices.Clone(events), true
+		}
+		events[i] = known
+	}
+	return events, nil
+}
+
+func (s *Stream) withPrev(e *Event) (known *Event, err error) {
+	err = s.read(func(v *View) (err error) {
+		known, err = e.withPrev(v)
+		return err
+	})
+	return known, err
+}
+
+// endsWatch reports whether an error from reading history concerns only one watch, and not its stream.
+func endsWatch(err error) bool { return errors.Is(err, ErrCompacted) || errors.Is(err, ErrLost) }
+
+// cancelUnreadable ends a watch with an error for which endsWatch is true.
+func (s *Stream) cancelUnreadable(w *watch, err error) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if w.state == WatchEnded {
-		return u, false
+		return
 	}
-	return Update{Kind: Canceled, ID: w.id, Err: err, Ended: s.drop(w)}, true
+	u := Update{Kind: Canceled, ID: w.id, Ended: s.drop(w)}
+	if errors.Is(err, ErrLost) { // resuming would not help
+		u.Err = err
+	} else {
+		u.Compacted = s.h.newest.Load().st.View().compactRev
+	}
+	s.enqueue(u)
 }
 
-// rewind withdraws the last events of an update, so that the watch reads them from history. rest must
-// begin with the first event of a revision.
-func (s *Stream) rewind(w *watch, rest []*Event) {
+// rewind withdraws the last n events of an update, so that the watch reads them from history. They must
+// begin with the first event of revision from.
+func (s *Stream) rewind(w *watch, from int64, n int) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sent -= int64(len(rest))
+	s.sent -= int64(n)
 	s.discard(w.pending)
-	w.pending, w.next = nil, rest[0].rev.main
+	w.pending, w.next = nil, from
 	if w.state == WatchLive {
 		s.h.fallBehind(w, w.next)
 	}
@@ -211,52 +252,72 @@ func (s *Stream) read(fn func(*View) error) error {
 // catchUp reads history for a watch that is behind. The watch becomes live once it has read up
 // to the revision that Route has reached.
 func (s *Stream) catchUp(w *watch) (u Update, ok bool, err error) {
-	events, end, compacted, err := s.history(w)
-	if err != nil && !errors.Is(err, ErrCompacted) && !errors.Is(err, ErrLost) {
+	if w.next != w.large {
+		u, ok, err = s.catchUpPiece(w)
+		if !errors.Is(err, errLargeRevision) {
+			return u, ok, err
+		}
+	}
+	return s.catchUpLarge(w)
+}
+
+// catchUpPiece is catchUp for the revisions before the next large one.
+func (s *Stream) catchUpPiece(w *watch) (u Update, ok bool, err error) {
+	s.h.readers.history.acquire()
+	defer s.h.readers.history.release()
+	events, end, err := s.history(w)
+	switch {
+	case endsWatch(err):
+		s.cancelUnreadable(w, err)
+		return u, false, nil
+	case err != nil:
 		return u, false, err
 	}
-	s.h.mu.Lock()
-	s.mu.Lock()
-	ended := w.state == WatchEnded
-	var last *WatchReport
-	switch {
-	case ended:
-	case err != nil:
-		last = s.drop(w)
-	default:
-		w.next = end + 1
-		if w.next > s.h.routed.Load() {
-			w.enter(WatchLive)
-		} else { // the other watches that are behind come first
-			s.behind = append(s.behind, w)
-		}
-		if len(events) > 0 {
-			w.updated = true
-			s.progressRev = max(s.progressRev, events[len(events)-1].rev.main)
-			s.handed.of, s.handed.first = w, events[0].rev.main
-		}
-		s.handedBytes = sizeOf(events) // Next has released the previous value
-		s.sent += int64(len(events))
-		s.h.bytes.Add(int64(s.handedBytes))
+	read := piece{end: end, events: len(events), bytes: sizeOf(events)}
+	if len(events) > 0 {
+		read.first, read.last = events[0].rev.main, events[len(events)-1].rev.main
 	}
-	s.mu.Unlock()
-	s.h.mu.Unlock()
-	switch {
-	case ended:
-		return u, false, nil
-	case errors.Is(err, ErrLost): // resuming would not help
-		return Update{Kind: Canceled, ID: w.id, Err: err, Ended: last}, true, nil
-	case err != nil:
-		return Update{Kind: Canceled, ID: w.id, Compacted: compacted, Ended: last}, true, nil
-	case len(events) == 0:
+	if !s.advance(w, read) || len(events) == 0 {
 		return u, false, nil
 	}
 	return s.update(w, events)
 }
 
-// history reads the next piece of history for a watch. With ErrCompacted it also returns the
-// compaction that removed that piece.
-func (s *Stream) history(w *watch) (events []*Event, end, compacted int64, err error) {
+// A piece describes what a watch has read from history.
+type piece struct {
+	first, last   int64 // revisions of the first and last events
+	end           int64 // last revision that was read
+	events, bytes int
+}
+
+// advance moves a watch past a piece that the consumer gets. It returns false if the watch has ended.
+func (s *Stream) advance(w *watch, p piece) bool {
+	s.h.mu.Lock()
+	defer s.h.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w.state == WatchEnded {
+		return false
+	}
+	w.next = p.end + 1
+	if w.next > s.h.routed.Load() {
+		w.enter(WatchLive)
+	} else { // the other watches that are behind come first
+		s.behind = append(s.behind, w)
+	}
+	if p.events > 0 {
+		w.updated = true
+		s.progressRev = max(s.progressRev, p.last)
+		s.handed.of, s.handed.first = w, p.first
+	}
+	s.handedBytes = p.bytes // Next has released the previous value
+	s.sent += int64(p.events)
+	s.h.bytes.Add(int64(p.bytes))
+	return true
+}
+
+// history reads the next piece of history for a watch.
+func (s *Stream) history(w *watch) (events []*Event, end int64, err error) {
 	limits := s.h.limits.replay
 	reserved := int64(limits.bytes)
 	if s.h.bytes.Add(reserved) > s.h.limits.hub {
@@ -265,12 +326,9 @@ func (s *Stream) history(w *watch) (events []*Event, end, compacted int64, err e
 	defer s.h.bytes.Add(-reserved)
 	err = s.read(func(v *View) (err error) {
 		events, end, err = s.h.replay(v, w, limits)
-		if errors.Is(err, ErrCompacted) {
-			compacted = v.st.View().compactRev
-		}
 		return err
 	})
-	return events, end, compacted, err
+	return events, end, err
 }
 
 // limitBytes returns how many of n bytes the stream may use while all streams together

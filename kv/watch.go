@@ -15,6 +15,9 @@ type Watch struct {
 	Notify bool
 	// Fragment allows the consumer to split an update into several messages.
 	Fragment bool
+	// InParts says that the consumer uses Update.Each. The update of a very large revision then has
+	// no Events, so that they need not be in memory together.
+	InParts bool
 	// Owner and Made belong to the consumer: the user of the watch, and its time of creation.
 	// WatchReport returns them.
 	Owner any
@@ -39,20 +42,23 @@ type watch struct {
 	updated bool // the watch got an update since the last Notify
 	pending []*Event
 
-	credit replayCredit // used by the consumer
+	// Used by the consumer.
+	credit replayCredit
+	large  int64 // a revision whose previous values make it a largeRevision
 
-	touched                 bool // used by Route
-	compacted               bool // see WatchReport
-	single                  bool
-	noPut, noDelete, prevKV bool
-	notify, fragment        bool
+	touched                   bool // used by Route
+	compacted                 bool // see WatchReport
+	single                    bool
+	noPut, noDelete, prevKV   bool
+	notify, fragment, inParts bool
 }
 
 func newWatch(s *Stream, id int64, w Watch) *watch {
 	sp := spanOf(w.Key, w.End)
 	return &watch{
 		s: s, id: id, key: string(sp.lo), end: string(sp.hi), single: sp.single,
-		owner: w.Owner, made: w.Made, noPut: w.NoPut, noDelete: w.NoDelete, prevKV: w.PrevKV, notify: w.Notify, fragment: w.Fragment,
+		owner: w.Owner, made: w.Made, noPut: w.NoPut, noDelete: w.NoDelete,
+		prevKV: w.PrevKV, notify: w.Notify, fragment: w.Fragment, inParts: w.InParts,
 	}
 }
 

@@ -102,6 +102,7 @@ func (r *watchRunner) create() {
 		return
 	}
 	spec := Watch{NoPut: r.rnd.IntN(6) == 0, NoDelete: r.rnd.IntN(6) == 0, PrevKV: r.rnd.IntN(3) == 0}
+	spec.InParts = r.rnd.IntN(2) == 0
 	spec.Key, spec.End = r.span()
 	now := r.s.View().Rev()
 	switch r.rnd.IntN(3) {
@@ -142,7 +143,10 @@ func (r *watchRunner) consume(s *Stream) bool {
 			delete(r.of[s], u.ID)
 		}
 	case Events:
-		if w := r.of[s][u.ID]; w != nil {
+		if len(u.Events) > 0 && r.rnd.IntN(8) == 0 {
+			s.Return(&u)
+		} else if w := r.of[s][u.ID]; w != nil {
+			u.Events = eventsOf(r.t, u)
 			r.events(w, u)
 		}
 	case Progress:
@@ -249,7 +253,7 @@ func TestHub_randomAgainstModel(t *testing.T) {
 	seeds := testkit.Cases[uint64](1, 8)
 	for name, limits := range map[string]hubLimits{
 		"wide":   {streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay},
-		"narrow": {60, 3, 300, 500, replayLimits{revisions: 3, bytes: 60}},
+		"narrow": {60, 3, 300, 500, replayLimits{revisions: 3, bytes: 60, large: eventOverhead}},
 	} {
 		for _, opts := range []Options{{}, {MaxInline: -1, PruneStep: 3}} {
 			for _, keys := range []int{3, 40} {

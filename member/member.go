@@ -225,6 +225,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	m.metrics = newMemberMetrics(m)
 	m.compactions = newCompactions(m)
 	m.setUpRepairs()
+	machine.Hub().Scale(budget.Scaled)
 	machine.SetSink(sink{m})
 	return m
 }

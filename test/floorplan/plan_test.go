@@ -49,7 +49,7 @@ var doors = []door{
 	{"github.com/cloudflare/cfssl", []string{"pki/certificate"}, "certificates are signed in one place, where the names are decided"},
 	{"github.com/youmark/pkcs8", []string{"pki/certificate"}, "encrypted keys are decrypted where keys are read"},
 	{"github.com/urfave/cli/v2", []string{"cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/globals", "cmd/conclave/internal/..."}, "only cmd parses the command line"},
-	{"google.golang.org/grpc", []string{"api", "internal/server/jsongateway", "internal/server/listener", "internal/server/locks", "internal/server/relay", "embed", "internal/server/grpcserver", "cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "internal/pb/conclavepb", "internal/pb/lockpb", "bootstrap/discovery", "bench/...", "internal/client", "cmd/conclave/internal/...", "internal/client/follow", "internal/client/proxy", "internal/client/source", "internal/client/revert", "test/testproc", "test/overload"},
+	{"google.golang.org/grpc", []string{"api", "internal/server/jsongateway", "internal/server/listener", "internal/server/locks", "internal/server/outbox", "internal/server/relay", "embed", "internal/server/grpcserver", "cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "internal/pb/conclavepb", "internal/pb/lockpb", "bootstrap/discovery", "bench/...", "internal/client", "cmd/conclave/internal/...", "internal/client/follow", "internal/client/proxy", "internal/client/source", "internal/client/revert", "test/testproc", "test/overload"},
 		"clients come in through api; members call each other over raftstore's sessions only; discovery asks a registry through etcd's client"},
 	{"google.golang.org/genproto", []string{"internal/pb/conclavepb", "internal/pb/lockpb"}, "messages that generated code imports"},
 	{"github.com/grpc-ecosystem/grpc-gateway", []string{"internal/server/jsongateway", "internal/pb/conclavepb", "internal/pb/lockpb"}, "the JSON gateway carries the verified identity, so it lives beside it"},
@@ -106,10 +106,10 @@ const (
 // lines. The numbers are meant to fall. If you raise one, say in the commit message why the new code
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
-	"api":           6600,
+	"api":           7200,
 	"bench":         9300,
 	"daemon":        5600,
-	"kv":            9500,
+	"kv":            9900,
 	"member":        6000,
 	"pki":           5700,
 	"raftstore":     9600,

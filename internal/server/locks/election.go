@@ -28,6 +28,11 @@ type electionService struct {
 // Campaign returns once the caller leads. If the lease is already a candidate, that candidate
 // only gets the new value.
 func (s *electionService) Campaign(ctx context.Context, r *lockpb.CampaignRequest) (*lockpb.CampaignResponse, error) {
+	hold, err := s.queue.admit(ctx, r.GetName(), r.GetValue())
+	if err != nil {
+		return nil, err
+	}
+	defer hold.Release()
 	p, err := s.queue.enqueue(ctx, r.GetName(), r.GetLease(), r.GetValue())
 	if err != nil {
 		return nil, err

@@ -23,6 +23,11 @@ type lockService struct {
 // Lock returns once the caller holds the lock. Its key stays in the queue until then. A lease
 // counts as one holder, however often it calls Lock.
 func (s *lockService) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
+	hold, err := s.queue.admit(ctx, r.GetName(), nil)
+	if err != nil {
+		return nil, err
+	}
+	defer hold.Release()
 	p, err := s.queue.enqueue(ctx, r.GetName(), r.GetLease(), nil)
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
@@ -48,7 +49,9 @@ func newQueue(t *testing.T) (*store, *queue) {
 	s.hub = kv.NewHub(s.View())
 	return s, &queue{renewal: time.Millisecond, Options: Options{
 		KV: s, Leases: s, Member: s, CleanupTimeout: time.Minute, Status: func(err error) error { return err },
-		Track: func(ctx context.Context) (context.Context, func()) { return ctx, func() {} },
+		Client: func(context.Context) budget.Client { return budget.Client{} },
+		Grow:   func(context.Context, *budget.Hold, int64) error { return nil },
+		Track:  func(ctx context.Context) (context.Context, func()) { return ctx, func() {} },
 	}}
 }
 
@@ -197,7 +200,7 @@ func TestObserver_compacted(t *testing.T) {
 		return b.Compact(&pb.CompactionRequest{Revision: b.Rev()}, kv.Full)
 	})
 	must(t, err)
-	must(t, (&observer{queue: q, stream: idleStream{ctx: t.Context()}}).follow(won.Leader.Key, won.Leader.Rev))
+	must(t, newObserver(q, nil, idleStream{ctx: t.Context()}).follow(won.Leader.Key, won.Leader.Rev))
 }
 
 type idleStream struct {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -48,6 +49,11 @@ type Options struct {
 	// Status converts an error to a gRPC status, and nil to nil.
 	Status         func(error) error
 	CleanupTimeout time.Duration // for deleting the key of a waiter that gives up
+
+	Memory *budget.Budget
+	Client func(context.Context) budget.Client
+	// Grow adds memory to the hold of a new call, or returns the error that refuses the call.
+	Grow func(context.Context, *budget.Hold, int64) error
 }
 
 // Register registers the Lock and Election services.
@@ -154,7 +160,7 @@ func (q *queue) awaitTurn(ctx context.Context, p *waiter) (*pb.ResponseHeader, e
 func (q *queue) awaitPredecessors(ctx context.Context, p *waiter) (*pb.ResponseHeader, error) {
 	for {
 		resp, err := q.KV.Txn(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{
-			rangeOp(&pb.RangeRequest{Key: p.key, Serializable: true}), rangeOp(predecessorOf(p)),
+			rangeOp(&pb.RangeRequest{Key: p.key, Serializable: true, KeysOnly: true}), rangeOp(predecessorOf(p)),
 		}})
 		if err != nil {
 			return nil, err
