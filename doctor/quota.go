@@ -3,7 +3,6 @@ package doctor
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/dustin/go-humanize"
 )
@@ -54,24 +53,6 @@ func quotas(all []Member) (f Finding) {
 	}
 	if checked == 0 {
 		f.Unknown = "no member reported its database size"
-	}
-	return f
-}
-
-// keyMemory is how many bytes of memory a key takes while many are written, measured with names of
-// 40 bytes. Without writes it is less than half of that.
-const keyMemory = 400
-
-// memories finds members that have too many keys for their memory.
-func memories(all []Member) (f Finding) {
-	if !slices.ContainsFunc(all, func(m Member) bool { return m.Raft.GetMemory().GetLimitBytes() > 0 }) {
-		return Finding{Skipped: "no member reports a memory limit"}
-	}
-	for _, m := range all {
-		keys, limit := m.Raft.GetMemory().GetKeys(), m.Raft.GetMemory().GetLimitBytes()
-		if needs := keys * keyMemory; limit > 0 && needs > limit/5*4 {
-			f.add("%s has %d keys, which need up to %s of memory under heavy writes, and its limit is %s: increase its memory, or delete unused keys and compact", m.label(), keys, sizeText(needs), sizeText(limit))
-		}
 	}
 	return f
 }

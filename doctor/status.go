@@ -47,7 +47,7 @@ func Summarize(o Observation) *conclavepb.ClusterStatus {
 	s := &summary{Observation: o, status: &conclavepb.ClusterStatus{ClusterName: o.Overview.GetClusterName()}}
 	for _, step := range []func(){
 		s.totals, s.members, s.quorum, s.memberProblems, s.autopilot, s.zones,
-		s.certificate, s.backup, s.integrity, s.alarms, s.following, s.upgrade,
+		s.certificate, s.backup, s.integrity, s.memory, s.alarms, s.following, s.upgrade,
 		s.findings, s.conclude,
 	} {
 		step()
@@ -148,7 +148,7 @@ func Findings(ctx context.Context, reports []Member) (out []*conclavepb.Overview
 }
 
 // covered are the checks that the steps of Summarize replace.
-var covered = []string{"endpoints", "leader", "serving", "feature-level", "last-snapshot", "autopilot", "zones"}
+var covered = []string{"endpoints", "leader", "serving", "feature-level", "last-snapshot", "autopilot", "zones", "memory"}
 
 // findings adds the checks that failed. Those that could not run matter only if no other reason
 // explains that.

@@ -25,6 +25,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 	saved := m.saved.Load()
 	r.UnsavedSeconds, r.NeverSaved = time.Since(*saved).Seconds(), saved == &m.created
 	r.Memory = &conclavepb.RaftMemory{Keys: int64(m.View().KV.Len()), LimitBytes: m.cfg.Memory.Limit()}
+	r.Memory.DataBytes = m.cfg.Memory.Usage().Own
 	r.Cas = new(conclavepb.CAReport)
 	for _, g := range m.View().Ledger.Trust().GetGenerations() {
 		if g.GetDistrusted() != 0 && g.GetRetired() == 0 {

@@ -105,6 +105,22 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its file descriptors open"
           description: Raise the process limit (LimitNOFILE= in its unit), or find the client that opens too many connections.
 
+      - alert: ConclaveMemoryNearlyFull
+        expr: conclave_memory_own_bytes / (conclave_memory_limit_bytes > 0) > 0.6
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The data of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its memory limit"
+          description: Little memory is left for requests. Increase the member's memory, or delete unused keys and compact.
+
+      - alert: ConclaveRefusesClients
+        expr: rate(conclave_refusals_total{resource!="rate_limit"}[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing clients ({{ $labels.resource }})"
+          description: Find the client with `conclave top`, or in the warnings `refused a client` of the member's log.
+
       - alert: ConclaveCertificateEnds
         expr: conclave_certificate_expiration_timestamp_seconds - time() < 7 * 86400
         for: 1h

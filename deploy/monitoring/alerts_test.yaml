@@ -48,6 +48,12 @@ tests:
       - {series: 'etcd_debugging_server_alarms{server_id="1", alarm_type="NOSPACE"}', values: 1x1700}
       - {series: 'os_fd_used{instance="m1"}', values: 9x1700}
       - {series: 'os_fd_limit{instance="m1"}', values: 10x1700}
+      - {series: 'conclave_memory_own_bytes{instance="m1"}', values: 7x1700}
+      - {series: 'conclave_memory_own_bytes{instance="m2"}', values: 7x1700}
+      - {series: 'conclave_memory_limit_bytes{instance="m1"}', values: 10x1700}
+      - {series: 'conclave_memory_limit_bytes{instance="m2"}', values: 0x1700}
+      - {series: 'conclave_refusals_total{instance="m1", resource="connections"}', values: 0+1x1700}
+      - {series: 'conclave_refusals_total{instance="m1", resource="rate_limit"}', values: 0+1x1700}
       - {series: 'conclave_certificate_expiration_timestamp_seconds{instance="m1", port="client"}', values: 600000x1700}
       - {series: 'conclave_ca_expiration_timestamp_seconds{instance="m1", port="client"}', values: 7000000x1700}
       - {series: 'conclave_client_certificate_overdue_timestamp_seconds{instance="m1", cn="alice"}', values: 900000x1700}
@@ -72,6 +78,8 @@ tests:
           - {labels: '{alertname="ConclaveQuotaNearlyFull"}', value: 1}
           - {labels: '{alertname="ConclaveAlarm"}', value: 1}
           - {labels: '{alertname="ConclaveFileDescriptors"}', value: 1}
+          - {labels: '{alertname="ConclaveMemoryNearlyFull"}', value: 1}
+          - {labels: '{alertname="ConclaveRefusesClients"}', value: 1}
           - {labels: '{alertname="ConclaveCertificateEnds"}', value: 1}
           - {labels: '{alertname="ConclaveClientCertificateEnds"}', value: 1}
           - {labels: '{alertname="ConclaveCAEnds"}', value: 1}
