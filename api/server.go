@@ -73,6 +73,7 @@ func New(o Options) (*Server, error) {
 		Listeners: o.Listeners, TLS: o.TLS, CertificateOptional: o.CertificateOptional, Registry: o.Registry, Log: o.Log,
 		Ready: o.Ready, Revoked: o.Revoked, Extra: o.Guests, InferCloseReasons: o.GRPCServer,
 		HandshakeTimeout: o.HandshakeTimeout, MaxHandshakes: o.MaxHandshakes, MaxStreams: o.MaxStreams,
+		Budget: o.Memory, Refused: s.meter.refused,
 	}); err != nil {
 		return nil, err
 	}

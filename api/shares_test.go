@@ -91,7 +91,7 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 	must(t, b.users.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "ci", Perm: &authpb.Permission{PermType: authpb.READWRITE, Key: []byte("/jobs/"), RangeEnd: []byte("/jobs0")}}))
 	must(t, b.users.Enable(nil))
 	b.limit(t, "/jobs/", &conclavepb.Limit{Writes: 1})
-	m := &meter{authn: authenticator{backend: b}}
+	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	put := &pb.PutRequest{Key: []byte("/jobs/1")}
 	for range 10 {
 		must(t, serveOne(as(t, "guest"), m, put, &pb.PutResponse{})) // is refused where it would be carried out
@@ -108,7 +108,7 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 func TestMeter_bytesOfAPrefix(t *testing.T) {
 	b := newRuled(t)
 	b.limit(t, "/jobs/", &conclavepb.Limit{Bytes: 1000})
-	m := &meter{authn: authenticator{backend: b}}
+	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	long := func(key string) *mvccpb.KeyValue {
 		return &mvccpb.KeyValue{Key: []byte(key), Value: make([]byte, 10_000)}
 	}
@@ -129,7 +129,7 @@ func TestMeter_newestLimits(t *testing.T) {
 	b := newRuled(t)
 	old := b.limit(t, "", &conclavepb.Limit{Writes: 1})
 	b.limit(t, "", &conclavepb.Limit{Writes: 2})
-	m := &meter{authn: authenticator{backend: b}}
+	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	put := &pb.PutRequest{Key: []byte("k")}
 	must(t, serveOne(t.Context(), m, put, &pb.PutResponse{}))
 	b.views = []*auth.View{old, old}

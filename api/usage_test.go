@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -144,7 +145,7 @@ func TestStreamUse(t *testing.T) {
 	must(t, b.users.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))
 	must(t, b.users.Enable(nil))
 	b.users.Freeze()
-	m := &meter{authn: authenticator{backend: b}}
+	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	kvs := []*mvccpb.KeyValue{{Key: []byte("ab"), Value: []byte("c")}}
 
 	s := &streamUsage{meter: m, caller: shares.Caller{Name: "reader"}}

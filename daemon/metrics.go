@@ -1,10 +1,9 @@
 package daemon
 
 import (
-	"os"
-	"syscall"
-
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/conclave-kv/conclave/internal/base/descriptors"
 )
 
 func gaugeFunc(name, help string, value func() float64) prometheus.Collector {
@@ -44,28 +43,9 @@ func processMetrics(c Config) []prometheus.Collector {
 	}
 }
 
-// usedFiles returns the number of open file descriptors, without the one that it opens for
-// that.
-func usedFiles() float64 {
-	dir, err := os.Open("/proc/self/fd")
-	if err != nil {
-		return 0
-	}
-	defer dir.Close() //nolint:errcheck // it was only read
-	names, err := dir.Readdirnames(-1)
-	if err != nil {
-		return 0
-	}
-	return float64(len(names) - 1)
-}
+func usedFiles() float64 { return float64(descriptors.Open()) }
 
-func fileLimit() float64 {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return 0
-	}
-	return float64(limit.Cur)
-}
+func fileLimit() float64 { return float64(descriptors.ProcessLimit()) }
 
 // placeholderMetrics returns metrics of parts that etcd has and conclave lacks. They are always 0,
 // which is correct, and keeps dashboards, alerts and recording rules working.

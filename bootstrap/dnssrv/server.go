@@ -12,6 +12,8 @@ import (
 	"github.com/miekg/dns"
 	"github.com/rs/zerolog"
 	"golang.org/x/net/netutil"
+
+	"github.com/conclave-kv/conclave/internal/base/descriptors"
 )
 
 const (
@@ -94,7 +96,7 @@ func (s *Server) Start(addr string) error {
 	started := make(chan struct{})
 	s.udp = udp
 	s.tcp = &dns.Server{
-		Listener:          netutil.LimitListener(listener, maxConns),
+		Listener:          netutil.LimitListener(listener, min(maxConns, descriptors.ProcessLimit().ForMinorPort())),
 		Handler:           dns.HandlerFunc(s.serveTCP),
 		ReadTimeout:       tcpIdle,
 		WriteTimeout:      tcpIdle,

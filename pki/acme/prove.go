@@ -14,6 +14,9 @@ import (
 	"time"
 
 	rfc8555 "golang.org/x/crypto/acme"
+	"golang.org/x/net/netutil"
+
+	"github.com/conclave-kv/conclave/internal/base/descriptors"
 )
 
 // The challenges by which a host proves that it has a name: a file over HTTP (RFC 8555, section
@@ -144,6 +147,7 @@ func (p *prover) listen(ctx context.Context, o Options) (end func(), err error) 
 		return nil, fmt.Errorf("--listen-acme %s: %w; the ACME server validates challenges on port %s: allow this process to listen on it, or forward it to another port",
 			o.Listen, err, strings.TrimPrefix(DefaultListen(o.Challenge), ":"))
 	}
+	ln = netutil.LimitListener(ln, descriptors.ProcessLimit().ForMinorPort())
 	server := &http.Server{
 		Handler: p, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{rfc8555.ALPNProto}, GetCertificate: p.certificate},

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/descriptors"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -204,7 +205,7 @@ type halfOpen struct {
 func (h *halfOpen) add(raw net.Conn) (place *list.Element, dropped bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.order.Len() >= maxHandshakes {
+	if h.order.Len() >= descriptors.ProcessLimit().ForPeerHandshakes() {
 		oldest, _ := h.order.Remove(h.order.Front()).(net.Conn)
 		oldest.Close()
 		dropped = true

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/descriptors"
 )
 
 // httpServer serves the connections to the peer port that speak HTTP/1.
@@ -25,9 +27,6 @@ type httpServer struct {
 	open   sync.WaitGroup // connections
 	count  atomic.Int32
 }
-
-// maxHTTPConns bounds the HTTP connections on the peer port.
-const maxHTTPConns = 256
 
 type tlsStateKey struct{}
 
@@ -63,7 +62,7 @@ func (w *httpServer) isHTTP(first byte, state *tls.ConnectionState) bool {
 }
 
 func (w *httpServer) serve(conn net.Conn) {
-	if w.count.Load() >= maxHTTPConns {
+	if int(w.count.Load()) >= descriptors.ProcessLimit().ForMinorPort() {
 		conn.Close()
 		return
 	}

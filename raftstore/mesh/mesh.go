@@ -20,8 +20,6 @@ const ALPN = "conclave-peer/1"
 const (
 	// farewell is how long a closing Mesh waits for queued frames to be sent.
 	farewell = 200 * time.Millisecond
-	// maxHandshakes bounds the connections that have not said hello.
-	maxHandshakes = 1024
 	// MaxPeers bounds the members that a Mesh remembers only because they connected to it. It applies even
 	// without Config.Admit.
 	MaxPeers = 256

@@ -78,7 +78,7 @@ var doors = []door{
 	{"filippo.io/age", []string{"backup", "pki/vault"}, "backups are encrypted and opened in one place, the keys of the CAs in another"},
 	{"github.com/minio/minio-go/v7", []string{"backup"}, "S3 is spoken in one place"},
 	{"golang.org/x/net", []string{"internal/server/listener", "internal/server/grpcserver"}, "HTTP/2 ends at the client port"},
-	{"golang.org/x/net/netutil", []string{"bootstrap/dnssrv"}, "the DNS server limits its connections"},
+	{"golang.org/x/net/netutil", []string{"bootstrap/dnssrv", "pki/acme"}, "the DNS and ACME ports limit their connections"},
 	{"golang.org/x/net/http/httpproxy", []string{"backup"}, "advice about proxy variables follows the rules of net/http"},
 	{"golang.org/x/text/unicode/rangetable", []string{"pki"}, "the checksum of a join token must not depend on Go's version of Unicode"},
 	{"go.uber.org/zap", []string{"embed", "cmd/conclave/dev", "bootstrap/discovery", "bench/...", "internal/client", "test/testproc", "test/overload"}, "only etcd's client wants zap"},

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -21,9 +22,6 @@ const (
 	preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	// tlsHandshakeRecord is the first byte of every TLS connection.
 	tlsHandshakeRecord = 0x16
-	// evictAfter is how long a connection may be silent while others wait for a slot. A handshake
-	// is faster than that even when hundreds of clients connect at once.
-	evictAfter = time.Second
 )
 
 // Operators need debug reports most while a member is not ready and accepts no other clients. So a
@@ -48,8 +46,8 @@ var (
 // acceptor accepts the connections of one socket, terminates TLS, and passes each connection to the
 // server for its protocol. The protocol must be known within the handshake timeout. Until then the
 // connection occupies one of a bounded number of slots. While no slot is free, further clients wait
-// in the kernel's queue, and the acceptor closes the oldest connection that has been silent for
-// evictAfter. So silent connections cannot lock out other clients.
+// in the kernel's queue, and the acceptor closes connections that make no progress (slots.go).
+// So silent connections cannot lock out other clients.
 type acceptor struct {
 	mux    *Mux
 	socket *socket
@@ -58,17 +56,20 @@ type acceptor struct {
 	http   *queue          // nil if the socket serves only gRPC
 	extra  *ExtraProtocol  // nil if the socket serves none
 	ready  <-chan struct{} // see Options.Ready
-	slots  chan struct{}
-	log    zerolog.Logger // rate-limited
+	log    zerolog.Logger  // rate-limited
+
+	slots      int
+	slotsTaken atomic.Int32 // only run increases it
+	slotFreed  chan struct{}
 
 	mu      sync.Mutex
-	pending map[*conn]time.Time // connections without a server yet, with their arrival time; nil after close
+	pending map[*conn]*progress // connections without a server yet; nil after close
 }
 
 func newAcceptor(m *Mux, s *socket) *acceptor {
 	a := &acceptor{
 		mux: m, socket: s, http: m.http[s.role], ready: m.opts.Ready,
-		slots: make(chan struct{}, m.opts.MaxHandshakes), pending: make(map[*conn]time.Time),
+		slots: handshakeSlots(m.opts), slotFreed: make(chan struct{}, 1), pending: make(map[*conn]*progress),
 		log: m.opts.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}),
 	}
 	switch s.role {
@@ -112,13 +113,16 @@ func (a *acceptor) run() {
 	for {
 		raw, err := a.socket.Accept()
 		switch {
-		case err == nil && a.reserveSlot():
+		case err == nil:
 			backoff.Reset()
 			limitUnsent(raw)
-			a.dispatch(newConn(tcpconn.Wrap(raw)))
-		case err == nil:
-			_ = raw.Close()
-			return
+			c := newConn(tcpconn.Wrap(raw))
+			c.mux = a.mux
+			if !a.reserveSlot(c) {
+				_ = c.Close()
+				return
+			}
+			a.dispatch(c)
 		case errors.Is(err, net.ErrClosed) || a.mux.ctx.Err() != nil:
 			return
 		default: // out of file descriptors, or the client has disconnected; the socket still works
@@ -130,67 +134,33 @@ func (a *acceptor) run() {
 	}
 }
 
-// reserveSlot waits for a slot. It returns false at shutdown.
-func (a *acceptor) reserveSlot() bool {
-	for {
-		select {
-		case a.slots <- struct{}{}:
-			return true
-		default:
-		}
-		select {
-		case a.slots <- struct{}{}:
-			return true
-		case <-time.After(a.evictOldest()):
-		case <-a.mux.ctx.Done():
-			return false
-		}
-	}
-}
-
-// evictOldest frees a slot by closing the oldest pending connection, if that is older than
-// evictAfter. It returns the delay until the next attempt.
-func (a *acceptor) evictOldest() time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	var oldest *conn
-	for c, since := range a.pending {
-		if oldest == nil || since.Before(a.pending[oldest]) {
-			oldest = c
-		}
-	}
-	if oldest == nil {
-		return evictAfter // all slots will be free soon
-	}
-	if left := evictAfter - time.Since(a.pending[oldest]); left > 0 {
-		return left
-	}
-	a.mux.LogClosed(oldest.RemoteAddr(), errNoSlot)
-	_ = oldest.Conn.Close()
-	delete(a.pending, oldest)
-	return evictAfter
-}
-
 // dispatch passes a connection to its server, in a new goroutine.
 func (a *acceptor) dispatch(c *conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.pending == nil {
 		_ = c.Close()
-		<-a.slots
 		return
 	}
-	a.pending[c] = time.Now()
+	c.progress = new(progress)
+	a.pending[c] = c.progress
 	a.mux.wg.Go(func() {
 		to, ready, err := a.negotiate(c)
-		if err != nil && !errors.Is(err, errServed) {
+		switch {
+		case err == nil:
+			c.progress = nil
+		case errors.Is(err, errServed) || errors.Is(err, errRefused):
+			_ = c.Close()
+		default:
+			c.progress.abandon()
 			a.logRejected(c, err)
 			c.lingerAndClose()
 		}
 		a.mu.Lock()
 		delete(a.pending, c)
 		a.mu.Unlock()
-		<-a.slots
+		a.slotsTaken.Add(-1)
+		wait.Signal(a.slotFreed)
 		if err == nil {
 			_ = to.send(context.Background(), ready)
 		}
@@ -218,6 +188,9 @@ func (a *acceptor) negotiate(c *conn) (*queue, net.Conn, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if ready, err = a.admit(c, ready, to); err != nil {
+		return nil, nil, err
+	}
 	if to == a.grpc {
 		c.received, c.sent = a.mux.received, a.mux.sent
 		if a.http != nil && !c.debug {
@@ -231,7 +204,9 @@ func (a *acceptor) route(c *conn) (*queue, net.Conn, error) {
 	if !a.socket.plain {
 		return a.handshake(c)
 	}
+	c.progress.beginRead()
 	first, err := c.peek(len(preface), noPreface)
+	c.progress.endRead()
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -283,6 +258,7 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 		return nil, nil, err
 	}
 	state := t.ConnectionState()
+	c.tls.Store(&state)
 	if a.extra != nil && state.NegotiatedProtocol == a.extra.Protocol {
 		a.extra.Serve(t)
 		return nil, nil, errServed

@@ -35,12 +35,15 @@ func parseURLs(t testing.TB, raw ...string) []url.URL {
 }
 
 // startHTTP serves HTTP on one socket with that many handshake slots.
-func startHTTP(t *testing.T, slots int) *acceptor {
+func startHTTP(t *testing.T, slots int, changes ...func(*Mux)) *acceptor {
 	t.Helper()
 	ls, err := Listen(Config{ClientURLs: parseURLs(t, "http://127.0.0.1:0")})
 	must(t, err)
 	m, err := New(Options{Listeners: ls, Registry: prometheus.NewRegistry(), Log: zerolog.Nop(), HandshakeTimeout: time.Minute, MaxHandshakes: slots})
 	must(t, err)
+	for _, change := range changes {
+		change(m)
+	}
 	server := &http.Server{Handler: http.NotFoundHandler()}
 	go func() { _ = server.Serve(m.HTTP(RoleClient)) }()
 	m.Start()
@@ -61,7 +64,7 @@ func TestAcceptor_slotsBoundPendingConnections(t *testing.T) {
 		must(t, err)
 		silent = append(silent, c)
 	}
-	testkit.Until(t, "both slots to be taken", func() bool { return len(a.slots) == 2 })
+	testkit.Until(t, "both slots to be taken", func() bool { return a.slotsTaken.Load() == 2 })
 	client := http.Client{Timeout: 200 * time.Millisecond}
 	if _, err := client.Get("http://" + a.socket.Addr().String() + "/version"); err == nil && time.Since(began) < evictAfter {
 		t.Error("served beyond the bound")
@@ -88,7 +91,7 @@ func TestPR22143_noHeaders(t *testing.T) {
 		must(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 	}
-	testkit.Until(t, "the slots to be taken", func() bool { return len(a.slots) == 2 })
+	testkit.Until(t, "the slots to be taken", func() bool { return a.slotsTaken.Load() == 2 })
 	client := http.Client{Timeout: 40 * time.Second}
 	resp, err := client.Get("http://" + a.socket.Addr().String() + "/version")
 	must(t, err)

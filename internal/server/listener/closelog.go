@@ -16,7 +16,6 @@ import (
 
 var (
 	errCertificateExpired = errors.New("the client certificate has expired")
-	errNoSlot             = errors.New("the client did not complete its handshake while other clients were waiting")
 	// errUnexplained stands for the cases in which grpc-go closes a connection without a GOAWAY frame.
 	errUnexplained = errors.New("the client violated HTTP/2 or did not respond to a keepalive ping")
 )

@@ -1,8 +1,11 @@
 package listener
 
 import (
+	"crypto/tls"
 	"io"
 	"net"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -46,6 +49,13 @@ type conn struct {
 	replayConn
 	debug bool // the client only requests debug reports, possibly before the member is ready
 
+	mux      *Mux // nil for a connection in memory
+	place    place
+	progress *progress                           // nil once a server has the connection
+	tls      atomic.Pointer[tls.ConnectionState] // nil until a TLS handshake is complete
+
+	buffersCounted sync.Once
+
 	// From the TLS ClientHello; only the handshake writes them.
 	protocols  []string
 	serverName string
@@ -61,14 +71,24 @@ type conn struct {
 func newConn(raw net.Conn) *conn { return &conn{replayConn: replayConn{Conn: raw}} }
 
 func (c *conn) Read(p []byte) (int, error) {
+	if c.progress != nil {
+		c.progress.beginRead()
+		defer c.progress.endRead()
+	}
 	n, err := c.replayConn.Read(p)
 	count(c.received, n)
+	c.transferred(n)
 	return n, err
 }
 
 func (c *conn) Write(p []byte) (int, error) {
+	if c.progress != nil && c.progress.respond() {
+		// The ClientHello, or this response, may have been late. A failure shows in the write.
+		_ = c.SetDeadline(time.Now().Add(c.mux.opts.HandshakeTimeout))
+	}
 	n, err := c.Conn.Write(p)
 	count(c.sent, n)
+	c.transferred(n)
 	return n, err
 }
 
@@ -86,6 +106,9 @@ func (c *conn) Close() error {
 	}
 	if c.onClose != nil {
 		c.onClose()
+	}
+	if c.mux != nil {
+		defer c.mux.pool.leave(c)
 	}
 	return c.Conn.Close()
 }

@@ -6,6 +6,10 @@
 // A connection passes through acceptor.go (TLS, and the protocol by ALPN or preface) and queue.go.
 // One that speaks only HTTP/2 then passes through creds.go and firstcall.go.
 //
+// All sockets of a process share one pool of descriptors (pool.go). A connection needs a slot for its
+// handshake (slots.go), and then a place and memory (admit.go). If there is none, the client with the
+// most connections is refused, or loses its newest to another client. Health checks have a reserve.
+//
 // The package must not know what the requests mean.
 //
 // A Mux owns one goroutine per socket, one per connection whose protocol is not known yet (at most

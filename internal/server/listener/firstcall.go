@@ -13,11 +13,17 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
 // maxFirstCall bounds how much is read to detect a client's first call, in bytes: its metadata,
 // and the data that the client may send before the server asks for more.
 const maxFirstCall = MaxHeaderList + 128<<10
+
+// defaultFrameSize is the initial SETTINGS_MAX_FRAME_SIZE (RFC 9113, section 6.5.2).
+const defaultFrameSize = 16 << 10
 
 // h2Conn is a connection that speaks only HTTP/2. Most come from gRPC libraries, but some
 // from load balancers that request /health. The first call decides which server gets the
@@ -44,7 +50,9 @@ func (m *Mux) routeByFirstCall(c *h2Conn) (net.Conn, error) {
 	timeout := m.opts.HandshakeTimeout
 	defer context.AfterFunc(m.ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })()
 	_ = c.SetReadDeadline(time.Now().Add(timeout / 10)) // a client without a call by then counts as gRPC
-	first, isHTTP, err := readFirstCall(c.Conn, m.opts.MaxStreams)
+	memory := m.opts.Budget.Hold(budget.Connections, c.raw.client(true).Client)
+	defer memory.Release()
+	first, isHTTP, err := readFirstCall(&budgetedConn{Conn: c.Conn, memory: &memory}, m.opts.MaxStreams)
 	if err == nil && len(first) == 0 { // gRPC's server would only wait again
 		err = m.ctx.Err()
 	}
@@ -63,6 +71,23 @@ func (m *Mux) routeByFirstCall(c *h2Conn) (net.Conn, error) {
 	return nil, credentials.ErrConnDispatched
 }
 
+// budgetedConn counts what readFirstCall keeps beyond a first call of the usual size.
+type budgetedConn struct {
+	net.Conn
+	memory *budget.Hold
+	read   int
+}
+
+func (b *budgetedConn) Read(p []byte) (int, error) {
+	const copies = 3 // in a buffer that doubles, and decoded
+	if b.read > defaultFrameSize && !b.memory.TryGrow(copies*int64(len(p))) {
+		return 0, closeReasons[refusal.Memory]
+	}
+	n, err := b.Conn.Read(p)
+	b.read += n
+	return n, err
+}
+
 // readFirstCall reads frames up to a client's first call, and returns the bytes to be replayed.
 // gRPC libraries make no call before they have the server's settings, so it sends settings. These contain
 // the stream limit, because clients start all waiting calls on them. The server that gets the
@@ -73,6 +98,7 @@ func readFirstCall(c io.ReadWriter, streams uint32) (first []byte, isHTTP bool, 
 	var seen bytes.Buffer
 	frames := http2.NewFramer(c, io.TeeReader(io.LimitReader(c, maxFirstCall), &seen))
 	frames.ReadMetaHeaders = hpack.NewDecoder(4096, nil) // bytes; the default until both sides agree on another size
+	frames.SetMaxReadFrameSize(defaultFrameSize)         // the framer allocates whatever length a frame claims
 	frames.MaxHeaderListSize = MaxHeaderList
 	var settings []http2.Setting
 	if streams != math.MaxUint32 {

@@ -14,7 +14,9 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
+	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
 // MaxHeaderList bounds the metadata of a call, in bytes before compression.
@@ -40,8 +42,12 @@ type Options struct {
 	InferCloseReasons bool
 	// Quiet omits the log lines that say that clients are served.
 	Quiet bool
+	// Budget bounds the memory of connections; nil: only descriptors bound them.
+	Budget *budget.Budget
+	// Refused is told of connections that are closed for lack of a resource; nil: they are only logged.
+	Refused refusal.Reporter
 
-	HandshakeTimeout time.Duration // from accept until the client's protocol is known
+	HandshakeTimeout time.Duration // from accept until the client's protocol is known; a ClientHello restarts it
 	MaxHandshakes    int           // connections per socket whose protocol is not known yet
 	MaxStreams       uint32        // concurrent streams per connection, in all servers
 }
@@ -49,6 +55,7 @@ type Options struct {
 // Mux distributes the connections of all sockets to the gRPC and HTTP servers.
 type Mux struct {
 	opts           Options
+	pool           *pool
 	acceptors      []*acceptor
 	grpc, pipes    *queue
 	http           map[Role]*queue
@@ -64,7 +71,7 @@ type Mux struct {
 // New returns a Mux that owns the listeners. It starts no goroutine.
 func New(o Options) (*Mux, error) {
 	m := &Mux{
-		opts: o, grpc: newQueue(), pipes: newQueue(), certs: newClientCerts(o.Revoked, o.Log),
+		opts: o, pool: processPool, grpc: newQueue(), pipes: newQueue(), certs: newClientCerts(o.Revoked, o.Log),
 		http:     map[Role]*queue{RoleClient: newQueue(), RoleMetrics: newQueue(), RoleDiscovery: newQueue(), RoleConsole: newQueue()},
 		closeLog: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "closed more client connections"),
 		received: prometheus.NewCounter(prometheus.CounterOpts{

@@ -1,0 +1,192 @@
+package listener
+
+import (
+	"container/list"
+	"sync"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/descriptors"
+	"github.com/conclave-kv/conclave/internal/base/refusal"
+)
+
+const (
+	// heavyClient is the number of connections from which a client may lose one to another client.
+	heavyClient = 8
+	// maxProbes bounds the health checks that are served beyond the limit.
+	maxProbes = 32
+)
+
+// processPool is shared by all members of a process, as its descriptors are.
+var processPool = &pool{share: func(inPool int) int {
+	return descriptors.ProcessLimit().ForClients(descriptors.Open() - inPool)
+}}
+
+// A pool divides descriptors among connections. Established connections cannot take all of them: some
+// remain for handshakes, which tell who a new client is, and some for health checks.
+type pool struct {
+	share func(inPool int) int // returns the size, given how many descriptors the pool has open
+
+	mu          sync.Mutex
+	size        int
+	resizeAt    time.Time
+	handshakes  group
+	established group
+	probes      group // health checks for which established had no room
+}
+
+// A client is the unit of fairness among connections. Programs that share a certificate count separately,
+// as far as their addresses and protocols tell them apart.
+type client struct {
+	budget.Client
+	grpc bool
+}
+
+// A place is what a connection has in a pool, whose lock guards it.
+type place struct {
+	group   *group // nil once the connection is closed
+	client  client
+	element *list.Element
+	memory  budget.Hold
+}
+
+// A group holds connections by client, oldest first.
+type group struct {
+	clients map[client]*list.List
+	len     int
+}
+
+// add moves c to the group. c then owns memory.
+func (g *group) add(c *conn, who client, memory budget.Hold) {
+	c.place.vacate()
+	if g.clients == nil {
+		g.clients = make(map[client]*list.List)
+	}
+	if g.clients[who] == nil {
+		g.clients[who] = list.New()
+	}
+	g.len++
+	c.place = place{group: g, client: who, element: g.clients[who].PushBack(c), memory: memory}
+}
+
+func (g *group) count(who client) int {
+	if conns := g.clients[who]; conns != nil {
+		return conns.Len()
+	}
+	return 0
+}
+
+// heaviest returns the connections of the client that has the most.
+func (g *group) heaviest() *list.List {
+	most := list.New()
+	for _, conns := range g.clients {
+		if conns.Len() > most.Len() {
+			most = conns
+		}
+	}
+	return most
+}
+
+func (p *place) vacate() {
+	if p.group == nil {
+		return
+	}
+	conns := p.group.clients[p.client]
+	conns.Remove(p.element)
+	if conns.Len() == 0 {
+		delete(p.group.clients, p.client)
+	}
+	p.group.len--
+	p.memory.Release()
+	*p = place{}
+}
+
+// enter adds a connection for its handshake, if there is room or if force is set.
+func (p *pool) enter(c *conn, force bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	open := p.handshakes.len + p.established.len + p.probes.len
+	if now := time.Now(); now.After(p.resizeAt) {
+		p.size = p.share(open)
+		p.resizeAt = now.Add(max(time.Second, 100*time.Since(now))) // counting many descriptors is slow
+	}
+	if open >= p.size && !force {
+		return false
+	}
+	memory := c.mux.opts.Budget.Hold(budget.Connections, budget.Client{})
+	memory.Force(handshakeMemory) // bounded by handshakeSlots
+	p.handshakes.add(c, client{}, memory)
+	return true
+}
+
+// leave removes a connection. It may be called more than once.
+func (p *pool) leave(c *conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.place.vacate()
+}
+
+// addMemory counts memory that a connection has already allocated.
+func (p *pool) addMemory(c *conn, n int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.place.memory.Force(n)
+}
+
+func (p *pool) probeLimit() int { return min(max(p.size/16, 1), maxProbes) }
+
+func (p *pool) establishedLimit() int {
+	forHandshakes := min(p.size/8, 1024)
+	return p.size - forHandshakes - p.probeLimit()
+}
+
+// establish gives a connection a free place after its handshake, or returns what is lacking.
+func (p *pool) establish(c *conn, who client) (lacking refusal.Resource) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.established.len >= p.establishedLimit() {
+		return refusal.Connections
+	}
+	memory := c.mux.opts.Budget.Hold(budget.Connections, who.Client)
+	if !memory.TryGrow(connectionMemory) {
+		return refusal.Memory
+	}
+	p.established.add(c, who, memory)
+	return ""
+}
+
+// displace gives a connection the place of one of a heavier client, which the caller must close. It
+// takes the newest, because a client that leaks still works with those that it had before. It returns
+// nil if no client is heavier.
+func (p *pool) displace(c *conn, who client) (evicted *conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	heaviest := p.established.heaviest()
+	// With a difference of one, two clients would evict each other in turn.
+	if heaviest.Len() < max(heavyClient, p.established.count(who)+2) {
+		return nil
+	}
+	evicted = heaviest.Back().Value.(*conn)
+	evicted.place.vacate()
+	p.established.add(c, who, forceMemory(c, who))
+	return evicted
+}
+
+// admitProbe always gives a health check a place. It may return another, which the caller must close.
+// That is the oldest of its client, so it has probably had its response.
+func (p *pool) admitProbe(c *conn, who client) (evicted *conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.probes.len >= p.probeLimit() {
+		evicted = p.probes.heaviest().Front().Value.(*conn)
+		evicted.place.vacate()
+	}
+	p.probes.add(c, who, forceMemory(c, who))
+	return evicted
+}
+
+func forceMemory(c *conn, who client) budget.Hold {
+	memory := c.mux.opts.Budget.Hold(budget.Connections, who.Client)
+	memory.Force(connectionMemory)
+	return memory
+}
