@@ -14,12 +14,16 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
 // Bounds of an upload. S3 has at most 10,000 parts, and one part is in memory.
 const (
 	leastPart = 16 << 20
 	mostParts = 9000
+	// smallestPart is how far leastPart shrinks with the memory limit. S3 refuses parts below 5 MiB.
+	smallestPart = 6 << 20
 )
 
 // cleanupTimeout bounds the removal of a failed upload, which may delay a shutdown.
@@ -96,7 +100,7 @@ func (b *bucket) readBack(ctx context.Context, name string, sent hash.Hash) erro
 
 // send uploads a stream of about size bytes.
 func (u *upload) send(ctx context.Context, from io.Reader, size int64) error {
-	partSize := max(leastPart, size/mostParts)
+	partSize := max(budget.Scaled(leastPart), smallestPart, size/mostParts)
 	var part bytes.Buffer
 	part.Grow(int(min(partSize, size+size/1000+4096)) + bytes.MinRead) // encryption adds a little
 	for {

@@ -123,6 +123,9 @@ func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Re
 	if err != nil {
 		return err
 	}
+	if err := checkTrialMemory(s.process.memory, s.member.View().KV.Len()); err != nil {
+		return err
+	}
 	return restore.Check(ctx, path, from, segments, want)
 }
 

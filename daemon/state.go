@@ -13,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -123,6 +124,7 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 	machine, err := fsm.Open(fsm.Options{
 		Path: a.host.Dir.StatePath(), Quota: config.StateFileBound(a.host.Config),
 		PruneStep: member.PruneStep(a.host.Config.CompactionBatchLimit), PruneApart: true,
+		Scale:           budget.Scaled,
 		Checksums:       a.repairer.checksumLevel(),
 		HashCompactions: true, CompressValues: a.host.Config.CompressValues, Halted: a.fail, Losses: a.repairer.note.Losses, Log: a.log,
 	})

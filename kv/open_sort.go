@@ -11,6 +11,11 @@ import (
 // A chunk takes 28 MiB.
 const sortChunk = 512 << 10
 
+// sortChunkFor reduces sortChunk in proportion to Options.InlineBudget, down to a sixteenth.
+func sortChunkFor(inlineBudget int64) int {
+	return int(min(max(inlineBudget/(defaultInlineBudget/sortChunk), sortChunk/16), sortChunk))
+}
+
 // sortBytes bounds a chunk's records in bytes. They are read again after sorting, so they must stay cached.
 const sortBytes = 256 << 20
 

@@ -23,6 +23,7 @@ type Options struct {
 	// InlineBudget bounds the memory for records that are kept whole, in bytes. Beyond it,
 	// new values are read from disk, mostly from the kernel's page cache. 0 means 64 MiB:
 	// with a million keys of 256 bytes a member then takes less memory than one of etcd.
+	// A smaller budget also makes Open sort fewer records at a time.
 	InlineBudget int64
 	// PruneStep bounds how many keys a batch examines for unreachable records after a
 	// compaction, and how many records it deletes. 0 means DefaultPruneStep.
@@ -80,7 +81,7 @@ const DefaultPruneStep = 512
 func (o Options) withDefaults() Options {
 	o.MaxInline = cmp.Or(o.MaxInline, defaultMaxInline)
 	o.InlineBudget = cmp.Or(o.InlineBudget, defaultInlineBudget)
-	o.loadChunk = cmp.Or(o.loadChunk, sortChunk)
+	o.loadChunk = cmp.Or(o.loadChunk, sortChunkFor(o.InlineBudget))
 	o.fewKeys = cmp.Or(o.fewKeys, fewKeys)
 	if o.Counts == nil {
 		o.Counts = &Counts{}

@@ -19,8 +19,8 @@ const (
 	// files. The log has its own, shorter limit.
 	commitStuck = time.Minute
 	// maxBacklog is the first of three limits for applied changes that are not in the state file yet. Above
-	// 128 MiB, the heaviest writers are refused. At 192 MiB all writers are (proposalHost.DiskRoom). At 256
-	// MiB the Machine makes applying wait for the disk.
+	// 128 MiB, the heaviest writers wait. At 192 MiB all writers do (proposalHost.DiskRoom). At 256 MiB the
+	// Machine makes applying wait for the disk. All three shrink with the memory limit.
 	maxBacklog = 128 << 20
 )
 

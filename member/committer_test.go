@@ -100,9 +100,9 @@ func TestCommitter_hangEndsTheProcess(t *testing.T) {
 	close(release)
 }
 
-// While the state file is far behind, a member refuses requests before they take memory, also
-// those from other members. It accepts them again when the file has caught up.
-func TestMember_refusesWhileTheDiskIsBehind(t *testing.T) {
+// While the state file is far behind, a member delays requests before they take memory, and refuses
+// the batches of other members. It accepts them when the file has caught up.
+func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	all := newFixturesWith(t, 3, steadyElection)
 	slow := make(chan struct{})
 	release := sync.OnceFunc(func() { close(slow) })
@@ -121,15 +121,13 @@ func TestMember_refusesWhileTheDiskIsBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader, other := leaderAndOther(t, all)
-	var err error
-	for n := 0; err == nil; n++ {
-		if err = put(leader); n > 100 {
-			t.Fatal("never refused")
+	for leader.machine.Backlog() < leader.backlogLimit/2*3 {
+		if err := put(leader); err != nil {
+			t.Fatal(err)
 		}
 	}
-	if !errors.Is(err, ErrTooManyRequests) {
-		t.Fatalf("refused with %v", err)
-	}
+	delayed := make(chan error, 1)
+	go func() { delayed <- put(leader) }()
 	payload, err := proto.Marshal(&conclavepb.Forward{Term: leader.node.Term(), Batch: 1 << 40, Payload: entry(t, leader.node.Term(), 1<<40, "f")})
 	if err != nil {
 		t.Fatal(err)
@@ -138,18 +136,11 @@ func TestMember_refusesWhileTheDiskIsBehind(t *testing.T) {
 	if _, err := other.peer.Call(limited(t), leader.ID(), kindForward, payload); !errors.As(err, &refused) || refused.Code != mesh.CodeBusy {
 		t.Fatalf("a forwarded batch: %v", err)
 	}
+	if len(delayed) > 0 {
+		t.Fatalf("a request did not wait: %v", <-delayed)
+	}
 	release()
-	for _, f := range all {
-		if err := f.committer.await(limited(t), func() bool { return f.machine.Backlog() <= f.backlogLimit }); err != nil {
-			t.Fatal(err)
-		}
-	}
-	// Entries that are applied late may keep a member behind for a little longer.
-	ctx, err := limited(t), ErrTooManyRequests
-	for errors.Is(err, ErrTooManyRequests) && ctx.Err() == nil {
-		err = put(other)
-	}
-	if err != nil {
+	if err := errors.Join(<-delayed, put(other)); err != nil {
 		t.Fatal(err)
 	}
 }

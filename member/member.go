@@ -155,7 +155,7 @@ type Member struct {
 	tokens       *usedTokens
 	revisions    revisions
 	space        *space
-	backlogLimit int64 // maxBacklog, less in tests
+	backlogLimit int64 // see maxBacklog
 	defragmenter *defrag.Defragmenter
 	members      *membership.Manager
 	checker      *corruption.Checker
@@ -203,7 +203,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 		published: machine.View(),
 		changed:   make(chan struct{}),
 
-		backlogLimit: maxBacklog,
+		backlogLimit: budget.Scaled(maxBacklog),
 		hashing:      make(turns, 1),
 		builders:     shares.Semaphore{Seats: buildersPerProcessor * runtime.GOMAXPROCS(0)},
 		sightings:    sightings{queue: make(chan sighting, maxSightings), seen: map[sighting]time.Time{}},

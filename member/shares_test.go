@@ -44,22 +44,23 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 		_, err := f.Put(auth.NewContext(limited(t), &auth.Identity{User: who}), &pb.PutRequest{Key: []byte(who), Value: make([]byte, size)})
 		return err
 	}
-	var err error
-	for n := 0; err == nil; n++ {
-		if err = put("flood", 100<<10); n > 100 {
-			t.Fatal("never refused")
+	for range 9 { // the last one uses up its share
+		if err := put("flood", 512<<10); err != nil {
+			t.Fatal(err)
 		}
 	}
-	if !errors.Is(err, ErrTooManyRequests) {
-		t.Fatalf("refused with %v", err)
-	}
+	delayed := make(chan error, 1)
+	go func() { delayed <- put("flood", 1) }()
 	for range 20 {
 		if err := put("polite", 1<<10); err != nil {
 			t.Errorf("another caller got %v", err)
 		}
 	}
-	if err := put("flood", 1); !errors.Is(err, ErrTooManyRequests) {
-		t.Errorf("meanwhile the flood got %v", err)
+	if len(delayed) > 0 {
+		t.Fatalf("the flood did not wait: %v", <-delayed)
 	}
 	release()
+	if err := <-delayed; err != nil {
+		t.Errorf("when the disk had caught up, the flood got %v", err)
+	}
 }

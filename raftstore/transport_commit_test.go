@@ -188,7 +188,7 @@ func TestBoundAppend_bytesAndCommit(t *testing.T) {
 		e.Data = make([]byte, appendBytes/2)
 	}
 	(&Transport{local: allDurable{}}).boundAppend(args)
-	if len(args.Entries) != 1 || args.LeaderCommitIndex != 11 {
+	if cap(args.Entries) != 1 || args.LeaderCommitIndex != 11 {
 		t.Errorf("%d entries, commit %d", len(args.Entries), args.LeaderCommitIndex)
 	}
 	args = appendOf(5, 10, 14, 12)

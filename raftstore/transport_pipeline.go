@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -25,6 +26,10 @@ const (
 	// pipelineLag is how many entries a follower may lack while no new ones come.
 	pipelineLag = 4 * maxAppendEntries
 )
+
+// pipelineLimit is pipelineBytes for this member's memory. An inbox does not shrink, because the leader may have
+// more memory.
+var pipelineLimit = int(max(budget.Scaled(pipelineBytes), appendBytes))
 
 // errBehind ends a pipeline whose follower lacks many entries. In a pipeline raft sends one
 // append for each new entry, and without new ones only one after each CommitTimeout. So the
@@ -135,7 +140,7 @@ func (p *pipeline) reserve(f *appendFuture) error {
 			return p.err
 		}
 		few := len(p.sent)+len(p.yielded) < pipelineDepth
-		if few && (len(p.sent) == 0 || p.bytes+f.size <= pipelineBytes) {
+		if few && (len(p.sent) == 0 || p.bytes+f.size <= pipelineLimit) {
 			f.start = time.Now()
 			p.sent = append(p.sent, f)
 			p.bytes += f.size

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/repair/rebuild"
@@ -93,7 +94,9 @@ func (r *Recovered) applyLog(o RecoverOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	machine, err := fsm.Open(fsm.Options{Path: o.State, Quota: size + roomForLog, Losses: note.Losses, Log: o.Logger})
+	machine, err := fsm.Open(fsm.Options{
+		Path: o.State, Quota: size + roomForLog, Scale: budget.Scaled, Losses: note.Losses, Log: o.Logger,
+	})
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -59,7 +60,7 @@ func OpenReplay(path string) (*Replay, error) {
 	if err := os.Truncate(path, size); err != nil {
 		return nil, err
 	}
-	r := &Replay{options: fsm.Options{Path: path, Quota: size + roomForLog, Log: zerolog.Nop()}}
+	r := &Replay{options: fsm.Options{Path: path, Quota: size + roomForLog, Scale: budget.Scaled, Log: zerolog.Nop()}}
 	if err := r.open(); err != nil {
 		return nil, err
 	}

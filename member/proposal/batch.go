@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/member/shares"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -15,6 +16,10 @@ const (
 	batchBytes    = 1 << 20
 	batchRequests = 4096
 )
+
+// fullBytes is the size at which a batch takes no further request. The batches in flight, and the entries that
+// Raft reads at once, are bounded in number, so a member with little memory makes them smaller.
+var fullBytes = int(max(budget.Scaled(batchBytes), batchBytes/2))
 
 // A batch is a group of requests that are proposed and applied as one log entry.
 type batch struct {
@@ -36,7 +41,7 @@ func newBatch(id uint64) *batch {
 }
 
 func (b *batch) full() bool {
-	return b.size() >= batchBytes || len(b.waiters) >= batchRequests || b.weight.keys >= heavyKeys
+	return b.size() >= fullBytes || len(b.waiters) >= batchRequests || b.weight.keys >= heavyKeys
 }
 
 // size is the memory that the batch takes before and after it is applied, in bytes.
@@ -111,6 +116,8 @@ type waiter struct {
 	result chan fsm.Result // with room for one
 	left   atomic.Bool
 	heavy  *shares.Semaphore // ends with the response; nil: none
+
+	delayed *delayed // the request while it is in no batch; guarded by Proposer.mu
 }
 
 func newWaiter() *waiter { return &waiter{result: make(chan fsm.Result, 1)} }

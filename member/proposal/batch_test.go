@@ -96,8 +96,11 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 	if err := p.enqueue(t.Context(), weight{}, request(queueBytes+1), newWaiter()); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.enqueue(t.Context(), weight{}, request(1), newWaiter()); !errors.Is(err, ErrTooManyRequests) {
+	if err := p.enqueue(as(t, "app"), weight{}, request(1), newWaiter()); !errors.Is(err, ErrTooManyRequests) {
 		t.Fatalf("beyond the bound: %v", err)
+	}
+	if err := p.enqueue(t.Context(), weight{}, request(1), newWaiter()); err != nil {
+		t.Fatalf("the member's own request: %v", err)
 	}
 }
 

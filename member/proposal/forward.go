@@ -91,7 +91,7 @@ func (p *Proposer) AnswerForward(ctx context.Context, from uint64, payload []byt
 	if lead, _ := p.node.Leadership(); lead.Leader != p.cfg.ID || lead.Term != msg.term {
 		return nil, &mesh.CallError{Code: CodeNotLeader, Text: "not the leader of that term"}
 	}
-	if left, _ := p.host.DiskRoom(); left <= 0 {
+	if !awaitDisk(ctx, p.hasDiskRoom) {
 		return nil, &mesh.CallError{Code: mesh.CodeBusy, Text: "the disk of the leader is too slow"}
 	}
 	switch p.forwarded.acceptBatch(from, msg.term, msg.batch) {

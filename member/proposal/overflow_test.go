@@ -96,60 +96,6 @@ func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 	}
 }
 
-// slowDisk is a host whose disk takes nothing. It is behind from queueBytes on, and has as much in reserve.
-type slowDisk struct {
-	testHost
-	backlog int64
-}
-
-func (d *slowDisk) DiskRoom() (int64, bool) { return 2*queueBytes - d.backlog, d.backlog > queueBytes }
-
-// apply applies all batches that are queued.
-func (d *slowDisk) apply(p *Proposer) {
-	for b, _ := p.nextBatch(); b != nil; b, _ = p.nextBatch() {
-		d.backlog += int64(b.size())
-		p.forget(b)
-	}
-}
-
-// While the disk is behind, a flood is refused and others are accepted, wherever the flood comes from.
-func TestProposer_slowDiskRefusesFloods(t *testing.T) {
-	put := func(p *Proposer, who string, n int) error {
-		return p.enqueue(as(t, who), weight{}, text("x", n), newWaiter())
-	}
-	for name, flood := range map[string]func(*Proposer, *slowDisk){
-		"one request at a time": func(p *Proposer, disk *slowDisk) {
-			for n := 0; n < 1000 && put(p, "flood", batchBytes/2) == nil; n++ {
-				disk.apply(p)
-			}
-		},
-		"a full line": func(p *Proposer, disk *slowDisk) {
-			for n := 0; n < 1000 && put(p, "flood", batchBytes) == nil; {
-				n++
-			}
-			disk.apply(p)
-		},
-		"at another member": func(_ *Proposer, disk *slowDisk) { disk.backlog += queueBytes / 2 },
-	} {
-		disk := &slowDisk{backlog: queueBytes}
-		p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, disk)
-		flood(p, disk)
-		for range 100 {
-			if err := put(p, "polite", 1000); err != nil {
-				t.Fatalf("%s: another caller got %v", name, err)
-			}
-		}
-		disk.backlog = 2 * queueBytes
-		if err := put(p, "polite", 1); !errors.Is(err, ErrTooManyRequests) {
-			t.Errorf("%s: without room, another caller got %v", name, err)
-		}
-		disk.backlog = queueBytes
-		if err := put(p, "flood", 1); err != nil {
-			t.Errorf("%s: when the disk has caught up, the flood got %v", name, err)
-		}
-	}
-}
-
 // Requests that waited too long, and those whose clients have gone, are not proposed.
 func TestProposer_dropsWhatIsLate(t *testing.T) {
 	p := newTestProposer(t)

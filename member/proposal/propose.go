@@ -18,7 +18,8 @@ import (
 const (
 	// inFlight bounds how many batches wait for their outcome at once. Distant members add overlapping ones.
 	inFlight, overlapping = 4, 2 * distantBatches
-	// queueBytes bounds the requests in the queue, in bytes.
+	// queueBytes bounds the requests in the queue, in bytes. It is the same with any memory limit, because
+	// the transports charge these requests to the memory budget.
 	queueBytes = 64 << 20
 	// retryPropose is the pause before a batch that was definitely not proposed is proposed
 	// again, unless leadership changes first.
@@ -48,21 +49,24 @@ type Proposer struct {
 	grew chan struct{}   // the next batch waits no longer
 	work sync.WaitGroup
 
+	throttling chan struct{} // a request was throttled
+
 	heavy     shares.Semaphore // held by the one heavy request of this member that is not applied yet
 	forwarded forwarded
 	timer     wait.SharedTimer // of the requests that wait for their outcome
 
-	mu       sync.Mutex
-	next     *batch                 // the next one to be sent; nil if it has no request yet
-	overflow shares.Queue[*delayed] // requests that do not fit into next
-	queued   int                    // bytes in next and overflow
-	reserve  shares.Reserve         // bytes that went into batches since the disk is behind
-	nextID   uint64
-	proposed map[uint64]*batch // sent by this member, and without an outcome
-	linger   linger            // how long next waits for more requests
-	opened   uint64            // newest term known to have begun
-	spares   []buffers         // of batches that were answered; one for each in flight
-	ended    bool              // the member stops, and new requests are refused
+	mu        sync.Mutex
+	next      *batch                 // the next one to be sent; nil if it has no request yet
+	overflow  shares.Queue[*delayed] // requests that do not fit into next
+	throttled shares.Queue[*delayed] // requests that wait for the disk
+	queued    int                    // bytes in next, overflow and throttled
+	reserve   shares.Reserve         // bytes that went into batches since the disk is behind
+	nextID    uint64
+	proposed  map[uint64]*batch // sent by this member, and without an outcome
+	linger    linger            // how long next waits for more requests
+	opened    uint64            // newest term known to have begun
+	spares    []buffers         // of batches that were answered; one for each in flight
+	ended     bool              // the member stops, and new requests are refused
 
 	pending   atomic.Int64  // requests that wait for their outcome
 	failed    atomic.Uint64 // requests that got no outcome
@@ -73,10 +77,11 @@ type Proposer struct {
 func New(ctx context.Context, cfg Config, host Host) *Proposer {
 	return &Proposer{
 		cfg: cfg, host: host, ctx: ctx,
-		wake:     make(chan struct{}, inFlight),
-		grew:     make(chan struct{}, 1),
-		nextID:   cfg.FirstBatch,
-		proposed: make(map[uint64]*batch),
+		wake:       make(chan struct{}, inFlight),
+		grew:       make(chan struct{}, 1),
+		throttling: make(chan struct{}, 1),
+		nextID:     cfg.FirstBatch,
+		proposed:   make(map[uint64]*batch),
 	}
 }
 
@@ -137,7 +142,7 @@ func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]
 	defer p.pending.Add(-1)
 	r, ok := wait.Receive(ctx, client.result, &p.timer)
 	if !ok {
-		client.giveUp()
+		p.abandon(client)
 		p.failed.Add(1)
 		return nil, ContextError(ctx)
 	}
@@ -156,29 +161,20 @@ func noOutcome(err error) bool {
 	return errors.Is(err, ErrTimeout) || errors.Is(err, ErrTimeoutLeaderFail) || errors.Is(err, ErrStopped)
 }
 
-// enqueue adds a request to the next batch. If that is full, the request waits in the overflow queue.
+// enqueue adds a request to the next batch. If that is full or the disk is behind, the request goes through the
+// overflow queue.
 func (p *Proposer) enqueue(ctx context.Context, w weight, encode func([]byte) ([]byte, error), client *waiter) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ended {
 		return ErrStopped
 	}
-	left, behind := p.diskBudget()
+	_, behind := p.diskBudget()
 	waits := p.overflow.Len() > 0 || p.next != nil && p.next.full()
 	if !waits && !behind {
 		return p.join(w, encode, client)
 	}
-	f := p.flow(ctx, w)
-	if !p.reserve.Allows(f, left) {
-		return ErrTooManyRequests
-	}
-	if waits {
-		return p.delay(f, w, encode, client)
-	}
-	before := p.queued
-	err := p.join(w, encode, client)
-	p.reserve.Take(f, p.queued-before)
-	return err
+	return p.delay(p.flow(ctx, w), w, encode, client)
 }
 
 // join adds a request to the next batch, which has room for it. The caller holds p.mu.
@@ -187,7 +183,7 @@ func (p *Proposer) join(w weight, encode func([]byte) ([]byte, error), client *w
 		p.next = p.newBatch()
 	}
 	b := p.next
-	before := b.size()
+	before := len(b.payload)
 	payload, err := encode(b.payload)
 	if err != nil {
 		return err
@@ -196,15 +192,21 @@ func (p *Proposer) join(w weight, encode func([]byte) ([]byte, error), client *w
 	if len(b.waiters) == 0 {
 		b.begun = time.Now() // earlier requests of this batch may have been refused
 	}
+	p.count(len(payload) - before + w.bytes)
+	p.added(w, client)
+	return nil
+}
+
+// added records a request that was appended to the payload of the next batch. The caller holds p.mu.
+func (p *Proposer) added(w weight, client *waiter) {
+	b := p.next
 	b.waiters = append(b.waiters, client)
 	b.weight.plus(w)
-	p.count(b.size() - before)
 	if len(b.waiters) == 1 {
 		wait.Signal(p.wake)
 	} else if p.linger.active && p.batchReady() {
 		wait.Signal(p.grew)
 	}
-	return nil
 }
 
 // count adds to the bytes that are queued and not applied. The caller holds p.mu.

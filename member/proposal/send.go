@@ -74,10 +74,11 @@ func (p *Proposer) Run() {
 	for range inFlight {
 		p.work.Go(p.sendAll)
 	}
-	<-p.ctx.Done()
+	p.retryThrottled()
 	p.mu.Lock()
 	p.ended = true
 	p.mu.Unlock()
+	p.unthrottle()
 	for b, _ := p.nextBatch(); b != nil; b, _ = p.nextBatch() {
 		p.forget(b)
 		b.fail(ErrStopped)

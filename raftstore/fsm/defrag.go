@@ -192,7 +192,8 @@ func (d *Defrag) Size() int64 { return d.size }
 
 // Step writes the changes committed since the last step to the new file, copies the next piece,
 // and syncs both. It returns how many bytes it copied, and whether there is more to copy. At most
-// 64 MiB may be committed between two steps. Errors: ErrReplaced, ErrOutrun, kv.ErrCorrupt. After
+// 64 MiB, or less with Options.Scale, may be committed between two steps.
+// Errors: ErrReplaced, ErrOutrun, kv.ErrCorrupt. After
 // an error only Abort may follow.
 func (d *Defrag) Step() (copied int, more bool, err error) {
 	err = boltfile.Guard(func() error {

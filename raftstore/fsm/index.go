@@ -66,6 +66,7 @@ type savedIndex struct {
 	longer    bool   // the file is longer than length
 	saving    bool   // a new one is being written
 	meanwhile []byte // blocks that follow its entries
+	limit     int64  // of meanwhile, in bytes
 
 	unread atomic.Pointer[unreadLeaves] // of the state file; nil: all leaves have been checked
 	found  atomic.Pointer[error]        // damage that a read has found
@@ -101,7 +102,7 @@ func (x *savedIndex) follow(sets []*changeSet) {
 	if len(blocks) == 0 {
 		return
 	}
-	if x.saving && len(x.meanwhile) <= maxMeanwhile {
+	if x.saving && int64(len(x.meanwhile)) <= x.limit {
 		x.meanwhile = append(x.meanwhile, blocks...)
 	}
 	if x.file != nil {
@@ -287,8 +288,8 @@ func (m *Machine) SaveIndex(name uint64, rest func() error) error {
 }
 
 func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error {
-	f.collect(true)
-	defer f.collect(false)
+	f.collect(true, m.maxMeanwhile)
+	defer f.collect(false, 0)
 	m.applying.Lock() // so that all changes up to this view are in the queue
 	view := m.View()
 	m.applying.Unlock()
@@ -296,7 +297,7 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error 
 		return ErrCopying
 	}
 	unsaved, bytes := f.index.unsaved.Load(), f.index.bytes.Load()
-	if err := f.commit(); err != nil {
+	if err := f.commit(m.maxTxBytes); err != nil {
 		return err
 	}
 	file, length, err := writeIndex(f.path+indexSuffix+partSuffix, encodeIndexHead(name), view.KV, rest)
@@ -314,10 +315,10 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error 
 }
 
 // collect starts or stops collecting the blocks for an index that is being saved.
-func (f *stateFile) collect(saving bool) {
+func (f *stateFile) collect(saving bool, limit int64) {
 	f.commits.Lock()
 	defer f.commits.Unlock()
-	f.index.saving, f.index.meanwhile = saving, nil
+	f.index.saving, f.index.meanwhile, f.index.limit = saving, nil, limit
 }
 
 // putIndex completes an index and renames it. The state file uses it from the commit on.
@@ -330,7 +331,7 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 		return errors.Join(ErrReplaced, f.failed)
 	case !x.saving:
 		return ErrCopying
-	case len(x.meanwhile) > maxMeanwhile:
+	case int64(len(x.meanwhile)) > x.limit:
 		return fmt.Errorf("%d MiB of keys were removed while the index was being saved", len(x.meanwhile)>>20)
 	}
 	if err := durable.WriteAt(file, x.meanwhile, length); err != nil {

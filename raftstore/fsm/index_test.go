@@ -361,7 +361,7 @@ func TestSaveIndex_copying(t *testing.T) {
 	x.m = openMachine(t, x.path)
 	f := x.m.file.Load()
 	copying := []*changeSet{{following: &Following{Phase: conclavepb.FollowPhase_FOLLOW_PHASE_COPYING}}}
-	f.collect(true)
+	f.collect(true, maxMeanwhile)
 	f.index.follow(copying)
 	if err := f.putIndex(x.m, 1, nil, 0); !errors.Is(err, ErrCopying) {
 		t.Errorf("an index from before the copy: %v", err)

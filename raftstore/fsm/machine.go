@@ -42,6 +42,9 @@ type Options struct {
 	// Level is the highest feature level that the Machine accepts. Zero means NewestLevel.
 	// Tests set a lower one.
 	Level uint32
+	// Scale returns the size of a queue or cache in bytes, given its size with ample memory. Nil leaves the
+	// sizes unchanged.
+	Scale func(ample int64) int64
 	// Halted is called once when the Machine halts; see Machine.Halt. It must not block. May be nil.
 	Halted func(error)
 	// Losses are applied with the entries that they name.
@@ -51,23 +54,26 @@ type Options struct {
 
 // Machine is the replicated state of one member.
 type Machine struct {
-	quota      int64
-	keys       kv.Options
-	newest     uint32 // Options.Level
-	compress   bool   // Options.CompressValues
-	maxBacklog int64  // applying waits while this many bytes are queued
-	sink       Sink
-	log        zerolog.Logger
-	file       atomic.Pointer[stateFile] // replaced by an install, with applying held
-	view       atomic.Pointer[View]
-	hub        *kv.Hub
-	pruned     atomic.Uint64
-	stats      Stats
-	marks      marks
-	findings   *findings
-	halted     atomic.Pointer[error] // see Halt
-	onHalt     func(error)           // Options.Halted
-	losses     []Loss
+	quota    int64
+	keys     kv.Options
+	newest   uint32 // Options.Level
+	compress bool   // Options.CompressValues
+	sink     Sink
+	log      zerolog.Logger
+	file     atomic.Pointer[stateFile] // replaced by an install, with applying held
+	view     atomic.Pointer[View]
+	hub      *kv.Hub
+	pruned   atomic.Uint64
+	stats    Stats
+	marks    marks
+	findings *findings
+	halted   atomic.Pointer[error] // see Halt
+	onHalt   func(error)           // Options.Halted
+	losses   []Loss
+
+	// The constants of the same names, after Options.Scale.
+	maxBacklog, dueBytes, maxTxBytes, maxMeanwhile int64
+	pauses                                         zerolog.Logger // logs a sample of the waits at maxBacklog
 
 	// installs guards preparing, which counts the received files that may replace the one
 	// in use. Defrag.Finish holds it too.
@@ -134,6 +140,7 @@ func (noSink) Installed(*View)                 {}
 // Open opens or creates the state file, and loads the state from it.
 func Open(o Options) (*Machine, error) {
 	keys := kv.Options{PruneStep: min(o.PruneStep, kv.DefaultPruneStep), PruneApart: o.PruneApart, HashCompactions: o.HashCompactions, Counts: &kv.Counts{}}
+	keys.InlineBudget = o.scaled(inlineBytes)
 	found := newFindings()
 	keys.OnDamage = new(found.note)
 	newest := cmp.Or(o.Level, NewestLevel)
@@ -150,8 +157,10 @@ func Open(o Options) (*Machine, error) {
 	if err := durable.Remove(o.Path + defragSuffix); err != nil {
 		return nil, errors.Join(fmt.Errorf("remove files left by an interrupted defragmentation: %w", err), f.close())
 	}
-	m := &Machine{quota: o.Quota, keys: keys, newest: newest, compress: o.CompressValues, maxBacklog: maxBacklog, defrag: defaultDefrag, sink: noSink{}, log: o.Log, loaded: l}
+	m := &Machine{quota: o.Quota, keys: keys, newest: newest, compress: o.CompressValues, defrag: defaultDefrag, sink: noSink{}, log: o.Log, loaded: l}
 	f.compress, m.onHalt, m.losses = m.compress, o.Halted, o.Losses
+	m.boundMemory(&o)
+	m.pauses = o.Log.Sample(&zerolog.BasicSampler{N: 100})
 	m.file.Store(f)
 	m.findings = found
 	found.machine.Store(m)
@@ -188,14 +197,14 @@ func (m *Machine) Synced() interface {
 }
 
 // beginApply starts or continues a batch of entries. Only here may applying wait for the disk: when
-// so many changes wait for the state file that memory could run out. Proposers of a leader refuse
+// so many changes wait for the state file that memory could run out. Proposers of a leader delay
 // requests long before that, so this happens on followers, which then fall behind.
 func (m *Machine) beginApply() {
 	if m.applyHeld {
 		return
 	}
 	if room := m.file.Load().queue.full(m.maxBacklog); room != nil {
-		m.log.Warn().Int64("bytes", m.Backlog()).Msg("the disk cannot keep up with database writes; pausing apply")
+		m.pauses.Warn().Int64("bytes", m.Backlog()).Msg("the disk cannot keep up with database writes; pausing apply")
 		<-room
 	}
 	m.applying.Lock()
@@ -317,7 +326,7 @@ func (m *Machine) publishView() *View {
 // many that Commit should be called at once. Safe for concurrent use.
 func (m *Machine) Pending() (some, due bool) {
 	records, bytes := m.file.Load().queue.size()
-	return records > 0, records >= dueRecords || bytes >= dueBytes
+	return records > 0, records >= dueRecords || bytes >= m.dueBytes
 }
 
 // CommitDue calls Commit if Pending reports that it is due. It is for replaying a log, when the
@@ -329,19 +338,19 @@ func (m *Machine) CommitDue() error {
 	return nil
 }
 
-// Backlog returns how many applied bytes are not in the state file yet. At 256 MiB applying
-// waits, and proposers should stop well before that. Safe for concurrent use.
+// Backlog returns how many applied bytes are not in the state file yet. At 256 MiB, or less with
+// Options.Scale, applying waits, and proposers should stop well before that. Safe for concurrent use.
 func (m *Machine) Backlog() int64 { return m.file.Load().queue.backlog.Load() }
 
 // Commit writes all queued changes to the state file, with their position in the log, in one
-// synced transaction. Entries may be applied and states installed meanwhile. After an error the
-// file has none of these changes, each later call returns the same error, and the member must
+// synced transaction, or several if they are large. Entries may be applied and states installed meanwhile. After
+// an error the file lacks some of these changes, each later call returns the same error, and the member must
 // stop. Damage halts the Machine. No data is lost, because the log still has the entries.
 func (m *Machine) Commit() error {
 	if err := m.writable(); err != nil {
 		return err
 	}
-	return m.haltOnDamage(m.file.Load().commit())
+	return m.haltOnDamage(m.file.Load().commit(m.maxTxBytes))
 }
 
 // CommitTwice is Commit, followed by an empty transaction. A file whose newest meta page is damaged opens at
@@ -409,5 +418,5 @@ func (m *Machine) Close() error {
 	if m.writable() != nil {
 		return f.close()
 	}
-	return errors.Join(f.commit(), f.close())
+	return errors.Join(f.commit(m.maxTxBytes), f.close())
 }

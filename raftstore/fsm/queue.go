@@ -140,22 +140,38 @@ func (q *queue) push(c *changeSet) {
 	q.backlog.Add(c.bytes())
 }
 
-// drain removes the sets up to the first mark, or all. The caller calls done when they are in the file.
-func (q *queue) drain() (sets []*changeSet, bytes int64) {
+// txRecordBytes is about how much memory bbolt needs for a record besides its content.
+const txRecordBytes = 128
+
+// drain removes the sets for one transaction: as many as fit into txBytes, but at least one, and none after a
+// mark. The caller calls done when they are in the file.
+func (q *queue) drain(txBytes int64) (sets []*changeSet, bytes int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if n := 1 + slices.IndexFunc(q.sets, func(c *changeSet) bool { return c.mark != nil }); n > 0 {
-		sets, q.sets = q.sets[:n], slices.Clone(q.sets[n:])
-		for _, c := range sets {
-			bytes += c.bytes()
-			q.records -= c.records()
+	n, records := 0, 0
+	for _, c := range q.sets {
+		need := bytes + c.bytes() + int64(records+c.records())*txRecordBytes
+		if n > 0 && need > txBytes {
+			break
 		}
-		q.pending -= bytes
-		return sets, bytes
+		n++
+		records += c.records()
+		bytes += c.bytes()
+		if c.mark != nil {
+			break
+		}
 	}
-	sets, bytes = q.sets, q.pending
-	q.sets, q.records, q.pending = nil, 0, 0
+	sets, q.sets = q.sets[:n], slices.Clone(q.sets[n:])
+	q.records -= records
+	q.pending -= bytes
 	return sets, bytes
+}
+
+// len returns the number of sets.
+func (q *queue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.sets)
 }
 
 // done releases the bytes of drained sets.

@@ -225,28 +225,33 @@ func (f *stateFile) makeBuckets() error {
 	})
 }
 
-// commit writes all queued changes in one synced transaction; see Machine.Commit. It does not
-// change a closed file.
-func (f *stateFile) commit() error {
+// commit writes the changes that are queued now, in synced transactions of about txBytes; see Machine.Commit. It
+// does not change a closed file.
+func (f *stateFile) commit(txBytes int64) error {
 	f.marking.Lock()
 	defer f.marking.Unlock()
-	for {
-		mark, err := f.commitToMark()
-		if mark == nil {
+	for left := f.queue.len(); ; {
+		sets, err := f.commitNext(txBytes)
+		if len(sets) == 0 {
 			return err
 		}
-		mark.keep(f)
+		if mark := sets[len(sets)-1].mark; mark != nil {
+			mark.keep(f)
+		}
+		if left -= len(sets); left <= 0 {
+			return nil
+		}
 	}
 }
 
-// commitToMark writes the queued changes up to the first mark, and returns that, if there is one.
-func (f *stateFile) commitToMark() (*mark, error) {
+// commitNext writes the oldest queued sets in one transaction, and returns them; see queue.drain.
+func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
 	f.commits.Lock()
 	defer f.commits.Unlock()
 	if f.failed != nil || f.closed {
 		return nil, f.failed
 	}
-	sets, bytes := f.queue.drain()
+	sets, bytes := f.queue.drain(txBytes)
 	if len(sets) == 0 {
 		return nil, nil
 	}
@@ -269,7 +274,7 @@ func (f *stateFile) commitToMark() (*mark, error) {
 	f.measure()
 	f.defragging.add(sets, bytes)
 	f.unmapAfter(bytes)
-	return sets[len(sets)-1].mark, nil
+	return sets, nil
 }
 
 // write writes sets in one transaction. The caller holds commits.

@@ -8,12 +8,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
 const (
 	// queueBytes bounds the entries that wait to be written. When the queue is full, StoreLogs
-	// waits. The entries of a single call may exceed the bound.
+	// waits. The entries of a single call may exceed the bound. It does not shrink with the memory limit: a full
+	// queue blocks heartbeats, and the leader's pipelines and batches in flight keep it much shorter.
 	queueBytes = 64 << 20
 	// groupBytes bounds one group, unless a single entry is larger. Encoding a group copies it in memory, and
 	// the bound lets the first entries of a long queue become durable before the rest.
@@ -21,6 +23,9 @@ const (
 	// spareWaits is how many durableWait values are kept for reuse.
 	spareWaits = 16
 )
+
+// groupLimit is groupBytes for this member's memory.
+var groupLimit = int(max(budget.Scaled(groupBytes), groupBytes/2))
 
 // StoreLog stores one entry; see StoreLogs.
 func (s *Log) StoreLog(log *raft.Log) error {
@@ -114,7 +119,7 @@ func (s *Log) write() {
 		if s.failed != nil || s.drained() {
 			return
 		}
-		s.writeGroup(s.cache.from(s.durable.Load()+1, groupBytes))
+		s.writeGroup(s.cache.from(s.durable.Load()+1, groupLimit))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
 const (
@@ -14,6 +16,10 @@ const (
 	// as on the disk.
 	sizeOverhead = 32
 )
+
+// cacheLimit is cacheBytes for this member's memory. With less than half, a follower that keeps up would get its
+// entries from the disk.
+var cacheLimit = int(max(budget.Scaled(cacheBytes), cacheBytes/2))
 
 // cache holds the newest entries of a log: all that are not on the disk yet, and as many of the
 // others as fit. It is worth it because the leader reads each entry once for each follower, and

@@ -16,7 +16,7 @@ import (
 )
 
 // keptBuffer bounds the buffer that is kept for the next batch, in bytes.
-const keptBuffer = 2 * groupBytes
+var keptBuffer = 2 * groupLimit
 
 var errReadOnly = errors.New("raftstore: the log is open read-only")
 

@@ -158,7 +158,7 @@ func newLog(disk Disk, contents contents, opts Options) (*Log, error) {
 		meters:    newMeters(opts.Registry),
 		watch:     stuckWatch{base: time.Now()},
 		space:     &Space{base: time.Now()},
-		cache:     cache{limit: cacheBytes},
+		cache:     cache{limit: cacheLimit},
 		spans:     contents.spans,
 		committed: contents.committed,
 	}
@@ -270,6 +270,13 @@ func (s *Log) FirstWithin(bytes int64) uint64 {
 		return 0
 	}
 	return min(s.spans.within(bytes), s.last.Load())
+}
+
+// BytesBetween returns a lower estimate of the size of the entries from first to last.
+func (s *Log) BytesBetween(first, last uint64) int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.spans.between(first, last)
 }
 
 // IsMonotonic tells raft that the log accepts only consecutive indexes.

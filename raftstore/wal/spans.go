@@ -53,6 +53,16 @@ func (s *spans) total() int64 {
 	return s.next - s.marks[0].before
 }
 
+// between returns the bytes between the outermost marks from first to last.
+func (s *spans) between(first, last uint64) int64 {
+	from := sort.Search(len(s.marks), func(i int) bool { return s.marks[i].index >= first })
+	end := sort.Search(len(s.marks), func(i int) bool { return s.marks[i].index > last })
+	if from >= end {
+		return 0
+	}
+	return s.marks[end-1].before - s.marks[from].before
+}
+
 // within returns the lowest marked index from which the entries take at most bytes, or the
 // highest number if there is none.
 func (s *spans) within(bytes int64) uint64 {

@@ -112,8 +112,8 @@ var recordedSizes = map[string]int{
 	"kv":            9900,
 	"member":        6000,
 	"pki":           5700,
-	"raftstore":     9600,
-	"raftstore/fsm": 7800,
+	"raftstore":     9700,
+	"raftstore/fsm": 7900,
 }
 
 // pins are versions that must not move by themselves, with the reason.

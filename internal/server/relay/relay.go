@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -26,7 +27,7 @@ const (
 	fenceRetryInterval = time.Second
 	// fenceTimeout bounds the wait for the cutover, for requests without a deadline.
 	fenceTimeout = time.Minute
-	// maxLarge bounds the number of running requests whose responses may be large.
+	// maxLarge bounds the number of running requests whose responses may be large, with ample memory.
 	maxLarge = 4
 )
 
@@ -70,7 +71,8 @@ type Relay struct {
 
 // New returns a Relay without streams.
 func New(o Options) *Relay {
-	return &Relay{Options: o, streams: streams{opened: make(chan struct{})}, large: make(chan struct{}, maxLarge), probing: make(chan struct{}, 1)}
+	large := make(chan struct{}, max(budget.Scaled(maxLarge), 1))
+	return &Relay{Options: o, streams: streams{opened: make(chan struct{})}, large: large, probing: make(chan struct{}, 1)}
 }
 
 // Active reports whether this cluster follows another one. It does not block.

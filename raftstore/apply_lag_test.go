@@ -1,0 +1,54 @@
+package raftstore
+
+import (
+	"errors"
+	"sync"
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+)
+
+// pausedMachine applies no large command until resume is closed.
+type pausedMachine struct {
+	toyMachine
+	resume chan struct{}
+}
+
+func (m *pausedMachine) Command(index, term uint64, data []byte) {
+	if len(data) > 1<<10 {
+		<-m.resume
+		data = nil
+	}
+	m.toyMachine.Command(index, term, data)
+}
+
+func TestLocal_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
+	machine := &pausedMachine{resume: make(chan struct{})}
+	resume := sync.OnceFunc(func() { close(machine.resume) })
+	defer resume()
+	n := openLone(t, t.TempDir(), machine, func(c *Config) { c.ElectionTimeout *= 10 })
+	lead(t, n)
+	data := make([]byte, maxApplyLag/8)
+	commit := func(entries uint64) {
+		want := n.raft().LastIndex() + entries
+		for range entries {
+			n.raft().Apply(data, 0)
+		}
+		testkit.Until(t, "the commit", func() bool { return min(n.raft().CommitIndex(), n.logs.Durable()) >= want })
+	}
+	member, noWait := local{n.logs, n}, make(chan struct{})
+	close(noWait)
+
+	commit(4)
+	if err := member.Flush(noWait); err != nil {
+		t.Fatalf("with a small lag: %v", err)
+	}
+	commit(6)
+	if err := member.Flush(noWait); !errors.Is(err, errTransportClosed) {
+		t.Fatalf("with a lag of %d bytes: %v", n.applyLag(), err)
+	}
+	resume()
+	if err := member.Flush(nil); err != nil || n.applyLag() > maxApplyLag {
+		t.Fatalf("with a lag of %d bytes: %v", n.applyLag(), err)
+	}
+}

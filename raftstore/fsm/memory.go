@@ -1,0 +1,36 @@
+package fsm
+
+// Bounds on a Machine's memory, in bytes, before Options.Scale. They decide when changes are written, and never
+// what the result of an entry is.
+const (
+	// inlineBytes is kv.Options.InlineBudget.
+	inlineBytes = 64 << 20
+	// maxTxBytes bounds one transaction of the state file, unless it has only one change set. Until it
+	// ends, bbolt holds two more copies of its records.
+	maxTxBytes = 64 << 20
+)
+
+// Options.Scale does not reduce these bounds further, because the sizes of entries do not shrink with it.
+const (
+	// minBacklog leaves room for the entries that are in flight when proposers stop.
+	minBacklog = 40 << 20
+	// minDefragKept lets a defragmentation outlast the commit of a full backlog.
+	minDefragKept = minBacklog
+)
+
+// scaled applies o.Scale to a size.
+func (o *Options) scaled(ample int64) int64 {
+	if o.Scale == nil {
+		return ample
+	}
+	return o.Scale(ample)
+}
+
+// boundMemory sets the bounds of the Machine's queues.
+func (m *Machine) boundMemory(o *Options) {
+	m.maxBacklog = max(o.scaled(maxBacklog), minBacklog)
+	m.dueBytes = o.scaled(dueBytes)
+	m.maxTxBytes = o.scaled(maxTxBytes)
+	m.maxMeanwhile = o.scaled(maxMeanwhile)
+	m.defrag.kept = max(o.scaled(defaultDefrag.kept), minDefragKept)
+}

@@ -1,0 +1,37 @@
+package fsm
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// With little memory, a commit is due earlier, and writes all changes in several transactions.
+func TestMachine_scaledCommits(t *testing.T) {
+	for _, tt := range []struct {
+		scale        func(int64) int64
+		due          bool
+		transactions uint64
+	}{
+		{nil, false, 1},
+		{func(ample int64) int64 { return ample / 64 }, true, 4},
+	} {
+		m, err := Open(Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 64 << 20, Scale: tt.scale})
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.Configure(1, 1, members(1))
+		m.Publish()
+		commit(t, m)
+		<-applyInBackground(t, m, 10, 256<<10)
+		_, due := m.Pending()
+		before := m.file.Load().txn
+		commit(t, m)
+		if n := m.file.Load().txn - before; n != tt.transactions || due != tt.due {
+			t.Errorf("%d transactions and due %v, want %d and %v", n, due, tt.transactions, tt.due)
+		}
+		if index, _ := m.Synced().Position(); index != m.Applied() || m.Backlog() != 0 {
+			t.Errorf("synced to %d of %d, and %d bytes wait", index, m.Applied(), m.Backlog())
+		}
+		closeMachine(t, m)
+	}
+}
