@@ -17,7 +17,7 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -154,7 +154,7 @@ func recordResponse(r *audit.Record, resp any) {
 func (a *auditor) identify(ctx context.Context, id *auth.Identity, r *audit.Record) {
 	if p, ok := peer.FromContext(ctx); ok {
 		r.Remote = p.Addr
-		_, r.JSON = p.Addr.(jsongateway.Addr)
+		_, r.JSON = p.Addr.(admission.HTTPAddr)
 	}
 	if chain := callerChain(ctx); len(chain) > 0 {
 		r.Certificate = chain[0]
@@ -206,7 +206,7 @@ func (a *auditor) rejectedHTTP(r *http.Request, start time.Time, code int, reaso
 		return
 	}
 	rec := audit.Record{
-		Time: start, Proof: audit.NoProof, AuthOff: !a.authn.backend.AuthView().Enabled(), Remote: jsongateway.Addr(r.RemoteAddr), JSON: true,
+		Time: start, Proof: audit.NoProof, AuthOff: !a.authn.backend.AuthView().Enabled(), Remote: admission.HTTPAddr(r.RemoteAddr), JSON: true,
 		Method: r.Method + " " + r.URL.Path, Decision: audit.RefusedRight, Code: strconv.Itoa(code), Error: reason,
 		Latency: time.Since(start),
 	}

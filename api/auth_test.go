@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 )
 
 // Logins are delayed by source. All addresses that one client can have count as the same
@@ -18,7 +18,7 @@ func TestAuth_sourceOf(t *testing.T) {
 		"[2001:db8:1:2:3:4:5:6]:4711": "2001:db8:1:2::/64", "[2001:db8:1:2::1]:9": "2001:db8:1:2::/64",
 		"[fe80::1%eth0]:1": "fe80::/64", "@": "", "": "", "/run/conclave.sock": "",
 	} {
-		ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: jsongateway.Addr(addr)})
+		ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: admission.HTTPAddr(addr)})
 		if got := sourceOf(ctx); got != want {
 			t.Errorf("%s: %q, want %q", addr, got, want)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/encoding"
 	_ "google.golang.org/grpc/encoding/gzip" // for every gRPC server of the process; the size limit applies after decompression too
 	"google.golang.org/grpc/encoding/proto"
@@ -20,7 +19,9 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/server/locks"
 )
@@ -34,13 +35,9 @@ const streamWorkers = 512
 // all its workers in advance.
 const gatewayWorkers = 16
 
-// How much a client may send before the server reads it, in bytes: one request of any size on a
-// stream, and a few on a connection. If gRPC chose these windows itself, nearly every request
-// would cost a ping and its acknowledgement, as much traffic as the request.
-const (
-	streamWindow     = 2 << 20
-	connectionWindow = 2 * streamWindow
-)
+// connectionWindow is how much a client may send before grpc-go reads it, in bytes. If gRPC chose its windows
+// itself, nearly every request would cost a ping and its acknowledgement, as much traffic as the request.
+const connectionWindow = 4 << 20
 
 // drainCloseTimeout is how long a client may take to read its last response at shutdown, as in grpc-go.
 const drainCloseTimeout = time.Second
@@ -76,8 +73,8 @@ func (s *Server) newGRPC() {
 	}
 	enc := newAccountingCodec(codec{encoding.GetCodecV2(proto.Name)})
 	i.lists = newListings(o, s.authn, enc)
-	s.grpc = newGRPCServer(o, i, enc, s.mux.Credentials())
-	to := registrars{s.grpc}
+	s.grpc = s.newGRPCServer(i, enc)
+	to := registrars{admission.Registrar{Server: s.grpc}}
 	if !o.GRPCServer {
 		s.loop = newLoop(o, i, enc, s.mux.LogClosed)
 		to = append(to, s.loop)
@@ -149,16 +146,18 @@ func newLoop(o Options, i *interceptor, enc *accountingCodec, closed func(net.Ad
 	})
 }
 
-func newGRPCServer(o Options, i *interceptor, enc *accountingCodec, creds credentials.TransportCredentials) *grpc.Server {
+func (s *Server) newGRPCServer(i *interceptor, enc *accountingCodec) *grpc.Server {
+	o := s.opts
 	workers := uint32(gatewayWorkers)
 	if o.GRPCServer {
 		workers = streamWorkers
 	}
 	return grpc.NewServer(
-		grpc.ForceServerCodecV2(enc),
-		grpc.Creds(creds),
+		grpc.ForceServerCodecV2(admission.Codec{CodecV2: enc}),
+		grpc.Creds(s.admission.Credentials(s.mux.Credentials())),
+		grpc.InTapHandle(s.admission.Tap),
 		grpc.UnaryInterceptor(i.unary),
-		grpc.StreamInterceptor(i.stream),
+		grpc.ChainStreamInterceptor(admission.InterceptStream, jsongateway.InterceptStream, i.stream),
 		grpc.MaxRecvMsgSize(o.MaxRequestBytes+grpcOverhead),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxConcurrentStreams(o.MaxStreams),
@@ -168,7 +167,7 @@ func newGRPCServer(o Options, i *interceptor, enc *accountingCodec, creds creden
 		grpc.KeepaliveParams(o.pings()),
 		grpc.WaitForHandlers(true),
 		grpc.NumStreamWorkers(workers),
-		grpc.StaticStreamWindowSize(streamWindow),
+		grpc.StaticStreamWindowSize(admission.Window), // grpc-go widens it for a message that a handler reads
 		grpc.StaticConnWindowSize(connectionWindow),
 	)
 }

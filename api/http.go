@@ -3,7 +3,6 @@ package api
 import (
 	"log"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/klauspost/compress/gzhttp"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
@@ -30,6 +30,7 @@ const (
 type handlers struct {
 	opts    Options
 	grpc    *grpc.Server
+	streams map[string]bool // see clientStreams
 	relay   *relay.Relay
 	health  *healthMetrics
 	scrapes http.Handler
@@ -44,14 +45,14 @@ func newHandlers(o Options, g *grpc.Server, r *relay.Relay) (*handlers, error) {
 	// gzhttp compresses with less CPU time than promhttp does.
 	scrapes := gzhttp.GzipHandler(promhttp.InstrumentMetricHandler(o.Registry,
 		promhttp.HandlerFor(o.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, DisableCompression: true})))
-	return &handlers{opts: o, grpc: g, relay: r, health: hm, scrapes: scrapes}, nil
+	return &handlers{opts: o, grpc: g, streams: clientStreams(g), relay: r, health: hm, scrapes: scrapes}, nil
 }
 
 // newHTTP returns an HTTP server for HTTP/1.1 and HTTP/2. It sets no timeout for a whole
 // request, because a gRPC stream may use it. bounded sets a timeout for everything else.
 func (s *Server) newHTTP(h http.Handler) *http.Server {
 	server := &http.Server{
-		Handler:           h,
+		Handler:           s.admission.Handler(h),
 		ReadHeaderTimeout: s.opts.HeaderTimeout,
 		IdleTimeout:       s.opts.IdleTimeout,
 		MaxHeaderBytes:    maxRequestHeader,
@@ -63,6 +64,7 @@ func (s *Server) newHTTP(h http.Handler) *http.Server {
 		},
 	}
 	listener.ConfigureHTTP(server)
+	admission.ConfigureHTTP(server)
 	return server
 }
 
@@ -85,9 +87,9 @@ func (h *handlers) client() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A gRPC client that also offered HTTP/1. grpc's HTTP handler is slower than its own
 		// server, but gives the same responses.
-		if r.ProtoMajor == 2 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc") {
+		if admission.IsGRPC(r) {
 			_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // gRPC has limits of its own
-			h.grpc.ServeHTTP(w, r)
+			h.grpc.ServeHTTP(w, admission.LimitGRPC(r, h.streams[r.URL.Path]))
 			return
 		}
 		if h.opts.Discovery != nil && h.opts.Discovery.Serves(r.URL.Path) {

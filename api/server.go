@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/health"
 
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 	"github.com/conclave-kv/conclave/internal/server/listener"
@@ -37,6 +38,8 @@ type Server struct {
 	http    map[listener.Role]*http.Server
 	gateway *jsongateway.Gateway // nil if disabled
 	relay   *relay.Relay
+
+	admission *admission.Controller
 
 	authn    authenticator
 	meter    *meter
@@ -81,6 +84,7 @@ func New(o Options) (*Server, error) {
 		return nil, fmt.Errorf("api: register metrics: %w", err)
 	}
 	s.relay = relay.New(relay.Options{Member: o.Backend, Timeout: o.RequestTimeout, MaxRequestBytes: o.MaxRequestBytes, ErrorText: errorText, Work: &s.wg})
+	s.admission = s.newAdmission()
 	s.newGRPC()
 	if err := s.newHTTPServers(); err != nil {
 		return nil, err
@@ -96,10 +100,9 @@ func (s *Server) newHTTPServers() error {
 		return fmt.Errorf("api: register metrics: %w", err)
 	}
 	if !o.NoGateway {
-		b := newBulk(o) // not the interceptor's: a call would wait for the memory that its own request holds
 		if s.gateway, err = jsongateway.New(jsongateway.Options{
 			Connect: s.mux.Connect, MaxMessageBytes: o.MaxRequestBytes + grpcOverhead, MaxHeaderBytes: listener.MaxHeaderList,
-			Bulk:        jsongateway.BulkOptions{Elements: bulkElements, MaxTxnOps: o.MaxTxnOps, Admit: b.admit, Release: b.release},
+			Bulk:        jsongateway.BulkOptions{Elements: bulkElements, MaxTxnOps: o.MaxTxnOps, ElementBytes: elementBytes},
 			BodyTimeout: o.BodyTimeout, ResponseTimeout: o.AnswerTimeout, PingInterval: o.IdleTimeout / 2,
 		}); err != nil {
 			return fmt.Errorf("api: create the JSON gateway: %w", err)

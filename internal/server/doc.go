@@ -1,4 +1,5 @@
 // Package server groups what package api builds the client port from: sockets (listener), wire
-// protocols (grpcserver, jsongateway), and services on top of the member (locks, relay, loadhistory).
+// protocols (grpcserver, jsongateway), memory for HTTP and grpc-go (admission), and services on top of
+// the member (locks, relay, loadhistory).
 // Authentication, auditing and etcd's own services stay in api.
 package server

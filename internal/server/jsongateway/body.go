@@ -44,9 +44,6 @@ type body struct {
 	due     time.Time // deadline for the current message; zero while none has begun
 	atEOF   bool
 	cancel  func() // cancels the call
-	memory  *reservation
-	// oversize: Content-Length says that the one message is too large, so it is not buffered.
-	oversize bool
 
 	failed atomic.Pointer[error] // why reading has stopped
 	mu     sync.Mutex            // held while reading
@@ -139,6 +136,17 @@ func (b *body) setDeadline() {
 
 // next prepares for another message. Its limits begin when it arrives.
 func (b *body) next() { b.left, b.due = b.limits.size, time.Time{} }
+
+// untimed removes the deadline until the next read: HTTP/2 enforces it even while nothing reads.
+func (b *body) untimed(wait func() error) error {
+	b.mu.Lock()
+	if b.failed.Load() == nil && !b.atEOF {
+		_ = b.control.SetReadDeadline(time.Time{})
+	}
+	b.mu.Unlock()
+	defer b.startMessage()
+	return wait()
+}
 
 // pacedWriter limits the time for each chunk of a response, not for all of it: responses
 // may be large, and streams may last.

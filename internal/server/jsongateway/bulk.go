@@ -1,16 +1,10 @@
 package jsongateway
 
 import (
-	"context"
-	"encoding/json"
 	"io"
-	"math"
 	"sync"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -19,62 +13,10 @@ import (
 // BulkOptions limit bulk requests: those with so many elements (objects and array items) that they
 // take far more memory decoded than encoded.
 type BulkOptions struct {
-	Elements  int // a request with more is a bulk request
-	MaxTxnOps int // per list of a transaction
-	// Admit waits for the memory of a bulk request, and returns the weight to Release, or a status.
-	Admit   func(ctx context.Context, elements int) (weight int64, err error)
-	Release func(weight int64)
+	Elements     int   // a request with more is a bulk request
+	MaxTxnOps    int   // per list of a transaction
+	ElementBytes int64 // memory of an element while its request is served
 }
-
-// A reservation is the memory for bulk requests that one HTTP request holds. Only unary calls have
-// messages with lists, so only the goroutine of the request changes it.
-type reservation struct {
-	bulk   BulkOptions
-	ctx    context.Context
-	weight int64
-	err    error // for the client; the routes report every error of a decoder as InvalidArgument
-}
-
-func (s *reservation) release() {
-	s.bulk.Release(s.weight)
-	s.weight = 0
-}
-
-// releaseAfterCall releases a request's memory before the response is written, which a client may delay.
-func releaseAfterCall(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	if c, ok := ctx.Value(inboundKey{}).(inbound); ok {
-		defer c.memory.release()
-	}
-	return invoke(ctx, method, req, reply, cc, opts...)
-}
-
-// decode reads the one message of a call. If that is a bulk request, it waits for memory before it
-// decodes it. It refuses a transaction with too many operations as soon as they have arrived.
-func (s *reservation) decode(r io.Reader, o protojson.UnmarshalOptions, m proto.Message) error {
-	counter := &jsonCounter{Reader: r, maxItems: math.MaxInt, bulkElements: s.bulk.Elements}
-	if _, txn := m.(*pb.TxnRequest); txn {
-		counter.maxItems = s.bulk.MaxTxnOps
-	}
-	decode := unmarshalFunc(func(text []byte) error {
-		if counter.elements > s.bulk.Elements {
-			if s.weight, s.err = s.bulk.Admit(s.ctx, counter.elements); s.err != nil {
-				return s.err
-			}
-		}
-		return o.Unmarshal(text, m)
-	})
-	err := json.NewDecoder(counter).Decode(&decode)
-	if counter.refuses() {
-		s.err = rpctypes.ErrGRPCTooManyOps
-		return s.err
-	}
-	return err
-}
-
-// An unmarshalFunc gets the text of a JSON value without a copy of it.
-type unmarshalFunc func([]byte) error
-
-func (f *unmarshalFunc) UnmarshalJSON(text []byte) error { return (*f)(text) }
 
 // A jsonCounter counts the elements of the JSON text that is read through it.
 type jsonCounter struct {

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/server/admission"
 )
 
 // ticketKey is the metadata that identifies the caller of a call from the gateway. It has no meaning
@@ -40,6 +42,7 @@ type callers struct {
 type Caller struct {
 	UserRequired bool // see RequireUser
 	peer         *peer.Peer
+	call         *admission.Call
 
 	mu        sync.Mutex
 	finished  bool
@@ -89,13 +92,8 @@ func newCallers() *callers { return &callers{open: make(map[string]*Caller)} }
 
 // register gives the caller of r a ticket. The ticket is valid until finish is called.
 func (c *callers) register(r *http.Request) (ticket string, finish func()) {
-	p := &Caller{peer: &peer.Peer{Addr: Addr(r.RemoteAddr)}, UserRequired: r.Context().Value(userRequiredKey{}) != nil}
-	if r.TLS != nil {
-		p.peer.AuthInfo = credentials.TLSInfo{
-			State:          *r.TLS,
-			CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
-		}
-	}
+	ctx := r.Context()
+	p := &Caller{peer: admission.PeerOf(r), call: admission.CallOf(ctx), UserRequired: ctx.Value(userRequiredKey{}) != nil}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last++
@@ -136,12 +134,3 @@ func (c *callers) find(ticket string) *Caller {
 	defer c.mu.Unlock()
 	return c.open[ticket]
 }
-
-// Addr is the address of a JSON client, in net/http's format.
-type Addr string
-
-// Network implements net.Addr.
-func (Addr) Network() string { return "tcp" }
-
-// String returns the address.
-func (a Addr) String() string { return string(a) }

@@ -7,6 +7,9 @@
 // connection, --max-concurrent-streams bounds them together, as in etcd. A call carries a ticket, from which
 // Identify gets the HTTP client's address and certificate. Only this package can issue one.
 //
+// The memory of a request is that of its admission.Call. requests.go reserves it for large messages of
+// the client, and responses.go for those of a stream.
+//
 // The package must not know what the requests mean, or who may make them.
 //
 // A Gateway owns the goroutines of its gRPC connection, one reader per stream and WebSocket, and

@@ -21,6 +21,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/pb/lockpb"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 )
 
 // services are the services with a JSON form: POST /v3/..., with the routes of etcd's
@@ -48,6 +49,9 @@ var services = []func(context.Context, *runtime.ServeMux, *grpc.ClientConn) erro
 	conclavepb.RegisterTimelineHandler,
 }
 
+// connectionWindow is that of the gateway's connection, in bytes. Only the windows of streams cause buffering.
+const connectionWindow = 4 << 20
+
 // Options configure a Gateway. All fields are required.
 type Options struct {
 	// Connect opens a connection to the gRPC server, which must report info as the peer's AuthInfo.
@@ -61,7 +65,8 @@ type Options struct {
 	PingInterval    time.Duration // between pings of a WebSocket, and for the reply to one
 }
 
-// Gateway is the http.Handler that translates JSON requests into gRPC calls.
+// Gateway is the http.Handler that translates JSON requests into gRPC calls. Requests must have
+// passed admission.Controller.Handler.
 type Gateway struct {
 	opts    Options
 	limits  limits
@@ -83,7 +88,9 @@ func New(o Options) (*Gateway, error) {
 	conn, err := grpc.NewClient("passthrough:///gateway",
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return o.Connect(ctx, info) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.ForceCodecV2(exactCodec{})),
+		grpc.WithStaticStreamWindowSize(admission.Window), // gRPC would let it grow to 16 MiB
+		grpc.WithStaticConnWindowSize(connectionWindow),
 		grpc.WithMaxHeaderListSize(o.MaxHeaderBytes),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithNoProxy(),
@@ -141,17 +148,27 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	control := http.NewResponseController(w)
 	b := newBody(r.Body, control, g.limits, cancel)
-	b.memory = &reservation{bulk: g.opts.Bulk, ctx: ctx}
-	defer b.memory.release()
-	b.oversize = r.ContentLength > g.limits.size && !bidirectional(r.URL.Path)
-	r = r.WithContext(context.WithValue(ctx, inboundKey{}, inbound{ticket, b, b.memory}))
-	r.Body = b
+	q := g.newRequests(ctx, cancel, r, b)
+	if !q.stream && r.ContentLength >= 0 {
+		q.oversize = r.ContentLength > q.largest
+		q.largest = min(r.ContentLength, q.largest)
+	}
+	r = r.WithContext(context.WithValue(ctx, inboundKey{}, inbound{ticket, b, q}))
+	r.Body = q
 	if r.ContentLength != 0 {
 		b.setDeadline()
 	}
 	out := &pacedWriter{ResponseWriter: w, control: control, timeout: g.limits.response}
 	defer func() { b.finish(out.duplex) }()
 	g.mux.ServeHTTP(out, r)
+}
+
+// newRequests returns the messages of r. ctx and cancel are those of its call.
+func (g *Gateway) newRequests(ctx context.Context, cancel func(), r *http.Request, from source) *requests {
+	return &requests{
+		source: from, call: admission.CallOf(r.Context()), bulk: g.opts.Bulk, ctx: ctx, cancel: cancel,
+		stream: bidirectional(r.URL.Path), largest: g.limits.size,
+	}
 }
 
 // startRequest counts a request that Drain waits for. It returns false once Drain has begun.
@@ -191,9 +208,9 @@ func (g *Gateway) Close() {
 
 // inbound is the state of a request while its call runs.
 type inbound struct {
-	ticket string
-	body   *body // nil for a WebSocket
-	memory *reservation
+	ticket   string
+	body     *body // nil for a WebSocket
+	requests *requests
 }
 
 type inboundKey struct{}
@@ -218,10 +235,13 @@ func writeError(ctx context.Context, mux *runtime.ServeMux, m runtime.Marshaler,
 // that is too large gets gRPC's error. A message that does not arrive in time gets its own.
 func limitError(ctx context.Context, err error) error {
 	c, ok := ctx.Value(inboundKey{}).(inbound)
-	if ok && c.memory.err != nil {
-		return c.memory.err
+	if !ok {
+		return err
 	}
-	if !ok || c.body == nil {
+	if refusal := c.requests.refusal.Load(); refusal != nil {
+		return *refusal
+	}
+	if c.body == nil {
 		return err
 	}
 	failed := c.body.failed.Load()

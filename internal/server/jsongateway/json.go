@@ -2,8 +2,10 @@ package jsongateway
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"io"
+	"slices"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -33,6 +35,12 @@ func newMarshaler() *marshaler {
 // checksum whether to add them, to discourage relying on its format. But a rolling upgrade
 // should not change responses.
 func (m *marshaler) Marshal(v any) (out []byte, err error) {
+	if chunk, ok := v.(map[string]any); ok && len(chunk) == 1 {
+		// Unlike a reason for a cancellation, events have no text that JSONPb would escape.
+		if r, ok := chunk["result"].(*etcdserverpb.WatchResponse); ok && r.GetCancelReason() == "" {
+			return m.marshalEvents(r)
+		}
+	}
 	if p, ok := v.(proto.Message); ok {
 		out, err = m.MarshalOptions.Marshal(p) // JSONPb would copy it
 	} else {
@@ -49,33 +57,22 @@ func (m *marshaler) Marshal(v any) (out []byte, err error) {
 	return b.Bytes(), nil
 }
 
+// marshalEvents encodes a message of a watch stream in one buffer. JSONPb would make five copies of it.
+func (m *marshaler) marshalEvents(r *etcdserverpb.WatchResponse) ([]byte, error) {
+	const namesBytes = 192 // of an event or the header, approximately
+	out := make([]byte, 0, base64.StdEncoding.EncodedLen(proto.Size(r))+namesBytes*(1+len(r.GetEvents())))
+	out, err := m.MarshalAppend(append(out, `{"result":`...), r)
+	if m.spaces {
+		out = slices.DeleteFunc(out, func(b byte) bool { return b == ' ' })
+	}
+	return append(out, '}'), err
+}
+
 // NewDecoder returns a decoder for the messages in a body. Each message has the body's limits.
 func (m *marshaler) NewDecoder(r io.Reader) runtime.Decoder {
-	var memory *reservation
-	b, limited := r.(*body)
-	if limited {
-		memory = b.memory
-	} else if s, ok := r.(*webSocket); ok {
-		memory = s.memory
+	q, ok := r.(*requests)
+	if !ok {
+		return m.JSONPb.NewDecoder(r)
 	}
-	d := m.JSONPb.NewDecoder(r)
-	first := true
-	return runtime.DecoderFunc(func(v any) (err error) {
-		if limited && !first {
-			b.next()
-		}
-		first = false
-		switch p, ok := v.(proto.Message); {
-		case limited && b.oversize:
-			err = errBodyTooLarge // reading it below adds the limit
-		case ok && memory != nil && hasLists(p):
-			err = memory.decode(r, m.UnmarshalOptions, p)
-		default:
-			err = d.Decode(v)
-		}
-		if err != nil { // a stream may continue, and must notice when its client disconnects
-			_, _ = io.Copy(io.Discard, r)
-		}
-		return err
-	})
+	return runtime.DecoderFunc(func(v any) error { return q.decode(m.UnmarshalOptions, v.(proto.Message)) })
 }

@@ -21,8 +21,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -86,21 +89,33 @@ func (e *echo) Watch(s pb.Watch_WatchServer) (err error) {
 // client and the URL of /v3/watch.
 func startEcho(t *testing.T, e *echo, h2 bool, o Options) (*http.Client, string) {
 	t.Helper()
-	before := runtime.NumGoroutine()
 	e.ended = make(chan error, 1)
+	register := func(s *grpc.Server) { pb.RegisterWatchServer(s, e) }
+	c, url := startGateway(t, register, h2, o, admissionOptions())
+	return c, url + "/v3/watch"
+}
+
+// startGateway runs a gateway behind an HTTP server. It returns a client and the server's URL.
+func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options, a admission.Options) (*http.Client, string) {
+	t.Helper()
+	before := runtime.NumGoroutine()
 	to := bufconn.Listen(32 << 10)
-	o.Connect = func(ctx context.Context, _ credentials.AuthInfo) (net.Conn, error) { return to.DialContext(ctx) }
-	o.MaxHeaderBytes, o.MaxMessageBytes = 1<<20, maxMessage
-	if o.Bulk.Release == nil {
-		o.Bulk.Release = func(int64) {}
+	creds := &gatewayCredentials{TransportCredentials: insecure.NewCredentials()}
+	o.Connect = func(ctx context.Context, info credentials.AuthInfo) (net.Conn, error) {
+		creds.info.Store(&info)
+		return to.DialContext(ctx)
 	}
+	o.MaxHeaderBytes, o.MaxMessageBytes = 1<<20, maxMessage
 	g, err := New(o)
 	must(t, err)
-	server := grpc.NewServer()
-	pb.RegisterWatchServer(server, e)
+	server := grpc.NewServer(grpc.Creds(creds), grpc.StreamInterceptor(InterceptStream))
+	register(server)
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(to) }()
-	web := httptest.NewUnstartedServer(g)
+	web := httptest.NewUnstartedServer(admission.New(a).Handler(g))
+	web.Config.HTTP2 = &http.HTTP2Config{}
+	web.Config.ConnContext = func(ctx context.Context, _ net.Conn) context.Context { return ctx }
+	admission.ConfigureHTTP(web.Config)
 	web.EnableHTTP2 = h2
 	var panicked panicLog
 	web.Config.ErrorLog = log.New(&panicked, "", 0)
@@ -118,11 +133,22 @@ func startEcho(t *testing.T, e *echo, h2 bool, o Options) (*http.Client, string)
 		server.Stop()
 		<-served
 		testkit.Until(t, "the goroutines to exit", func() bool { return runtime.NumGoroutine() <= before })
+		testkit.Until(t, "all memory to be released", func() bool { return a.Memory.Usage().Held == [budget.Kinds]int64{} })
 		if panicked.Load() {
 			t.Error("net/http panicked over a connection")
 		}
 	})
-	return c, web.URL + "/v3/watch"
+	return c, web.URL
+}
+
+// gatewayCredentials report the gateway as the peer of every connection.
+type gatewayCredentials struct {
+	credentials.TransportCredentials
+	info atomic.Pointer[credentials.AuthInfo]
+}
+
+func (g *gatewayCredentials) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return c, *g.info.Load(), nil
 }
 
 // panicLog records whether net/http has logged a panic.

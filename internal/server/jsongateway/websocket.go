@@ -36,11 +36,12 @@ type webSocket struct {
 	cancel     func()
 	one        bool        // the call takes one message
 	begun      atomic.Bool // the first message has arrived
-	rest       bytes.Reader
-	memory     *reservation
+
+	message io.Reader   // that is being read; nil between messages
+	slow    *time.Timer // cancels the call if a message takes too long
 
 	header http.Header
-	line   bytes.Buffer // part of a line that is not complete yet
+	line   []byte // part of a line that is not complete yet
 }
 
 // serveWebSocket serves a call. Guard has checked its origin. The limits of size and time
@@ -60,19 +61,20 @@ func (g *Gateway) serveWebSocket(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(g.ctx)
 	defer cancel()
 	s := &webSocket{conn: conn, limits: g.limits, gatewayCtx: g.ctx, ctx: ctx, cancel: cancel, one: !bidirectional(r.URL.Path), header: http.Header{}}
-	s.memory = &reservation{bulk: g.opts.Bulk, ctx: ctx}
-	defer s.memory.release()
+	s.slow = time.AfterFunc(messagePauses*s.limits.pause, cancel)
+	defer s.slow.Stop()
+	q := g.newRequests(ctx, cancel, r, s)
 	defer context.AfterFunc(g.draining, s.cancelIfIdle)()
 	g.running.Go(func() { s.ping(g.opts.PingInterval) })
 
-	call := r.Clone(context.WithValue(ctx, inboundKey{}, inbound{ticket: ticket, memory: s.memory}))
-	call.Method, call.Body, call.ContentLength = http.MethodPost, s, -1
+	call := r.Clone(context.WithValue(ctx, inboundKey{}, inbound{ticket: ticket, requests: q}))
+	call.Method, call.Body, call.ContentLength = http.MethodPost, q, -1
 	call.Header.Set("Content-Type", "application/json")
 	if token := tokenOf(r); token != "" {
 		call.Header.Set("Authorization", bearer+" "+token)
 	}
 	g.mux.ServeHTTP(s, call)
-	s.send(s.line.Bytes())
+	s.send(s.line)
 	_ = conn.Close(websocket.StatusNormalClosure, "")
 }
 
@@ -108,44 +110,50 @@ func (s *webSocket) ping(every time.Duration) {
 // Read reads the client's messages. If the client disconnects, it cancels the call. The gateway
 // must not take that for a truncated body and complain.
 func (s *webSocket) Read(p []byte) (int, error) {
-	for s.rest.Len() == 0 {
-		if s.one && s.begun.Load() {
-			return 0, io.EOF
-		}
-		if err := s.receive(); err != nil {
-			s.cancel()
-			return 0, io.EOF
-		}
+	if s.one && s.begun.Load() {
+		return 0, io.EOF
 	}
-	return s.rest.Read(p)
+	n, err := s.receive(p)
+	if err != nil {
+		s.cancel()
+		return 0, io.EOF
+	}
+	return n, nil
 }
 
-// receive waits for a message. The first message, and the rest of a message that has begun,
+// receive reads a part of a message. The first message, and the rest of a message that has begun,
 // must arrive within the time for a message. There is no limit for the beginning of later
 // messages.
-func (s *webSocket) receive() error {
-	ctx, cancel := context.WithCancel(s.ctx)
-	defer cancel()
-	slow := time.AfterFunc(messagePauses*s.limits.pause, cancel)
-	defer slow.Stop()
-	if s.begun.Load() {
-		slow.Stop()
+func (s *webSocket) receive(p []byte) (int, error) {
+	if s.message == nil {
+		_, r, err := s.conn.Reader(s.ctx)
+		if err != nil {
+			return 0, err
+		}
+		s.message = r
+		s.slow.Reset(messagePauses * s.limits.pause)
 	}
-	_, r, err := s.conn.Reader(ctx)
-	if err != nil {
-		return err
+	n, err := s.message.Read(p)
+	if err != io.EOF { //nolint:errorlint // a wrapped EOF is the end of the connection, not of the message
+		return n, err
 	}
-	slow.Reset(messagePauses * s.limits.pause)
-	message, err := io.ReadAll(r)
-	if err != nil {
-		return err
-	}
+	s.message = nil
+	s.slow.Stop()
 	s.begun.Store(true)
-	s.rest.Reset(append(message, '\n'))
 	if s.one { // from here on the client only matters when it disconnects
 		context.AfterFunc(s.conn.CloseRead(s.ctx), s.cancel)
 	}
-	return nil
+	return n + copy(p[n:], "\n"), nil
+}
+
+// next does nothing, because the limits apply to the messages of the WebSocket.
+func (s *webSocket) next() {}
+
+func (s *webSocket) untimed(wait func() error) error {
+	if s.slow.Stop() {
+		defer s.slow.Reset(messagePauses * s.limits.pause)
+	}
+	return wait()
 }
 
 func (s *webSocket) Close() error { return nil }
@@ -161,12 +169,12 @@ func (s *webSocket) Write(p []byte) (int, error) {
 	n := len(p)
 	for {
 		line, rest, ended := bytes.Cut(p, []byte{'\n'})
-		s.line.Write(line)
+		s.line = append(s.line, line...)
 		if !ended {
 			return n, nil
 		}
-		s.send(s.line.Bytes())
-		s.line.Reset()
+		s.send(s.line)
+		s.line = nil // an idle stream must not keep the memory of its largest message
 		p = rest
 	}
 }

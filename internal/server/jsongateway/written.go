@@ -53,7 +53,10 @@ type reportingStream struct {
 }
 
 func (s *reportingStream) RecvMsg(m any) error {
-	s.caller.written(s.received)
+	if s.received > 0 {
+		s.caller.written(s.received)
+		s.caller.call.Outbound.Done()
+	}
 	s.received++
 	return s.ClientStream.RecvMsg(m)
 }
