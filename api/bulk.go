@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -16,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
 // An element of a request, which is a nested message or an item of a list, may take two bytes on
@@ -31,70 +30,35 @@ const (
 	bulkLength = 2 * bulkElements
 	// elementBytes is the approximate memory of an element while its request is served.
 	elementBytes = 512
-	// bulkBytes bounds the memory of all bulk requests together, unless one alone takes more.
-	bulkBytes = 64 << 20
 )
 
-// bulk admits bulk requests, in the order of their arrival.
+// bulk admits bulk requests. Their elements are a kind of their own in the budget, because a request waits for
+// them while it holds the memory of its encoding.
 type bulk struct {
 	maxTxnOps int
 	timeout   time.Duration // for the wait
-	first     chan struct{} // held by the request whose turn it is
-	freed     chan struct{} // signaled when used falls
-
-	mu   sync.Mutex
-	used int64
+	memory    *budget.Budget
+	authn     authenticator
 }
 
-func newBulk(o Options) *bulk {
-	return &bulk{maxTxnOps: o.MaxTxnOps, timeout: o.RequestTimeout, first: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
+func newBulk(o Options, authn authenticator) *bulk {
+	return &bulk{maxTxnOps: o.MaxTxnOps, timeout: o.RequestTimeout, memory: o.Memory, authn: authn}
 }
 
-// admit waits for the memory of a request with that many elements. The caller must release the
-// weight that it returns.
-func (b *bulk) admit(ctx context.Context, elements int) (weight int64, err error) {
-	weight = min(int64(elements)*elementBytes, bulkBytes)
+// admit waits for the memory of a request with that many elements. The caller must release it.
+func (b *bulk) admit(ctx context.Context, elements int) (budget.Hold, error) {
+	// Most elements are smaller than the estimate, so it must not rule out a request that runs alone.
+	size := min(int64(elements)*elementBytes, b.memory.Usage().Capacity/2)
 	limited, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
-	select {
-	case b.first <- struct{}{}:
-		defer func() { <-b.first }()
-	case <-limited.Done():
+	hold := b.memory.Hold(budget.Elements, b.authn.presumedClient(ctx))
+	switch err := hold.Grow(limited, size); {
+	case err == nil:
+		return hold, nil
+	case ctx.Err() != nil:
+		return hold, toGRPC(ctx.Err())
 	}
-	for limited.Err() == nil {
-		if b.take(weight) {
-			return weight, nil
-		}
-		select {
-		case <-b.freed:
-		case <-limited.Done():
-		}
-	}
-	if ctx.Err() != nil {
-		return 0, toGRPC(ctx.Err())
-	}
-	return 0, errTooManyRequests
-}
-
-func (b *bulk) take(weight int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.used+weight > bulkBytes {
-		return false
-	}
-	b.used += weight
-	return true
-}
-
-// release returns the weight of a request, which is 0 if it was not a bulk request.
-func (b *bulk) release(weight int64) {
-	if weight == 0 {
-		return
-	}
-	b.mu.Lock()
-	b.used -= weight
-	b.mu.Unlock()
-	wait.Signal(b.freed)
+	return hold, errTooManyRequests
 }
 
 // decodeRequest decodes a message, except a bulk request. A codec can neither wait nor choose the
@@ -117,29 +81,29 @@ func isBulk(b []byte, m proto.Message) bool {
 }
 
 // finishDecoding decodes a bulk request when there is memory for it, and does nothing for other
-// requests. The caller must release the weight.
-func (b *bulk) finishDecoding(ctx context.Context, v any) (weight int64, err error) {
+// requests. The caller must release the hold.
+func (b *bulk) finishDecoding(ctx context.Context, v any) (hold budget.Hold, err error) {
 	m, ok := v.(proto.Message)
 	if !ok {
-		return 0, nil
+		return hold, nil
 	}
 	r := m.ProtoReflect()
 	encoded := r.GetUnknown()
 	if !isBulk(encoded, m) {
-		return 0, nil
+		return hold, nil
 	}
 	r.SetUnknown(nil)
 	if _, txn := m.(*pb.TxnRequest); txn && tooManyOps(encoded, b.maxTxnOps, 0) {
-		return 0, rpctypes.ErrGRPCTooManyOps
+		return hold, rpctypes.ErrGRPCTooManyOps
 	}
-	if weight, err = b.admit(ctx, countElements(encoded, r.Descriptor(), math.MaxInt, 0)); err != nil {
-		return 0, err
+	if hold, err = b.admit(ctx, countElements(encoded, r.Descriptor(), math.MaxInt, 0)); err != nil {
+		return hold, err
 	}
 	if err := proto.Unmarshal(encoded, m); err != nil {
 		proto.Reset(m)
-		return weight, status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
+		return hold, status.Errorf(codes.Internal, "grpc: failed to unmarshal the received message: %v", err)
 	}
-	return weight, nil
+	return hold, nil
 }
 
 // nextField returns the next length-delimited field of an encoded message. The number is 0 at the
@@ -193,7 +157,7 @@ const (
 )
 
 // tooManyOps applies checkTxn's limit on operations to an encoded transaction.
-func tooManyOps(txn []byte, budget, depth int) bool {
+func tooManyOps(txn []byte, allowed, depth int) bool {
 	var lists [fieldFailure + 1]int
 	longest := 0
 	for number, _, rest := nextField(txn); number != 0; number, _, rest = nextField(rest) {
@@ -201,7 +165,7 @@ func tooManyOps(txn []byte, budget, depth int) bool {
 			continue
 		}
 		lists[number]++
-		if longest = max(longest, lists[number]); longest > budget || depth > protowire.DefaultRecursionLimit {
+		if longest = max(longest, lists[number]); longest > allowed || depth > protowire.DefaultRecursionLimit {
 			return true
 		}
 	}
@@ -210,7 +174,7 @@ func tooManyOps(txn []byte, budget, depth int) bool {
 			continue
 		}
 		for kind, nested, more := nextField(op); kind != 0; kind, nested, more = nextField(more) {
-			if kind == fieldRequestTxn && tooManyOps(nested, budget-longest, depth+1) {
+			if kind == fieldRequestTxn && tooManyOps(nested, allowed-longest, depth+1) {
 				return true
 			}
 		}

@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
 // The limit on operations gives the same result before decoding as after it.
@@ -46,7 +48,7 @@ func allocated(fn func()) uint64 {
 }
 
 func TestBulk_refusesBeforeDecoding(t *testing.T) {
-	b := newBulk(Options{MaxTxnOps: DefaultMaxTxnOps, RequestTimeout: time.Minute})
+	b := newBulk(Options{MaxTxnOps: DefaultMaxTxnOps, RequestTimeout: time.Minute}, authenticator{})
 	const n = 500_000
 	encoded, r := []byte(strings.Repeat("\x12\x00", n)), &pb.TxnRequest{}
 	var err error
@@ -90,23 +92,28 @@ func TestBulk_served(t *testing.T) {
 
 func TestBulk_waitsForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBulk(Options{RequestTimeout: time.Second})
-		huge, err := b.admit(t.Context(), 10*bulkBytes/elementBytes)
+		b := newBulk(Options{RequestTimeout: time.Second, Memory: budget.New(512 << 20)}, authenticator{})
+		const many = 1_000_000
+		huge, err := b.admit(t.Context(), many)
 		must(t, err)
-		if _, err := b.admit(t.Context(), bulkElements); !errors.Is(err, errTooManyRequests) {
+		if _, err := b.admit(t.Context(), many); !errors.Is(err, errTooManyRequests) {
 			t.Errorf("without memory: %v", err)
 		}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := b.admit(gone, bulkElements); status.Code(err) != codes.Canceled {
+		if _, err := b.admit(gone, many); status.Code(err) != codes.Canceled {
 			t.Errorf("canceled: %v", err)
 		}
 		done := make(chan error)
 		for range 3 {
-			go func() { _, err := b.admit(t.Context(), bulkElements); done <- err }()
+			go func() {
+				hold, err := b.admit(t.Context(), many)
+				hold.Release()
+				done <- err
+			}()
 		}
 		synctest.Wait()
-		b.release(huge)
+		huge.Release()
 		must(t, errors.Join(<-done, <-done, <-done))
 	})
 }

@@ -17,6 +17,7 @@
 //
 //   - intercept.go: the one interceptor. identify.go: authentication and authorization.
 //     audit.go: the audit record. errors.go: the one table of errors.
+//   - request_memory.go: whose memory a call uses.
 //   - bulk.go: requests that take much more memory decoded than encoded. response_memory.go: the
 //     memory of large responses.
 //   - shares.go, usage*.go: usage counters and rate limits.

@@ -58,7 +58,7 @@ func (s *Server) newGRPC() {
 	i := &interceptor{
 		authn:   s.authn,
 		shares:  s.meter,
-		bulk:    newBulk(o),
+		bulk:    newBulk(o, s.authn),
 		audit:   s.audit,
 		metrics: s.metrics,
 		backend: o.Backend,
@@ -91,7 +91,9 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 		maxWrite = 0
 	}
 	pb.RegisterKVServer(to, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite, codec: enc})
-	leases := &leaseService{backend: b, relay: s.relay, codec: enc, authn: authn, audit: s.audit, receive: &s.wg}
+	leases := &leaseService{
+		backend: b, relay: s.relay, codec: enc, memory: o.Memory, authn: authn, audit: s.audit, receive: &s.wg,
+	}
 	pb.RegisterLeaseServer(to, leases)
 	locks.Register(to, locks.Options{
 		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite}, Leases: leases,

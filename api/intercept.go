@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/pb/lockpb"
@@ -55,8 +56,8 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	mm.msgReceived.Inc()
 
 	var resp any
-	weight, decodeErr := i.bulk.finishDecoding(ctx, req)
-	defer i.bulk.release(weight)
+	elements, decodeErr := i.bulk.finishDecoding(ctx, req)
+	defer elements.Release()
 	record := i.audit.startRecord(info.FullMethod, req, start)
 	ctx, identifyErr := jsongateway.Identify(ctx)
 	needsLeader, err := i.metadata(ctx, "unary")
@@ -266,9 +267,9 @@ func (s *serverStream) SendMsg(m any) error {
 func (s *serverStream) RecvMsg(m any) error {
 	err := s.ServerStream.RecvMsg(m)
 	if err == nil {
-		var weight int64
-		weight, err = s.bulk.finishDecoding(s.ctx, m)
-		s.bulk.release(weight)
+		var elements budget.Hold
+		elements, err = s.bulk.finishDecoding(s.ctx, m)
+		elements.Release()
 	}
 	if err == nil {
 		s.metrics.msgReceived.Inc()

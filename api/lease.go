@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
@@ -15,6 +16,7 @@ type leaseService struct {
 	backend LeaseBackend
 	relay   *relay.Relay
 	codec   *accountingCodec
+	memory  *budget.Budget
 	authn   authenticator
 	audit   *auditor        // nil: nothing is recorded
 	receive *sync.WaitGroup // for goroutines that outlive their calls

@@ -9,18 +9,28 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
 // maxRenewing bounds the running renewals of one stream. The client's next renewal waits in the
 // connection.
 const maxRenewing = 1024
 
+const (
+	// includedRenewals is how many renewals of a stream may run without memory from the budget. So a lack of
+	// memory slows a stream down, but never stops it.
+	includedRenewals = 8
+	// renewalBytes is the approximate memory of a running renewal.
+	renewalBytes = 4 << 10
+)
+
 // renewal is one running renewal. The renewals of a stream form a linked list, so that a stream
 // with few of them takes little memory.
 type renewal struct {
-	wait   func() (*pb.LeaseKeepAliveResponse, error)
-	record *pendingRecord // nil: nothing is recorded
-	next   chan *renewal  // closed after the last one
+	wait     func() (*pb.LeaseKeepAliveResponse, error)
+	record   *pendingRecord // nil: nothing is recorded
+	included bool           // among includedRenewals
+	next     chan *renewal  // closed after the last one
 }
 
 func newRenewal() *renewal {
@@ -32,6 +42,8 @@ type keepAlive struct {
 	*leaseService
 	pb.Lease_LeaseKeepAliveServer
 	inFlight chan struct{} // one element for each running renewal
+	included chan struct{} // the same for includedRenewals
+	hold     budget.Hold   // for the other renewals
 	ended    error         // why the list has ended; read it after the last renewal
 }
 
@@ -43,8 +55,14 @@ func (s *leaseService) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) erro
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	k := &keepAlive{leaseService: s, Lease_LeaseKeepAliveServer: stream, inFlight: make(chan struct{}, maxRenewing)}
+	k.included = make(chan struct{}, includedRenewals)
+	k.hold = s.memory.Hold(budget.Streams, s.authn.presumedClient(ctx))
 	first := newRenewal() // an empty renewal: the head of the list
-	s.receive.Go(func() { k.receiveAll(ctx, first) })
+	s.receive.Go(func() {
+		k.receiveAll(ctx, first)
+		<-ctx.Done() // responses may still wait for the client
+		k.hold.Release()
+	})
 	return k.sendAll(ctx, first)
 }
 
@@ -58,15 +76,12 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 			k.ended = err
 			return
 		}
-		select {
-		case k.inFlight <- struct{}{}:
-		case <-ctx.Done():
-			k.ended = context.Cause(ctx)
+		r := newRenewal()
+		if k.ended = k.admit(ctx, r); k.ended != nil {
 			return
 		}
 		record := k.audit.startRecord(pb.Lease_LeaseKeepAlive_FullMethodName, req, time.Now())
 		record.coveredByStream(covered)
-		r := newRenewal()
 		neverBlocks := covered && !k.authn.backend.AuthView().Enabled() && !k.relay.Active()
 		if neverBlocks && k.authn.requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName) == nil {
 			r.wait, r.record = k.backend.BeginLeaseRenew(ctx, req.GetID()), record
@@ -77,6 +92,35 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 		last.next <- r
 		last = r
 	}
+}
+
+// admit waits until a renewal may start.
+func (k *keepAlive) admit(ctx context.Context, r *renewal) error {
+	select {
+	case k.inFlight <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	if len(k.included) == includedRenewals && k.hold.TryGrow(renewalBytes) {
+		return nil
+	}
+	select {
+	case k.included <- struct{}{}:
+		r.included = true
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// release reverses admit.
+func (k *keepAlive) release(r *renewal) {
+	if r.included {
+		<-k.included
+	} else {
+		k.hold.Shrink(renewalBytes)
+	}
+	<-k.inFlight
 }
 
 // renewAsync calls renew in a new goroutine, and returns a function that waits for it.
@@ -139,7 +183,7 @@ func (k *keepAlive) sendAll(ctx context.Context, last *renewal) error {
 		case err != nil:
 			return err
 		}
-		<-k.inFlight
+		k.release(last)
 		if err := k.Send(resp); err != nil {
 			return err
 		}

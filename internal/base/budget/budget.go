@@ -36,7 +36,7 @@ type Client struct {
 const StallTimeout = 5 * time.Second
 
 const (
-	// maxOutgoing bounds responses and events on a large host, where more would not make them faster.
+	// maxOutgoing bounds responses, events and elements on a large host, where more would not make them faster.
 	maxOutgoing = 256 << 20
 	// contentionPeriod is how long a kind counts as contended after it refused memory.
 	contentionPeriod = 2 * time.Second
@@ -167,7 +167,7 @@ func (b *Budget) share(a account) int64 {
 	capacity, k := b.capacity(), &b.kinds[a.kind]
 	otherKinds := b.used - k.shared
 	ofKind := max((capacity-otherKinds)/2, capacity/16)
-	if a.kind == Responses || a.kind == Events {
+	if a.kind == Responses || a.kind == Events || a.kind == Elements {
 		ofKind = min(ofKind, maxOutgoing)
 	}
 	otherAccounts := k.shared - b.held[a]

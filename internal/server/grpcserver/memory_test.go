@@ -46,7 +46,8 @@ func withBudget(t *testing.T, s *service, change func(*MemoryOptions), test func
 		f.fixture = startInMemory(t, s, func(o *Options) {
 			o.MaxCalls, o.MaxMessage, o.MaxHeaders = 1<<32-1, 1<<20, 1<<20
 			o.Memory = MemoryOptions{
-				Budget: f.budget, Client: userOf, Timeout: testTimeout, Exhausted: status.Convert(errExhausted), Refused: f.report,
+				Budget: f.budget, Client: userOf, Timeout: testTimeout,
+				Exhausted: status.Convert(errExhausted), Refused: f.report,
 			}
 			if change != nil {
 				change(&o.Memory)
@@ -341,6 +342,45 @@ func TestStall_unreadSocket(t *testing.T) {
 		f.contend(budget.Responses, budget.StallTimeout+time.Second)
 		if n := f.stalled.Load(); n != streams {
 			t.Errorf("%d streams were reset", n)
+		}
+	})
+}
+
+// The waiting calls of a client that has stopped do not each get the memory for a timeout.
+func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
+	const calls = 20
+	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgeted) {
+		w, head := dial(t, f.fixture), binary.BigEndian.AppendUint32([]byte{0}, 500_000)
+		for id := range uint32(calls) {
+			if err := errors.Join(w.begin(2*id+1, callMethod), w.WriteData(2*id+1, false, head)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(budget.StallTimeout + time.Second)
+		if n := f.stalled.Load(); n != calls || f.held(budget.Requests) > 0 {
+			t.Errorf("%d calls were ended, and %d bytes are held", n, f.held(budget.Requests))
+		}
+	})
+}
+
+func TestMemory_buffersOfAStream(t *testing.T) {
+	const size = 1000
+	deaf := &service{talk: func(ss grpc.ServerStream) (err error) {
+		for err == nil {
+			err = ss.SendMsg(&message{Value: make([]byte, size)})
+		}
+		return err
+	}}
+	withBudget(t, deaf, nil, func(t *testing.T, f *budgeted) {
+		s := openTalk(t.Context(), t, f.client(t, grpc.WithStaticStreamWindowSize(initialWindow)))
+		for range 60 {
+			if err := s.SendMsg(&message{Value: make([]byte, size)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Second)
+		if f.held(budget.Queued) < 40*size || f.held(budget.Streams) < streamBytes+maxUnsent/2 {
+			t.Errorf("a stream that is full in both directions holds %v", f.budget.Usage().Held)
 		}
 	})
 }
