@@ -40,7 +40,7 @@ func TestDescriptors_leakedOnEveryPort(t *testing.T) {
 	peer.Launch()
 	until(t, "a write after the peer has reconnected", write)
 	for _, addr := range []string{clientAddr, metricsAddr} {
-		if _, _, err := (testproc.URLs{ClientURL: "http://" + addr}).Get("/livez", time.Minute); err != nil {
+		if _, _, err := (testproc.URLs{MetricsURL: "http://" + addr}).Get("/livez", time.Minute); err != nil {
 			t.Errorf("health check at %s: %v", addr, err)
 		}
 	}
