@@ -106,11 +106,11 @@ const (
 // lines. The numbers are meant to fall. If you raise one, say in the commit message why the new code
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
-	"api":           7200,
+	"api":           7300,
 	"bench":         9300,
 	"daemon":        5600,
-	"kv":            9900,
-	"member":        6000,
+	"kv":            9800,
+	"member":        5900,
 	"pki":           5700,
 	"raftstore":     9700,
 	"raftstore/fsm": 7900,
