@@ -147,7 +147,8 @@ func limitOfOperations(c *capped) {
 // No list of these requests is too long, so only their memory stops them.
 func limitOfBulkRequests(c *capped) {
 	empty := repeated(8, txnOp(repeated(36, txnOp(repeated(36, txnOp(repeated(36, &pb.RequestOp{})))))))
-	c.start(300).both(func(p protocol) {
+	c.start(512, "GOMEMLIMIT=512MiB").both(func(p protocol) {
+		p.expect(1, txnRoute, empty, "key not found")
 		n := 24
 		if p.json { // takes ten times as long to decode
 			n = 6
