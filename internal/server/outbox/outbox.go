@@ -52,6 +52,14 @@ func New(stream grpc.ServerStream, memory *budget.Budget, client func() budget.C
 // Close releases all memory. If a connection closes, grpc-go drops its buffers without returning them.
 func (o *Outbox) Close() {
 	o.Unreserve()
+	if o.json != nil { // the gateway may still be writing
+		o.json.AfterResponse(o.releaseAll)
+		return
+	}
+	o.releaseAll()
+}
+
+func (o *Outbox) releaseAll() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for r := range o.open {
