@@ -61,7 +61,8 @@ func TestBudget_noKindTakesAll(t *testing.T) {
 			flood(b, kind, strconv.Itoa(user), mib)
 		}
 	}
-	if most := b.Usage().Capacity / 16 * 17; b.used > most {
+	// Four kinds take 15 sixteenths by halving, and each further one takes its minimum.
+	if most := b.Usage().Capacity / 16 * (15 + int64(Kinds) - 4); b.used > most {
 		t.Errorf("clients hold %d bytes, want at most %d", b.used, most)
 	}
 }
