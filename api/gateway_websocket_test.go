@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"encoding/base64"
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -190,7 +189,7 @@ func TestWebSocket_limits(t *testing.T) {
 	watch.hears(`"created":true`)
 	ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
 	defer cancel()
-	if _, _, err := watch.conn.Read(ctx); !errors.Is(err, context.DeadlineExceeded) {
+	if _, _, err := watch.conn.Read(ctx); ctx.Err() == nil { // the error differs if the deadline interrupts a pong
 		stalls.SkipAfter(t, 50*time.Millisecond) // a ping must be answered within 100ms
 		t.Errorf("an idle watch: %v", err)
 	}

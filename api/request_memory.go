@@ -36,7 +36,7 @@ func (i authenticator) presumedClient(ctx context.Context) budget.Client {
 // verifies a JWT. The result is only for accounting: the token may have expired.
 func (i authenticator) presumeUser(ctx context.Context) context.Context {
 	tokens := tokenOf(ctx)
-	if len(tokens) == 0 {
+	if len(tokens) == 0 || !i.backend.AuthView().Enabled() {
 		return ctx
 	}
 	t, found := i.backend.AuthView().Token(token.Hash(strings.TrimPrefix(tokens[0], "Bearer ")))
