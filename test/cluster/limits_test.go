@@ -30,15 +30,13 @@ var limitTests = map[string]func(*capped){
 	"learners":                                     limitOfLearners,
 	"size of a request":                            limitOfRequestSize,
 	"operations in a transaction":                  limitOfOperations,
-	"memory for requests with many elements":       limitOfBulkRequests,
 	"keys that a transaction's compares read":      limitOfCompares,
 	"values that a request keeps (`ignore_value`)": limitOfKeptValues,
 	"size of a response":                           limitOfResponseSize,
 	"memory for one response":                      limitOfResponseMemory,
-	"memory for all responses":                     limitOfAllResponses,
+	"memory for all clients":                       limitOfAllResponses,
 	"database size, without free pages":            limitOfQuota,
 	"free space on the disks of log and database":  limitOfDisk,
-	"memory for watches that read slowly":          limitOfSlowWatches,
 	"TTL of a lease":                               limitOfTTL,
 	"leases, watches, connections":                 limitOfNothing,
 	"snapshots that clients download at once":      limitOfSnapshots,
@@ -66,7 +64,10 @@ func TestLimits_everyRowHasATest(t *testing.T) {
 
 func TestLimitsRoot_holdUnderAMemoryCap(t *testing.T) {
 	t.Parallel()
-	for row, test := range limitTests {
+	tests := maps.Clone(limitTests)
+	tests["memory for all clients: requests with many elements"] = limitOfBulkRequests
+	tests["memory for all clients: watches that read slowly"] = limitOfSlowWatches
+	for row, test := range tests {
 		t.Run(row, func(t *testing.T) {
 			t.Parallel()
 			test(newCapped(t))

@@ -172,7 +172,7 @@
   about: Every load of the overload suite, once
   run: go test ./test/overload -timeout 15m -run '^TestOverload$' -system conclave -seed $SEED
   sizes: {SEED: 1}
-  check: {lane: first, limit: 15m}
+  check: {lane: ci, limit: 15m}
 
 - name: recoveries
   group: soak
