@@ -39,7 +39,7 @@ func newCgroup(t *testing.T, dataDir string) (string, error) {
 		if match == nil {
 			continue
 		}
-		dir, err := os.MkdirTemp(filepath.Join(h.mount, string(match[1])), "conclave-overload-")
+		dir, err := os.MkdirTemp(filepath.Join(h.mount, string(match[1])), "conclave-overload-") //nolint:usetesting // it is a cgroup, not a temporary directory
 		if err != nil {
 			return "", err
 		}
