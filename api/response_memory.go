@@ -83,13 +83,18 @@ func (s *accountingCodec) countUntilSent(ctx context.Context, resp any, memory h
 
 // sendCounted sends a message of a stream, and releases its memory when the server has written it.
 func (s *accountingCodec) sendCounted(stream grpc.ServerStream, message any, memory heldMemory) error {
-	s.add(stream.Context(), message, memory)
+	s.add(stream.Context(), message, keptWhole{memory})
 	err := stream.SendMsg(message)
 	if unsent := s.remove(message); unsent != nil {
 		unsent.Sent()
 	}
 	return err
 }
+
+// keptWhole is the memory of a message that stays alive beside its encoding, because its sender is blocked.
+type keptWhole struct{ heldMemory }
+
+func (keptWhole) Shrink(int64) {}
 
 // add makes Marshal tie the memory of a response to its buffer.
 func (s *accountingCodec) add(ctx context.Context, resp any, memory heldMemory) {

@@ -68,13 +68,13 @@ func roundTrip(peers []mesh.PeerStatus, leader uint64) (trip time.Duration) {
 func (h proposalHost) CompleteResponse(ctx context.Context, deferred *kv.Deferred) error {
 	defer h.m.committer.kick() // compactions may have waited for it
 	defer deferred.Drop()
-	err := withinMemory(ctx, h.m, deferred.Resolve)
+	err := h.m.buildResponse(ctx, h.m.cfg.RequestTimeout, deferred.Resolve)
 	// The client must not repeat the request, so the response waits for the repair of a value.
 	for end := time.Now().Add(h.m.cfg.RequestTimeout); errors.Is(err, kv.ErrNoResponse) && errors.Is(err, kv.ErrCorrupt) && time.Now().Before(end); {
 		if !wait.For(ctx, 20*time.Millisecond) {
 			break
 		}
-		err = withinMemory(ctx, h.m, deferred.Resolve)
+		err = h.m.buildResponse(ctx, h.m.cfg.RequestTimeout, deferred.Resolve)
 	}
 	// The request has been applied. ErrClosed means that an installed state replaced the
 	// one to be read, and ErrTooManyRequests would tell the client that nothing happened.

@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"errors"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -17,6 +18,9 @@ const (
 	tinyResponse = 8 << 10
 	// responseStep is the most that a growing response takes in advance, so that it need not ask for each key.
 	responseStep = 64 << 10
+	// readPatience is how many request timeouts a read waits for memory. Responses that stall are reset, so it
+	// waits for ones that are being sent, perhaps over a slow network.
+	readPatience = 4
 	// buildersPerProcessor is how many responses are built at once for each processor. Some of
 	// them may wait for the disk. Building more would only make short requests wait for a CPU.
 	buildersPerProcessor = 4
@@ -114,6 +118,11 @@ func (a *ResponseMemory) charge(n int64) bool {
 // drops the response, measures how much it needs, waits for that, and builds it again. So no
 // response holds memory while it waits, and two cannot wait for each other.
 func withinMemory(ctx context.Context, m *Member, build func(*kv.Budget) error) error {
+	return m.buildResponse(ctx, readPatience*m.cfg.RequestTimeout, build)
+}
+
+// buildResponse is withinMemory with a timeout for the wait.
+func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build func(*kv.Budget) error) error {
 	a := responseMemoryOf(ctx)
 	if a == nil {
 		return build(nil)
@@ -128,7 +137,7 @@ func withinMemory(ctx context.Context, m *Member, build func(*kv.Budget) error) 
 	if !errors.Is(err, kv.ErrOverBudget) {
 		return err
 	}
-	wait, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
+	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
 	for errors.Is(err, kv.ErrOverBudget) { // again if the response has grown since it was measured

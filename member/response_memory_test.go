@@ -65,9 +65,9 @@ func TestAnswers_waitForEachOther(t *testing.T) {
 			t.Errorf("one that waited too long took %d, %v", a.Bytes(), err)
 		}
 		began := time.Now()
-		time.AfterFunc(time.Second, first.Sent)
+		time.AfterFunc(2*m.cfg.RequestTimeout, first.Sent) // its client reads slowly
 		second, err := get(t.Context(), 7e6)
-		if took := time.Since(began); err != nil || took != time.Second {
+		if took := time.Since(began); err != nil || took != 2*m.cfg.RequestTimeout {
 			t.Errorf("the second waited for %v, and got %v", took, err)
 		}
 		second.Sent()

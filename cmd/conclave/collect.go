@@ -32,7 +32,7 @@ func growthPercent(alive uint64) int {
 }
 
 // settleTime is how long the process may go without a collection before it counts as idle.
-const settleTime = 3 * time.Second
+const settleTime = 2 * time.Second
 
 // paceCollector controls Go's garbage collector until ctx is done. It sets the memory limit unless the user has
 // set GOMEMLIMIT, and keeps to the bounds above unless the user has set GOGC. After each collection, it tells the

@@ -56,6 +56,8 @@ func UsesTLS(cfg *clientv3.Config) bool {
 const (
 	noTLS      = "if the server does not use TLS and unencrypted traffic is acceptable, prefix the endpoint with http://"
 	clientPort = "use the client port (the server's --listen-client-urls, usually 2379), not the peer or metrics port"
+
+	tooManyConnections = `if the server logs "refused a client", it has too many connections`
 )
 
 // The stages of a connection that has not failed for a definite reason.
@@ -202,12 +204,13 @@ func (h hints) classify(first []byte, err error) *cause {
 			return c
 		}
 	}
-	c := &cause{reason: "the server closed the connection without a response", hint: clientPort}
+	c := &cause{reason: "the server closed the connection without a response", hint: "otherwise " + clientPort}
 	switch {
 	case !h.tls:
 		c.hint = "if the server uses TLS, prefix the endpoint with https://"
 	case h.secure.Cert == "":
 		c.hint = "if the server requires a client certificate, specify --cert and --key; otherwise " + clientPort
 	}
+	c.hint = tooManyConnections + "; " + c.hint
 	return c
 }

@@ -209,6 +209,8 @@ func limitOfAllResponses(c *capped) {
 		var calls sync.WaitGroup
 		defer calls.Wait()
 		defer cancel()
+		const stalled = `conclave_refusals_total{resource="stalled"}`
+		resetBefore := c.metric(stalled)
 		previous := txnOf(16, func(i int) *pb.RequestOp {
 			return putOp(&pb.PutRequest{Key: keyOf(i), IgnoreValue: true, PrevKv: true})
 		})
@@ -227,11 +229,11 @@ func limitOfAllResponses(c *capped) {
 			return nil
 		})
 		p.expect(1, rangeRoute, &pb.RangeRequest{Key: []byte("absent")}, "")
-		p.expect(1, rangeRoute, allKeys(), "", "too many requests") // served if enough of the others were reset
+		testkit.Until(c.t, "unread responses to be reset", func() bool { return c.metric(stalled) > resetBefore })
 	})
 }
 
-// metric returns a metric without labels.
+// metric returns the value of one series.
 func (c *capped) metric(name string) (value float64) {
 	_, text := c.get("/metrics")
 	_, rest, _ := strings.Cut(text, "\n"+name+" ")

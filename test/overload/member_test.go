@@ -66,7 +66,8 @@ func (m *member) logf(format string, args ...any) {
 func (m *member) command(argv []string) *exec.Cmd {
 	limitMemory := `echo $$ >"$CGROUP/cgroup.procs" && unset GOMEMLIMIT`
 	if m.cgroup == "" {
-		limitMemory = fmt.Sprint("export GOMEMLIMIT=", memoryLimit)
+		// Go's limit is soft, so it must be below the one that the test enforces. A member chooses the same for a cgroup.
+		limitMemory = fmt.Sprint("export GOMEMLIMIT=", memoryLimit/8*7)
 	}
 	script := fmt.Sprintf(`%s && ulimit -n %d && exec "$@"`, limitMemory, descriptorLimit)
 	cmd := exec.Command("sh", append([]string{"-c", script, m.name}, argv...)...)

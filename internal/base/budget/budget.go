@@ -9,7 +9,7 @@ import (
 // A Kind is a use of memory.
 type Kind uint8
 
-// The kinds. A client decides how long it keeps the first two.
+// The kinds.
 const (
 	Connections Kind = iota // with their handshakes and buffers
 	Streams                 // streaming calls and watches
@@ -24,6 +24,9 @@ const (
 func (k Kind) String() string {
 	return [Kinds]string{"connections", "streams", "requests", "responses", "events", "queued", "elements"}[k]
 }
+
+// lasts reports whether a client decides how long it keeps memory of this kind.
+func (k Kind) lasts() bool { return k == Connections || k == Streams }
 
 // A Client is a user, or the address of clients without a name.
 type Client struct {
@@ -166,13 +169,20 @@ func (b *Budget) capacity() int64 {
 func (b *Budget) share(a account) int64 {
 	capacity, k := b.capacity(), &b.kinds[a.kind]
 	otherKinds := b.used - k.shared
+	otherAccounts := k.shared - b.held[a]
+	if a.kind.lasts() {
+		ofKind := max((capacity-otherKinds)/4*3, capacity/16)
+		return (ofKind - otherAccounts) / 8 * 7
+	}
 	ofKind := max((capacity-otherKinds)/2, capacity/16)
 	if a.kind == Responses || a.kind == Events || a.kind == Elements {
 		ofKind = min(ofKind, maxOutgoing)
 	}
-	otherAccounts := k.shared - b.held[a]
 	return (ofKind - otherAccounts) / 4 * 3
 }
+
+// neverFits reports whether the server's own data leaves too little for a large hold. b.mu is held.
+func (b *Budget) neverFits(size int64) bool { return size > smallHold && b.own+size > b.loneLimit() }
 
 // hasRoomFor reports whether the process has n bytes for an oversize hold. b.mu is held.
 func (b *Budget) hasRoomFor(n int64) bool {

@@ -51,6 +51,13 @@ func TestBudget_heaviestClientIsRefusedFirst(t *testing.T) {
 	}
 }
 
+func TestBudget_oneClientHasRoomForManyStreams(t *testing.T) {
+	b := New(512 * mib)
+	if n := len(flood(b, Streams, "busy", mib)); n != 168 || take(b, Streams, "other", mib) == nil {
+		t.Errorf("one client took %d MiB; want 168, and room for another client", n)
+	}
+}
+
 func TestBudget_noKindTakesAll(t *testing.T) {
 	b := New(512 * mib)
 	for kind := range Kinds {
@@ -61,15 +68,15 @@ func TestBudget_noKindTakesAll(t *testing.T) {
 			flood(b, kind, strconv.Itoa(user), mib)
 		}
 	}
-	// Four kinds take 15 sixteenths by halving, and each further one takes its minimum.
-	if most := b.Usage().Capacity / 16 * (15 + int64(Kinds) - 4); b.used > most {
+	// The first two kinds take 15 sixteenths, and each further one takes its minimum.
+	if most := b.Usage().Capacity / 16 * (15 + int64(Kinds) - 2); b.used > most {
 		t.Errorf("clients hold %d bytes, want at most %d", b.used, most)
 	}
 }
 
 func TestBudget_oneOversizeHold(t *testing.T) {
 	b := New(512 * mib)
-	if take(b, Responses, "a", 256*mib+1) != nil || take(b, Streams, "a", 100*mib) != nil {
+	if take(b, Responses, "a", 256*mib+1) != nil || take(b, Streams, "a", 200*mib) != nil {
 		t.Error("got more than the largest hold, or an oversize one that need never end")
 	}
 	first := take(b, Responses, "a", 256*mib)

@@ -60,11 +60,17 @@ func (h *Hold) Grow(ctx context.Context, n int64) error {
 	if w == nil {
 		return err
 	}
-	select {
-	case <-w.granted:
-		return nil
-	case <-ctx.Done():
-		return h.budget.abandon(w, ctx.Err())
+	for {
+		select {
+		case <-w.granted:
+			return nil
+		case <-ctx.Done():
+			return h.budget.abandon(w, ctx.Err())
+		case <-w.remeasured:
+			if h.budget.hopeless(w) {
+				return h.budget.abandon(w, ErrTooLarge)
+			}
+		}
 	}
 }
 
@@ -137,7 +143,7 @@ func (b *Budget) fits(a account, size int64) bool { return b.held[a]+size <= b.s
 
 // allowsOversize is the third rule of the package comment. It excludes the kinds that a client may keep forever.
 func (b *Budget) allowsOversize(a account, size int64) bool {
-	excluded := a.kind == Connections || a.kind == Streams || a.kind == Queued
+	excluded := a.kind.lasts() || a.kind == Queued
 	if excluded || b.kinds[a.kind].oversize > 0 {
 		return false
 	}

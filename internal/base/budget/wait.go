@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// remeasureTime is how long a hold that does not fit beside the server's own data waits for a new measurement.
+const remeasureTime = 4 * time.Second
+
 // A queue has the waiters of one account, oldest first.
 type queue struct {
 	account account
@@ -14,11 +17,12 @@ type queue struct {
 
 // A waiter is a call of Hold.Grow.
 type waiter struct {
-	hold    *Hold
-	bytes   int64
-	granted chan struct{}
-	queue   *queue // nil once it has stopped waiting
-	place   *list.Element
+	hold       *Hold
+	bytes      int64
+	granted    chan struct{}
+	remeasured <-chan time.Time // nil unless the hold does not fit beside the server's own data
+	queue      *queue           // nil once it has stopped waiting
+	place      *list.Element
 }
 
 // growOrEnqueue adds n bytes to the hold, or returns a waiter for them.
@@ -40,9 +44,19 @@ func (h *Hold) growOrEnqueue(n int64) (*waiter, error) {
 		b.turns = append(b.turns, q)
 	}
 	w := &waiter{hold: h, bytes: n, granted: make(chan struct{}), queue: q}
+	if b.neverFits(h.bytes + n) {
+		w.remeasured = time.After(remeasureTime)
+	}
 	w.place = q.waiters.PushBack(w)
 	b.kinds[a.kind].waiting++
 	return w, nil
+}
+
+// hopeless reports whether a waiter still does not fit beside the server's own data.
+func (b *Budget) hopeless(w *waiter) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.neverFits(w.hold.bytes + w.bytes)
 }
 
 // abandon ends a wait, and returns the error for Hold.Grow.
@@ -56,9 +70,6 @@ func (b *Budget) abandon(w *waiter, cause error) error {
 	b.kinds[a.kind].refused = time.Now()
 	b.dequeue(w)
 	b.serveWaiters() // a smaller one may have waited behind it
-	if a.large && b.own+w.hold.bytes+w.bytes > b.loneLimit() {
-		return ErrTooLarge
-	}
 	return cause
 }
 

@@ -59,7 +59,7 @@ func (f *fixture) contend(t *testing.T, kind budget.Kind) {
 
 func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const flood = 500
+		const flood = 1000
 		f := newFixture()
 		serve := func(client, path string, took time.Duration) *httptest.ResponseRecorder {
 			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)

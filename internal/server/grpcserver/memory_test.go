@@ -240,7 +240,7 @@ func TestMemory_canceledCallsLeaveTheLine(t *testing.T) {
 func TestMemory_blockingCallsCountAsStreams(t *testing.T) {
 	blocking := func(o *MemoryOptions) { o.Blocking = func(string) bool { return true } }
 	withBudget(t, slowCalls(time.Minute, new(atomic.Int64)), blocking, func(t *testing.T, f *budgeted) {
-		refused := f.burst(f.client(t), 500, 10)
+		refused := f.burst(f.client(t), 1000, 10)
 		held := f.budget.Usage().Held
 		if n := refused(); n == 0 || held[budget.Requests] > 0 || held[budget.Streams] < testShare/2 {
 			t.Errorf("%d calls were refused, with %v", n, held)

@@ -53,7 +53,7 @@ func TestPool_leakedConnections(t *testing.T) {
 			var conns []net.Conn
 			for c := dial(t, a); get(c, "/version") == nil; c = dial(t, a) {
 				conns = append(conns, c)
-				if len(conns) > 32 {
+				if len(conns) > 64 {
 					t.Fatal("no connection was refused")
 				}
 			}
