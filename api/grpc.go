@@ -42,6 +42,9 @@ const connectionWindow = 4 << 20
 // drainCloseTimeout is how long a client may take to read its last response at shutdown, as in grpc-go.
 const drainCloseTimeout = time.Second
 
+// slowLinesPerSecond bounds the warnings about slow calls.
+const slowLinesPerSecond = 20
+
 // registrars registers each service with several servers.
 type registrars []grpc.ServiceRegistrar
 
@@ -65,6 +68,7 @@ func (s *Server) newGRPC() {
 		streams: s.streams,
 		ready:   o.Ready,
 		log:     o.Log,
+		slowLog: o.Log.Sample(&zerolog.BurstSampler{Burst: slowLinesPerSecond, Period: time.Second}),
 		slow:    o.SlowRequest,
 		debug:   o.Log.GetLevel() <= zerolog.DebugLevel,
 

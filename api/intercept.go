@@ -42,8 +42,9 @@ type interceptor struct {
 	lists   *listings
 	ready   <-chan struct{} // nil: immediately
 	log     zerolog.Logger
-	slow    time.Duration // 0: slow calls are not logged
-	debug   bool          // every call is logged
+	slowLog zerolog.Logger // rate-limited, because an overload makes every call slow
+	slow    time.Duration  // 0: slow calls are not logged
+	debug   bool           // every call is logged
 
 	learnersServe bool
 	readReplica   bool
@@ -210,7 +211,11 @@ func (i *interceptor) logUnary(ctx context.Context, method string, start time.Ti
 	if i.slow > 0 && took > i.slow {
 		level = zerolog.WarnLevel
 	}
-	e := i.log.WithLevel(level).
+	log := &i.log
+	if !i.debug {
+		log = &i.slowLog
+	}
+	e := log.WithLevel(level).
 		Time("start time", start).
 		Str("time spent", took.String()).
 		Str("response type", method).

@@ -25,7 +25,8 @@ type Result struct {
 	Leases    Count
 	Events    Count
 	Status    Count
-	Health    Count
+	Liveness  Count
+	Health    Count // these also fail during an election, and on a member that is catching up
 	Recovered Count // members
 	Writes    Count // of the well-behaved user; an overloaded member may delay or refuse them
 
@@ -46,7 +47,8 @@ func (r *Result) Rows() []Row {
 		{"Leases lost", r.Leases, true},
 		{"Watch events missed", r.Events, true},
 		{"Status requests failed", r.Status, true},
-		{"Health checks failed", r.Health, true},
+		{"Requests for /livez failed", r.Liveness, true},
+		{"Requests for /health failed", r.Health, false},
 		{"Members that did not recover", r.Recovered, true},
 		{"Writes of the well-behaved client failed", r.Writes, false},
 	}

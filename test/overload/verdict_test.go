@@ -69,7 +69,7 @@ func TestWitness_findsMissedEvent(t *testing.T) {
 func TestResult_uncheckedIsAProblem(t *testing.T) {
 	ok := Count{Total: 1}
 	for leases, want := range map[Count]int{ok: 0, {}: 1, {Failed: 1, Total: 3}: 1} {
-		result := Result{Durable: ok, Leases: leases, Events: ok, Status: ok, Health: ok, Recovered: ok}
+		result := Result{Durable: ok, Leases: leases, Events: ok, Status: ok, Liveness: ok, Recovered: ok}
 		if problems := result.Problems(); len(problems) != want {
 			t.Errorf("with %v leases lost, got %q", leases, problems)
 		}

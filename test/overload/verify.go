@@ -24,6 +24,7 @@ func (w *witness) verify(result *Result, writes testproc.Writes) {
 	result.Recovered.record(err == nil)
 	result.Leases.record(!w.leaseLost.Load())
 	result.Status.add(w.status)
+	result.Liveness.add(w.liveness)
 	result.Health.add(w.health)
 }
 

@@ -32,8 +32,8 @@ type witness struct {
 	revision   atomic.Int64 // of the last event
 	disordered atomic.Int64 // events that were repeated or out of order
 
-	stop           func()
-	status, health Count // valid after stop
+	stop                     func()
+	status, liveness, health Count // valid after stop
 }
 
 func startWitness(c *cluster, member int) *witness {
@@ -60,7 +60,8 @@ func startWitness(c *cluster, member int) *witness {
 	running.Go(func() { w.holdLease(ctx, renewals) })
 	running.Go(func() { w.watch(ctx) })
 	running.Go(func() { w.status = w.probe(ctx, "status", w.requestStatus) })
-	running.Go(func() { w.health = w.probe(ctx, "health check", w.requestHealth) })
+	running.Go(func() { w.health = w.probe(ctx, "health check", w.requestOf("/health")) })
+	running.Go(func() { w.liveness = w.probe(ctx, "liveness check", w.requestOf("/livez")) })
 	return w
 }
 
@@ -128,8 +129,10 @@ func (w *witness) requestStatus() error {
 	return err
 }
 
-// requestHealth opens a new connection, as the kubelet does.
-func (w *witness) requestHealth() error {
-	_, _, err := w.cluster.Members[w.member].Get("/health", requestTimeout)
-	return err
+// requestOf returns a probe that opens a new connection each time, as the kubelet does.
+func (w *witness) requestOf(path string) func() error {
+	return func() error {
+		_, _, err := w.cluster.Members[w.member].Get(path, requestTimeout)
+		return err
+	}
 }

@@ -254,7 +254,10 @@ func (a *acceptor) awaitReady(c *conn) error {
 // server, which also serves gRPC requests, though more slowly.
 func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 	t := tls.Server(c, a.tls)
-	if err := t.Handshake(); err != nil {
+	c.handshaking = true
+	err := t.Handshake()
+	c.handshaking = false
+	if err != nil {
 		return nil, nil, err
 	}
 	state := t.ConnectionState()

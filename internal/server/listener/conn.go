@@ -55,6 +55,8 @@ type conn struct {
 	tls      atomic.Pointer[tls.ConnectionState] // nil until a TLS handshake is complete
 
 	buffersCounted sync.Once
+	handshaking    bool         // TLS
+	sinceTurn      atomic.Int64 // bytes read; see turnstile
 
 	// From the TLS ClientHello; only the handshake writes them.
 	protocols  []string
@@ -71,6 +73,13 @@ type conn struct {
 func newConn(raw net.Conn) *conn { return &conn{replayConn: replayConn{Conn: raw}} }
 
 func (c *conn) Read(p []byte) (int, error) {
+	n, err := c.receive(p)
+	c.awaitTurn(n)
+	return n, err
+}
+
+// receive is the part of Read that waits for the client.
+func (c *conn) receive(p []byte) (int, error) {
 	if c.progress != nil {
 		c.progress.beginRead()
 		defer c.progress.endRead()

@@ -56,6 +56,7 @@ type Options struct {
 type Mux struct {
 	opts           Options
 	pool           *pool
+	turnstile      turnstile
 	acceptors      []*acceptor
 	grpc, pipes    *queue
 	http           map[Role]*queue
@@ -72,8 +73,9 @@ type Mux struct {
 func New(o Options) (*Mux, error) {
 	m := &Mux{
 		opts: o, pool: processPool, grpc: newQueue(), pipes: newQueue(), certs: newClientCerts(o.Revoked, o.Log),
-		http:     map[Role]*queue{RoleClient: newQueue(), RoleMetrics: newQueue(), RoleDiscovery: newQueue(), RoleConsole: newQueue()},
-		closeLog: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "closed more client connections"),
+		http:      map[Role]*queue{RoleClient: newQueue(), RoleMetrics: newQueue(), RoleDiscovery: newQueue(), RoleConsole: newQueue()},
+		turnstile: newTurnstile(),
+		closeLog:  loglimit.NewBurst(o.Log, zerolog.WarnLevel, "closed more client connections"),
 		received: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "etcd_network_client_grpc_received_bytes_total", Help: "The total number of bytes received from grpc clients."}),
 		sent: prometheus.NewCounter(prometheus.CounterOpts{
