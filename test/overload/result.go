@@ -47,7 +47,7 @@ func (r *Result) Rows() []Row {
 		{"Leases lost", r.Leases, true},
 		{"Watch events missed", r.Events, true},
 		{"Status requests failed", r.Status, true},
-		{"Requests for /livez failed", r.Liveness, true},
+		{"Liveness probes failed", r.Liveness, true},
 		{"Requests for /health failed", r.Health, false},
 		{"Members that did not recover", r.Recovered, true},
 		{"Writes of the well-behaved client failed", r.Writes, false},

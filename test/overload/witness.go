@@ -18,6 +18,10 @@ import (
 
 const leaseTTL = 10 // seconds
 
+// statusTimeout is generous. The loads run in the same process as the probes, and the
+// start of a round can delay that process by seconds.
+const statusTimeout = leaseTTL * time.Second
+
 // witness is the well-behaved user and the administrator of one member. Both connect before the loads begin.
 type witness struct {
 	cluster *cluster
@@ -60,8 +64,8 @@ func startWitness(c *cluster, member int) *witness {
 	running.Go(func() { w.holdLease(ctx, renewals) })
 	running.Go(func() { w.watch(ctx) })
 	running.Go(func() { w.status = w.probe(ctx, "status", w.requestStatus) })
-	running.Go(func() { w.health = w.probe(ctx, "health check", w.requestOf("/health")) })
-	running.Go(func() { w.liveness = w.probe(ctx, "liveness check", w.requestOf("/livez")) })
+	running.Go(func() { w.health = w.probe(ctx, "health check", w.requestHealth) })
+	running.Go(func() { w.liveness = w.probe(ctx, "liveness check", w.requestLiveness) })
 	return w
 }
 
@@ -98,7 +102,7 @@ func (w *witness) watch(ctx context.Context) {
 	w.revision.Store(math.MaxInt64) // a canceled watch must not hold up compaction
 }
 
-// probe makes a request twice a second, without retries. It logs the first of consecutive failures.
+// probe makes a request twice a second. It logs the first of consecutive failures.
 func (w *witness) probe(ctx context.Context, what string, request func() error) (count Count) {
 	var previous error
 	for range wait.Every(ctx, 500*time.Millisecond) {
@@ -119,7 +123,7 @@ func statusOf(ctx context.Context, admin *clientv3.Client) (*pb.StatusResponse, 
 
 // requestStatus makes the requests of the commands "endpoint status" and "status".
 func (w *witness) requestStatus() error {
-	ctx, cancel := context.WithTimeout(w.cluster.t.Context(), requestTimeout)
+	ctx, cancel := context.WithTimeout(w.cluster.t.Context(), statusTimeout)
 	defer cancel()
 	admin := w.cluster.admins[w.member]
 	_, err := statusOf(ctx, admin)
@@ -129,10 +133,20 @@ func (w *witness) requestStatus() error {
 	return err
 }
 
-// requestOf returns a probe that opens a new connection each time, as the kubelet does.
-func (w *witness) requestOf(path string) func() error {
-	return func() error {
-		_, _, err := w.cluster.Members[w.member].Get(path, requestTimeout)
-		return err
+// requestHealth opens a new connection, as the kubelet does.
+func (w *witness) requestHealth() error {
+	_, _, err := w.cluster.Members[w.member].Get("/health", requestTimeout)
+	return err
+}
+
+// requestLiveness fails after three failures in a row, as a kubelet's probe does by default. One slow write
+// to the disk is enough for a single failure.
+func (w *witness) requestLiveness() (err error) {
+	for range 3 {
+		if _, _, err = w.cluster.Members[w.member].Get("/livez", requestTimeout); err == nil {
+			break
+		}
+		wait.For(w.cluster.t.Context(), time.Second)
 	}
+	return err
 }
