@@ -97,15 +97,15 @@ func TestCall_requestsThatGrowDoNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture()
 		var running sync.WaitGroup
-		for range 6 { // together they fill the client's share
+		for i := range 2 { // each can grow only if the other makes room in the client's share of 12 MiB
 			running.Go(func() {
 				call := f.newCall(peer.NewContext(t.Context(), &peer.Peer{Addr: HTTPAddr("a")}), "/")
 				defer call.finish()
-				for range 2 {
-					if err := call.ReserveRequest(t.Context(), 2<<20); err != nil {
+				for _, n := range []int64{5 << 20, 3 << 20} {
+					if err := call.ReserveRequest(t.Context(), n); err != nil {
 						t.Error(err)
 					}
-					time.Sleep(time.Millisecond)
+					time.Sleep(time.Duration(1+i) * time.Millisecond) // fixes the order
 				}
 			})
 		}
