@@ -23,7 +23,7 @@
 // # Rules for users of the package
 //
 // Never wait for memory while holding memory of the same kind, or two waiters could wait for each other.
-// Whoever holds memory on behalf of a client that has made no progress for StallTimeout must give it up
+// Code that holds memory for a client that has made no progress for StallTimeout must give it up
 // if the Budget is Contended.
 //
 // The package owns no goroutine.

@@ -11,10 +11,10 @@ const (
 	own = 128
 	// minorPorts is how many ports take ForMinorPort: HTTP on the peer port, DNS and ACME.
 	minorPorts = 3
-	// minFree is what clients leave free if the process uses more than its reserve, as a program that
+	// minFree is the number that clients leave free if the process uses more than its reserve, as a program that
 	// embeds a member may.
 	minFree = 64
-	// minClients is what clients get in any case. A member without clients is of no use.
+	// minClients is the number that clients get in any case. A member without clients is of no use.
 	minClients = 16
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// A Resource is what a refused client needed. Its value appears in a metric label and in the log.
+// A Resource names the cause of a refusal. Its value appears in a metric label and in the log.
 type Resource string
 
 // The resources.

@@ -52,7 +52,7 @@ func (c *call) decompressed(size int) {
 	c.lowerWork(handlerBytes + c.messageBytes(0, size))
 }
 
-// admit gets the memory for the message of a unary call, or has the call wait, or refuses it. conn.mu is held.
+// admit gets the memory for the message of a unary call, or queues the call, or refuses it. conn.mu is held.
 func (c *call) admit(format byte, size int) {
 	k := c.conn
 	n := handlerBytes + c.messageBytes(format, size)

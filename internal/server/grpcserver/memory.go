@@ -22,7 +22,7 @@ const (
 	// copies is how often a message is in memory: as received, decoded, and twice more if it is stored.
 	copies = 4
 
-	// Whoever accepts a connection counts these bytes with it.
+	// The listener counts these bytes in the fixed cost of a connection.
 	includedQueued   = 12 << 10
 	includedRequests = 20 << 10
 )
@@ -30,7 +30,7 @@ const (
 // exemptWindows bounds the memory of a connection's exempt calls, in stream windows.
 const exemptWindows = 3
 
-// connMemory is what a connection has of the budget. The conn's mu protects it.
+// connMemory is a connection's part of the budget. The conn's mu protects it.
 type connMemory struct {
 	queuedPool, requestPool, streamPool pool
 
@@ -42,7 +42,7 @@ type connMemory struct {
 	writeBuffers  budget.Hold // as of the last check
 }
 
-// callMemory is what a call has of the budget. The conn's mu protects it.
+// callMemory is a call's part of the budget. The conn's mu protects it.
 type callMemory struct {
 	itself   charge       // with its headers
 	input    charge       // data that came without being admitted
@@ -88,7 +88,7 @@ func (s *Server) holdFor(ctx context.Context, kind budget.Kind) budget.Hold {
 
 func (c *call) newHold(kind budget.Kind) budget.Hold { return c.conn.holdFor(c.request.ctx, kind) }
 
-// reserveHeaders counts n bytes for a header block that continues in another frame. The connection cannot go on
+// reserveHeaders counts n bytes for a header block that continues in another frame. The connection cannot proceed
 // without decoding the block, so it ends if they are not available.
 func (c *conn) reserveHeaders(n int64) error {
 	more := n - maxKnownSize - c.headerBuffers.Bytes()

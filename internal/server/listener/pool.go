@@ -42,7 +42,7 @@ type client struct {
 	grpc bool
 }
 
-// A place is what a connection has in a pool, whose lock guards it.
+// A place is a connection's entry in a pool, whose lock guards it.
 type place struct {
 	group   *group // nil once the connection is closed
 	client  client
