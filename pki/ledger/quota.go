@@ -4,7 +4,7 @@ import pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 
 const maxQuotas = 64
 
-// usage is what the inventory holds before a command. All certificates of a command have the same caller.
+// usage describes the inventory before a command. All certificates of a command have the same caller.
 type usage struct {
 	valid     int   // certificates of the caller
 	covered   []int // those among them that each quota covers
@@ -15,7 +15,7 @@ func hasLimits(r *pb.RecordIssued) bool {
 	return len(r.GetIssued()) > 0 && (len(r.GetWithin()) > 0 || r.GetMost() > 0)
 }
 
-// usageFor reads the inventory once. It counts nothing for a command without limits, or with too many.
+// usageFor reads the inventory once. It skips that for a command without limits, or with too many.
 func (v *View) usageFor(r *pb.RecordIssued, now int64) usage {
 	if !hasLimits(r) || len(r.GetWithin()) > maxQuotas {
 		return usage{}

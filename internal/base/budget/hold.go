@@ -13,7 +13,7 @@ const smallHold = 1 << 20
 var ErrTooLarge = errors.New("more memory than the process has for one request")
 
 // A Hold is the memory of one thing, such as a request. Its methods are safe for concurrent use. It may be moved
-// by copying while none of them runs. The zero Hold, like that of a nil Budget, allows everything and counts nothing.
+// by copying while none of them runs. The zero Hold, like that of a nil Budget, has no limit and stays empty.
 type Hold struct {
 	budget   *Budget
 	account  account

@@ -265,7 +265,7 @@ func (s *stream) unsentBytes(n int) int64 {
 	return int64(min(s.left+n, maxUnsent) + len(s.pending)*bufferBytes - streamBuffer)
 }
 
-// closedError is what the handler gets when it uses a stream that has ended.
+// closedError returns the error for a handler that uses a stream that has ended.
 func (s *stream) closedError() error {
 	if s.expired() {
 		return status.FromContextError(context.DeadlineExceeded).Err()
