@@ -58,7 +58,7 @@ func (p Plan) Canonical() string {
 }
 
 // newPlan computes the IDs and sorts the members. It validates the answer, so that a bug in a source cannot
-// found a cluster.
+// form a cluster.
 func newPlan(a Answer, token string, running bool) (Plan, error) {
 	token = cmp.Or(a.Token, token)
 	if err := checkPeers(a.Peers, running); err != nil {

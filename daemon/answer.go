@@ -20,7 +20,7 @@ func (rep *reporter) loadConsent() {
 	rep.consent = formation.Status{Phase: formation.Member, Ticket: formation.Ticket{Name: id.Name, PeerURLs: id.PeerURLs}}
 	r, err := formation.Load(rep.host.Dir.FormationPath())
 	if err != nil {
-		rep.log.Warn().Err(err).Msg("cannot read this host's consent to found the cluster")
+		rep.log.Warn().Err(err).Msg("cannot read this host's consent to form the cluster")
 	}
 	var ids []uint64
 	for _, t := range r.Consent {

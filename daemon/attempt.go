@@ -81,7 +81,7 @@ type attempt struct {
 
 // A handover carries state from one attempt to the next.
 type handover struct {
-	// refusal is why the other hosts refused to found or restore the cluster of plan.
+	// refusal is why the other hosts refused to form or restore the cluster of plan.
 	refusal error
 	plan    bootstrap.Plan
 	// refusedID is the ID under which the cluster refused a member that had never voted, or that of a member

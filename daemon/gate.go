@@ -106,7 +106,7 @@ func (g *gate) rejoinAdvice() string {
 		"If that cluster has permanently lost its quorum, first run \"conclave recover\" on a member that has its data", g.host.ID.Name, ClusterStateExisting)
 }
 
-// checkIncarnation refuses a peer that has an incarnation ID while this member is still founding. A
+// checkIncarnation refuses a peer that has an incarnation ID while this member is still forming its cluster. A
 // cluster gets that ID only after all its members have started, so this host has lost its data.
 //
 // After the first start, it refuses members of the cluster that this one was restored from. The mesh cannot
@@ -122,7 +122,7 @@ func (g *gate) checkIncarnation(h mesh.Hello) error {
 	case !founding:
 		return nil
 	}
-	err := fmt.Errorf("refusing to found a new cluster: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", g.memberLabel(h.From), h.Incarnation)
+	err := fmt.Errorf("refusing to form a new cluster: member %s belongs to an existing cluster with the same cluster ID (incarnation %.32q)", g.memberLabel(h.From), h.Incarnation)
 	if !slices.ContainsFunc(g.host.ID.Members, func(m bootstrap.Member) bool { return m.ID == h.From }) {
 		advice := g.rejoinAdvice()
 		if g.host.Restored() {

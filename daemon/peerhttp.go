@@ -25,7 +25,7 @@ var openPaths = []string{"/members", host.RestorePath, host.StatusPath, host.Tak
 // A reporter answers questions about this member on the peer port, and asks the other members.
 type reporter struct {
 	*attempt
-	consent formation.Status // this member's part in founding the cluster
+	consent formation.Status // this member's part in forming the cluster
 	history loadhistory.Recorder
 }
 

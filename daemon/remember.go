@@ -50,7 +50,7 @@ func (a *attempt) rememberCluster() {
 		}
 		a.rememberName(view.Members)
 		a.repairer.rememberForRepair(view)
-		if path == "" && a.host.OldPeersClosed() { // a pending adoption keeps no record
+		if path == "" && a.host.OldPeersClosed() { // a pending adoption keeps no host record
 			path = a.host.MembershipPath(a.host.ID.Name)
 		}
 		if _, listed := view.Members.Get(a.host.ID.MemberID); listed && path != "" && view.Members != members {
@@ -84,7 +84,7 @@ func (a *attempt) rememberName(members *fsm.Members) {
 	a.log.Info().Str("host", name).Msg("this member has a new host name; client URLs from discovery follow it at the next start")
 }
 
-// reportRecord reports the result of writing the host's record.
+// reportRecord reports the result of writing the host record.
 func (a *attempt) reportRecord(path string, err error) {
 	if err == nil {
 		a.board.Withdraw(notice.CodeHostRecord)

@@ -48,7 +48,7 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 	return r, err
 }
 
-// formerCluster returns the cluster in the host's record. A start has already refused a record that is unreadable,
+// formerCluster returns the cluster in the host record. A start has already refused a host record that is unreadable,
 // and a dry run must also work for a user who may not read it.
 func formerCluster(h *host.Host) *branch.Former {
 	r, _ := h.Membership(cmp.Or(h.ID.Name, h.Config.Name))

@@ -260,7 +260,7 @@ func levelsError(all []Member) string {
 }
 
 // adviceEmptied follows the advice to start members. With the flags of its first start, one that
-// has lost its data may found a second cluster.
+// has lost its data may form a second cluster.
 const adviceEmptied = "Start a member that has lost its data only with --initial-cluster-state existing, after \"conclave member readmit NAME\" unless the cluster runs with --autopilot"
 
 // adviceRecover follows the advice to start members. A recovery while they still have their

@@ -174,7 +174,7 @@ func (s *summary) following() {
 	}
 }
 
-// upgrade adds an unfinished upgrade or founding. The cluster stays healthy, so that a rolling upgrade can wait
+// upgrade adds an unfinished upgrade or formation. The cluster stays healthy, so that a rolling upgrade can wait
 // for that after each member.
 func (s *summary) upgrade() {
 	for _, problem := range s.problems("feature-level") {

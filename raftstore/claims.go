@@ -85,7 +85,7 @@ func (c *Claims) check(id uint64, instance string) error {
 func claimed(id uint64) error {
 	return fmt.Errorf("member %x: %w; start it with that directory or, if that is lost, run \"conclave member readmit NAME\" with its name on the cluster, "+
 		"run \"conclave reset\" on its host, and start it with the flags that readmit prints (--initial-cluster-state existing). "+
-		"If a majority is refused like this, it has founded a second cluster: stop those members, and keep the data of the one that refuses them (docs/recovery.md)", id, ErrClaimed)
+		"If a majority is refused like this, it has formed a second cluster: stop those members, and keep the data of the one that refuses them (docs/recovery.md)", id, ErrClaimed)
 }
 
 // Claim records, durably, that a member starts with a data directory.

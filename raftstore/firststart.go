@@ -71,7 +71,7 @@ func (s FirstStart) reportWaiting(format string, args ...any) {
 // Agree returns when a majority of the planned members, self included, has the same plan and has durably
 // recorded which data directory this member starts with. A peer with a session has the same plan, because
 // sessions open only between members with the same cluster ID, which is a hash of the plan. A majority does
-// not found a cluster while another planned member responds but rejects this one.
+// not form a cluster while another planned member responds but rejects this one.
 func (s FirstStart) Agree(ctx context.Context) error {
 	if err := s.awaitSessions(ctx); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (s FirstStart) awaitSessions(ctx context.Context) error {
 	}
 }
 
-// doubts lists the planned members that keep a majority from founding a cluster, because they may
+// doubts lists the planned members that keep a majority from forming a cluster, because they may
 // belong to an existing one. Only a member whose address accepts no connection counts as absent.
 // rejections records who has rejected this member: such a peer remains evidence of a cluster after
 // it stops, until it accepts this member. rejected reports whether one of them still rejects it.

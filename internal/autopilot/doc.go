@@ -5,7 +5,7 @@
 // periodic observations into the durations that Decide needs. Package member/membership observes
 // and acts.
 //
-// Its subpackages answer the other questions about who is a member: which hosts found a cluster
+// Its subpackages answer the other questions about who is a member: which hosts form a cluster
 // (formation), and which addresses discovery lists (peerlist).
 //
 // Discovery can keep a host out, or shorten the wait for a dead member. It never admits a host, which must

@@ -42,7 +42,7 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 			w.failf("%s consents although the hosts that it asked may have a cluster", h.name)
 		}
 		if len(v.Silent) > 0 {
-			w.count("founding despite silent hosts")
+			w.count("forming despite silent hosts")
 		}
 		for _, other := range w.consents {
 			if !other.Equal(d.Plan) {
@@ -70,7 +70,7 @@ func (w *world) checkFounding(h *host, plan formation.Plan) {
 	case w.plan != nil && !w.plan.Equal(plan):
 		w.failf("two clusters: %v and %v", w.plan, plan)
 	case len(plan) != w.founders || !w.complete(plan):
-		w.failf("%s founds a cluster without the consent of %d hosts: %v", h.name, w.founders, plan)
+		w.failf("%s forms a cluster without the consent of %d hosts: %v", h.name, w.founders, plan)
 	}
 }
 

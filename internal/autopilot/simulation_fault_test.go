@@ -47,7 +47,7 @@ func (w *world) heal() {
 	}
 }
 
-// camp tells just enough hosts to found a cluster that there are no others.
+// camp tells just enough hosts to form a cluster that there are no others.
 func (w *world) camp() {
 	w.count("fault: contradictory discovery")
 	hosts := w.living()
@@ -142,7 +142,7 @@ func (w *world) destroy(h *host) bool {
 	switch {
 	case h.terminated, w.term == 0 && !w.reckless:
 		return false
-	case w.plan == nil && w.blanks+1 >= 2*w.founders: // its successor would keep the others from founding
+	case w.plan == nil && w.blanks+1 >= 2*w.founders: // its successor would keep the others from forming a cluster
 		return false
 	case !w.reckless && s != nil && s.role == autopilot.Voter && w.margin(func(o *seat) bool { return o != s && !o.lost }) < 0:
 		return false

@@ -88,7 +88,7 @@ type answer struct {
 	until  time.Duration
 }
 
-// mayFound decides whether a new data directory may found a cluster.
+// mayFound decides whether a new data directory may form a cluster.
 func (w *world) mayFound() bool {
 	if w.blanks+1 >= 2*w.founders {
 		return false
@@ -286,7 +286,7 @@ func founderID(h *host) uint64 { return uint64(h.index + 1) }
 func (w *world) found(h *host, plan formation.Plan) {
 	w.logf("%s starts as a founding member", h.name)
 	if w.plan == nil {
-		w.count("founded")
+		w.count("formed")
 		w.plan, w.size, w.lastID = plan, w.founders, maxHosts
 		for _, t := range plan {
 			founder := w.hostOf(t)

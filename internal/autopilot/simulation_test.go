@@ -8,7 +8,7 @@ package autopilot_test
 // one membership, and at most one leader. The checks (simulation_check_test.go) use the true state of
 // the model, and never the durations that History computes.
 //
-// Fewer than 2N blank data directories may found a cluster of N. A wiped disk counts as another one.
+// Fewer than 2N blank data directories may form a cluster of N. A wiped disk counts as another one.
 // All later hosts run with --initial-cluster-state existing.
 
 import (
@@ -33,7 +33,7 @@ var (
 // mustOccur are the events without which a run of 200 schedules proves too little.
 var mustOccur = []string{
 	"consent", "consent to a competing plan", "release", "crash after a consent", "decision on an outdated status",
-	"founding despite silent hosts", "founded", "blank host beside a cluster", "start refused",
+	"forming despite silent hosts", "formed", "blank host beside a cluster", "start refused",
 	"add", "promote to fill", "promote to spread", "promote refused for the quorum", "transfer", "transfer failed",
 	"remove to shrink", "remove the leader", "remove a wiped member", "remove a dead member", "remove a departed member",
 	"remove without a substitute", "remove a learner to spread", "kept by a witness", "kept despite useless discovery",
@@ -91,7 +91,7 @@ type world struct {
 	healed time.Duration
 
 	hosts  []*host
-	blanks int // data directories that were allowed to found
+	blanks int // data directories that were allowed to form a cluster
 	// instances is the number of instance IDs so far. destroyed are those whose disk is lost.
 	instances int
 	destroyed map[string]bool

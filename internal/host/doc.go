@@ -5,7 +5,7 @@
 // A start, a recovery and the doctor share this description, so the doctor checks what a start does.
 //
 // Its subpackages hold everything else that happens before a member runs: the settings (config), the
-// data directory (datadir), the choice of a cluster (start), waiting to found or join one (join), recovery
+// data directory (datadir), the choice of a cluster (start), waiting to form or join one (join), recovery
 // after quorum loss (recovery), setting data aside (reset), the decision to convert etcd's data (takeover),
 // and the doctor's view of a host (probe).
 //

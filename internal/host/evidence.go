@@ -23,7 +23,7 @@ import (
 // address, unless --discovery-timeout is set. etcd stops at once.
 const noPeerTimeout = 10 * time.Second
 
-// Inspect returns all the evidence that is on this host after Load: Evidence, the host's record, and whose database
+// Inspect returns all the evidence that is on this host after Load: Evidence, the host record, and whose database
 // and log these are. It changes nothing. A start, the doctor and a recovery all pass its result to start.Local.
 func (h *Host) Inspect() start.Evidence {
 	id := h.ID
@@ -31,7 +31,7 @@ func (h *Host) Inspect() start.Evidence {
 		id.Name, id.PeerURLs = h.resumesAs()
 	}
 	e := h.evidenceAs(id)
-	e.Record, _ = h.Membership(e.Settings.Name) // a member replaces a damaged record, and package join reports it
+	e.Record, _ = h.Membership(e.Settings.Name) // a member replaces a damaged host record, and package join reports it
 	e.Dir.Database, e.Dir.Log = h.Dir.Database(h.Recorded()), h.Dir.Log(h.Recorded())
 	return e
 }

@@ -45,7 +45,7 @@ func recentHealings(record start.Record, now time.Time) []time.Time {
 	return slices.DeleteFunc(slices.Clone(record.Healed), func(t time.Time) bool { return now.Sub(t).Abs() >= start.HealingWindow })
 }
 
-// SetRollbackAside carries out start.Heal. It first counts the healing in the host's record, because the next
+// SetRollbackAside carries out start.Heal. It first counts the healing in the host record, because the next
 // rollback would undo a count in the data directory.
 func (h *Host) SetRollbackAside(record start.Record) (datadir.Aside, error) {
 	if _, err := h.Dir.PlanAside(); err != nil { // a directory that cannot be moved must not use up the limit

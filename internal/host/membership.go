@@ -24,7 +24,7 @@ import (
 // member. It has one file for each member name, because members on one host may share it.
 const membershipDir = "membership"
 
-// MembershipPath returns the file with the record of a member name, or "" for a host without the
+// MembershipPath returns the file with the host record of a member name, or "" for a host without the
 // built-in CA, which has no host key.
 func (h *Host) MembershipPath(name string) string {
 	if own, err := h.UsesBuiltInCA(); err != nil || !own || h.OldPeersOpen() {
@@ -37,7 +37,7 @@ func (h *Host) recordPath(name string) string {
 	return filepath.Join(filepath.Dir(config.HostKeyFile(h.Config)), membershipDir, url.PathEscape(name)+".json")
 }
 
-// Membership returns this host's record for a member name, or else for its data directory. It returns nil
+// Membership returns the host record for a member name, or else for its data directory. It returns nil
 // if the host has never been a member.
 func (h *Host) Membership(name string) (*start.Record, error) {
 	return h.findMembership(h.MembershipPath(name))
@@ -60,7 +60,7 @@ func (h *Host) findMembership(path string) (found *start.Record, _ error) {
 	return found, nil
 }
 
-// loadMembership reads one record, and sets the fields that are not stored.
+// loadMembership reads one host record, and sets the fields that are not stored.
 func (h *Host) loadMembership(path string) (*start.Record, error) {
 	r, err := readMembership(path)
 	if err != nil {
@@ -76,11 +76,11 @@ func (h *Host) loadMembership(path string) (*start.Record, error) {
 	return &r, nil
 }
 
-// renamedMemberships returns the records of this data directory, except the one at path. A directory that was moved
+// renamedMemberships returns the host records of this data directory, except the one at path. A directory that was moved
 // or copied is recognized by its instance ID.
 func (h *Host) renamedMemberships(path string) (paths []string) {
 	instance := h.Recorded().Instance
-	entries, _ := os.ReadDir(filepath.Dir(path)) // it is missing before the first record
+	entries, _ := os.ReadDir(filepath.Dir(path)) // it is missing before the first host record
 	for _, e := range entries {
 		other := filepath.Join(filepath.Dir(path), e.Name())
 		m, err := readMembership(other)
@@ -118,7 +118,7 @@ func (h *Host) SaveMembership(path string, members *fsm.Members, hadLeader bool)
 		}
 	}
 	e := h.Evidence()
-	e.Record, _ = h.findMembership(path) // a damaged record is replaced
+	e.Record, _ = h.findMembership(path) // a damaged host record is replaced
 	next := start.NextRecord(e, peers, hadLeader)
 	if next == nil {
 		return nil

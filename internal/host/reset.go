@@ -40,8 +40,8 @@ func (h *Host) SetAside() (datadir.Aside, error) {
 	return h.Dir.SetAside()
 }
 
-// RecordFiles returns all records that Membership could find, even if nothing else shows that the host has used the
-// built-in CA. A damaged record has only its Path.
+// RecordFiles returns all host records that Membership could find, even if nothing else shows that the host has used the
+// built-in CA. A damaged host record has only its Path.
 func (h *Host) RecordFiles(name string) (records []*start.Record, err error) {
 	named := h.recordPath(name)
 	for _, path := range append([]string{named}, h.renamedMemberships(named)...) {

@@ -44,7 +44,7 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	e := h.Evidence()
 	e.Record, _ = h.Membership(h.ID.Name) // as in Inspect, but discovery may have changed the name and the URLs
 	if start.Local(e).Action == start.Refuse {
-		return e, nil // before the start is counted, or an old copy would catch up with the record by retrying
+		return e, nil // before the start is counted, or an old copy would catch up with the host record by retrying
 	}
 	if e.Dir.RejectedAs != "" { // the members that it knows may have been replaced
 		e.Discovery = h.LookUp(ctx)
@@ -71,7 +71,7 @@ func (h *Host) inheritRecord() error {
 	if !h.Restored() || len(h.ID.Ancestors) > 0 {
 		return nil
 	}
-	record, _ := h.Membership(h.ID.Name) // the member replaces a damaged record
+	record, _ := h.Membership(h.ID.Name) // the member replaces a damaged host record
 	if record == nil {
 		return nil
 	}

@@ -245,7 +245,7 @@ func (m *Mesh) checkIncarnation(peer uint64, theirs string) error {
 		return nil
 	}
 	return refuse(conclavepb.PeerRefusal_OTHER_CLUSTER,
-		"member %x belongs to incarnation %s of cluster %x, and member %x to incarnation %s: one of them was restored or founded again",
+		"member %x belongs to incarnation %s of cluster %x, and member %x to incarnation %s: one of them was restored or formed again",
 		peer, printable(theirs), m.cfg.ClusterID, m.cfg.Self, ours)
 }
 

@@ -48,7 +48,7 @@ func TestFormation_correctedAttemptAtOtherAddresses(t *testing.T) {
 
 	// An empty disk at a planned address does not stand in for the missing one.
 	g.start("m1 m2 m3")
-	g.awaitLog("m3", "an earlier attempt may have founded a cluster")
+	g.awaitLog("m3", "an earlier attempt may have formed a cluster")
 	g.awaitLog("m2", "is waiting for the hosts of an earlier attempt")
 	g.neverStarted("m1 m2 m3")
 	g.stop("m2")

@@ -154,7 +154,7 @@ func TestFormation_routineStepsAreNoWarnings(t *testing.T) {
 	g := newGroup(t, 3, 3)
 	g.form("m1 m2 m3")
 	for _, line := range g.logged("", `"level":"warn"`) {
-		for _, routine := range []string{`"last-leader-id":""`, `"waiting to found or join a cluster"`, "failed to get previous log"} {
+		for _, routine := range []string{`"last-leader-id":""`, `"waiting to form or join a cluster"`, "failed to get previous log"} {
 			if strings.Contains(line, routine) {
 				t.Errorf("unexpected warning: %s", line)
 			}

@@ -59,7 +59,7 @@ func TestReplacement_allKnownPeersAreGone(t *testing.T) {
 	g.awaitData("m3 m4 m5 m6")
 }
 
-// The data of a removed member may be the only copy of a cluster that was founded again by mistake.
+// The data of a removed member may be the only copy of a cluster that was formed again by mistake.
 func TestReplacement_keepsDataOfAnotherIncarnation(t *testing.T) {
 	medium(t)
 	g := newGroup(t, 2, 1)

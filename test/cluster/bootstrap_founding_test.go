@@ -46,7 +46,7 @@ func notFounded(t *testing.T, m *testcluster.Member, want string) {
 	go func() {
 		select {
 		case <-ready:
-			t.Errorf("%s has founded a second cluster", m.Name)
+			t.Errorf("%s has formed a second cluster", m.Name)
 		case <-ended:
 		}
 	}()
@@ -55,7 +55,7 @@ func notFounded(t *testing.T, m *testcluster.Member, want string) {
 	}
 }
 
-// The ID survives restarts, and is new after founding again, a restore and a recovery. A restored
+// The ID survives restarts, and is new after forming again, a restore and a recovery. A restored
 // cluster with compressed values begins above the first feature level, and needs an ID too.
 func TestIncarnation_newForEachCluster(t *testing.T) {
 	t.Parallel()
@@ -82,9 +82,9 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		}
 		seen[id] = by
 	}
-	for _, by := range []string{"second founding", "restore", "second restore"} {
+	for _, by := range []string{"second formation", "restore", "second restore"} {
 		for _, e := range c.Members {
-			if destroy(t, e); by != "second founding" {
+			if destroy(t, e); by != "second formation" {
 				restore(t, e, snapshot, 0)
 			}
 		}
@@ -97,7 +97,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 	changed("recovery")
 }
 
-// Two empty hosts found no cluster beside a third that runs and does not accept them.
+// Two empty hosts form no cluster beside a third that runs and does not accept them.
 func TestFounding_rejectedByPlannedMember(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -150,14 +150,14 @@ func TestFounding_plannedMemberHangs(t *testing.T) {
 	}
 	for _, m := range c.Members[:2] {
 		if _, err := os.Stat(filepath.Join(m.Dir, "member")); err == nil {
-			t.Errorf("%s has begun to found a cluster", m.Name)
+			t.Errorf("%s has begun to form a cluster", m.Name)
 		}
 	}
 	hung.Close()
 	c.Members[0].AwaitReady()
 }
 
-// Hosts that have been members found a cluster only all together.
+// Hosts that have been members form a cluster only all together.
 func TestFounding_formerMembersNeedAll(t *testing.T) {
 	t.Parallel()
 	var log lockedBuffer
@@ -168,7 +168,7 @@ func TestFounding_formerMembersNeedAll(t *testing.T) {
 	}
 	c.Members[0].Launch()
 	c.Members[1].Launch()
-	says(t, &log, "not founding an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
+	says(t, &log, "not forming an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
 	launchAll(c.Members[2])
 	c.Members[0].AwaitReady()
 	if incarnationOf(t, c, c.Members[0]) == old {
@@ -221,7 +221,7 @@ func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 	launchAll(founder)
 	incarnationOf(t, c, founder)
 	later.Launch()
-	notFounded(t, later, "was restored or founded again")
+	notFounded(t, later, "was restored or formed again")
 }
 
 // A restored cluster has no incarnation ID while one of its hosts is missing.

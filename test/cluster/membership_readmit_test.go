@@ -249,7 +249,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 	}
 	cl := client(t, survivor.ClientURL)
 	for _, m := range lost {
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "refusing to found a new cluster") || !strings.Contains(err.Error(), "member add "+m.Name) {
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "refusing to form a new cluster") || !strings.Contains(err.Error(), "member add "+m.Name) {
 			t.Errorf("%s said %v", m.Name, err)
 		}
 		if left, _ := os.ReadDir(m.Dir); len(left) > 0 {

@@ -51,7 +51,7 @@ func TestStatus_configuredAfterTheFirstStart(t *testing.T) {
 	m.Stop()
 	configured = true
 	launchAll(m)
-	awaitStatus(t, m, "founded a cluster of its own before --initial-cluster was set")
+	awaitStatus(t, m, "formed a cluster of its own before --initial-cluster was set")
 	if urls, _ := local.ClientURLs(m.Dir); !slices.Equal(urls, []string{moved}) {
 		t.Errorf("commands on this host would use %q", urls)
 	}

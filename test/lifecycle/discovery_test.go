@@ -102,7 +102,7 @@ func (w *world) omit(h *host) {
 	w.awaitStatus(report, false)
 }
 
-// listOtherCluster founds a second cluster with the same secret. Then discovery lists the hosts of
+// listOtherCluster forms a second cluster with the same secret. Then discovery lists the hosts of
 // both clusters to both, as a filter that is too wide does.
 func (w *world) listOtherCluster(string) {
 	w.halt(syscall.SIGTERM, w.all((*host).outsider)...)

@@ -30,7 +30,7 @@ func (m *model) mayStart(h *host) bool {
 	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFound(o, empty) })
 }
 
-// mayFound reports whether h may found a cluster while the empty hosts run. A host with a record
+// mayFound reports whether h may form a cluster while the empty hosts run. A host with a record
 // needs all hosts that it lists or has recorded to be among them. Others only need enough of their kind.
 func (m *model) mayFound(h *host, empty []*host) bool {
 	listed, founders := h.planned, len(h.planned)/2+1

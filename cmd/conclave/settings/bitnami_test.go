@@ -73,7 +73,7 @@ func TestSettings_securityIsHonoredOrRefused(t *testing.T) {
 	}
 }
 
-// The variables from "member add" must keep a host from founding a cluster, even if a file hides the others.
+// The variables from "member add" must keep a host from forming a cluster, even if a file hides the others.
 func TestSettings_existingBesideAFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.yaml")
 	for text, want := range map[string]string{"name: a\ndiscovery-config: {token: ''}": "existing", "initial-cluster-state: new": "new"} {

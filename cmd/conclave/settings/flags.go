@@ -63,7 +63,7 @@ func clusteringFlags() []Flag {
 		textFlag("discovery-srv-name", "service name suffix of the SRV records", func(c *daemon.Config) *string { return &c.DiscoverySRVName }),
 		textFlag("discovery-dns", "DNS name, with an optional port, whose A and AAAA records are the peers", func(c *daemon.Config) *string { return &c.DiscoveryDNS }),
 		textFlag("discovery-exec", "shell command that prints the addresses of the peers", func(c *daemon.Config) *string { return &c.DiscoveryExec }),
-		numberFlag("cluster-size", "number of hosts that found the cluster together, and the initial target size of --autopilot", func(c *daemon.Config) *uint { return &c.ClusterSize }),
+		numberFlag("cluster-size", "number of hosts that form the cluster together, and the initial target size of --autopilot", func(c *daemon.Config) *uint { return &c.ClusterSize }),
 		boolFlag("autopilot", "add, promote and remove members automatically to keep the cluster at its target size", func(c *daemon.Config) *bool { return &c.Autopilot }),
 		textFlag("zone", "failure domain of this host, such as an availability zone", func(c *daemon.Config) *string { return &c.Zone }),
 		numberFlag("leader-priority", "leadership moves to the healthy voter with the highest priority", func(c *daemon.Config) *int64 { return &c.LeaderPriority }),

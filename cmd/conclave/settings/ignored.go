@@ -73,7 +73,7 @@ var restrictions = []string{
 }
 
 // origins are the settings that decide where an empty member gets its cluster or its data. An empty member does
-// not start if it would ignore one, because it could found a second cluster or restore another state.
+// not start if it would ignore one, because it could form a second cluster or restore another state.
 var origins = []string{
 	"cluster-size", "discovery", "discovery-dns", "discovery-exec", "discovery-srv", "discovery-token",
 	"initial-cluster", "initial-cluster-state", "join-token-file",
@@ -135,7 +135,7 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 		case slices.Contains(restrictions, name) && !isDefault && !enforced(name, value, s.Config):
 			s.refuse(fmt.Errorf("%s restricts access, but with --config-file the server reads no other flags or variables: move the setting into %s", spelled, file))
 		case name == "initial-cluster-state" && value == daemon.ClusterStateExisting && s.given[name] == "":
-			s.Config.InitialClusterState = value // it only keeps an empty host from founding a second cluster
+			s.Config.InitialClusterState = value // it only keeps an empty host from forming a second cluster
 		case isClientFlag(name) && strings.HasPrefix(spelled, "CONCLAVE_"):
 			shared = append(shared, spelled)
 		case !slices.Contains(lost, spelled):

@@ -68,7 +68,7 @@ func TestDependents_areFlags(t *testing.T) {
 	}
 }
 
-// An empty member must not found a cluster because the setting that names its origin is ignored. A member with data starts.
+// An empty member must not form a cluster because the setting that names its origin is ignored. A member with data starts.
 func TestSettings_ignoredOrigin(t *testing.T) {
 	used := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(used, "member", "snap"), 0o700); err != nil {

@@ -34,7 +34,7 @@ func (p Plan) Equal(o Plan) bool { return slices.EqualFunc(p, o, Ticket.equal) }
 
 func (p Plan) has(t Ticket) bool { return slices.ContainsFunc(p, t.equal) }
 
-// Phase says whether a host can found a cluster.
+// Phase says whether a host can form a cluster.
 type Phase string
 
 // The phases.
@@ -64,7 +64,7 @@ type Status struct {
 func (s Status) consentsTo(p Plan) bool { return s.Consented && s.Plan.Equal(p) }
 
 // rulesOut reports whether the host has replaced its ticket t, or has used it for another plan than p.
-// Then p has not founded a cluster, and never will.
+// Then p has not formed a cluster, and never will.
 func (s Status) rulesOut(p Plan, t Ticket) bool {
 	usedElsewhere := s.Round == t.Round && s.Consented && !s.Plan.Equal(p)
 	return s.Instance == t.Instance && (s.Round > t.Round || usedElsewhere)
@@ -90,7 +90,7 @@ const (
 	Consent                // consent to Decision.Plan
 	Release                // give up the plan, and take a new ticket
 	Found                  // start as a founding member of the plan
-	Join                   // never found a cluster: join the one that exists
+	Join                   // never form a cluster: join the one that exists
 	Withdraw               // never start as a member of the plan, and only join until the plan is void
 )
 
@@ -133,7 +133,7 @@ func Decide(self Status, v View) Decision {
 		}
 	}
 	if started != nil {
-		return wait("%s is founding a cluster with other hosts", started.Label())
+		return wait("%s is forming a cluster with other hosts", started.Label())
 	}
 	return propose(self, v.Hosts)
 }
@@ -148,7 +148,7 @@ func obstacle(self Status, v View) string {
 	for _, h := range v.Hosts {
 		switch {
 		case h.Withdrawing():
-			return fmt.Sprintf("%s is waiting for the hosts of an earlier attempt to found a cluster", h.Label())
+			return fmt.Sprintf("%s is waiting for the hosts of an earlier attempt to form a cluster", h.Label())
 		case h.Phase == Joining:
 			return fmt.Sprintf("%s is waiting to join an existing cluster", h.Label())
 		case h.Phase != Blank:
@@ -190,7 +190,7 @@ func propose(self Status, hosts []Status) Decision {
 		plan = append(plan, h.Ticket)
 	}
 	if !plan.has(self.Ticket) {
-		return wait("%d other hosts are about to found the cluster", self.Size)
+		return wait("%d other hosts are about to form the cluster", self.Size)
 	}
 	for _, h := range hosts {
 		if plan.has(h.Ticket) && !h.Plan.Equal(plan) {
@@ -217,7 +217,7 @@ func complete(self Status, hosts []Status) Decision {
 		}
 	}
 	if len(missing) > 0 {
-		return wait("this host has consented to found a cluster, and needs the consent of %s", strings.Join(missing, " and "))
+		return wait("this host has consented to form a cluster, and needs the consent of %s", strings.Join(missing, " and "))
 	}
 	return Decision{Action: Found, Plan: self.Plan}
 }

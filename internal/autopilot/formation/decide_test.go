@@ -129,7 +129,7 @@ func TestRecord_survivesRestarts(t *testing.T) {
 	}
 }
 
-// A host with a new address gets a new ticket, but must not use it if the old one may have founded a cluster.
+// A host with a new address gets a new ticket, but must not use it if the old one may have formed a cluster.
 func TestRecord_newAddress(t *testing.T) {
 	for _, old := range []Record{{Ticket: ticket('a')}, {Ticket: ticket('a'), Consent: planOf("abc")}, {Ticket: ticket('a'), Joining: true}} {
 		r := old.Resume("new", "a", ticket('z').PeerURLs)

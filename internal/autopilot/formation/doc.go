@@ -1,9 +1,9 @@
-// Package formation decides when hosts without data found a cluster of a given size, and which of
+// Package formation decides when hosts without data form a cluster of a given size, and which of
 // them. Discovery only says whom to ask: its answers may be stale, partial, or different on each host.
 //
 // Each host has a [Ticket], and publishes a [Status]. It proposes the first N blank hosts that it
 // finds. Once all of these propose the same [Plan], it records its consent on its disk. A cluster
-// is founded only when all N have consented.
+// is formed only when all N have consented.
 //
 // A ticket consents to one plan, ever. Any two sets of N among fewer than 2N hosts share a host,
 // so at most one plan gets all consents. A host takes a new ticket only if its plan can never get

@@ -15,10 +15,10 @@ type Record struct {
 	Ticket
 	// Consent is the plan that the ticket was used for, or nil.
 	Consent Plan `json:"consent,omitempty"`
-	// Joining: the host has found a cluster, and never founds one.
+	// Joining: the host has found a cluster, and never forms one.
 	Joining bool `json:"joining,omitempty"`
 
-	// Versions up to 0.4.0 drop the remaining fields before they found a cluster. That is safe: without them, a
+	// Versions up to 0.4.0 drop the remaining fields before they form a cluster. That is safe: without them, a
 	// consent is final, and a host that has withdrawn only joins.
 
 	// Revocable: the host has not created a member for Consent. The absence of a member does not prove that,
@@ -28,7 +28,7 @@ type Record struct {
 	Abandoned Plan `json:"abandoned,omitempty"`
 	// Withdrawn has the latest withdrawals of this disk, oldest first. Other hosts may still be waiting for them.
 	Withdrawn []Withdrawal `json:"withdrawn,omitempty"`
-	// Used: a member has run in this directory since the host last asked to found or join a cluster.
+	// Used: a member has run in this directory since the host last asked to form or join a cluster.
 	Used bool `json:"used,omitempty"`
 }
 
@@ -37,7 +37,7 @@ const maxWithdrawn = 32
 
 // Resume returns the record of a host that starts with a name and URLs. instance is a new random ID.
 // A host that has changed takes a new ticket, and withdraws the old one. If it is too late for that, the host
-// can only join what the others may have founded.
+// can only join what the others may have formed.
 func (r Record) Resume(instance, name string, peerURLs []string) Record {
 	r.Used = false
 	switch {
@@ -65,7 +65,7 @@ func (r Record) Commit() Record {
 	return r
 }
 
-// OnlyJoins reports whether the host will never found a cluster.
+// OnlyJoins reports whether the host will never form a cluster.
 func (r Record) OnlyJoins() bool { return r.Joining && r.Abandoned == nil }
 
 // Apply returns the record after a decision, and whether it has changed.

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	reasonChanged = "giving up an earlier attempt to found a cluster, because its hosts or its size have changed"
-	reasonVoid    = "an earlier attempt to found a cluster has started no member; beginning a new attempt"
+	reasonChanged = "giving up an earlier attempt to form a cluster, because its hosts or its size have changed"
+	reasonVoid    = "an earlier attempt to form a cluster has started no member; beginning a new attempt"
 )
 
 // A Withdrawal says that the tickets of an instance, up to a round, have never started a member and never will.
@@ -93,7 +93,7 @@ func collectWithdrawals(self Status, hosts []Status) Decision {
 		}
 	}
 	if len(missing) > 0 {
-		return wait("an earlier attempt may have founded a cluster: not all of its hosts have confirmed that they never started; "+
+		return wait("an earlier attempt may have formed a cluster: not all of its hosts have confirmed that they never started; "+
 			"missing the hosts that were %s", strings.Join(missing, " and "))
 	}
 	return Decision{Action: Release, Reason: reasonVoid}

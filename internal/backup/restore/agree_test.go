@@ -172,7 +172,7 @@ func (s *simulation) found(h *simHost) {
 		s.Fatalf("cluster %d was rewound to cluster %d", s.newest, source)
 	}
 	if survivors > len(s.hosts)/2 || s.named == 0 && survivors > 0 {
-		s.Fatalf("a second cluster was founded beside %d members of the first", survivors)
+		s.Fatalf("a second cluster was formed beside %d members of the first", survivors)
 	}
 	s.newest++
 	for _, o := range slices.DeleteFunc(slices.Clone(s.hosts), func(o *simHost) bool { return !same(o) }) {
@@ -217,7 +217,7 @@ func TestDecide_simulation(t *testing.T) {
 			// A host that committed what all saw in a stale listing stops the restore, and says so.
 			stale := s.count(func(h *simHost) bool { return h.disk != nil && h.disk.Offer.Revision%1000 != 9 })
 			if s.named == 0 && stale == 0 && s.count(func(h *simHost) bool { return h.cluster != 0 }) == 0 {
-				t.Error("no cluster was founded")
+				t.Error("no cluster was formed")
 			}
 			restores += s.newest - 1
 		})

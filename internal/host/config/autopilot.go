@@ -17,7 +17,7 @@ import (
 )
 
 // UsesConsent reports whether a host without data runs as a candidate: it asks the discovered hosts
-// whether a cluster exists, and founds one only with the consent of all founding members.
+// whether a cluster exists, and forms one only with the consent of all founding members.
 func UsesConsent(c Config) bool {
 	return c.ClusterSize > 0 || c.Autopilot || PeerSourceOf(c).ListsAddresses
 }
@@ -38,7 +38,7 @@ func (c Config) validateAutopilot() error {
 	case c.ClusterSize > 0 && !s.ListsMembers:
 		return errors.New("--cluster-size requires " + sources)
 	case listMayBePartial && mayFound && c.ClusterSize == 0:
-		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not found a cluster alone; to only join a cluster, set --initial-cluster-state existing", s.Flag)
+		return fmt.Errorf("--%s requires --cluster-size here, such as 3, so that a host that discovers only itself does not form a cluster alone; to only join a cluster, set --initial-cluster-state existing", s.Flag)
 	case !c.Autopilot:
 	case c.ServeAsLearner:
 		return errors.New("--serve-as-learner cannot be combined with --autopilot, whose learners are standbys: they serve all requests, and are promoted or removed automatically; unset one of the two flags")

@@ -81,7 +81,7 @@ type Config struct {
 	// ReplaceDeadAfter is how long a voter may be unreachable before a learner on standby
 	// replaces it; 0 means never.
 	ReplaceDeadAfter time.Duration
-	// ClusterSize is the number of hosts that found a cluster together, and the first target size of
+	// ClusterSize is the number of hosts that form a cluster together, and the first target size of
 	// Autopilot. 0: all that discovery lists.
 	ClusterSize uint
 	// Autopilot makes the leader keep the cluster at its target size, and hosts without data ask it to
@@ -311,7 +311,7 @@ type Config struct {
 	BackupMaxLoss    time.Duration
 
 	// RestoreFrom is a snapshot file, or a location as for backup.Access.Find. If it is set, an empty host never
-	// founds an empty cluster: it restores together with the other planned hosts, or joins their cluster.
+	// forms an empty cluster: it restores together with the other planned hosts, or joins their cluster.
 	RestoreFrom string
 	// RestoreTo is the time to restore; empty means the newest state. RestoreIncarnation chooses
 	// the cluster, and allows a majority of the hosts to restore it. RestoreKeyFile has the private

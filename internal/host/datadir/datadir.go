@@ -55,7 +55,7 @@ func (d *Dir) ClaimsPath() string { return d.in("claims.json") }
 // formationFile is outside the member directory, because it outlasts a member that is discarded or removed.
 const formationFile = "formation.json"
 
-// FormationPath returns the file with this host's consent to found a cluster.
+// FormationPath returns the file with this host's consent to form a cluster.
 func (d *Dir) FormationPath() string { return filepath.Join(d.Path, formationFile) }
 
 // MarkTicketUsed records in that file, if it exists, that a member has run. Without the built-in CA, MemberDeleted

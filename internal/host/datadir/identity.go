@@ -46,7 +46,7 @@ type Identity struct {
 	// for a start at which the state is not open yet. See package copies.
 	Starts string             `json:"starts,omitempty"`
 	Copies []copies.Rejection `json:"copies,omitempty"`
-	// StartCount counts the starts since the first, so that the host's record can reveal an older copy.
+	// StartCount counts the starts since the first, so that the host record can reveal an older copy.
 	StartCount uint64 `json:"start_count,omitempty"`
 	// WALDir is the absolute --wal-dir of the last start, if it had one.
 	WALDir string `json:"wal_dir,omitempty"`
@@ -60,7 +60,7 @@ type Identity struct {
 	QuorumAt time.Time `json:"quorum_at,omitzero"`
 	// Discovery is how the member last found its peers.
 	Discovery config.Discovery `json:"discovery,omitzero"`
-	// Unconfigured: the member founded its cluster alone, because no source of peers was set.
+	// Unconfigured: the member formed its cluster alone, because no source of peers was set.
 	Unconfigured bool `json:"unconfigured,omitempty"`
 	// Learners are those of Members that have no vote, and may never have started. Only a
 	// cluster that was taken over from an etcd begins with some.

@@ -28,7 +28,7 @@ func Origin(instance string) string {
 
 // FirstStateMark begins the origin of a directory whose cluster begins with --first-state. The file's digest
 // follows. Initial members compare their origins, so even a version that does not know the flag refuses to
-// found a cluster with a member that uses it.
+// form a cluster with a member that uses it.
 const FirstStateMark = "first-state:"
 
 // FirstStateDigest returns the digest of the file with which a directory's cluster began, empty for

@@ -1,4 +1,4 @@
-// Package join runs a host that has no member to resume, until it can found, restore or join a cluster.
+// Package join runs a host that has no member to resume, until it can form, restore or join a cluster.
 // In each round it asks discovery and the other hosts, and does what start.Decide returns. Meanwhile it
 // answers the same question on its own peer port. With --autopilot, its requests also ask the leader
 // of its cluster to add it.

@@ -22,7 +22,7 @@ var (
 )
 
 // Confirm decides again, just before a founder first writes to its data directory. It has waited for the
-// other founders since Run, and a host with a record or with data may have appeared. If Confirm succeeds, the
+// other founders since Run, and a host with a host record or with data may have appeared. If Confirm succeeds, the
 // host can no longer withdraw its consent.
 func (c *Candidate) Confirm(ctx context.Context) error {
 	c.stopWatching()

@@ -27,7 +27,7 @@ func (c *Candidate) identify(ctx context.Context) (err error) {
 	} else {
 		err = c.resolve(ctx)
 	}
-	// The peers in the directory of a removed or unfinished member may be long gone. The host's record has
+	// The peers in the directory of a removed or unfinished member may be long gone. The host record has
 	// newer ones.
 	e.Settings.Name, e.Settings.PeerURLs, e.Dir.Peers, e.Dir.MovedFrom = c.self.Name, c.self.PeerURLs, nil, nil
 	return err
@@ -124,7 +124,7 @@ func (c *Candidate) lookUp() (size int) {
 		return len(c.evidence.Discovery.Plan.Members)
 	}
 	listed, err := c.watcher.Latest()
-	if size = int(c.h.Config.ClusterSize); size == 0 { // all listed hosts found the cluster
+	if size = int(c.h.Config.ClusterSize); size == 0 { // all listed hosts form the cluster
 		size = len(listed.Peers)
 		if err == nil && len(listed.Missing) > 0 {
 			err = errors.New(strings.Join(listed.Missing, "; "))
@@ -152,7 +152,7 @@ func (c *Candidate) found(ctx context.Context, step start.Step) (err error) {
 		ancestors = r.Lineage()
 		if step.Action == start.Found {
 			c.h.Log.Warn().Str("file", r.Path).Str("cluster-id", hex(r.ClusterID)).Str("data-dir", c.h.Dir.Path).
-				Msg("this host has been a cluster member, but its data directory is empty; it founds a new, empty cluster only together with all planned members. " +
+				Msg("this host has been a cluster member, but its data directory is empty; it forms a new, empty cluster only together with all planned members. " +
 					"To get the old data back instead, stop it, and mount its volume, or restore a backup into an empty data directory (conclave snapshot restore)")
 		}
 	}

@@ -31,7 +31,7 @@ const (
 // Options configure a Candidate.
 type Options struct {
 	Host *host.Host
-	// Refusal and RefusedID describe the previous attempt, as in start.Evidence. It tried to found Plan.
+	// Refusal and RefusedID describe the previous attempt, as in start.Evidence. It tried to form Plan.
 	Refusal   error
 	RefusedID uint64
 	Plan      bootstrap.Plan
@@ -80,7 +80,7 @@ func New(o Options) *Candidate {
 	return c
 }
 
-// Run returns when the host can found, restore or join a cluster. It has then set the host's identity.
+// Run returns when the host can form, restore or join a cluster. It has then set the host's identity.
 func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 	if c.evidence.Dir.Content == start.Removed {
 		if err := c.dropCertificates(); err != nil {
@@ -163,7 +163,7 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 			return step, nil
 		}
 		// With a fixed list, a host that only joins must not listen, or the founders would wait for it. A host
-		// that waits because of a record must listen, so that they see the record.
+		// that waits because of a host record must listen, so that they see it.
 		waitsForRecord := step.Problem.Cause == start.SilentHosts || step.Problem.Cause == start.WrongData
 		if listen && (c.watcher != nil || waitsForRecord) {
 			stop, err := c.listen(ctx)
@@ -247,7 +247,7 @@ func (c *Candidate) publish(proposal formation.Plan) {
 	c.answer.Store(&start.Answer{Status: c.evidence.Ticket, Record: c.evidence.Record})
 }
 
-// Record returns the host's record, as the last round has found it. It is safe for concurrent use after Run.
+// Record returns the host record, as the last round has found it. It is safe for concurrent use after Run.
 func (c *Candidate) Record() *start.Record {
 	if a := c.answer.Load(); a != nil {
 		return a.Record
@@ -293,7 +293,7 @@ func (c *Candidate) report(p start.Problem) {
 	}
 	c.reason = p.Error()
 	c.o.Missing(c.reason)
-	c.h.Log.Info().Str("missing", c.reason).Msg("waiting to found or join a cluster")
+	c.h.Log.Info().Str("missing", c.reason).Msg("waiting to form or join a cluster")
 }
 
 func hex(id uint64) string { return strconv.FormatUint(id, 16) }

@@ -89,7 +89,7 @@ func (c *Candidate) listen(ctx context.Context) (stop func(), err error) {
 // ServeHTTP implements http.Handler.
 func (c *Candidate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != host.StatusPath {
-		http.Error(w, "this host has no data, and is waiting to found or join a cluster", http.StatusServiceUnavailable)
+		http.Error(w, "this host has no data, and is waiting to form or join a cluster", http.StatusServiceUnavailable)
 		return
 	}
 	if _, ok := host.ReadRequest(w, r); ok {

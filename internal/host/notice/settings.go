@@ -59,7 +59,7 @@ func unreadableFiles(c config.Config) (notes []*Notice) {
 	return notes
 }
 
-// NoRecord returns the note for a host that cannot write its record to path.
+// NoRecord returns the note for a host that cannot write its host record to path.
 func NoRecord(path string, err error) *Notice {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		err = errno // without the file name, which differs between members

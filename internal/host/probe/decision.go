@@ -25,7 +25,7 @@ func (e *Result) lookupTimeout() time.Duration {
 	return lookupTimeout
 }
 
-// isCandidate reports whether a start would ask the listed hosts before it founds or joins a cluster.
+// isCandidate reports whether a start would ask the listed hosts before it forms or joins a cluster.
 func (e *Result) isCandidate() bool {
 	return e.host.Fresh && !e.remote && config.UsesConsent(e.host.Config)
 }

@@ -111,15 +111,15 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 	}
 	for _, r := range records {
 		if r.InUse {
-			return fmt.Errorf("%s is the record of the member that is running in %q: stop that member first. "+
+			return fmt.Errorf("%s is the host record of the member that is running in %q: stop that member first. "+
 				"A second cluster on this host needs its own directory for --cluster-secret-file and --host-key-file", r.Path, r.DataDir)
 		}
 		if r.Unused != "" {
-			p.warn("%s is the record of another data directory, %q, which still has a member", r.Path, r.Unused)
+			p.warn("%s is the host record of another data directory, %q, which still has a member", r.Path, r.Unused)
 		}
 		p.Forget = append(p.Forget, r.Path)
 	}
-	p.warn("without its record, this host can form a second cluster, join another one, or start from outdated data")
+	p.warn("without its host record, this host can form a second cluster, join another one, or start from outdated data")
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (p *Plan) checkOthers(ctx context.Context, h *host.Host) {
 	}
 }
 
-// carryOut deletes the records last, so that an interruption never leaves old data without its guard.
+// carryOut deletes the host records last, so that an interruption never leaves old data without its guard.
 func (p *Plan) carryOut(h *host.Host) (err error) {
 	if p.Aside != (datadir.Aside{}) {
 		if err := checkStopped(h.Dir); err != nil { // the confirmation may have taken long

@@ -8,7 +8,7 @@
 //
 // The rules, which decide.go lists in order, keep these properties:
 //
-//   - Silence never overrules evidence. While any host has a record of a cluster, no host founds an
+//   - Silence never overrules evidence. While any host record names a cluster, no host forms an
 //     empty one until every listed and recorded host has responded. No host restores a backup
 //     until every listed host has responded. Only an operator ends these waits.
 //   - A host belongs to one cluster, and to its successors.
@@ -22,7 +22,7 @@
 //   - A member that was rolled back never runs. Autopilot replaces it only if the cluster has all its commits.
 //   - Every wait and refusal has remedies that discard no data.
 //
-// Hosts that have no record and reach no member cannot know that a cluster exists.
+// Hosts that have no host record and reach no member cannot know that a cluster exists.
 //
 // Found and Restore only begin a protocol between the hosts. Package formation chooses the founders, and
 // package restore the backup. raftstore.FirstStart then waits until a majority has the same plan.

@@ -6,7 +6,7 @@ import "strings"
 // between hosts.
 const TakingOverText = "this host has the data of an etcd member, and is waiting to take it over"
 
-// awaitTakeOver keeps a host from founding a cluster beside one that has etcd's data.
+// awaitTakeOver keeps a host from forming a cluster beside one that has etcd's data.
 func awaitTakeOver(e Evidence) Step {
 	p, ok := find(e.Peers, func(p Peer) bool { return strings.Contains(p.Failure, TakingOverText) })
 	if !ok {
@@ -18,12 +18,12 @@ func awaitTakeOver(e Evidence) Step {
 		wait(e.waitLimit())
 }
 
-// keepEtcdFiles refuses to found an empty cluster in a directory that is halfway back to etcd.
+// keepEtcdFiles refuses to form an empty cluster in a directory that is halfway back to etcd.
 func keepEtcdFiles(e Evidence) Step {
 	if e.Dir.EtcdFiles == "" || e.Settings.Restore {
 		return Step{}
 	}
-	p := problem(WrongData, "not founding an empty cluster: --data-dir %q has no member, but %s has etcd's data from before a takeover",
+	p := problem(WrongData, "not forming an empty cluster: --data-dir %q has no member, but %s has etcd's data from before a takeover",
 		e.Dir.Path, e.Dir.EtcdFiles).
 		or(FixSettings, `if you have moved the directory "member" aside, move it back`).
 		or(FixSettings, `to return to etcd's data on all hosts, rename member.etcd to "member" (docs/replace-etcd.md)`).

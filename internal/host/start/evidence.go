@@ -13,7 +13,7 @@ import (
 type Evidence struct {
 	Settings Settings
 	Dir      Directory
-	// Record is the host's record of a cluster, or nil. It outlasts the data directory. A running member does not read it.
+	// Record is the host record, or nil. It outlasts the data directory. A running member does not read it.
 	Record    *Record
 	Discovery Discovery
 	// Peers has an entry for each URL that Targets returns.
@@ -40,7 +40,7 @@ type Settings struct {
 	InitialPeers []string
 	// Existing and Auto report that --initial-cluster-state is "existing" or "auto".
 	Existing, Auto bool
-	// Consent: founding needs the consent of all founders, as with --cluster-size.
+	// Consent: forming a cluster needs the consent of all founders, as with --cluster-size.
 	Consent   bool
 	Autopilot bool
 	// Rejoins: the host has credentials with which it can ask autopilot to add it again.
@@ -104,7 +104,7 @@ type Directory struct {
 	MovedFrom []string
 	// Discovery is the flag with which the member last found its peers, without the dashes.
 	Discovery string
-	// LateSource is a flag for finding peers that was set only after the member had founded a cluster alone.
+	// LateSource is a flag for finding peers that was set only after the member had formed a cluster alone.
 	LateSource string
 	// Former are the other members of the cluster that this member was recovered from.
 	Former []bootstrap.Member
@@ -150,7 +150,7 @@ type Discovery struct {
 	URLs []string
 	// Failure is why the answer is missing or incomplete, or "".
 	Failure string
-	// Plan is the cluster that the listed hosts would found. With Settings.Consent, it describes only this host.
+	// Plan is the cluster that the listed hosts would form. With Settings.Consent, it describes only this host.
 	Plan bootstrap.Plan
 	// Differs: the members in a restored directory are not those of Plan.
 	Differs bool
@@ -188,7 +188,7 @@ type Peer struct {
 // Versions up to 0.3.0 send only Status, the IDs, Members, Removed and Waiting.
 type Answer struct {
 	formation.Status
-	// Record is the record of a host without data.
+	// Record is the host record of a host without data.
 	Record *Record `json:"record,omitempty"`
 
 	// The remaining fields are set by members, including those that are starting.
@@ -238,7 +238,7 @@ type Running struct {
 	Contested []string
 }
 
-// Blank reports whether the host has no member to resume, so that it must found or join a cluster.
+// Blank reports whether the host has no member to resume, so that it must form or join a cluster.
 func (e Evidence) Blank() bool {
 	c := e.Dir.Content
 	noMember := c == Empty || c == Joining || c == Removed

@@ -8,7 +8,7 @@ type History struct {
 	StartCount uint64
 	// Unstarted: the member has never started, as just after a restore or a recovery.
 	Unstarted bool
-	// Joined: the member was added to a running cluster. BeganEmpty: it founded its cluster without any data.
+	// Joined: the member was added to a running cluster. BeganEmpty: it formed its cluster without any data.
 	Joined, BeganEmpty bool
 	// Drill: the member was restored as a copy of a cluster that continues.
 	Drill bool

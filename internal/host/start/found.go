@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
-// silenceGrace is how long hosts without any record wait for listed addresses that are silent.
+// silenceGrace is how long hosts without any host record wait for listed addresses that are silent.
 const silenceGrace = 10 * time.Second
 
 // replaceFounders is the advice for a restore with fewer hosts than --cluster-size.
@@ -18,7 +18,7 @@ const replaceFounders = "add empty hosts in their place, or restart the remainin
 // respectSilence keeps hosts from replacing a cluster whose data may be on a host that does not respond.
 func respectSilence(e Evidence) Step {
 	if slices.ContainsFunc(e.Peers, func(p Peer) bool { return e.awaitedBy(p) && !p.Founding }) {
-		return Step{} // the other founders have passed this rule, and have founded the cluster
+		return Step{} // the other founders have passed this rule, and have formed the cluster
 	}
 	records := e.records()
 	required := slices.Clone(e.Discovery.URLs)
@@ -33,7 +33,7 @@ func respectSilence(e Evidence) Step {
 		return e.orForget(mayExist(SilentHosts, unknown), records).wait(0)
 	}
 
-	if e.Settings.Restore { // the backups are evidence of a cluster, but the hosts in old records may be gone
+	if e.Settings.Restore { // the backups are evidence of a cluster, but the hosts in old host records may be gone
 		missing = filter(missing, func(p Peer) bool { return e.listed(p) && p.silent() })
 		if len(missing) == 0 || e.Settings.RestoreIncarnation {
 			return Step{}
@@ -49,13 +49,13 @@ func respectSilence(e Evidence) Step {
 	if len(records) == 0 || len(missing) == 0 {
 		return Step{}
 	}
-	p := problem(SilentHosts, "not founding an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.holder(records[0]), records[0].ClusterID, describe(missing)).at(missing...).
+	p := problem(SilentHosts, "not forming an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.holder(records[0]), records[0].ClusterID, describe(missing)).at(missing...).
 		or(StartHosts, "start those hosts, and list them in discovery").
 		or(RestoreBackup, "if all disks of that cluster are permanently lost, start all hosts with --restore-from")
 	return e.orForget(p, records).wait(0)
 }
 
-// unusedDirectory returns the problem of a host without data whose record names a directory that has a member.
+// unusedDirectory returns the problem of a host without data whose host record names a directory that has a member.
 func (e Evidence) unusedDirectory(r *Record) Problem {
 	p := problem(WrongData, "%s has a member of cluster %x in %q, but runs with another --data-dir", e.holder(r), r.ClusterID, r.Unused).
 		or(FixSettings, "restart it with --data-dir %s", r.Unused).
@@ -87,7 +87,7 @@ func (e Evidence) unaccounted(urls []string) (missing []Peer) {
 	return missing
 }
 
-// holder names the host that has a record.
+// holder names the host that has a host record.
 func (e Evidence) holder(r *Record) string {
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.Record == r }); ok {
 		return "the host at " + p.URL
@@ -101,7 +101,7 @@ func (e Evidence) orForget(p Problem, records []*Record) Problem {
 		files = append(files, r.Path+" on "+e.holder(r))
 	}
 	return p.or(ForgetCluster, "only if you have deleted that cluster on purpose, "+
-		"stop each host with a record and run \"conclave reset --forget-cluster\" there, which deletes %s", strings.Join(files, ", "))
+		"stop each former member and run \"conclave reset --forget-cluster\" there, which deletes %s", strings.Join(files, ", "))
 }
 
 // otherFamily reports whether a URL has an IPv6 address while this host uses IPv4, or the reverse. A name
@@ -118,7 +118,7 @@ func addressBits(peerURL string) int {
 	return addr.Addr().BitLen()
 }
 
-// found founds or restores a cluster: with the listed members, or with those that package formation chooses.
+// found forms or restores a cluster: with the listed members, or with those that package formation chooses.
 func found(e Evidence) Step {
 	s := e.Settings
 	step := Step{Action: Found, All: e.Record != nil || s.Auto && !s.Consent}
@@ -160,7 +160,7 @@ func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 			p = p.or(AllowRestore, "if all disks of the former cluster are lost, do the same, and add --restore-from")
 		}
 	case len(joining) > 0:
-		p = p.at(joining...).or(AllowRestore, "hosts that only join cannot found or restore a cluster: see the log at %s", describe(joining))
+		p = p.at(joining...).or(AllowRestore, "hosts that only join cannot form or restore a cluster: see the log at %s", describe(joining))
 	case e.lacksFounders(view) && len(view.Silent) <= e.Ticket.Size/2: // not a remedy, because this wait is normal
 		p.Reason += "; start the other hosts, and list them in discovery"
 		if e.Settings.Restore {
@@ -170,7 +170,7 @@ func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 	return p
 }
 
-// lacksFounders reports whether all hosts that respond could found a cluster, but are too few.
+// lacksFounders reports whether all hosts that respond could form a cluster, but are too few.
 func (e Evidence) lacksFounders(view formation.View) bool {
 	taken := func(h formation.Status) bool { return h.Phase != formation.Blank || h.Consented }
 	return len(view.Hosts)+1 < e.Ticket.Size && !slices.ContainsFunc(view.Hosts, taken)
@@ -187,7 +187,7 @@ func (e Evidence) startPlanned(view formation.View) string {
 	return "start that host"
 }
 
-// awaitWithdrawals returns the step of a host that has withdrawn from a plan which may have founded a cluster.
+// awaitWithdrawals returns the step of a host that has withdrawn from a plan which may have formed a cluster.
 func (e Evidence) awaitWithdrawals() Step {
 	view := e.view()
 	d := formation.Decide(e.Ticket, view)

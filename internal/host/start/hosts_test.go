@@ -231,7 +231,7 @@ func (w *world) firstStart(h *host) {
 	}
 }
 
-// create founds or restores a cluster. The other founders confirm their decisions first.
+// create forms or restores a cluster. The other founders confirm their decisions first.
 func (w *world) create(h *host, agreed []*host) {
 	c, log := cluster{id: uint16(h.founders)}, firstLog(h.founders)
 	for _, p := range agreed {

@@ -36,10 +36,10 @@ const (
 func (v violation) String() string {
 	return [...]string{
 		0:                      "no violation",
-		foundedDespiteSilence:  "hosts with a record founded an empty cluster while a listed or recorded host was silent",
+		foundedDespiteSilence:  "hosts with a host record formed an empty cluster while a listed or recorded host was silent",
 		restoredDespiteSilence: "hosts restored a backup while a listed host was silent",
-		createdBesideData:      "hosts founded or restored a cluster beside a member that they could reach",
-		createdByJoiner:        "a host with --initial-cluster-state existing began to found or restore a cluster",
+		createdBesideData:      "hosts formed or restored a cluster beside a member that they could reach",
+		createdByJoiner:        "a host with --initial-cluster-state existing began to form or restore a cluster",
 		changedCluster:         "a host joined another cluster than its own, without an operator",
 		originalStopped:        "a member that a quorum works with has exited",
 		continuedStopped:       "a recovery has stopped a member whose cluster has continued since",
@@ -54,7 +54,7 @@ func (v violation) String() string {
 		dataAbandoned:          "the remedies have abandoned intact data",
 		wrongFilesUsed:         "a member runs or was recovered with old or foreign files",
 		healedUnsafely:         "a host has set data aside that its cluster may need",
-		sharedRecord:           "a second cluster on a host is not told that it shares the record",
+		sharedRecord:           "a second cluster on a host is not told that it shares the host record",
 		needlessStep:           "legitimate work needs an operator's step that it should not need",
 	}[v]
 }
@@ -63,11 +63,11 @@ func (v violation) String() string {
 type exemption uint8
 
 const (
-	// noEvidence: hosts without any record have founded a cluster, and reached no member of the existing one.
+	// noEvidence: hosts without any host record have formed a cluster, and reached no member of the existing one.
 	noEvidence exemption = iota + 1
-	// joinedBlindly: a host without a record has asked the only cluster that responds, which is somebody else's.
+	// joinedBlindly: a host without a host record has asked the only cluster that responds, which is somebody else's.
 	joinedBlindly
-	// outOfSight: the other cluster is at addresses that neither discovery, a membership nor a record has.
+	// outOfSight: the other cluster is at addresses that neither discovery, a membership nor a host record has.
 	// For a restore, only discovery counts.
 	outOfSight
 	exemptions
@@ -87,7 +87,7 @@ func (w *world) exempt(e exemption) {
 	}
 }
 
-// checkCreation is called before hosts found or restore a cluster.
+// checkCreation is called before hosts form or restore a cluster.
 func (w *world) checkCreation(founders []*host, restore bool) {
 	required, hasRecord := w.listed, false
 	for _, h := range founders {

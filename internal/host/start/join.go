@@ -28,12 +28,12 @@ func useToken(e Evidence) Step {
 // for this host as a founder.
 func (e Evidence) running() []Peer {
 	if e.Settings.Consent && e.Record == nil && slices.ContainsFunc(e.Peers, func(p Peer) bool { return p.HasRun && e.awaitedBy(p) }) {
-		return nil // this host has consented to found that cluster, so it must not join any other
+		return nil // this host has consented to form that cluster, so it must not join any other
 	}
 	return filter(e.Peers, func(p Peer) bool { return p.runs() && !e.awaitedBy(p) })
 }
 
-// awaitedBy reports whether the peer is founding a cluster with this host, or has founded it with a
+// awaitedBy reports whether the peer is forming a cluster with this host, or has formed it with a
 // majority before this host started.
 func (e Evidence) awaitedBy(p Peer) bool {
 	plan := e.Discovery.Plan
@@ -63,7 +63,7 @@ func (e Evidence) HadMemberID() bool {
 }
 
 // ownCluster returns the running peers of the cluster that this host belongs to, or of its successor.
-// A host without a record belongs to whichever cluster discovery lists.
+// A host without a host record belongs to whichever cluster discovery lists.
 func (e Evidence) ownCluster() []Peer {
 	running := e.running()
 	switch {
@@ -147,7 +147,7 @@ func joinIfAdded(e Evidence) Step {
 	return Step{}
 }
 
-// awaitAddition keeps a host from founding a cluster beside a running one.
+// awaitAddition keeps a host from forming a cluster beside a running one.
 func awaitAddition(e Evidence) Step {
 	own, listed := e.ownCluster(), filter(e.running(), e.listed)
 	switch {
@@ -192,7 +192,7 @@ func awaitAddition(e Evidence) Step {
 
 const adviceRecover = `only if the disks of a majority are permanently lost, run "conclave recover" on a member that has its data`
 
-// waitLimit is how long a host waits for others to found a cluster, or to add it. 0 means forever.
+// waitLimit is how long a host waits for others to form a cluster, or to add it. 0 means forever.
 func (e Evidence) waitLimit() time.Duration {
 	if e.Settings.Autopilot {
 		return 0
@@ -248,7 +248,7 @@ func (e Evidence) notAdded(running []Peer) Step {
 	}
 	if !slices.ContainsFunc(running, func(p Peer) bool { return p.Serving }) {
 		if !s.Existing { // a recovery stops the only member that this host reaches
-			p = p.or(OnlyJoin, "before you stop a member, restart all hosts without data with --initial-cluster-state existing, or they may found an empty cluster")
+			p = p.or(OnlyJoin, "before you stop a member, restart all hosts without data with --initial-cluster-state existing, or they may form an empty cluster")
 		}
 		p = p.or(RecoverSurvivor, "that needs a quorum: %s", adviceRecover)
 	}
@@ -259,7 +259,7 @@ func (e Evidence) notAdded(running []Peer) Step {
 	case !started && s.Existing:
 		p.Reason = "error validating peerURLs: " + p.Reason
 	case !started && !s.Auto:
-		p.Reason = "refusing to found a new cluster: " + p.Reason
+		p.Reason = "refusing to form a new cluster: " + p.Reason
 		p = p.or(FixSettings, "if there is no cluster yet, start all founding members with the same list, token and secret")
 	}
 	if started {

@@ -51,7 +51,7 @@ func lostData(e Evidence) Step {
 		or(SetAside, "if the files are lost, %s", e.readmit()).refuse()
 }
 
-// foundedEmpty keeps a host that is told to restore from continuing to found an empty cluster.
+// foundedEmpty keeps a host that is told to restore from continuing to form an empty cluster.
 func foundedEmpty(e Evidence) Step {
 	if e.Dir.Content != Founding || !e.Settings.Restore {
 		return Step{}

@@ -324,7 +324,7 @@ func (e Evidence) stillAlone() []Problem {
 	if e.Dir.LateSource == "" || len(e.Dir.Peers) > 0 {
 		return nil
 	}
-	return []Problem{problem(OtherCluster, "%s founded a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateSource).
+	return []Problem{problem(OtherCluster, "%s formed a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateSource).
 		or(StartOver, "if it has no data that you need, stop it, run \"conclave reset --forget-cluster\", and start it again").
 		or(FixSettings, "to keep this cluster, remove the setting; or restart this member with --initial-advertise-peer-urls and --listen-peer-urls that other hosts can reach, "+
 			"and add those hosts with \"conclave member add\" and the settings that it prints")}

@@ -18,7 +18,7 @@ type scenario struct {
 	name      string
 	autopilot bool
 	hosts     int
-	// formed: the hosts have founded their cluster. Otherwise events also interrupt them after each round.
+	// formed: the hosts have formed their cluster. Otherwise events also interrupt them after each round.
 	formed bool
 	// recovered: the last host was then recovered while the others were down, and they have met it since.
 	recovered bool
@@ -60,7 +60,7 @@ func TestModel(t *testing.T) {
 			t.Parallel()
 			s.events += *extraEvents - testkit.Cases(1, 0)
 			x := explore(s)
-			t.Logf("%d states within %d events; remedies followed in %d; exempt: %d founded and %d joined without any evidence, %d out of sight",
+			t.Logf("%d states within %d events; remedies followed in %d; exempt: %d formed and %d joined without any evidence, %d out of sight",
 				len(x.origins), s.events, len(x.outcomes), x.exempt[noEvidence], x.exempt[joinedBlindly], x.exempt[outOfSight])
 			for _, f := range x.failures {
 				t.Errorf("%d states: %s\n%s", f.states, f.summary, f.details)

@@ -278,7 +278,7 @@ func withoutFix(p start.Problem, fix start.Fix) start.Problem {
 	return p
 }
 
-// restoreAll starts all hosts with --restore-from. AllowRestore also lets this host and the named ones found a cluster,
+// restoreAll starts all hosts with --restore-from. AllowRestore also lets this host and the named ones form a cluster,
 // and withdraws all consents.
 func (w *world) restoreAll(at *host, named set, fix start.Fix) {
 	for h := range w.all() {

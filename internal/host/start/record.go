@@ -11,12 +11,12 @@ import (
 // maxFormer bounds Record.Former.
 const maxFormer = 64
 
-// Record is a host's record of the cluster that it has been a member of. It keeps the host from returning to old
-// data and, after the loss of its data, from founding a second cluster or joining another one.
+// Record is a host record: the cluster that this host has been a member of. It keeps the host from returning to old
+// data and, after the loss of its data, from forming a second cluster or joining another one.
 type Record struct {
 	Cluster
 	Peers []bootstrap.Member `json:"peers"` // the other members
-	// DataDir, Instance, StartCount and PeerURLs are those of the data directory that wrote the record. Versions
+	// DataDir, Instance, StartCount and PeerURLs are those of the data directory that wrote the host record. Versions
 	// up to 0.3.0 do not write them.
 	DataDir    string   `json:"data_dir,omitempty"`
 	Instance   string   `json:"instance,omitempty"`
@@ -24,12 +24,12 @@ type Record struct {
 	PeerURLs   []string `json:"peer_urls,omitempty"`
 	// Former are the instances that this host had before it joined the same cluster again, the latest last.
 	Former []string `json:"former,omitempty"`
-	// Empty says that the member founded its cluster without any data of the ancestors.
+	// Empty says that the member formed its cluster without any data of the ancestors.
 	Empty bool `json:"empty,omitempty"`
 	// Healed has the latest times at which this host set a rolled-back directory aside.
 	Healed []time.Time `json:"healed,omitempty"`
 
-	// The remaining fields are not stored. Path is the file that stores the record.
+	// The remaining fields are not stored. Path is the file that stores the host record.
 	Path string `json:"path,omitempty"`
 	// Unused is DataDir if that still contains the member, but --data-dir names another directory.
 	Unused string `json:"unused,omitempty"`
@@ -37,7 +37,7 @@ type Record struct {
 	InUse bool `json:"-"`
 }
 
-// NextRecord returns the record that a running member stores in the place of e.Record, or nil to keep that. A drill
+// NextRecord returns the host record that a running member stores in the place of e.Record, or nil to keep that. A drill
 // on a member's host leaves the member's record alone. So does a start from another used directory until it has had
 // a leader: it may be the wrong one, and has no new writes.
 func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
@@ -64,7 +64,7 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 	return next
 }
 
-// lastRun returns the record with which the member's data is compared, or nil if there is none. An empty successor
+// lastRun returns the host record with which the member's data is compared, or nil if there is none. An empty successor
 // does not count: the host may only have booted once without its volume.
 func (e Evidence) lastRun() *Record {
 	r := e.Record
@@ -78,7 +78,7 @@ func (e Evidence) lastRun() *Record {
 }
 
 // leftBehind refuses a directory that the host has left for another one, as after a move or a restore. A majority
-// of such directories would serve without the writes since. Unrelated clusters may share a record.
+// of such directories would serve without the writes since. Unrelated clusters may share a host record.
 func leftBehind(e Evidence) Step {
 	r, own := e.lastRun(), e.Dir.Cluster
 	if r == nil || r.DataDir == e.Dir.Absolute || e.switchedOnPurpose(r) {

@@ -19,7 +19,7 @@ const (
 	Wait                    // gather the evidence again
 	Refuse                  // exit, and change nothing
 	Resume                  // run the member in the data directory
-	Found                   // found an empty cluster with the other founders
+	Found                   // form an empty cluster with the other founders
 	Restore                 // restore a backup with the other founders
 	Join                    // become the member that a running cluster has added
 	TakeOver                // convert the files of an etcd

@@ -112,7 +112,7 @@ func (w *world) moveDirectory(h *host) {
 	}
 }
 
-// forgetCluster removes a host's record. Nothing can reveal its old copies then, so the model drops them.
+// forgetCluster removes a host record. Nothing can reveal its old copies then, so the model drops them.
 func (h *host) forgetCluster() {
 	h.record, h.snapshot, h.disk.outdated = record{}, disk{}, false
 	if h.mistake == oldDirectory {

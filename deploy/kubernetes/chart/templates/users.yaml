@@ -64,7 +64,7 @@ spec: {{- include "conclave.usersJob" (list . 0 (list "user" "get" "root")) | ni
 {{- $args = append $args "--prune-tracked=chart:" }}
 {{- end }}
 {{- $spec := include "conclave.usersJob" (list . 10 $args) }}
-# Members read the users only when they found the cluster, so every revision applies them again. This is
+# Members read the users only when they form the cluster, so every revision applies them again. This is
 # not a Helm hook: with helm --wait, an application that needs the change would keep a hook from running.
 {{- $suffix := print $spec $users .Release.Revision | sha256sum | trunc 8 }}
 {{ include "conclave.applyingJob" (list . (print (include "conclave.jobName" (list . "-users-" 55)) $suffix) $spec) }}
