@@ -48,15 +48,17 @@ func (k *apiCluster) asRoot(ctx context.Context, fn func(*clientv3.Client) error
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// addUsers creates root, and a user who may read and write the keys of the bench.
 func (k *apiCluster) addUsers(ctx context.Context) error {
-	return k.asRoot(ctx, func(c *clientv3.Client) (err error) {
-		for _, name := range []string{rootUser, plainUser} {
-			err = errors.Join(err, errorOf(c.RoleAdd(ctx, name)), errorOf(c.UserAdd(ctx, name, password)), errorOf(c.UserGrantRole(ctx, name, name)))
-		}
-		permission := clientv3.PermissionType(clientv3.PermReadWrite)
-		return errors.Join(err, errorOf(c.RoleGrantPermission(ctx, plainUser, "bench/", "bench0", permission)))
-	})
+	return k.asRoot(ctx, func(c *clientv3.Client) error { return createUsers(ctx, c) })
+}
+
+// createUsers creates root, and a user who may read and write the keys of the bench.
+func createUsers(ctx context.Context, c *clientv3.Client) (err error) {
+	for _, name := range []string{rootUser, plainUser} {
+		err = errors.Join(err, errorOf(c.RoleAdd(ctx, name)), errorOf(c.UserAdd(ctx, name, password)), errorOf(c.UserGrantRole(ctx, name, name)))
+	}
+	permission := clientv3.PermissionType(clientv3.PermReadWrite)
+	return errors.Join(err, errorOf(c.RoleGrantPermission(ctx, plainUser, "bench/", "bench0", permission)))
 }
 
 // reset gives each round the same state: one large value, and two versions of each key, which were

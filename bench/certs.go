@@ -27,43 +27,54 @@ type certs struct {
 	tls           *tls.Config
 }
 
-// newCerts creates the files in dir.
+// newCerts creates a CA and certificates for rootUser and plainUser in dir. It returns the latter.
 func newCerts(dir string) (*certs, error) {
-	c := &certs{ca: filepath.Join(dir, "ca.crt"), cert: filepath.Join(dir, "bench.crt"), key: filepath.Join(dir, "bench.key")}
 	now := time.Now()
 	root := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "bench CA"},
 		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(24 * time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
-	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "bench"},
-		NotBefore: root.NotBefore, NotAfter: root.NotAfter, KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		DNSNames:    []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
 	rootKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	leafKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err := writeCert(filepath.Join(dir, "ca.pem"), root, root, rootKey, rootKey); err != nil {
+		return nil, err
+	}
+	for _, user := range []string{rootUser, plainUser} {
+		if err := writeLeaf(dir, user, root, rootKey); err != nil {
+			return nil, err
+		}
+	}
+	return certsOf(dir, plainUser)
+}
+
+// writeLeaf writes a user's key and certificate, which members can use too.
+func writeLeaf(dir, user string, ca *x509.Certificate, signer *ecdsa.PrivateKey) error {
+	leaf := &x509.Certificate{
+		Subject:   pkix.Name{CommonName: user},
+		NotBefore: ca.NotBefore, NotAfter: ca.NotAfter, KeyUsage: x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		DNSNames:    []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+	}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := writeCert(c.ca, root, root, rootKey, rootKey); err != nil {
-		return nil, err
+	if err := writeCert(filepath.Join(dir, user+".pem"), leaf, ca, key, signer); err != nil {
+		return err
 	}
-	if err := writeCert(c.cert, leaf, root, leafKey, rootKey); err != nil {
-		return nil, err
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(leafKey)
+	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := writePEM(c.key, "PRIVATE KEY", der); err != nil {
-		return nil, err
-	}
-	return loadCerts(c.ca, c.cert, c.key)
+	return writePEM(filepath.Join(dir, user+"-key.pem"), "PRIVATE KEY", der)
+}
+
+// certsOf reads a user's files, which are named as by conclave cert issue.
+func certsOf(dir, user string) (*certs, error) {
+	return loadCerts(filepath.Join(dir, "ca.pem"), filepath.Join(dir, user+".pem"), filepath.Join(dir, user+"-key.pem"))
 }
 
 func writeCert(name string, cert, parent *x509.Certificate, key, signer *ecdsa.PrivateKey) error {

@@ -32,6 +32,7 @@ type member struct {
 	peer   string          // host:port of the peer port
 	listen string          // host:port on which it listens for peers, if peer is a proxy; else empty
 	probes string          // host:port of its metrics URL, or empty
+	http   string          // host:port of a separate client port for HTTP, or empty
 	data   string          // data directory
 	state  string          // its --initial-cluster-state
 	disk   *faultdisk.Disk // the member's own disk, or nil
@@ -45,6 +46,7 @@ type cluster struct {
 	binary  string
 	dir     string   // holds data directories and logs
 	certs   *certs   // nil: plaintext
+	root    *certs   // of the user root; only in the recommended configuration
 	secret  string   // cluster secret file, used instead of certs; may be empty
 	find    []string // flags by which members find each other; nil: the static list
 	flags   []string // further flags of each member; {data} stands for its data directory
@@ -64,13 +66,13 @@ func (b *bench) startCluster(ctx context.Context, system string, flags ...string
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range k.members {
-		if err := b.giveDisk(k, m); err != nil {
-			return nil, err
-		}
-		if err := k.start(m); err != nil {
-			return nil, err
-		}
+	if b.recommended {
+		err = b.startRecommended(ctx, k)
+	} else {
+		err = b.startMembers(k)
+	}
+	if err != nil {
+		return nil, err
 	}
 	for _, m := range k.members {
 		if err := k.awaitWrite(ctx, m); err != nil {
@@ -78,6 +80,19 @@ func (b *bench) startCluster(ctx context.Context, system string, flags ...string
 		}
 	}
 	return k, nil
+}
+
+// startMembers starts the members, and does not wait for them.
+func (b *bench) startMembers(k *cluster) error {
+	for _, m := range k.members {
+		if err := b.giveDisk(k, m); err != nil {
+			return err
+		}
+		if err := k.start(m); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // layOut returns a cluster whose members have addresses, but have not started.
@@ -110,11 +125,20 @@ func (b *bench) layOut(system string, flags ...string) (*cluster, error) {
 func (k *cluster) add(client, peer string) error {
 	m := &member{name: fmt.Sprintf("m%d", len(k.members)+1), client: client, peer: peer, state: "new"}
 	m.data = filepath.Join(k.dir, m.name+".data")
-	var err error
-	if m.conn, err = grpc.NewClient(m.client, k.certs.dialOption()); err != nil {
-		return fmt.Errorf("prepare the connection to %s %s: %w", k.system, m.name, err)
+	if err := k.dial(m); err != nil {
+		return err
 	}
 	k.members = append(k.members, m)
+	return nil
+}
+
+// dial prepares the connection to a member, which opens at the first request.
+func (k *cluster) dial(m *member) error {
+	conn, err := grpc.NewClient(m.client, k.certs.dialOption())
+	if err != nil {
+		return fmt.Errorf("prepare the connection to %s %s: %w", k.system, m.name, err)
+	}
+	m.conn = conn
 	return nil
 }
 
@@ -179,6 +203,9 @@ func (k *cluster) arguments(m *member) []string {
 		args = append(args, "--cluster-secret-file", k.secret)
 	} else {
 		args = append(args, k.certs.memberFlags()...)
+	}
+	if m.http != "" {
+		args = append(args, "--listen-client-http-urls", scheme+m.http)
 	}
 	if m.probes != "" {
 		args = append(args, "--listen-metrics-urls", "http://"+m.probes)

@@ -23,6 +23,10 @@
 //	go run ./bench distance   writes, reads and failover with network delay between the members
 //	go run ./bench/stages     each serial stage of the write path alone
 //
+// With -recommended, report and run start the systems as one would in production: with mutual TLS
+// and authentication, and conclave also with the built-in CA, autopilot, continuous backup and the
+// audit log. The report then has its own rows, which are listed in recommended_rows.go.
+//
 // The rows of api are short, so it sends their requests from its own process, and a fixed number of
 // them. A row that writes is also charged with what the members do in the time of -deferred after
 // it, such as database commits.

@@ -7,8 +7,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"time"
 )
@@ -77,9 +75,8 @@ func (b *bench) form(ctx context.Context, f formed) (time.Duration, error) {
 		m.probes = probes[i]
 	}
 	if f.system != etcdSystem {
-		k.secret = filepath.Join(k.dir, "cluster.secret")
-		if out, err := exec.CommandContext(ctx, k.binary, "cluster-secret", "new", "--out", k.secret).CombinedOutput(); err != nil {
-			return 0, fmt.Errorf("generate a cluster secret: %w: %s", err, out)
+		if err := k.generateSecret(ctx); err != nil {
+			return 0, err
 		}
 	}
 	if f.way.open != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -37,6 +38,9 @@ type options struct {
 	conns    int           // greatest number of connections of one load
 	keys     int           // size of the key space
 	value    int           // bytes of a value
+
+	recommended     bool // report, run: see startRecommended
+	noBackupOrAudit bool // with recommended: conclave has no backups and no audit log
 
 	ownDisks   bool          // every member has its data on a separate disk, from test/external/faultfs
 	fsyncDelay time.Duration // added to every fsync; positive only with separate disks
@@ -100,7 +104,15 @@ func parseOptions(name string, d defaults, args []string) (options, error) {
 	if o.earlier != "" {
 		o.systems, known = append(o.systems, earlierSystem), append(known, earlierSystem)
 	}
+	if o.recommended {
+		o.systems = slices.DeleteFunc(o.systems, func(s string) bool { return s == emptySystem || s == bareSystem })
+	}
 	return o, o.validate(known)
+}
+
+// recommendedFlag adds -recommended to a command.
+func recommendedFlag(set *flag.FlagSet, o *options) {
+	set.BoolVar(&o.recommended, "recommended", false, "mutual TLS and authentication; for conclave also the built-in CA, autopilot, continuous backup and the audit log")
 }
 
 // validate refuses options that cannot be measured. known are the systems that the command can
@@ -124,6 +136,9 @@ func (o options) validate(known []string) error {
 	}
 	if o.mtlsOnly != "" && (o.mtls || !slices.Contains(o.systems, o.mtlsOnly)) {
 		return fmt.Errorf("-mtls-only %q: name one of -systems, without -mtls", o.mtlsOnly)
+	}
+	if o.recommended && (len(o.systems) == 0 || o.mtlsOnly != "") {
+		return errors.New("-recommended needs etcd or conclave in -systems, and does not take -mtls-only")
 	}
 	if o.fsyncDelay < 0 {
 		return fmt.Errorf("-fsync-delay %s: use 0 or more", o.fsyncDelay)

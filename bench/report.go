@@ -15,6 +15,8 @@ func (b *bench) printMachine() error {
 	}
 	transport := "plaintext"
 	switch {
+	case b.recommended:
+		transport = "the recommended configuration"
 	case b.mtls:
 		transport = "mutual TLS"
 	case b.mtlsOnly != "":

@@ -57,6 +57,7 @@ type bench struct {
 // runLoads measures every load on every system, in rounds.
 func runLoads(ctx context.Context, args []string) error {
 	o, err := parseOptions("run", defaults{systems: "etcd,conclave,empty,bare", rounds: 5, duration: 4 * time.Second, more: func(set *flag.FlagSet, o *options) {
+		recommendedFlag(set, o)
 		set.DurationVar(&o.fsyncDelay, "fsync-delay", 0, "time added to every fsync of every server; needs root and FUSE")
 	}}, args)
 	if err != nil {

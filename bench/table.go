@@ -45,14 +45,18 @@ func (t table) files() map[string]string {
 
 // values returns a line's value in each round, for the column of one system.
 func (r rowResult) values(line reportLine, system string) []float64 {
-	if line.grpcGo && system == conclaveSystem {
-		system = grpcGo
+	of := func(system string) []float64 {
+		return column(r.rounds[system], func(round []float64) float64 { return round[line.value] })
 	}
-	var values []float64
-	for _, round := range r.rounds[system] {
-		values = append(values, round[line.value])
+	switch {
+	case line.grpcGo && system == conclaveSystem:
+		return of(grpcGo)
+	case line.dividedBy == "":
+		return of(system)
+	case system == conclaveSystem:
+		return ratiosOf(of(system), of(line.dividedBy))
 	}
-	return values
+	return nil
 }
 
 // markdown returns the row's lines of the table.

@@ -30,12 +30,13 @@ type reportRow struct {
 
 // reportLine is one line of the table.
 type reportLine struct {
-	what   string
-	value  int  // index in the values of a round
-	digits int  // after the decimal point
-	grpcGo bool // the column of conclave shows grpcGo
-	target target
-	chart  string // empty: none
+	what      string
+	value     int    // index in the values of a round
+	digits    int    // after the decimal point
+	grpcGo    bool   // the column of conclave shows grpcGo
+	dividedBy string // the line shows only conclave, as a ratio to this system; may be empty
+	target    target
+	chart     string // empty: none
 }
 
 var (

@@ -18,6 +18,7 @@ import (
 func runReport(ctx context.Context, args []string) error {
 	var out string
 	o, err := parseOptions("report", defaults{systems: strings.Join(withBare, ","), rounds: 5, duration: 2 * time.Second, more: func(set *flag.FlagSet, o *options) {
+		recommendedFlag(set, o)
 		set.StringVar(&out, "out", "", "directory for table.md, cost.svg and throughput.svg (required)")
 		set.StringVar(&o.loads, "rows", "", "rows to measure, comma separated (default: all); the same as -loads")
 		set.IntVar(&o.state, "state", 1024, "MiB of values that the cluster holds in row install")
@@ -32,7 +33,11 @@ func runReport(ctx context.Context, args []string) error {
 	if o.mtls || o.mtlsOnly != "" || o.earlier != "" {
 		return errors.New("report does not take -mtls, -mtls-only or -earlier; use go run ./bench run")
 	}
-	rows, err := choose(o.loads, reportRows, func(r reportRow) string { return r.name })
+	rows := reportRows
+	if o.recommended {
+		rows = recommendedRows
+	}
+	rows, err = choose(o.loads, rows, func(r reportRow) string { return r.name })
 	if err != nil {
 		return err
 	}
@@ -97,6 +102,7 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 			break
 		}
 		system, flags := startedAs(s)
+		b.noBackupOrAudit = s == noBackupOrAudit
 		k, err := b.startCluster(ctx, system, flags...)
 		if err != nil {
 			return nil, err
@@ -128,7 +134,10 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 
 // startedAs returns the system and the flags that start one of a row's systems.
 func startedAs(name string) (system string, flags []string) {
-	if name == grpcGo {
+	switch name {
+	case noBackupOrAudit:
+		return conclaveSystem, nil
+	case grpcGo:
 		return conclaveSystem, []string{"--client-server", "grpc"}
 	}
 	return name, nil
@@ -156,6 +165,9 @@ func (b *bench) describe(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("%s --version: %w", b.etcd, err)
 		}
 		versions += ", etcd " + valueOf(text, "etcd Version")
+	}
+	if b.recommended {
+		versions += ", with `-recommended`"
 	}
 	if b.flags != "" {
 		versions += ", conclave with `" + b.flags + "`"

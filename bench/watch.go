@@ -33,6 +33,7 @@ var watchTrials = []trial{
 	{name: "kubernetes", once: kubernetes, measures: []measure{
 		{name: "writes/s", bar: bar{atLeast: 1.3}}, {name: "progress, p99 ms", digits: 2, bar: bar{atMost: 1}}, {name: "events/s"},
 	}},
+	{name: "resume-400", once: resumeWatches, measures: []measure{{name: "server CPU ms"}, {name: "time to catch up, p99 ms"}}},
 	{name: "memory-10000", once: heldMemory, measures: []measure{
 		{name: "resident bytes/watch", bar: bar{atMost: 0.7}}, {name: "live bytes/watch"},
 	}},

@@ -379,6 +379,14 @@
     go run ./bench large -rounds $BENCH_ROUNDS
   sizes: {BENCH_ROUNDS: 5, MTLS_LOADS: "put-100,put-1000,get-1,get-1000"}
 
+- name: recommended
+  group: bench
+  about: The recommended configuration in one run, as a table and two charts in bin/recommended (10 minutes)
+  run: |
+    make interop-programs build
+    go run ./bench report -recommended -conclave bin/conclave -rounds $BENCH_ROUNDS -out bin/recommended
+  sizes: {BENCH_ROUNDS: 5}
+
 - name: report
   group: bench
   about: The main loads in one run, as a table and two charts in bin/report
@@ -409,6 +417,7 @@
     go test ./bench -run '^TestCluster_smallLoad$' -everyphase
     go run ./bench large -systems conclave -rounds 1 -duration 1s -keys 20000 -versions 2 -pods -compress
     go run ./bench api -systems conclave -rounds 1 -duration 1s -deferred 0
+    go run ./bench report -recommended -systems conclave -rounds 1 -out bin/bench-test
   check: {lane: main, limit: 15m}
 
 - name: recording
