@@ -11,12 +11,16 @@ theme:
   name: material
   custom_dir: deploy/site/theme
   font: false
+  logo: icon.svg
+  favicon: icon.svg
   features: [content.code.copy, navigation.footer, search.highlight]
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
+      primary: custom
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
+      primary: custom
 extra_css: [manual.css]
 extra:
   generator: false

@@ -26,6 +26,12 @@ REPOSITORY = "https://github.com/conclave-kv/conclave"
 # These pages mention every feature, but do not explain how to use it.
 RANKED_LAST = {"CHANGELOG.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md", "docs/README.md"}
 
+# Search ranks titles far above text, so these pages name what readers look for there.
+KEYWORDS = {"docs/install.md": ["download"], "docs/production.md": ["SRV"]}
+
+# Longer words in code may break, because they would not fit on a phone.
+LONGEST_UNBROKEN = 34
+
 
 def on_config(config):
     config.nav = navigation(Path(config.docs_dir, "README.md").read_text(encoding="utf-8"))
@@ -50,6 +56,8 @@ def on_page_markdown(markdown, page, config, files):
     parser.page, parser.files = page.file, files
     if page.file.src_uri in RANKED_LAST:
         page.meta["search"] = {"boost": 0.05}
+    if page.file.src_uri in KEYWORDS:
+        page.meta["tags"] = KEYWORDS[page.file.src_uri]
     return markdown
 
 
@@ -68,10 +76,27 @@ def anchor(heading, separator):
     return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", separator)
 
 
+def keep_words(html):
+    """Marks each word with a hyphen in the HTML of code, because browsers would break a flag after its "--"."""
+
+    def mark(match):
+        word = match[0]
+        unbroken = not word.startswith("<") and "-" in word and len(word) <= LONGEST_UNBROKEN
+        return f'<span class="word">{word}</span>' if unbroken else word
+
+    return re.sub(r"<[^>]*>|[^<\s]+", mark, html)
+
+
 def render_fence(renderer, tokens, index, options, env):
     code, language = tokens[index].content, tokens[index].info.strip()
     html = highlight(code, get_lexer_by_name(language), HtmlFormatter(nowrap=True)) if language else escape(code, quote=False)
+    if language in ("sh", "console"):
+        return f'<div class="highlight commands"><pre><code>{keep_words(html)}</code></pre></div>\n'
     return f'<div class="highlight"><pre><code>{html}</code></pre></div>\n'
+
+
+def render_code(renderer, tokens, index, options, env):
+    return f"<code>{keep_words(escape(tokens[index].content, quote=False))}</code>"
 
 
 class GitHubMarkdown(Extension):
@@ -93,6 +118,7 @@ class GitHubMarkdown(Extension):
     def parse(self, lines):
         commonmark = MarkdownIt("commonmark").enable(["table", "strikethrough"])
         commonmark.add_render_rule("fence", render_fence)
+        commonmark.add_render_rule("code_inline", render_code)
         # Python-Markdown's serializer does not escape an ampersand that looks like an entity.
         html = commonmark.render("\n".join(lines)).replace("&amp;", "&amp;amp;")
         try:

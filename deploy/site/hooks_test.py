@@ -50,6 +50,11 @@ class SiteTest(unittest.TestCase):
             self.assertIn(part, html)
         self.assertNotRegex(html, r'<(link|script|img)\b[^>]*="(https?:)?//')
 
+    def test_wraps_commands_between_words(self):
+        html = site("`get --prefix <a>`\n\n```sh\nconclave --data-dir d\n```\n")
+        self.assertIn('<code>get <span class="word">--prefix</span> &lt;a&gt;</code>', html)
+        self.assertRegex(html, 'class="highlight commands">.*<span class="word">--data-dir</span>')
+
     def test_rejects_mistakes(self):
         for page in "[a](gone.md)", "[a](#gone)", "[a](../CHANGELOG.md#gone)", "[a](../gone.go)", "![a](gone.png)", "a <NAME>":
             with self.subTest(page), self.assertRaises(Abort):
