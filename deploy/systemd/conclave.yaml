@@ -19,9 +19,16 @@ cluster-secret-file: /etc/conclave/cluster.secret
 #peer-client-cert-auth: true
 #key-passphrase-file: /run/credentials/conclave.service/key-passphrase
 
-# How the initial members find each other: use one of these two. With neither, this host forms a one-member cluster.
+# How the hosts find each other. Without SRV records or a static list, this host forms a one-member cluster.
+# For SRV records, set all three; see /usr/share/doc/conclave/docs/production.md.
 #discovery-srv: example.com
+#cluster-size: 3
+#autopilot: true
 
+# Set this once the cluster has formed, so that a host without data only joins it.
+#initial-cluster-state: existing
+
+# A static list, instead of SRV records.
 #name: m1
 #initial-advertise-peer-urls: https://192.0.2.1:2380
 #listen-peer-urls: https://192.0.2.1:2380

@@ -12,15 +12,21 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// blocks returns the code of a page that is in a language.
-func blocks(t *testing.T, name, language string) []string {
+// readFile returns a file of the repository.
+func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(text)
+}
+
+// blocks returns the code of a page that is in a language.
+func blocks(t *testing.T, name, language string) []string {
+	t.Helper()
 	var found []string
-	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(readFile(t, name), -1) {
 		found = append(found, block[1])
 	}
 	if len(found) == 0 {
@@ -43,43 +49,107 @@ func outputPattern(line string) string {
 	return regexp.QuoteMeta(line)
 }
 
+// A step is a command on a page.
+type step struct {
+	who     string // the prompt before the $, such as alice@laptop
+	command string
+	output  string // an expression for what it prints
+	fails   bool
+}
+
+var (
+	commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
+	prompt       = regexp.MustCompile(`^(\w+@\w+)?\$ (.*)`)
+	refusal      = regexp.MustCompile(`^(Error|denied): `)
+)
+
+const anyOutput = `(?s:.*)`
+
+// steps returns the commands of a page. A console block also shows their output; an sh block only has to succeed.
+func steps(text string) []step {
+	var all []step
+	for _, block := range commandBlock.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
+		if block[1] == "sh" {
+			all = append(all, step{command: block[2], output: anyOutput})
+			continue
+		}
+		for line := range strings.Lines(block[2]) {
+			if typed := prompt.FindStringSubmatch(line); typed != nil {
+				all = append(all, step{who: typed[1], command: typed[2]})
+				continue
+			}
+			last := &all[len(all)-1]
+			last.output += outputPattern(line)
+			last.fails = last.fails || refusal.MatchString(line)
+		}
+	}
+	return all
+}
+
+// terminals run steps in one directory, so that no file has to be sent. Each prompt has its own contexts and variables.
+type terminals struct {
+	t   *testing.T
+	dir string
+}
+
+// keepVariables runs the command $1, and keeps its variables in the file $0 for the next one.
+const keepVariables = `touch "$0"; source "$0"; set -a; eval "$1"; export -p >"$0"`
+
+func (ts terminals) try(who, command string) (string, error) {
+	state := filepath.Join(ts.dir, "terminal-"+who)
+	return testproc.Try(ts.dir, "", "env", "PATH="+filepath.Dir(testproc.Binary(ts.t))+":"+os.Getenv("PATH"),
+		"XDG_CONFIG_HOME="+state, "bash", "-ec", keepVariables, state+".env", command)
+}
+
+// run checks the output and the exit status of each step.
+func (ts terminals) run(steps ...step) {
+	ts.t.Helper()
+	if len(steps) == 0 {
+		ts.t.Fatal("there are no commands")
+	}
+	for _, s := range steps {
+		got, err := ts.try(s.who, s.command)
+		if failed := err != nil; failed != s.fails {
+			ts.t.Fatalf("%s$ %s\nfailed: %t, want %t\n%s", s.who, s.command, failed, s.fails, got)
+		}
+		if !regexp.MustCompile(`\A` + s.output + `\z`).MatchString(got) {
+			ts.t.Errorf("%s$ %s\ngot:\n%s\nwant:\n%s", s.who, s.command, got, s.output)
+		}
+	}
+}
+
+// blockWith returns the first sh block of a page that contains text.
+func blockWith(t *testing.T, name, text string) string {
+	t.Helper()
+	all := blocks(t, name, "sh")
+	i := slices.IndexFunc(all, func(block string) bool { return strings.Contains(block, text) })
+	if i < 0 {
+		t.Fatalf("%s has no block with %q", name, text)
+	}
+	return all[i]
+}
+
 // After the README's first commands, those of docs/tutorial.md print what the page shows.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	var script, want strings.Builder
-	readme := blocks(t, "README.md", "sh")
-	first := slices.IndexFunc(readme, func(block string) bool { return strings.HasPrefix(block, "source conclave-dev/env\n") })
-	if first < 0 {
-		t.Fatal("README.md has no commands for the cluster of conclave dev")
-	}
-	_, commands, _ := strings.Cut(readme[first], "\n")
-	fmt.Fprintf(&script, "{\n%s} >/dev/null\n", commands)
-	for _, block := range blocks(t, "docs/tutorial.md", "console") {
-		for line := range strings.Lines(block) {
-			command, ok := strings.CutPrefix(line, "$ ")
-			switch {
-			case !ok:
-				want.WriteString(outputPattern(line))
-				continue
-			case strings.HasPrefix(command, "conclave watch"): // runs until it is stopped
-				command = fmt.Sprintf("exec 3< <(exec %s); head -n %d <&3; kill $!\n", command, strings.Count(block, "\n")-1)
-			case command == "conclave status\n": // a member on a busy machine can lag for a moment
-				command = "until status=$(conclave status); do sleep 0.1; done; echo \"$status\"\n"
-			}
-			marker := fmt.Sprint("command-", script.Len()) // keeps "..." from matching the output of another command
-			script.WriteString("echo " + marker + "\n" + command)
-			want.WriteString(marker + "\n")
-		}
-	}
-
 	c := testproc.NewCluster(t, 3)
 	c.Launch("--cluster-secret-file=")
 	c.AwaitReady()
 	// Revisions get times only from the feature level that a new cluster reaches after its start.
 	c.Members[0].Retry("checksums active", testproc.Binary(t), "status")
-	got := testproc.Run(t, t.TempDir(), "env", "PATH="+filepath.Dir(testproc.Binary(t))+":"+os.Getenv("PATH"),
-		"CONCLAVE_ENDPOINTS="+c.Members[0].ClientURL(), "bash", "-ec", script.String())
-	if !regexp.MustCompile(`\A` + want.String() + `\z`).MatchString(got) {
-		t.Errorf("got:\n%s\nwant:\n%s", got, &want)
+
+	const connect = "source conclave-dev/env"
+	first := strings.Replace(blockWith(t, "README.md", connect), connect, "CONCLAVE_ENDPOINTS="+c.Members[0].ClientURL(), 1)
+	tutorial := steps(readFile(t, "docs/tutorial.md"))
+	for i, s := range tutorial {
+		switch {
+		case strings.HasPrefix(s.command, "conclave watch"): // runs until it is stopped
+			tutorial[i].command = fmt.Sprintf("exec 3< <(exec %s); head -n %d <&3; kill $!", s.command, strings.Count(s.output, "\n"))
+		case s.command == "conclave status": // a member on a busy machine can lag for a moment
+			tutorial[i].command = `until status=$(conclave status); do sleep 0.1; done; echo "$status"`
+		}
 	}
+	ts := terminals{t, t.TempDir()}
+	ts.run(step{command: first, output: anyOutput})
+	ts.run(tutorial...)
 }

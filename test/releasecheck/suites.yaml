@@ -103,6 +103,7 @@
   run: |
     make interop-programs
     .ci/install runc mmdebstrap debian-archive-keyring skopeo podman
+    .ci/tool seaweedfs
     go test -C test/external/runtimes -p 1 -timeout 80m -run "$RUN" ./... -args -runtimes
   sizes: {RUN: .}
   # It measures how long clients wait, and overloads the members, so it runs alone.

@@ -10,7 +10,7 @@ program() {
 
 # boot HOST: starts the member by its unit.
 boot() {
-	typed "$1" install.md 'systemctl enable --now --no-block conclave' >>"$HOSTS/$1.log" 2>&1 &
+	typed "$1" production.md 'systemctl enable --now --no-block conclave' >>"$HOSTS/$1.log" 2>&1 &
 }
 
 # healthy TEXT...: waits until all members are healthy, and the texts among what is said of them.
@@ -39,7 +39,7 @@ for n in 0 1 2 3; do
 	chmod a+r "$HOSTS/infra$n"/etc/*
 	echo 'discovery-srv: etcd.example.com' >>"$HOSTS/infra$n/etc/conclave/conclave.yaml"
 done
-typed infra0 install.md 'conclave cluster-secret new --out /etc/conclave/cluster.secret'
+typed infra0 production.md 'conclave cluster-secret new --out /etc/conclave/cluster.secret'
 for n in 1 2 3; do
 	install -m 600 "$HOSTS"/infra{0,$n}/etc/conclave/cluster.secret
 done
@@ -47,9 +47,9 @@ boot infra0
 boot infra1
 boot infra2
 secret='--cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave'
-again typed infra0 install.md 'conclave cert issue root --out $HOME/conclave' "root=--profile client --cn root $secret" # for the released version
-grep '^ *export CONCLAVE_CACERT=' "$DOCS/install.md" >"$HOSTS/infra0/variables"
-again typed infra0 install.md 'conclave status' 'status=endpoint health' # the released version has no status
+again typed infra0 certificates.md 'conclave cert issue alice --out alice' "alice --out alice=--profile client --cn root $secret --out conclave" # for the released version
+echo 'export CONCLAVE_CACERT=$HOME/conclave/ca.pem CONCLAVE_CERT=$HOME/conclave/root.pem CONCLAVE_KEY=$HOME/conclave/root-key.pem' >"$HOSTS/infra0/variables"
+again typed infra0 production.md 'conclave status' 'status=endpoint health' # the released version has no status
 
 # upgrade.md
 mkdir "$HOSTS/infra0/new"
@@ -70,17 +70,17 @@ typed infra0 upgrade.md 'conclave upgrade status' | expect 'nothing to finish'
 # auth.md
 printf 'rootpw\nrootpw\n' | typed infra0 auth.md 'conclave user add root'
 typed infra0 auth.md 'conclave user grant-role root root'
-typed infra0 auth.md 'conclave role add app'
-typed infra0 auth.md 'conclave role grant-permission app --prefix readwrite /app/'
-printf 'alicepw\nalicepw\n' | typed infra0 auth.md 'conclave user add alice'
-typed infra0 auth.md 'conclave user grant-role alice app'
-typed infra0 auth.md 'conclave user add NAME --no-password' NAME=bob
+typed infra0 issue-certificates.md 'conclave role add app'
+typed infra0 issue-certificates.md 'conclave role grant-permission app --prefix readwrite /app/'
+printf 'alicepw\nalicepw\n' | typed infra0 auth.md 'conclave user add root' root=alice
+typed infra0 issue-certificates.md 'conclave user grant-role carol app' carol=alice
+typed infra0 team-access.md 'conclave user add alice --no-password' alice=bob
 typed infra0 auth.md 'conclave auth enable --dry-run' | expect 'user alice: loses all access except' 'user bob: loses all access (no permissions)'
 typed infra0 auth.md 'conclave auth enable'
 echo alicepw | typed infra0 auth.md 'conclave --user alice put /app/x 1' | expect OK
 echo alicepw | fails typed infra0 auth.md 'conclave --user alice put /app/x 1' /app/=/other/ | expect 'permission denied'
-typed infra0 auth.md 'conclave auth explain --user alice put /app/x' | expect 'allowed: user alice may write /app/x'
-typed infra0 auth.md 'conclave cert issue root ...' 'root=--profile client --cn bob' "...=$secret"
+typed infra0 team-access.md 'conclave auth explain --user alice put /shop/prod/banner' /shop/prod/banner=/app/x | expect 'allowed: user alice may write /app/x'
+typed infra0 certificates.md 'conclave cert issue alice --out alice' "alice --out alice=--profile client --cn bob $secret"
 fails typed infra0 auth.md 'conclave --user alice put /app/x 1' '--user alice=--cert bob.pem --key bob-key.pem' | expect 'permission denied'
 
 # membership.md: infra2 is dead, and infra3 takes its place, by the variables that are printed
@@ -116,7 +116,7 @@ for n in 0 1 2; do
 done
 # The new cluster has CAs of its own, as the restore has said.
 serving infra0
-again typed infra0 install.md 'conclave cert issue root --out $HOME/conclave' '--out=--force --out' \
+again typed infra0 certificates.md 'conclave cert issue alice --out alice' 'alice --out alice=root --force --out conclave' \
 	'conclave cert=unset CONCLAVE_CACERT CONCLAVE_CERT CONCLAVE_KEY; conclave cert'
 healthy infra0 infra1 infra2
 [ "$(typed infra0 auth.md 'conclave --user alice put /app/x 1' '--user alice put=get --print-value-only' '/x 1=/x')" = 1 ]

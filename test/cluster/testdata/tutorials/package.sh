@@ -19,7 +19,7 @@ start hub conclave dns serve --hosts hosts.txt --dns-domain example.com --listen
 
 for n in 0 1 2; do
 	on infra$n sh -c 'dpkg -i /packages/conclave_*.deb'
-	on infra$n sed -i 's/^#discovery-srv:/discovery-srv:/' /etc/conclave/conclave.yaml
+	on infra$n sed -i -E 's/^#(discovery-srv|cluster-size|autopilot):/\1:/' /etc/conclave/conclave.yaml
 done
 # Nothing is started that has no secret.
 fails on infra0 systemctl start conclave | expect 'Error: --cluster-secret-file /etc/conclave/cluster.secret: no such file; generate it once'

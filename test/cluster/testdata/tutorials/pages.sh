@@ -31,9 +31,9 @@ typed infra0 audit.md 'conclave --audit-log /var/log/conclave/audit.log ...' /va
 boot infra1
 boot infra2
 serving infra0
-again typed infra0 $readme 'conclave cert issue root'
+again typed infra0 certificates.md 'conclave cert issue alice --out alice' 'alice --out alice=root'
 client='conclave --discovery-srv example.com --cacert ca.pem --cert root.pem --key root-key.pem'
-again typed infra0 contexts.md "$client endpoint health"
+again typed infra0 contexts.md "$client put greeting hello" 'put greeting hello=endpoint health'
 typed infra0 contexts.md "$client put greeting hello" | expect OK
 typed infra0 contexts.md "curl --cacert ca.pem --cert root.pem --key root-key.pem -d '{\"key\":\"Z3JlZXRpbmc=\"}' https://m1.example.com:2379/v3/kv/range" |
 	expect '"value":"aGVsbG8="'
@@ -44,8 +44,8 @@ EOF
 # certificates.md and ca.md
 typed infra0 certificates.md "conclave cert issue alice --out alice"
 typed infra0 certificates.md 'conclave cert show alice.pem' alice.pem=alice/alice.pem | expect CN=alice
-typed infra0 certificates.md 'conclave cert issue bob --out bob --endpoints https://m1.example.com:2379 --cacert ca.pem --cert root.pem --key root-key.pem'
-typed infra0 certificates.md 'conclave cert renew alice.pem --endpoints https://m1.example.com:2379' alice.pem=alice/alice.pem | expect 'due for renewal'
+typed infra0 issue-certificates.md 'conclave cert issue web --out web' web=bob
+typed infra0 certificates.md 'conclave cert renew alice.pem' alice.pem=alice/alice.pem | expect 'due for renewal'
 typed infra0 certificates.md 'conclave cert list' | expect 'client, bob'
 typed infra0 certificates.md 'conclave cert verify alice.pem' alice.pem=alice/alice.pem | expect 'is valid until'
 typed infra0 certificates.md 'conclave cert revoke alice.pem' alice.pem=alice/alice.pem | expect 'certificate of "alice"'

@@ -22,12 +22,12 @@ done
 healthy() { typed "$1" $readme 'conclave status' | expect 'Healthy: 3 of 3 members'; }
 again healthy infra0
 again typed infra1 operations.md 'conclave doctor' | expect 'ok       endpoints'
-typed infra0 $readme 'conclave cert issue root --save-context prod'
-typed infra0 $readme 'conclave join-token create --user alice'
-install -m 600 "$HOSTS"/{infra0,hub}/alice.token
-typed hub $readme 'conclave cert request --join-token-file alice.token --save-context prod'
+typed infra0 $readme 'conclave join-token create --user root'
+install -m 600 "$HOSTS"/{infra0,hub}/root.token
+typed hub $readme 'conclave cert request --join-token-file root.token --save-context prod'
 again healthy hub
 typed hub $readme 'conclave put greeting hello' | expect OK
+typed infra0 certificates.md 'conclave cert issue alice --out alice' 'alice --out alice=root --save-context prod'
 files=.config/conclave/contexts/prod
 again typed infra0 operations.md 'conclave doctor --discovery-srv example.com --cacert ca.pem --cert me.pem --key me-key.pem' \
 	ca.pem=$files/ca.pem me.pem=$files/root.pem me-key=$files/root-key | expect 'ok       endpoints'
@@ -35,7 +35,8 @@ again typed infra0 operations.md 'conclave doctor --discovery-srv example.com --
 kill "$(<"$HOSTS/hub/pid")"
 wait $dns || true
 publish 4
-typed infra3 $readme 'conclave --discovery-srv example.com --cluster-size 3 --autopilot --data-dir /var/lib/conclave --initial-cluster-state existing' >>"$HOSTS/infra3.log" 2>&1 &
+typed infra3 $readme 'conclave --discovery-srv example.com --cluster-size 3 --autopilot --data-dir /var/lib/conclave' \
+	'--autopilot=--autopilot --initial-cluster-state existing' >>"$HOSTS/infra3.log" 2>&1 &
 client() { on infra0 conclave --command-timeout $patience "$@"; }
 joined() { client member list | expect ', started, m4, '; }
 again joined

@@ -25,10 +25,10 @@ func awaitBootWithoutQuorum(t *testing.T, h *hosts.Host, unit string) {
 	expect(t, h, "systemctl show --value --property SubState "+unit, "start")
 }
 
-// Two hosts follow docs/install.md. One of them then boots alone, and its member is ready only once the other is back.
+// Two hosts form a cluster from a static list. One of them then boots alone, and its member is ready only once the other is back.
 func TestSystemd_bootWithoutQuorum(t *testing.T) {
 	first, second := installPackage(t, "m1"), installPackage(t, "m2")
-	first.Run(documented(t, "docs/install.md", "cluster-secret new") + "cp -p /etc/conclave/cluster.secret /share")
+	first.Run(documented(t, "docs/production.md", "cluster-secret new") + "cp -p /etc/conclave/cluster.secret /share")
 	second.Run("mv /share/cluster.secret /etc/conclave")
 	for _, h := range []*hosts.Host{first, second} {
 		h.Run(fmt.Sprintf(`cat >>/etc/conclave/conclave.yaml <<-END
@@ -39,10 +39,9 @@ func TestSystemd_bootWithoutQuorum(t *testing.T) {
 			listen-client-urls: https://%[2]s:2379,https://127.0.0.1:2379
 			initial-cluster: m1=https://%[3]s:2380,m2=https://%[4]s:2380
 			END`, h.Name, h.Addr, first.Addr, second.Addr))
-		h.Run(documented(t, "docs/install.md", "systemctl enable"))
+		h.Run(documented(t, "docs/production.md", "systemctl enable"))
 	}
 	first.Until(timeout, "systemctl is-active conclave; conclave status")
-	first.Run(documented(t, "docs/install.md", "cert issue root"))
 	first.Run("systemctl enable --now conclave-backup.timer; systemctl start conclave-backup; ls /var/lib/conclave-backup/*.db")
 
 	second.Stop()

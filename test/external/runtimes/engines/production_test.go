@@ -1,0 +1,140 @@
+package engines
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/test/external/runtimes/hosts"
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+const (
+	productionGuide = "docs/production.md"
+	settingsFile    = "/etc/conclave/conclave.yaml"
+	secretFile      = "/etc/conclave/cluster.secret"
+	allHealthy      = "conclave status | grep 'Healthy: 3 of 3 members'"
+)
+
+// production has the machines of the production guide. The workstation also serves DNS and S3.
+type production struct {
+	t           *testing.T
+	members     []*hosts.Host
+	workstation *hosts.Host
+}
+
+// Three hosts and a workstation follow the production guide. The test has no network, so run `.ci/tool seaweedfs` first.
+func TestSystemd_productionGuide(t *testing.T) {
+	p := production{t: t, workstation: installPackage(t, "workstation")}
+	for _, name := range []string{"m1", "m2", "m3"} {
+		p.members = append(p.members, installPackage(t, name))
+	}
+	first, last := p.members[0], p.members[2]
+	credentials := p.createBucket()
+	p.publishRecords()
+	p.formCluster()
+
+	first.Run(p.block("auth enable"))
+	sendFile(first, "root.token", p.workstation, ".")
+	p.workstation.Run(p.block("cert request"))
+	p.backUp(credentials)
+	if metrics := p.workstation.Run(p.block("issue prometheus")); !strings.Contains(metrics, "etcd_server_has_leader 1") {
+		t.Errorf("the metrics show no leader:\n%s", metrics)
+	}
+
+	// The checklist. The host that reboots has had its package upgraded.
+	for _, h := range p.members {
+		h.Until(timeout, "conclave doctor")
+	}
+	p.upgradePackage(last)
+	last.Stop()
+	p.workstation.Until(timeout, "conclave put greeting hello")
+	last.Boot()
+	p.workstation.Until(timeout, allHealthy)
+}
+
+func (p production) block(text string, pairs ...string) string {
+	p.t.Helper()
+	return documented(p.t, productionGuide, text, pairs...)
+}
+
+// addLines appends to a file on every member's host.
+func (p production) addLines(file, lines string) {
+	for _, h := range p.members {
+		h.Run("cat >>" + file + " <<'END'\n" + lines + "END")
+	}
+}
+
+// sendFile stands in for scp -p.
+func sendFile(from *hosts.Host, file string, to *hosts.Host, folder string) {
+	from.Run("cp --preserve=mode " + file + " /share")
+	to.Run("mv /share/" + filepath.Base(file) + " " + folder)
+}
+
+func (p production) publishRecords() {
+	var addresses []string
+	resolver := "echo nameserver " + p.workstation.Addr + " >/etc/resolv.conf"
+	for i, h := range p.members {
+		addresses = append(addresses, fmt.Sprint("192.0.2.", i+1), h.Addr)
+		h.Run(resolver)
+	}
+	p.workstation.Run(resolver)
+	p.workstation.WriteFile("zone", "@ 300 IN SOA ns hostmaster 1 3600 600 604800 60\n"+p.block("IN SRV", addresses...))
+	p.workstation.WriteFile("Corefile", "example.com {\n file zone\n}\n")
+	p.workstation.Daemon("dns", "coredns")
+	p.workstation.Until(timeout, "getent hosts m1.example.com")
+}
+
+func (p production) formCluster() {
+	first := p.members[0]
+	first.Run(p.block("cluster-secret new"))
+	for _, h := range p.members[1:] {
+		sendFile(first, secretFile, h, filepath.Dir(secretFile))
+	}
+	p.addLines(settingsFile, p.block("discovery-srv:"))
+	for _, h := range p.members {
+		h.Run(p.block("systemctl enable"))
+	}
+	first.Until(timeout, allHealthy)
+	expect(p.t, first, "ps -o user= -C conclave", "conclave")
+	p.addLines(settingsFile, p.block("initial-cluster-state:"))
+}
+
+// createBucket starts SeaweedFS, and returns the variables for its bucket.
+func (p production) createBucket() string {
+	h := p.workstation
+	tools := strings.TrimSpace(testproc.Run(p.t, hosts.Repository(), ".ci/tool", "seaweedfs"))
+	testproc.Run(p.t, "", "cp", filepath.Join(tools, "weed"), h.Path("/usr/local/bin"))
+	h.WriteFile("s3/users.json", `{"identities": [{"name": "members", "actions": ["Admin"],
+		"credentials": [{"accessKey": "YOUR_ID", "secretKey": "YOUR_SECRET"}]}]}`)
+	h.Daemon("s3", "weed server -s3 -s3.config=s3/users.json -dir=s3 -volume.max=64 -master.volumeSizeLimitMB=64 -master.telemetry=false -ip="+h.Addr)
+	endpoint := "http://" + h.Addr + ":8333"
+	h.Until(timeout, "curl --fail -X PUT --aws-sigv4 aws:amz:us-east-1:s3 --user YOUR_ID:YOUR_SECRET "+endpoint+"/backups")
+	return p.block("AWS_ACCESS_KEY_ID") + "AWS_ENDPOINT_URL=" + endpoint + "\n"
+}
+
+func (p production) backUp(credentials string) {
+	publicKey := regexp.MustCompile(`age1\w+`).FindString(p.workstation.Run(p.block("snapshot keygen")))
+	p.addLines(settingsFile, p.block("backup-to:", "age1...", publicKey))
+	p.addLines("/etc/conclave/conclave.env", credentials)
+	for _, h := range p.members {
+		h.Run(matches(p.t, productionGuide, "`(systemctl restart .*?)`")[0])
+	}
+	p.workstation.Until(timeout, "conclave status | grep 'restorable to'")
+	sendFile(p.members[0], secretFile, p.workstation, ".")
+	p.t.Log(p.workstation.Run("set -a\n" + credentials + p.block("--restore-dry-run")))
+}
+
+// upgradePackage installs a package with another conclave.yaml. That must change neither the settings nor the process.
+func (p production) upgradePackage(h *hosts.Host) {
+	const state = "cat " + settingsFile + "; systemctl show --property MainPID conclave"
+	before := strings.TrimSpace(h.Run(state))
+	h.Run(`package=$(echo /dist/conclave_*_"$(dpkg --print-architecture)".deb)
+		dpkg-deb --raw-extract "$package" next
+		echo '# A new comment.' >>next/etc/conclave/conclave.yaml
+		dpkg-deb -Znone --build next "$(basename "$package")"`)
+	h.Run(documented(p.t, "docs/install.md", "dpkg -i"))
+	expect(p.t, h, state, before)
+}

@@ -1,0 +1,75 @@
+package readme
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/test/testproc"
+)
+
+const production = "docs/production.md"
+
+// followGuide starts a member, enables authentication as the production guide does, and runs a page's commands.
+func followGuide(t *testing.T, name string) terminals {
+	t.Helper()
+	c := testproc.NewCluster(t, 1)
+	c.Secret = filepath.Join(c.Dir, "cluster.secret")
+	testproc.Run(t, c.Dir, testproc.Binary(t), "cluster-secret", "new", "--out", c.Secret)
+	c.Launch()
+	c.AwaitReady()
+	m := c.Members[0]
+	m.Retry("checksums active", testproc.Binary(t), "status") // the cluster has reached its feature level
+
+	// Commands find their host's member only at the default port, so this host needs a context.
+	onHost := "conclave cert issue root --save-context local --data-dir " + m.DataDir + " --cluster-secret-file " + c.Secret
+	ts := terminals{t, t.TempDir()}
+	ts.run(
+		step{who: "root@m1", command: onHost, output: anyOutput},
+		step{who: "root@m1", command: blockWith(t, production, "auth enable"), output: anyOutput},
+		step{command: blockWith(t, production, "cert request"), output: anyOutput},
+	)
+	ts.run(steps(strings.ReplaceAll(readFile(t, name), "https://m1.example.com:2379", m.ClientURL()))...)
+	return ts
+}
+
+// revoked is the output of a command whose certificate was revoked.
+const revoked = anyOutput + "revoked" + anyOutput
+
+func TestGuide_issueCertificates(t *testing.T) {
+	t.Parallel()
+	const get = "conclave get /app/color --print-value-only --cacert ca.pem --cert web.pem --key web-key.pem"
+	followGuide(t, "docs/issue-certificates.md").run(
+		step{who: "web@server", command: "(cd web-new; " + get + ")", output: "blue\n"},
+		step{who: "web@server", command: "(cd web; " + get + ")", output: revoked, fails: true},
+	)
+}
+
+func TestGuide_teamAccess(t *testing.T) {
+	t.Parallel()
+	followGuide(t, "docs/team-access.md").run(
+		step{command: "conclave auth disable", output: anyOutput},
+		step{who: "alice@laptop", command: "conclave get /shop/staging/banner", output: revoked, fails: true},
+	)
+}
+
+// The README and the packaged file have the production guide's settings. In the file they must be comments: an upgrade
+// replaces an unedited file, and must not change what its member does.
+func TestGuide_oneRecipe(t *testing.T) {
+	readme, packaged := readFile(t, "README.md"), readFile(t, "deploy/systemd/conclave.yaml")
+	for _, block := range blocks(t, production, "yaml") {
+		for line := range strings.Lines(strings.TrimSpace(block)) {
+			setting := strings.TrimSpace(line)
+			if strings.HasPrefix(setting, "backup-") {
+				continue
+			}
+			if !strings.Contains(packaged, "\n#"+setting+"\n") {
+				t.Errorf("conclave.yaml lacks #%s", setting)
+			}
+			flag := "--" + strings.NewReplacer(": true", "", ": ", " ").Replace(setting)
+			if !strings.Contains(readme, flag) {
+				t.Errorf("README.md lacks %s", flag)
+			}
+		}
+	}
+}
