@@ -97,6 +97,7 @@ func FuzzParseRevocations(tf *testing.F) {
 func FuzzNameOf(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	f.Add("conclave://d.internal/member/00000000000000ab")
+	f.Add("conclave://d.internal/user/alice")
 	f.Add("conclave://d.internal/user/a%2Fb%20%C3%A9")
 	f.Fuzz(func(t *testing.T, text string) {
 		u, err := url.Parse(text)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -30,10 +29,21 @@ type Name struct {
 	Login       bool   // the user's certificate was issued for an OIDC token
 }
 
-// IsTrustDomain reports whether s can be the id of a trust domain.
-func IsTrustDomain(s string) bool { return trustDomainShape.MatchString(s) }
+// maxTrustDomain is the length of the longest DNS label.
+const maxTrustDomain = 63
 
-var trustDomainShape = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{0,62}$`)
+// IsTrustDomain reports whether s can be the id of a trust domain.
+func IsTrustDomain(s string) bool {
+	for i, c := range []byte(s) {
+		switch {
+		case 'a' <= c && c <= 'z', '0' <= c && c <= '9':
+		case i > 0 && (c == '.' || c == '-'):
+		default:
+			return false
+		}
+	}
+	return s != "" && len(s) <= maxTrustDomain
+}
 
 // URI returns the name as certificates contain it:
 // conclave://<trust-domain>/member/<id as %016x>, .../user/<name> or .../login/<name>.
@@ -72,7 +82,7 @@ func (n Name) String() string {
 // NameOf reads the holder's name from a certificate. It does not verify the
 // certificate. The error wraps ErrUnnamed when there is no conclave URI.
 func NameOf(cert *x509.Certificate) (Name, error) {
-	var found []*url.URL
+	found := make([]*url.URL, 0, 1)
 	for _, u := range cert.URIs {
 		if u.Scheme == uriScheme {
 			found = append(found, u)
@@ -88,17 +98,17 @@ func NameOf(cert *x509.Certificate) (Name, error) {
 	}
 }
 
+// parseName runs for each request of a client with a certificate.
 func parseName(u *url.URL) (Name, error) {
-	bad := fmt.Errorf("malformed conclave name %q in a certificate", u)
 	hasExtras := u.RawQuery != "" || u.Fragment != "" || u.User != nil
 	if !IsTrustDomain(u.Host) || hasExtras {
-		return Name{}, bad
+		return Name{}, malformedName(u)
 	}
 	n := Name{TrustDomain: u.Host}
 	if hex, ok := strings.CutPrefix(u.Path, "/member/"); ok {
 		id, err := strconv.ParseUint(hex, 16, 64)
 		if err != nil || id == 0 {
-			return Name{}, bad
+			return Name{}, malformedName(u)
 		}
 		n.Member = id
 	} else if user, ok := strings.CutPrefix(u.Path, "/user/"); ok && CheckUser(user) == nil {
@@ -106,11 +116,24 @@ func parseName(u *url.URL) (Name, error) {
 	} else if user, ok := strings.CutPrefix(u.Path, loginPath); ok && CheckUser(user) == nil {
 		n.User, n.Login = user, true
 	}
-	// Only one spelling is valid, so that different names never look alike.
-	if (n.Member == 0 && n.User == "") || n.URI().String() != u.String() {
-		return Name{}, bad
+	if (n.Member == 0 && n.User == "") || !n.spelledAs(u) {
+		return Name{}, malformedName(u)
 	}
 	return n, nil
+}
+
+func malformedName(u *url.URL) error {
+	return fmt.Errorf("malformed conclave name %q in a certificate", u)
+}
+
+// spelledAs reports whether u, from which n was parsed, is its only valid spelling. This ensures that
+// different names never look alike.
+func (n Name) spelledAs(u *url.URL) bool {
+	needsNoEscapes := n.User != "" && url.PathEscape(n.User) == n.User
+	if needsNoEscapes && *u == (url.URL{Scheme: uriScheme, Host: u.Host, Path: u.Path}) {
+		return true // the common case, without allocations
+	}
+	return n.URI().String() == u.String()
 }
 
 // CheckUser refuses names that cannot be a common name.

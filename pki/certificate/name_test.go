@@ -19,7 +19,7 @@ func TestNameOf_malformed(t *testing.T) {
 		"conclave://td/member/0000000000000ABC", "conclave://td/member/00000000000000001", "conclave:///member/0000000000000001",
 		"conclave://TD/member/0000000000000001", "conclave://td/user/", "conclave://td/user/a/b", "conclave://td/other/x",
 		"conclave://td/user/a?b=c", "conclave://td/user/a#b", "conclave://u@td/user/a", "conclave://td:1/user/a", "conclave:td/user/a",
-		"conclave://td/user/%00", "conclave://td/user/%61",
+		"conclave://td/user/%00", "conclave://td/user/%61", "conclave://td/user/a?", "conclave://td/user/a;b",
 		"conclave://td/login/", "conclave://td/login/a/b", "conclave://td/login%2Fa", "conclave://td/%6Cogin/a", "conclave://td/user/../login/a",
 	} {
 		u, err := url.Parse(s)
@@ -28,6 +28,26 @@ func TestNameOf_malformed(t *testing.T) {
 		}
 		if n, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{u}}); err == nil || errors.Is(err, certificate.ErrUnnamed) {
 			t.Errorf("%s is taken for %+v, %v", s, n, err)
+		}
+	}
+}
+
+// Each request of a client with a certificate reads its name.
+func TestNameOf_userWithoutAllocations(t *testing.T) {
+	cert := &x509.Certificate{URIs: []*url.URL{{Scheme: "conclave", Host: "td", Path: "/user/alice"}}}
+	var n certificate.Name
+	if allocs := testing.AllocsPerRun(100, func() { n, _ = certificate.NameOf(cert) }); allocs > 0 || n.User != "alice" {
+		t.Errorf("read %+v with %v allocations", n, allocs)
+	}
+}
+
+func TestIsTrustDomain_shapes(t *testing.T) {
+	for s, want := range map[string]bool{
+		"a": true, "0z.9-": true, strings.Repeat("a", 63): true,
+		"": false, ".a": false, "-a": false, "aB": false, "a_": false, "a\n": false, "ü": false, strings.Repeat("a", 64): false,
+	} {
+		if got := certificate.IsTrustDomain(s); got != want {
+			t.Errorf("%q: got %v", s, got)
 		}
 	}
 }
