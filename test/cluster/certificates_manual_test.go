@@ -76,7 +76,7 @@ type operation struct {
 
 // figures is the row's part for one system.
 func (o *operation) figures() string {
-	return fmt.Sprintf("%d on %d | %d | %d", o.commands, len(o.hosts), o.files, o.restarts)
+	return fmt.Sprintf("%d | %d | %d | %d", o.commands, len(o.hosts), o.files, o.restarts)
 }
 
 func total(steps []*operation) *operation {
