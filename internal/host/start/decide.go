@@ -2,6 +2,7 @@ package start
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 )
 
@@ -43,9 +44,20 @@ func Decide(e Evidence) Step {
 		rules = blankRules
 	}
 	if s := firstOf(rules, e); s.Action != undecided {
-		return s
+		return e.suspectFirewall(s)
 	}
 	panic("start: the last rule must always apply")
+}
+
+// suspectFirewall extends a long wait for silent hosts: from here, a blocked port looks like a stopped host.
+func (e Evidence) suspectFirewall(s Step) Step {
+	blocked := func(p Peer) bool {
+		return (p.Reach == Silent || p.Reach == Closed) && p.SilentFor > silenceGrace && hasURL(s.Problem.URLs, p.URL)
+	}
+	if s.Action == Wait && s.Problem.Reason != "" && slices.ContainsFunc(e.Peers, blocked) {
+		s.Problem.Reason += " (if a host runs but does not respond, check that firewalls allow its peer port)"
+	}
+	return s
 }
 
 // Local is the part of Decide that needs only the settings and this host's files. A host calls it before it

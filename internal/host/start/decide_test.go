@@ -340,3 +340,18 @@ func TestTimer(t *testing.T) {
 		}
 	}
 }
+
+func TestDecide_longSilenceSuggestsFirewall(t *testing.T) {
+	for _, c := range []struct {
+		reach  Reach
+		silent time.Duration
+		want   bool
+	}{{Silent, time.Minute, true}, {Closed, time.Minute, true}, {Silent, time.Second, false}, {Unresolved, time.Minute, false}} {
+		e := blank()
+		e.Record = &Record{Cluster: ours}
+		e.Peers[0].Reach, e.Peers[0].SilentFor = c.reach, c.silent
+		if text := Decide(e).Problem.Error(); strings.Contains(text, "firewall") != c.want {
+			t.Errorf("%+v: %s", c, text)
+		}
+	}
+}
