@@ -16,6 +16,7 @@ var hints = []struct{ phrase, hint string }{
 	{"takes only one that a root has certified", "--ca-dir must be an intermediate CA; create one with conclave cert ca init --csr"},
 	{"signs for clients and servers already", "this CA is already active; renew the client certificates, then run conclave cert ca retire"},
 	{"etcdserver: not capable", session.ErrFeatureLevel.Error()},
+	{"seconds: use 1 to 315360000", "a certificate lasts at most ten years; use --lifetime 10y or less"},
 	{"cannot bound their number yet", "certificate quotas require a higher feature level; see conclave upgrade status"},
 	{"issued that have not ended", "the quota of valid certificates is used up; revoke unused ones with conclave cert revoke"},
 	{"follows is not whole yet", "the initial copy is incomplete; conclave follow shows its progress"},

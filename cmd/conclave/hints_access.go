@@ -25,6 +25,8 @@ func commandHint(line cmdline.Line, err error) string {
 	case strings.Contains(text, "etcdserver: user name is empty") && !slices.Contains(line.Rest, ""):
 		return "authentication is enabled: set --user, or --cert with a user's certificate; if you did, the user may have been deleted: check with conclave cert verify FILE. " +
 			"While authentication is disabled, a member with --client-cert-optional requires a certificate"
+	case strings.Contains(text, "etcdserver: permission is not granted to the role"):
+		return "specify the keys exactly as they were granted, with any --prefix or --from-key; conclave role get NAME shows them"
 	case strings.Contains(text, "eviction refused: no certificate names member"):
 		return "check the ID. Evicting a member that never started requires feature level 5: if it is still listed, run conclave member remove ID; " +
 			"then conclave upgrade status shows what the level waits for"

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -132,7 +133,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 			return fmt.Errorf("--reset: %w", err)
 		}
 	}
-	d.out.line("reset", "deleted the cluster of %d members in %s", len(d.state.Members), d.dir)
+	d.out.line("reset", "deleted the cluster of %s in %s", printing.Count(len(d.state.Members), "member"), d.dir)
 	entries, err := os.ReadDir(string(d.dir))
 	if err != nil {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
@@ -150,7 +151,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 // So all that is found later is known to be dev's. An earlier cluster keeps its ports.
 func (d *dev) choosePorts(ctx context.Context) error {
 	if !d.fresh {
-		d.out.line("directory", "%s, resuming the existing cluster of %d members", d.dir, len(d.state.Members))
+		d.out.line("directory", "%s, resuming the existing cluster of %s", d.dir, printing.Count(len(d.state.Members), "member"))
 		return d.awaitPorts(ctx)
 	}
 	n := cmp.Or(d.members, devDefaultMembers)
@@ -162,7 +163,7 @@ func (d *dev) choosePorts(ctx context.Context) error {
 	if err := d.state.save(d.dir); err != nil {
 		return fmt.Errorf("--dir %s: %w", d.dir, err)
 	}
-	d.out.line("directory", "%s, starting a new cluster of %d members", d.dir, n)
+	d.out.line("directory", "%s, starting a new cluster of %s", d.dir, printing.Count(n, "member"))
 	if n%2 == 0 {
 		d.out.line("members", "%d members tolerate the loss of %d, the same as %d: use an odd number", n, (n-1)/2, n-1)
 	}

@@ -191,10 +191,10 @@ func (a *application) printSteps(w io.Writer, steps []string) error {
 			return err
 		}
 	}
-	end := "%d steps applied\n"
+	end := "%s applied\n"
 	if a.dryRun {
-		end = "%d steps to apply; nothing was changed\n"
+		end = "%s to apply; nothing was changed\n"
 	}
-	_, err := fmt.Fprintf(w, end, len(steps))
+	_, err := fmt.Fprintf(w, end, printing.Count(len(steps), "step"))
 	return err
 }

@@ -27,6 +27,8 @@ func DenialHint(line cmdline.Line) string {
 	request := s.Denied()
 	issue, _ := request.(*conclavepb.IssueRequest)
 	switch {
+	case line.Words[0].Name == "tree" && len(line.Rest) == 0:
+		return hint + missingAccess(s, a.needs()) + "; pass a prefix that you may read: conclave tree PREFIX"
 	case a.onKeys() && len(a.args) > 0:
 		return hint + missingAccess(s, a.needs()) + a.advice()
 	case a.onKeys(), a.command == "txn":

@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/effect"
 )
 
 func roleCommand() *cli.Command {
@@ -65,7 +66,9 @@ func runRoleAdd(_ context.Context, s *session.Session, cl *clientv3.Client) erro
 
 func runRoleDelete(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	role := s.CLI.Args().First()
-	return preview.Of(&pb.AuthRoleDeleteRequest{Role: role}).Run(s, cl, func(ctx context.Context) error {
+	change := preview.Of(&pb.AuthRoleDeleteRequest{Role: role})
+	change.Surprising = []string{effect.KindLoss} // afterwards, nothing shows who had the role
+	return change.Run(s, cl, func(ctx context.Context) error {
 		resp, err := cl.RoleDelete(ctx, role)
 		if err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -27,10 +28,14 @@ func certListCommand() *cli.Command {
 		Description: "Shows who requested each certificate (a user, a login rule, a member for itself, or the holder of the cluster secret),\n" +
 			"on which member it was issued, and when it was last used on any member, to the hour. Certificates that expired more\n" +
 			"than a day ago are not listed. On a terminal and in JSON, the login rules follow.",
+		Flags: []cli.Flag{&cli.StringFlag{Name: "cn", Usage: "list only the certificates and login rules of this user or common name"}},
 		Action: withoutArgs(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 			r, err := pb.NewPKIClient(cl.ActiveConnection()).List(ctx, &pb.ListRequest{}, client.WaitForReady)
 			if err != nil {
 				return withoutPKI(err)
+			}
+			if s.CLI.IsSet("cn") {
+				keepName(r, s.CLI.String("cn"))
 			}
 			rows := certificateRows(r.GetCertificates())
 			return s.Print.Report(printing.Report{
@@ -51,6 +56,12 @@ func certListCommand() *cli.Command {
 			})
 		}),
 	}
+}
+
+// keepName removes the certificates and login rules of all other names.
+func keepName(r *pb.ListResponse, name string) {
+	r.Certificates = slices.DeleteFunc(r.Certificates, func(c *pb.CertificateRecord) bool { return c.GetSubject() != name })
+	r.LoginRules = slices.DeleteFunc(r.LoginRules, func(l *pb.LoginRuleStatus) bool { return l.GetRule().GetUser() != name })
 }
 
 // rowLines prints a line for each row below the header.

@@ -33,7 +33,7 @@ func isMembers(r *pb.CertificateRecord) bool {
 func certificateTable(list []*pb.CertificateRecord, names printing.Names, now time.Time) *term.Table {
 	t := term.NewTable(
 		term.Column{Name: "name", Wrap: true}, term.Column{Name: "profile", Drop: 1}, term.Column{Name: "status"}, term.Column{Name: "expires"},
-		term.Column{Name: "last seen", Drop: 2}, term.Column{Name: "issued by", Wrap: true, Drop: 3},
+		term.Column{Name: "last seen", Drop: 3}, term.Column{Name: "issued by", Wrap: true, Drop: 2},
 		term.Column{Name: "issued on", Drop: 4}, term.Column{Name: "serial"},
 	)
 	nameOf := func(r *pb.CertificateRecord) string {

@@ -91,7 +91,7 @@ func printCert(w io.Writer, d certificate.Description) {
 	line("Usage", strings.Join(d.Usage, ", "))
 	line("Key", d.Key)
 	line("Valid from", d.NotBefore.Format(time.RFC3339))
-	left := fmt.Sprintf("%d days left", d.DaysLeft)
+	left := printing.Count(d.DaysLeft, "day") + " left"
 	if d.DaysLeft < 0 {
 		left = "expired"
 	}

@@ -88,6 +88,7 @@ func runDoctor(c *cli.Context) error {
 	if p.host == nil && !c.IsSet("endpoints") && mayBeEtcd(p.Patient.Members(ctx)) {
 		fmt.Fprintln(c.App.ErrWriter, noTakeoverChecks)
 	}
+	p.noteLocalWait(c)
 	if path := c.String("bundle"); path != "" {
 		if err := p.writeBundle(c.Context, path, results); err != nil {
 			return err

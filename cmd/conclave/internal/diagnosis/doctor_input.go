@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/host/probe"
@@ -27,6 +28,22 @@ func mayBeEtcd(members []doctor.Member) bool {
 	return len(members) > 0 && !slices.ContainsFunc(members, func(m doctor.Member) bool {
 		return m.Raft != nil || m.Err != "" || m.NoReport != ""
 	})
+}
+
+// noteLocalWait says what the server on this host is waiting for, unless flags select what to examine.
+// No check of the endpoints can see that, because a waiting host has no client port.
+func (p *patient) noteLocalWait(c *cli.Context) {
+	if c.IsSet("endpoints") || len(session.GivenServerFlags(c)) > 0 {
+		return
+	}
+	waiting := session.LocalWait(c)
+	if waiting == "" {
+		return
+	}
+	if p.host == nil {
+		waiting += ". To check this host and its peers, run the doctor with the server's flags"
+	}
+	session.PrintMessage(c.App.ErrWriter, "Note: ", "this host is "+waiting+".")
 }
 
 // refusedInput returns the errors for the flags, variables and keys that a start would refuse. The first one

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
@@ -29,12 +30,14 @@ func historyCommand() *cli.Command {
 		Usage:     "Show when keys changed, and how",
 		ArgsUsage: "<key>",
 		Description: "Lists each change with its time, its revision and a diff of the value, oldest first. By default, it begins at the last\n" +
-			"compaction, or with --backup-from at the start of the backups. With -w json, each change is one line with its values.",
+			"compaction, or with --backup-from at the start of the backups. With -w json, each change is one line with its values.\n" +
+			"History does not record who made a change; the audit log does.",
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "show all keys with this prefix"},
 			&cli.StringFlag{Name: "since", Usage: "show the changes after this time, such as " + timeline.Examples},
 			&cli.Int64Flag{Name: "rev", Usage: "revision to start at"},
 			&cli.StringFlag{Name: "until", Usage: "show the changes up to this time"},
+			&cli.IntFlag{Name: "limit", Usage: "show only this many of the newest changes, or 0 for all"},
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the values"},
 			decodeFlag(),
 		}, backupFlags()...),
@@ -56,7 +59,14 @@ type historyJob struct {
 	cluster      *revert.Cluster
 	keys         revert.Keys
 	since, until time.Time // may be zero
-	printed      int
+	found        int
+	newest       []timedEvent // with --limit: the changes to print at the end
+}
+
+// A timedEvent is one change. at is zero if its time is unknown.
+type timedEvent struct {
+	at    time.Time
+	event *mvccpb.Event
 }
 
 func runHistory(c *cli.Context) (err error) {
@@ -73,6 +83,8 @@ func runHistory(c *cli.Context) (err error) {
 	switch {
 	case c.IsSet("rev") && (c.IsSet("since") || c.Int64("rev") <= 0):
 		return exit.Failf(exit.BadArgs, "--rev must be positive, and cannot be combined with --since")
+	case c.Int("limit") < 0:
+		return exit.Failf(exit.BadArgs, "--limit must not be negative")
 	case c.IsSet("until") && j.until.Before(j.since):
 		return exit.Failf(exit.BadArgs, "--until is before --since")
 	}
@@ -84,11 +96,26 @@ func runHistory(c *cli.Context) (err error) {
 		} else if err == nil {
 			err = suggestBackups(j.run())
 		}
-		if err == nil && j.printed == 0 {
-			fmt.Fprintln(s.Stderr, "No changes found.")
+		if err != nil {
+			return err
 		}
-		return err
+		return j.finish()
 	})
+}
+
+// finish prints the changes that --limit has held back.
+func (j *historyJob) finish() error {
+	if j.found == 0 {
+		fmt.Fprintln(j.Stderr, "No changes found.")
+	} else if n := len(j.newest); n > 0 && n < j.found {
+		fmt.Fprintf(j.Stderr, "Showing the newest %d of %d changes.\n", n, j.found)
+	}
+	for _, e := range j.newest {
+		if err := j.printEvent(e.at, e.event); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // runWithBackups prints from the backups what the cluster has compacted or never had, and the rest from the cluster.
@@ -128,7 +155,7 @@ func (j *historyJob) runWithBackups(b *backups) error {
 	}
 	var fork revert.Fork
 	err = b.use(func() (err error) {
-		fork, err = b.History(j.CLI.Context, j.keys, after, upTo, j.printEvent)
+		fork, err = b.History(j.CLI.Context, j.keys, after, upTo, j.addEvent)
 		return err
 	})
 	if errors.Is(err, revert.ErrNoChanges) && last > 0 {
@@ -166,7 +193,7 @@ func (j *historyJob) run() error {
 	}
 	err = j.cluster.History(j.CLI.Context, j.keys, max(first, 1), last, j.printEvents)
 	compacted, ok := errors.AsType[*revert.CompactedError](err)
-	if !ok || first > 0 || j.printed > 0 {
+	if !ok || first > 0 || j.found > 0 {
 		return err
 	}
 	fmt.Fprintf(j.Stderr, "The history before revision %d has been compacted.\n", compacted.Revision)
@@ -233,14 +260,28 @@ func (j *historyJob) printEvents(events []*mvccpb.Event) error {
 	times, err := client.Timeline(j.cluster.Client).Times(ctx, revisions)
 	for i := 0; err == nil && i < len(events); i++ {
 		at, _ := slices.BinarySearch(revisions, events[i].Kv.ModRevision)
-		err = j.printEvent(times[at], events[i])
+		err = j.addEvent(times[at], events[i])
 	}
 	return err
 }
 
+// addEvent prints one change, or with --limit keeps it for finish.
+func (j *historyJob) addEvent(at time.Time, e *mvccpb.Event) error {
+	j.found++
+	limit := j.CLI.Int("limit")
+	if limit == 0 {
+		return j.printEvent(at, e)
+	}
+	if len(j.newest) == limit {
+		j.newest = j.newest[1:]
+	}
+	// The caller owns e, which may point into the database of a backup.
+	j.newest = append(j.newest, timedEvent{at, proto.CloneOf(e)})
+	return nil
+}
+
 // printEvent prints one change. at is zero if its time is unknown.
 func (j *historyJob) printEvent(at time.Time, e *mvccpb.Event) error {
-	j.printed++
 	change, verb, values := revert.ChangeOf(e), "changed", !j.CLI.Bool("keys-only")
 	if change.After == nil {
 		verb = "deleted"

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
 	"github.com/conclave-kv/conclave/internal/client"
@@ -41,9 +42,10 @@ func revertCommand() *cli.Command {
 // revertJob is one run of revert.
 type revertJob struct {
 	*planJob
-	to     time.Time // zero with --to-rev
-	toRev  int64
-	byTime bool // toRev may mean another state in the cluster, or in another branch of the backups
+	to      time.Time // zero with --to-rev
+	toRev   int64
+	byTime  bool   // toRev may mean another state in the cluster, or in another branch of the backups
+	sibling []byte // the first key to write that has the prefix, but is not below it
 }
 
 func runRevert(c *cli.Context) error {
@@ -64,7 +66,23 @@ func runRevert(c *cli.Context) error {
 		return err
 	}
 	j.resume = j.resumeCommand
+	j.noteSiblings()
 	return j.run(c, j.preview)
+}
+
+// noteSiblings makes the preview look for a key such as /shop-eu/a, which the prefix /shop includes.
+func (j *revertJob) noteSiblings() {
+	prefix, list := j.key, j.Report
+	if prefix == "" || strings.ContainsAny(prefix[len(prefix)-1:], "/-_.:") {
+		return
+	}
+	j.Report = func(c revert.Change) error {
+		beside := len(c.Key) > len(prefix) && c.Key[len(prefix)] != '/'
+		if beside && c.Skipped == "" && j.sibling == nil {
+			j.sibling = slices.Clone(c.Key)
+		}
+		return list(c)
+	}
 }
 
 // plan compares the keys with those of the target, which is in the cluster or else in the backups.
@@ -118,6 +136,9 @@ func (j *revertJob) preview(ctx context.Context) (*revert.Plan, error) {
 		return nil, err
 	}
 	j.result["target_revision"] = j.toRev
+	if j.sibling != nil {
+		session.Warn(j.CLI, fmt.Sprintf("the prefix %q also includes keys such as %q; to exclude them, use %q", j.key, j.sibling, j.key+"/"))
+	}
 	if plan.Writes() == 0 {
 		fmt.Fprintf(j.notes, "Nothing to write in order to revert to revision %d.\n", j.toRev)
 		if !j.CLI.Bool("prefix") && strings.HasSuffix(j.Keys.Key, "/") {

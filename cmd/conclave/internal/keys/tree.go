@@ -20,10 +20,11 @@ import (
 
 func treeCommand() *cli.Command {
 	return &cli.Command{
-		Name:        "tree",
-		Usage:       "Show the number and size of keys by prefix, and the size of their history",
-		ArgsUsage:   "[key or prefix]",
-		Description: "Levels are separated by slashes. A key's size is its name plus its current value, without compression or overhead.",
+		Name:      "tree",
+		Usage:     "Show the number and size of keys by prefix, and the size of their history",
+		ArgsUsage: "[key or prefix]",
+		Description: "Levels are separated by slashes. A key's size is its name plus its current value, without compression or overhead.\n" +
+			"As with get --prefix, /shop includes /shop-eu, and /shop/ does not.",
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "depth", Value: 1, Usage: "number of levels to show"},
 			&cli.StringFlag{Name: "sort-by", Value: "name", Usage: "name, or size for the largest first"},

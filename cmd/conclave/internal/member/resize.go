@@ -98,7 +98,7 @@ func awaitSize(s *session.Session, cl *clientv3.Client, size int, timeout time.D
 		case err == nil && countVoters(list) == size:
 			return nil
 		case err == nil:
-			err = fmt.Errorf("the cluster has %d voters", countVoters(list))
+			err = fmt.Errorf("the cluster has %s", printing.Count(countVoters(list), "voter"))
 		case !isTransient(err):
 			return err
 		}

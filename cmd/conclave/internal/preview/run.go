@@ -31,6 +31,8 @@ type Change struct {
 	Requests []proto.Message
 	// Reported are the kinds of findings that the command's own output covers.
 	Reported []string
+	// Surprising are the kinds of findings that a real run always warns about.
+	Surprising []string
 	// Extra are findings that do not follow from the requests.
 	Extra []*pb.AccessFinding
 }
@@ -62,6 +64,9 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 		return err
 	}
 	WarnUnknown(s.CLI, unknown)
+	for _, f := range findings {
+		f.Surprise = f.GetSurprise() || slices.Contains(c.Surprising, f.GetKind())
+	}
 	Warn(s, slices.DeleteFunc(findings, func(f *pb.AccessFinding) bool { return slices.Contains(c.Reported, f.GetKind()) }))
 	Warn(s, c.Extra)
 	return nil
