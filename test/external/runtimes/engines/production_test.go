@@ -15,6 +15,7 @@ const (
 	productionGuide = "docs/production.md"
 	settingsFile    = "/etc/conclave/conclave.yaml"
 	secretFile      = "/etc/conclave/cluster.secret"
+	guideBucket     = "s3://backups/prod"
 	allHealthy      = "conclave status | grep 'Healthy: 3 of 3 members'"
 )
 
@@ -32,14 +33,14 @@ func TestSystemd_productionGuide(t *testing.T) {
 		p.members = append(p.members, installPackage(t, name))
 	}
 	first, last := p.members[0], p.members[2]
-	credentials := p.createBucket()
+	bucket := p.createBucket()
 	p.publishRecords()
 	p.formCluster()
 
 	first.Run(p.block("auth enable"))
 	sendFile(first, "root.token", p.workstation, ".")
 	p.workstation.Run(p.block("cert request"))
-	p.backUp(credentials)
+	p.backUp(bucket)
 	if metrics := p.workstation.Run(p.block("issue prometheus")); !strings.Contains(metrics, "etcd_server_has_leader 1") {
 		t.Errorf("the metrics show no leader:\n%s", metrics)
 	}
@@ -60,10 +61,10 @@ func (p production) block(text string, pairs ...string) string {
 	return documented(p.t, productionGuide, text, pairs...)
 }
 
-// addLines appends to a file on every member's host.
-func (p production) addLines(file, lines string) {
+// addSettings appends to conclave.yaml on every member's host.
+func (p production) addSettings(lines string) {
 	for _, h := range p.members {
-		h.Run("cat >>" + file + " <<'END'\n" + lines + "END")
+		h.Run("cat >>" + settingsFile + " <<'END'\n" + lines + "END")
 	}
 }
 
@@ -93,16 +94,16 @@ func (p production) formCluster() {
 	for _, h := range p.members[1:] {
 		sendFile(first, secretFile, h, filepath.Dir(secretFile))
 	}
-	p.addLines(settingsFile, p.block("discovery-srv:"))
+	p.addSettings(p.block("discovery-srv:"))
 	for _, h := range p.members {
 		h.Run(p.block("systemctl enable"))
 	}
 	first.Until(timeout, allHealthy)
 	expect(p.t, first, "ps -o user= -C conclave", "conclave")
-	p.addLines(settingsFile, p.block("initial-cluster-state:"))
+	p.addSettings(p.block("initial-cluster-state:"))
 }
 
-// createBucket starts SeaweedFS, and returns the variables for its bucket.
+// createBucket starts SeaweedFS, and returns the URL of its bucket.
 func (p production) createBucket() string {
 	h := p.workstation
 	tools := strings.TrimSpace(testproc.Run(p.t, hosts.Repository(), ".ci/tool", "seaweedfs"))
@@ -112,19 +113,24 @@ func (p production) createBucket() string {
 	h.Daemon("s3", "weed server -s3 -s3.config=s3/users.json -dir=s3 -volume.max=64 -master.volumeSizeLimitMB=64 -master.telemetry=false -ip="+h.Addr)
 	endpoint := "http://" + h.Addr + ":8333"
 	h.Until(timeout, "curl --fail -X PUT --aws-sigv4 aws:amz:us-east-1:s3 --user YOUR_ID:YOUR_SECRET "+endpoint+"/backups")
-	return p.block("AWS_ACCESS_KEY_ID") + "AWS_ENDPOINT_URL=" + endpoint + "\n"
+	return guideBucket + "?endpoint=" + endpoint
 }
 
-func (p production) backUp(credentials string) {
+func (p production) backUp(bucket string) {
 	publicKey := regexp.MustCompile(`age1\w+`).FindString(p.workstation.Run(p.block("snapshot keygen")))
-	p.addLines(settingsFile, p.block("backup-to:", "age1...", publicKey))
-	p.addLines("/etc/conclave/conclave.env", credentials)
+	p.addSettings(p.block("backup-to:", "age1...", publicKey, guideBucket, bucket))
+	p.workstation.WriteFile("s3.ini", p.block("aws_access_key_id"))
+	p.workstation.Run("chmod 600 s3.ini")
 	for _, h := range p.members {
+		sendFile(p.workstation, "s3.ini", h, ".")
+		h.Run(p.block("install -o"))
 		h.Run(matches(p.t, productionGuide, "`(systemctl restart .*?)`")[0])
 	}
 	p.workstation.Until(timeout, "conclave status | grep 'restorable to'")
 	sendFile(p.members[0], secretFile, p.workstation, ".")
-	p.t.Log(p.workstation.Run("set -a\n" + credentials + p.block("--restore-dry-run")))
+	if report := p.workstation.Run(p.block("--restore-dry-run", guideBucket, bucket)); !strings.Contains(report, "The CAs are kept") {
+		p.t.Errorf("a restore would not keep the certificates valid:\n%s", report)
+	}
 }
 
 // upgradePackage installs a package with another conclave.yaml. That must change neither the settings nor the process.
