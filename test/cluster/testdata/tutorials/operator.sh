@@ -55,7 +55,8 @@ again typed infra0 production.md 'conclave status' 'status=endpoint health' # th
 mkdir "$HOSTS/infra0/new"
 ln -s "$TODAYS" "$HOSTS/infra0/new/conclave"
 typed infra0 upgrade.md './conclave snapshot save before-upgrade.db' ./=new/
-again typed infra0 upgrade.md './conclave doctor --endpoints 127.0.0.1:2379' ./=new/ | expect 'is the leader of 3 voters'
+again typed infra0 upgrade.md './conclave doctor' ./=new/ 'doctor=doctor --endpoints 127.0.0.1:2379' |
+	expect 'is the leader of 3 voters'
 typed infra0 upgrade.md './conclave endpoint status --cluster' ./=new/ | expect infra0 infra1 infra2
 for n in 0 1 2; do
 	typed infra$n upgrade.md 'systemctl stop conclave'
@@ -98,7 +99,7 @@ boot infra3
 healthy 'https://10.0.1.13:2379 is healthy'
 
 # backup.md and restore.md: a new cluster on the hosts that DNS names, which goes on as the member's user
-typed infra0 backup.md 'conclave snapshot save backup.db --endpoints 127.0.0.1:2379'
+typed infra0 backup.md 'conclave snapshot save backup.db'
 typed infra0 backup.md 'conclave snapshot status backup.db -w table' | expect REVISION
 typed infra0 auth.md 'conclave --user alice put /app/x 1' '--user alice=' '/x 1=/x later'
 for n in 0 1 3; do

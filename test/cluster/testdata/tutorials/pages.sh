@@ -69,8 +69,7 @@ again on infra3 conclave --endpoints https://10.0.1.13:2379 --cacert ca/ca.pem -
 # locks.md
 typed infra0 locks.md 'conclave lock backup -- pg_dump -f /srv/backup/db.sql mydb' 'pg_dump -f=echo' | expect mydb
 typed infra0 locks.md "$(sed -n "/^conclave lock report/,/conclave txn'/p" "$DOCS/locks.md")" | expect SUCCESS OK
-typed infra0 locks.md 'curl -s http://127.0.0.1:2379/v3/lock/lock -d "{\"name\":\"$(printf backup | base64)\"}"' \
-	'http:=--cacert ca.pem --cert root.pem --key root-key.pem https:' | expect '"key"'
+typed infra0 locks.md "$(grep -A 1 '^curl -s' "$DOCS/locks.md")" alice=root | expect '"key"'
 typed infra0 locks.md "conclave watch --prefix /services/web/ -- sh -c 'echo \"\$ETCD_WATCH_EVENT_TYPE \$ETCD_WATCH_KEY \$ETCD_WATCH_VALUE\"'" >"$HOSTS/watched" &
 registered() {
 	typed infra0 locks.md 'conclave register /services/web/host1 10.0.0.1:8080 --ttl 10s -- /usr/bin/web-server' \
@@ -80,8 +79,8 @@ registered() {
 again registered
 
 # audit.md: a record's hash is that of its line
-again typed infra0 audit.md 'conclave audit verify /var/log/conclave/audit-*.log /var/log/conclave/audit.log --endpoints 127.0.0.1:2379' \
-	'/var/log/conclave/audit-*.log =' /var/log/conclave/=
+again typed infra0 audit.md 'conclave audit verify /var/log/conclave/audit-*.log /var/log/conclave/audit.log' \
+	'/var/log/conclave/audit-*.log =' '/var/log/conclave/audit.log=audit.log --endpoints 127.0.0.1:2379'
 sum=$(typed infra0 audit.md "sed -n 17p audit.log | sed 's/,\"hash\":.*//' | tr -d '\\n' | sha256sum" 17p=3p)
 sed -n 3p "$HOSTS/infra0/audit.log" | expect "\"hash\":\"${sum%% *}\""
 
