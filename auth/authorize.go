@@ -35,7 +35,7 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 	case id == nil:
 		return ErrUserEmpty
 	}
-	u := v.users[id.User]
+	u := v.User(id.User)
 	switch {
 	case u == nil && r.who == administrator:
 		return ErrUserNotFound
@@ -68,7 +68,7 @@ func Reauthorize(v *View, id *Identity, method string, req any, leases Leases) e
 	if !v.enabled || id == nil {
 		return Authorize(v, id, method, req, leases)
 	}
-	u := v.users[id.User]
+	u := v.User(id.User)
 	switch {
 	case u == nil, id.lapsed(u):
 		return ErrPermissionDenied

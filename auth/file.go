@@ -68,7 +68,11 @@ func newChanges() *Changes {
 }
 
 // Write writes the changes to the state file, and creates missing buckets.
-func (c *Changes) Write(tx *bbolt.Tx) error {
+func (c *Changes) Write(tx *bbolt.Tx) error { return c.WriteUpTo(tx, c) }
+
+// WriteUpTo is Write for a transaction that also writes all following Changes, up to last. It skips the roles
+// that those replace, because a role is one record with all its permissions.
+func (c *Changes) WriteUpTo(tx *bbolt.Tx, last *Changes) error {
 	for _, name := range [][]byte{bucketAuth, bucketUsers, bucketRoles, bucketTokens} {
 		if _, err := digest.Create(tx, name); err != nil {
 			return err
@@ -90,6 +94,9 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 		errs = append(errs, writeRecord(tx, bucketUsers, []byte(name), u != nil, u.encode))
 	}
 	for name, r := range c.roles {
+		if final := last.view.Role(name); final != nil && final != r {
+			continue
+		}
 		errs = append(errs, writeRecord(tx, bucketRoles, []byte(name), r != nil, r.encode))
 	}
 	for h, t := range c.tokens {

@@ -35,7 +35,7 @@ func (v *View) Certify(name string, names func() string) *Identity {
 	certified := &struct { // one allocation
 		id Identity
 		p  proof
-	}{Identity{User: name, Revision: Certified}, proof{v.users[name], names}}
+	}{Identity{User: name, Revision: Certified}, proof{v.User(name), names}}
 	certified.id.proof = &certified.p
 	return &certified.id
 }
@@ -49,7 +49,7 @@ func (id *Identity) lapsed(u *User) bool {
 // that is Certified minus the user's Credential, so that Authorize refuses it for a later user of the same name.
 // Members below feature level 7 would allow it.
 func (v *View) Stamp(id *Identity) uint64 {
-	switch u := v.users[id.User]; {
+	switch u := v.User(id.User); {
 	case id.proof == nil:
 		return id.Revision
 	case u == nil || id.lapsed(u):

@@ -18,15 +18,14 @@ import (
 // keep their revision, and so their tokens. After an error nothing has changed.
 func (s *Store) Import(r *conclavepb.FollowUsers) error {
 	now := s.Current()
-	next := &View{enabled: r.GetEnabled(), revision: max(r.GetRevision(), now.revision), floor: now.floor,
-		users: make(map[string]*User), roles: make(map[string]*Role)}
+	next := &View{enabled: r.GetEnabled(), revision: max(r.GetRevision(), now.revision), floor: now.floor}
 	for _, value := range r.GetRoles() {
 		if err := next.importRecord(value, new(authpb.Role), next.loadRole); err != nil {
 			return err
 		}
 	}
-	for name, role := range next.roles {
-		if old := now.roles[name]; old != nil && slices.EqualFunc(old.perms, role.perms, samePermission) && slices.Equal(old.privileges, role.privileges) {
+	for name, role := range next.roles.All() {
+		if old := now.Role(name); old != nil && slices.EqualFunc(old.perms, role.perms, samePermission) && slices.Equal(old.privileges, role.privileges) {
 			role.changed = old.changed
 		}
 	}
@@ -35,8 +34,8 @@ func (s *Store) Import(r *conclavepb.FollowUsers) error {
 			return err
 		}
 	}
-	for name, u := range next.users {
-		if old := now.users[name]; old != nil && old.HasPassword() == u.HasPassword() && bytes.Equal(old.password, u.password) {
+	for name, u := range next.users.All() {
+		if old := now.User(name); old != nil && old.HasPassword() == u.HasPassword() && bytes.Equal(old.password, u.password) {
 			u.credential = old.credential
 			if slices.Equal(old.roles, u.roles) {
 				u.changed = old.changed
@@ -67,30 +66,30 @@ func (s *Store) replace(next *View) {
 		next.floor = next.revision
 		s.dropTokens(func(Token) bool { return true })
 	}
-	for name, old := range now.users {
-		if u := next.users[name]; u == nil || u.credential != old.credential {
+	for name, old := range now.users.All() {
+		if u := next.User(name); u == nil || u.credential != old.credential {
 			s.dropUser(name)
 		}
-		if next.users[name] == nil {
+		if next.User(name) == nil {
 			s.openDraft()
 			s.changes.users[name] = nil
 		}
 	}
 	d := s.openDraft()
-	for name := range now.roles {
-		if next.roles[name] == nil {
+	for name := range now.roles.All() {
+		if next.Role(name) == nil {
 			s.changes.roles[name] = nil
 		}
 	}
-	d.enabled, d.revision, d.floor, d.users, d.roles = next.enabled, next.revision, next.floor, next.users, next.roles
-	s.owned.users, s.owned.roles = true, true
-	for _, u := range d.users {
+	d.enabled, d.revision, d.floor = next.enabled, next.revision, next.floor
+	d.users, d.roles, d.usersOf = next.users, next.roles, next.usersOf
+	for _, u := range d.users.All() {
 		d.derive(u)
 		s.changes.size += len(u.name) + len(u.password) + recordBytes
 	}
 	s.changes.settings = true
-	maps.Copy(s.changes.users, d.users)
-	maps.Copy(s.changes.roles, d.roles)
+	maps.Insert(s.changes.users, d.users.All())
+	maps.Insert(s.changes.roles, d.roles.All())
 }
 
 // UsersIn reads the users and roles of a state file of conclave or etcd, unchanged. The result is

@@ -82,7 +82,7 @@ func (u *User) covering(r *conclavepb.IssueRequest) (out []*conclavepb.Quota) {
 // root, for a renewal, and while authentication is off. Error: ErrPermissionDenied if the user may
 // not issue it.
 func (v *View) Quotas(user string, r *conclavepb.IssueRequest) ([]*conclavepb.Quota, error) {
-	u := v.users[user]
+	u := v.User(user)
 	switch {
 	case !v.enabled, u != nil && (u.root || u.renews(r)):
 		return nil, nil
@@ -100,7 +100,7 @@ func (a access) issues(r *conclavepb.IssueRequest) bool {
 	if r.GetLifetimeSeconds() > maxLifetime || len(a.user.covering(r)) == 0 {
 		return false
 	}
-	return r.GetProfile() != "client" || a.view.mayIssueFor(a.view.users[r.GetCn()], a.user)
+	return r.GetProfile() != "client" || a.view.mayIssueFor(a.view.User(r.GetCn()), a.user)
 }
 
 // mayIssueFor reports whether by, who is not root, may issue a certificate for user. That must not escalate the
@@ -118,7 +118,7 @@ func (v *View) mayIssueFor(user, by *User) bool {
 // CheckLoginRule returns an error unless the user of a login rule exists, and has the role root only if the
 // rule allows it. Such a user could create access that outlasts the rule.
 func (v *View) CheckLoginRule(r *conclavepb.LoginRule) error {
-	switch u := v.users[r.GetUser()]; {
+	switch u := v.User(r.GetUser()); {
 	case u == nil:
 		return fmt.Errorf("user %q does not exist", r.GetUser())
 	case u.root && !r.GetAllowRoot():

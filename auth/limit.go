@@ -67,7 +67,7 @@ func (v *View) checkSubject(s *conclavepb.LimitSubject) error {
 	case *conclavepb.LimitSubject_User:
 		return checkName(of.User, ErrUserEmpty)
 	case *conclavepb.LimitSubject_Role:
-		if v.roles[of.Role] == nil {
+		if v.Role(of.Role) == nil {
 			return ErrRoleNotFound
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // Open loads a Store from the state file. Missing buckets count as empty. The Store keeps nothing
 // of the transaction.
 func Open(tx *bbolt.Tx) (*Store, error) {
-	v := &View{revision: 1, users: make(map[string]*User), roles: make(map[string]*Role), tokens: &tokenTable{}, enabled: EnabledIn(tx)}
+	v := &View{revision: 1, tokens: &tokenTable{}, enabled: EnabledIn(tx)}
 	if b := tx.Bucket(bucketAuth); b != nil {
 		for _, n := range []struct {
 			key  []byte
@@ -67,7 +67,7 @@ func (v *View) loadRole(k, value []byte) error {
 	}
 	r.changed = v.at(own, fieldChanged)
 	r.privileges, err = conclavepb.RightsOf(&m)
-	v.roles[r.name] = r
+	v.roles.Set(r.name, r)
 	return err
 }
 
@@ -81,7 +81,7 @@ func (v *View) loadUser(k, value []byte) error {
 	own, err := ownFields(m.ProtoReflect().GetUnknown())
 	u.changed, u.credential = v.at(own, fieldChanged), v.at(own, fieldCredential)
 	v.derive(u)
-	v.users[u.name] = u
+	v.setUser(u)
 	return err
 }
 

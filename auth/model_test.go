@@ -188,15 +188,15 @@ func told(t *testing.T, v *View) string {
 	t.Helper()
 	text := fmt.Sprintln(v.enabled, v.revision, v.floor, v.swept, v.Tokens())
 	for _, name := range v.Users() {
-		u := v.users[name]
+		u := v.User(name)
 		enc, err := u.encode()
 		must(t, err)
 		text += fmt.Sprintf("user %q %q %v %v %+v\n", name, enc, u.root, u.identity, u.grant)
 	}
 	for _, name := range v.Roles() {
-		enc, err := v.roles[name].encode()
+		enc, err := v.Role(name).encode()
 		must(t, err)
-		text += fmt.Sprintf("role %q %q %+v\n", name, enc, v.roles[name].grant)
+		text += fmt.Sprintf("role %q %q %+v\n", name, enc, v.Role(name).grant)
 	}
 	return text
 }

@@ -40,7 +40,7 @@ func CheckRight(name string) error {
 // RoleGrantRight grants a role a privilege, which replaces one to issue the same certificates with
 // another limit. Error: ErrRoleNotFound.
 func (s *Store) RoleGrantRight(r *conclavepb.GrantRightRequest) error {
-	role := s.Current().roles[r.GetRole()]
+	role := s.Current().Role(r.GetRole())
 	if role == nil {
 		return ErrRoleNotFound
 	}
@@ -51,7 +51,7 @@ func (s *Store) RoleGrantRight(r *conclavepb.GrantRightRequest) error {
 
 // RoleRevokeRight revokes a privilege from a role. Errors: ErrRoleNotFound, ErrRightNotGranted.
 func (s *Store) RoleRevokeRight(r *conclavepb.RevokeRightRequest) error {
-	role := s.Current().roles[r.GetRole()]
+	role := s.Current().Role(r.GetRole())
 	switch {
 	case role == nil:
 		return ErrRoleNotFound

@@ -3,6 +3,7 @@ package auth
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 )
@@ -48,6 +49,16 @@ func merge(spans []span) ranges {
 	return slices.Clip(out)
 }
 
+// with returns r with more spans, and leaves r unchanged. It merges only those that overlap or touch a new one.
+func (r ranges) with(more ranges) ranges {
+	for _, s := range more {
+		from := sort.Search(len(r), func(i int) bool { return r[i].hi == "" || r[i].hi >= s.lo })
+		to := sort.Search(len(r), func(i int) bool { return s.hi != "" && r[i].lo > s.hi })
+		r = slices.Concat(r[:from], merge(append(ranges{s}, r[from:to]...)), r[to:])
+	}
+	return r
+}
+
 // contain reports whether one of the spans contains all keys of a range. For a range without keys
 // it checks key.
 func (r ranges) contain(key, end []byte) bool {
@@ -91,6 +102,12 @@ type grant struct{ read, write ranges }
 // includes reports whether g allows everything that other does.
 func (g grant) includes(other grant) bool {
 	return g.read.include(other.read) && g.write.include(other.write)
+}
+
+// with returns g with one more permission.
+func (g grant) with(p *authpb.Permission) grant {
+	more := grantOf([]*authpb.Permission{p})
+	return grant{g.read.with(more.read), g.write.with(more.write)}
 }
 
 // grantOf merges permissions. It ignores those of an unknown type.

@@ -16,47 +16,47 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	now := s.Current()
 	note := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
 	revision := max(now.revision, later.revision) + 1
-	next := &View{enabled: now.enabled || later.enabled, revision: revision, floor: revision, users: map[string]*User{}, roles: map[string]*Role{}}
+	next := &View{enabled: now.enabled || later.enabled, revision: revision, floor: revision}
 	if next.enabled && !now.enabled {
 		note("authentication stays enabled")
 	}
 	for _, name := range now.Roles() {
-		if later.roles[name] == nil {
+		if later.Role(name) == nil {
 			note("role %q stays deleted", name)
 		} else {
-			next.roles[name] = now.roles[name].within(later.roles[name], note)
+			next.roles.Set(name, now.Role(name).within(later.Role(name), note))
 		}
 	}
 	for _, name := range now.Users() {
-		if later.users[name] == nil {
+		if later.User(name) == nil {
 			if name != Root || !next.enabled {
 				note("user %q stays deleted", name)
 			}
 			continue
 		}
-		u, old := *later.users[name], now.users[name]
+		u, old := *later.User(name), now.User(name)
 		if !bytes.Equal(u.password, old.password) {
 			note("user %q keeps the newer password", name)
 		}
 		u.roles = slices.DeleteFunc(slices.Clone(old.roles), func(role string) bool {
 			indispensable := next.enabled && name == Root && role == Root
-			revoked := !slices.Contains(later.users[name].roles, role) && !indispensable
+			revoked := !slices.Contains(later.User(name).roles, role) && !indispensable
 			if revoked {
 				note("role %q stays revoked from user %q", role, name)
 			}
 			return revoked
 		})
-		next.users[name] = &u
+		next.setUser(&u)
 	}
-	if root := next.users[Root]; next.enabled && (root == nil || !slices.Contains(root.roles, Root)) {
+	if root := next.User(Root); next.enabled && (root == nil || !slices.Contains(root.roles, Root)) {
 		source := later
-		if later.users[Root] == nil {
+		if later.User(Root) == nil {
 			source = now
 			note("user %q was deleted later, but is restored because authentication is enabled", Root)
 		}
-		u := *source.users[Root]
+		u := *source.User(Root)
 		u.roles = []string{Root}
-		next.users[Root] = &u
+		next.setUser(&u)
 	}
 	s.replace(next)
 	return changes
@@ -69,8 +69,8 @@ func (v *View) Succeeds(earlier *View) error {
 		return errors.New("it lacks changes to users or roles")
 	}
 	for _, name := range earlier.Users() {
-		old := earlier.users[name]
-		if u := v.users[name]; u != nil && u.credential <= old.credential && !bytes.Equal(u.password, old.password) {
+		old := earlier.User(name)
+		if u := v.User(name); u != nil && u.credential <= old.credential && !bytes.Equal(u.password, old.password) {
 			return fmt.Errorf("it lacks the new password of user %q", name)
 		}
 	}
@@ -96,13 +96,14 @@ func (r *Role) within(later *Role, note func(string, ...any)) *Role {
 			note("permission %s on %q stays revoked from role %q", p.GetPermType(), p.GetKey(), r.name)
 		}
 	}
+	next.grant = grantOf(next.perms)
 	for _, p := range later.perms {
-		if r.grant.allows(p) && !grantOf(next.perms).allows(p) {
+		if r.grant.allows(p) && !next.grant.allows(p) {
 			next.perms = append(slices.DeleteFunc(next.perms, func(o *authpb.Permission) bool { return sameRange(o, p.GetKey(), p.GetRangeEnd()) }), p)
+			next.grant = grantOf(next.perms)
 		}
 	}
 	slices.SortStableFunc(next.perms, func(a, b *authpb.Permission) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
-	next.grant = grantOf(next.perms)
 	for _, right := range later.privileges {
 		if slices.ContainsFunc(r.privileges, func(old string) bool { return old == right || Replaces(right, old) }) {
 			next.privileges = append(next.privileges, right)

@@ -16,7 +16,7 @@ import (
 // storeFrom builds a Store from statements such as "user NAME PASSWORD ROLE...", separated by ";".
 func storeFrom(t *testing.T, statements string) *Store {
 	t.Helper()
-	s := &Store{view: &View{revision: 1, users: map[string]*User{}, roles: map[string]*Role{}, tokens: &tokenTable{}}}
+	s := &Store{view: &View{revision: 1, tokens: &tokenTable{}}}
 	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
@@ -50,13 +50,13 @@ func storeFrom(t *testing.T, statements string) *Store {
 func summaryOf(v *View) string {
 	text := fmt.Sprint("enabled ", v.enabled)
 	for _, name := range v.Roles() {
-		text += fmt.Sprint("; role ", name, v.roles[name].privileges)
-		for _, p := range v.roles[name].perms {
+		text += fmt.Sprint("; role ", name, v.Role(name).privileges)
+		for _, p := range v.Role(name).perms {
 			text += fmt.Sprintf(" %s:%s:%s", p.PermType, p.Key, p.RangeEnd)
 		}
 	}
 	for _, name := range v.Users() {
-		text += fmt.Sprintf("; user %s %s %v", name, v.users[name].password, v.users[name].roles)
+		text += fmt.Sprintf("; user %s %s %v", name, v.User(name).password, v.User(name).roles)
 	}
 	return text
 }
@@ -80,7 +80,7 @@ func TestRestrict(t *testing.T) {
 		if want := summaryOf(storeFrom(t, c.want).View()); summaryOf(got) != want || len(changes) != c.changes {
 			t.Errorf("%s: got %s, want %s; changes %q", name, summaryOf(got), want, changes)
 		}
-		for _, u := range got.users {
+		for _, u := range got.users.All() {
 			if u.identity.Revision <= later.revision {
 				t.Errorf("%s: signed tokens of %s stay valid", name, u.name)
 			}

@@ -14,7 +14,7 @@ func (s *Store) RoleAdd(r *pb.AuthRoleAddRequest) error {
 	if err := checkName(r.GetName(), ErrRoleEmpty); err != nil {
 		return err
 	}
-	if s.Current().roles[r.GetName()] != nil {
+	if s.Current().Role(r.GetName()) != nil {
 		return ErrRoleExists
 	}
 	s.advance()
@@ -29,16 +29,14 @@ func (s *Store) RoleDelete(r *pb.AuthRoleDeleteRequest) error {
 	switch {
 	case v.enabled && r.GetRole() == Root:
 		return ErrInvalidManagement
-	case v.roles[r.GetRole()] == nil:
+	case v.Role(r.GetRole()) == nil:
 		return ErrRoleNotFound
 	}
-	revision := s.advance().revision
-	delete(s.ownRoles().roles, r.GetRole())
+	d := s.advance()
+	d.roles.Delete(r.GetRole())
 	s.changes.roles[r.GetRole()] = nil
-	for _, name := range s.Current().Users() {
-		if u := s.Current().users[name]; slices.Contains(u.roles, r.GetRole()) {
-			s.revokeRole(u, r.GetRole(), revision)
-		}
+	for name := range d.usersOf.Get(r.GetRole()).All() {
+		s.revokeRole(d.User(name), r.GetRole(), d.revision)
 	}
 	return nil
 }
@@ -54,7 +52,7 @@ func (s *Store) RoleGrantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 	if !validRange(p.GetKey(), p.GetRangeEnd()) {
 		return ErrInvalidManagement
 	}
-	role := s.Current().roles[r.GetName()]
+	role := s.Current().Role(r.GetName())
 	if role == nil {
 		return ErrRoleNotFound
 	}
@@ -63,9 +61,11 @@ func (s *Store) RoleGrantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 	perm := &authpb.Permission{PermType: p.GetPermType(), Key: p.GetKey(), RangeEnd: p.GetRangeEnd()}
 	if i := slices.IndexFunc(next.perms, func(o *authpb.Permission) bool { return sameRange(o, p.GetKey(), p.GetRangeEnd()) }); i >= 0 {
 		next.perms[i] = perm
+		next.grant = grantOf(next.perms)
 	} else {
 		next.perms = append(next.perms, perm)
 		slices.SortStableFunc(next.perms, func(a, b *authpb.Permission) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
+		next.grant = role.grant.with(perm)
 	}
 	next.changed = s.advance().revision
 	s.putRole(&next)
@@ -75,7 +75,7 @@ func (s *Store) RoleGrantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 // RoleRevokePermission revokes a role's permission on exactly this range. Errors:
 // ErrRoleNotFound, ErrPermissionNotGranted.
 func (s *Store) RoleRevokePermission(r *pb.AuthRoleRevokePermissionRequest) error {
-	role := s.Current().roles[r.GetRole()]
+	role := s.Current().Role(r.GetRole())
 	if role == nil {
 		return ErrRoleNotFound
 	}
@@ -84,6 +84,7 @@ func (s *Store) RoleRevokePermission(r *pb.AuthRoleRevokePermissionRequest) erro
 	if len(next.perms) == len(role.perms) {
 		return ErrPermissionNotGranted
 	}
+	next.grant = grantOf(next.perms)
 	next.changed = s.advance().revision
 	s.putRole(&next)
 	return nil

@@ -3,7 +3,6 @@ package auth
 import (
 	"cmp"
 	"encoding/base64"
-	"maps"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -20,16 +19,10 @@ const recordBytes = 100
 // may use it. Readers use Views.
 type Store struct {
 	view     *View
-	draft    *View // what the batch has made of view so far; nil: nothing
-	owned    owned
+	draft    *View         // what the batch has made of view so far; nil: nothing
+	owned    map[byte]bool // the shards of the draft's tokens that are copies already, and may be changed
 	changes  *Changes
 	tokensOf map[string][]TokenHash // by user, in no order
-}
-
-// owned says which parts of the draft are copies already, and may be changed.
-type owned struct {
-	users, roles bool
-	tokens       map[byte]bool // shards
 }
 
 // Fork returns a Store with the users, roles and limits of v, on which changes can be tried without affecting v.
@@ -37,9 +30,6 @@ type owned struct {
 func (v *View) Fork() *Store {
 	fork := *v
 	fork.tokens = &tokenTable{}
-	if fork.users == nil {
-		fork.users, fork.roles = map[string]*User{}, map[string]*Role{}
-	}
 	return &Store{view: &fork, tokensOf: map[string][]TokenHash{}}
 }
 
@@ -63,7 +53,7 @@ func (s *Store) Freeze() (*View, *Changes) {
 	}
 	changes := s.changes
 	changes.view = s.draft
-	s.view, s.draft, s.changes, s.owned = s.draft, nil, nil, owned{}
+	s.view, s.draft, s.changes, s.owned = s.draft, nil, nil, nil
 	return s.view, changes
 }
 
@@ -85,57 +75,37 @@ func (s *Store) advance() *View {
 }
 
 func (s *Store) putUser(u *User) {
-	d := s.ownUsers()
+	d := s.openDraft()
 	d.derive(u)
-	d.users[u.name] = u
+	d.setUser(u)
 	s.changes.users[u.name] = u
 	s.changes.size += len(u.name) + len(u.password) + recordBytes
 }
 
+// putRole stores a role, whose grant must match its permissions.
 func (s *Store) putRole(r *Role) {
-	d := s.ownRoles()
-	r.grant = grantOf(r.perms)
-	d.roles[r.name] = r
+	d := s.openDraft()
+	d.roles.Set(r.name, r)
 	s.changes.roles[r.name] = r
 	s.changes.size += recordBytes * (1 + len(r.perms))
-	s.rederive(func(u *User) bool { return slices.Contains(u.roles, r.name) })
-}
-
-func (s *Store) ownUsers() *View {
-	d := s.openDraft()
-	if !s.owned.users {
-		d.users, s.owned.users = maps.Clone(d.users), true
-	}
-	return d
-}
-
-func (s *Store) ownRoles() *View {
-	d := s.openDraft()
-	if !s.owned.roles {
-		d.roles, s.owned.roles = maps.Clone(d.roles), true
-	}
-	return d
+	s.rederive(d.usersOf.Get(r.name).Keys())
 }
 
 // rederive recomputes the permissions of some users after a change of roles. Their records on disk are
 // unchanged.
-func (s *Store) rederive(touched func(*User) bool) {
+func (s *Store) rederive(sortedNames []string) {
 	d := s.openDraft()
-	for name, u := range d.users {
-		if !touched(u) {
-			continue
-		}
-		s.ownUsers()
+	d.users.Update(sortedNames, func(u *User) *User {
 		next := *u
 		d.derive(&next)
-		d.users[name] = &next
-	}
+		return &next
+	})
 }
 
 // Enable turns authentication on. Errors: ErrRootUserMissing, ErrRootRoleMissing.
 func (s *Store) Enable(*pb.AuthEnableRequest) error {
 	v := s.Current()
-	root := v.users[Root]
+	root := v.User(Root)
 	switch {
 	case v.enabled:
 		return nil
@@ -156,7 +126,7 @@ func (s *Store) Disable(*pb.AuthDisableRequest) error {
 	}
 	d := s.advance()
 	d.enabled, d.floor = false, d.revision
-	s.rederive(func(*User) bool { return true })
+	s.rederive(d.Users())
 	s.dropTokens(func(Token) bool { return true })
 	return nil
 }
@@ -178,7 +148,7 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) error {
 	if err := checkName(r.GetName(), ErrUserEmpty); err != nil {
 		return err
 	}
-	if s.Current().users[r.GetName()] != nil {
+	if s.Current().User(r.GetName()) != nil {
 		return ErrUserExists
 	}
 	u := &User{name: r.GetName(), options: cmp.Or(r.GetOptions(), &authpb.UserAddOptions{})}
@@ -202,11 +172,10 @@ func (s *Store) UserDelete(r *pb.AuthUserDeleteRequest) error {
 	switch {
 	case v.enabled && r.GetName() == Root:
 		return ErrInvalidManagement
-	case v.users[r.GetName()] == nil:
+	case v.User(r.GetName()) == nil:
 		return ErrUserNotFound
 	}
-	s.advance()
-	delete(s.ownUsers().users, r.GetName())
+	s.advance().deleteUser(r.GetName())
 	s.changes.users[r.GetName()] = nil
 	s.dropUser(r.GetName())
 	return nil
@@ -216,7 +185,7 @@ func (s *Store) UserDelete(r *pb.AuthUserDeleteRequest) error {
 // a password stays without one. Errors: ErrUserNotFound, and ErrNoPassword for a hash that is not in
 // base64.
 func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) error {
-	u := s.Current().users[r.GetName()]
+	u := s.Current().User(r.GetName())
 	if u == nil {
 		return ErrUserNotFound
 	}
@@ -240,11 +209,11 @@ func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) error {
 // has already changes nothing. Errors: ErrUserNotFound, ErrRoleNotFound.
 func (s *Store) UserGrantRole(r *pb.AuthUserGrantRoleRequest) error {
 	v := s.Current()
-	u := v.users[r.GetUser()]
+	u := v.User(r.GetUser())
 	switch {
 	case u == nil:
 		return ErrUserNotFound
-	case r.GetRole() != Root && v.roles[r.GetRole()] == nil:
+	case r.GetRole() != Root && v.Role(r.GetRole()) == nil:
 		return ErrRoleNotFound
 	case slices.Contains(u.roles, r.GetRole()):
 		return nil
@@ -261,7 +230,7 @@ func (s *Store) UserGrantRole(r *pb.AuthUserGrantRoleRequest) error {
 // ErrInvalidManagement for the role root of the user root while authentication is on.
 func (s *Store) UserRevokeRole(r *pb.AuthUserRevokeRoleRequest) error {
 	v := s.Current()
-	u := v.users[r.GetName()]
+	u := v.User(r.GetName())
 	switch {
 	case v.enabled && r.GetName() == Root && r.GetRole() == Root:
 		return ErrInvalidManagement

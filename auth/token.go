@@ -53,7 +53,7 @@ func (v *View) Tokens() int {
 // user does not exist. now is in Unix milliseconds.
 func (s *Store) IssueToken(h TokenHash, t Token, credential uint64, now int64) error {
 	v := s.Current()
-	u := v.users[t.User]
+	u := v.User(t.User)
 	switch {
 	case !v.enabled:
 		return ErrNotEnabled
@@ -136,12 +136,12 @@ func (s *Store) putToken(h TokenHash, t Token) {
 // shard returns the part of the draft's table for h, ready to be changed.
 func (s *Store) shard(h TokenHash) map[TokenHash]Token {
 	d := s.openDraft()
-	if s.owned.tokens == nil {
+	if s.owned == nil {
 		table := *d.tokens
-		d.tokens, s.owned.tokens = &table, make(map[byte]bool)
+		d.tokens, s.owned = &table, make(map[byte]bool)
 	}
-	if i := h[0]; !s.owned.tokens[i] {
-		s.owned.tokens[i] = true
+	if i := h[0]; !s.owned[i] {
+		s.owned[i] = true
 		if d.tokens[i] = maps.Clone(d.tokens[i]); d.tokens[i] == nil {
 			d.tokens[i] = make(map[TokenHash]Token)
 		}

@@ -1,20 +1,22 @@
 package auth
 
 import (
-	"maps"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
+
+	"github.com/conclave-kv/conclave/internal/base/cow"
 )
 
 // A View is the state after a batch of changes. It is immutable.
 type View struct {
 	enabled  bool
 	revision uint64
-	floor    uint64 // revision of the last disabling: no identity is older
-	swept    int64  // when expired tokens were last dropped, in Unix milliseconds
-	users    map[string]*User
-	roles    map[string]*Role
+	floor    uint64         // revision of the last disabling: no identity is older
+	swept    int64          // when expired tokens were last dropped, in Unix milliseconds
+	users    cow.Map[*User] // see setUser and deleteUser
+	roles    cow.Map[*Role]
+	usersOf  cow.Map[cow.Map[struct{}]] // by role, which need not exist; derived from users
 	tokens   *tokenTable
 	limits   *Limits // nil: none
 }
@@ -61,19 +63,19 @@ func (v *View) Enforced() *View {
 func (v *View) Revision() uint64 { return v.revision }
 
 // User returns the user with this name, nil if there is none.
-func (v *View) User(name string) *User { return v.users[name] }
+func (v *View) User(name string) *User { return v.users.Get(name) }
 
 // UserOf is User for a name as bytes, without an allocation.
-func (v *View) UserOf(name []byte) *User { return v.users[string(name)] }
+func (v *View) UserOf(name []byte) *User { return v.users.GetBytes(name) }
 
 // Role returns the role with this name, nil if there is none.
-func (v *View) Role(name string) *Role { return v.roles[name] }
+func (v *View) Role(name string) *Role { return v.roles.Get(name) }
 
 // Users returns the names of all users, sorted.
-func (v *View) Users() []string { return slices.Sorted(maps.Keys(v.users)) }
+func (v *View) Users() []string { return v.users.Keys() }
 
 // Roles returns the names of all roles, sorted.
-func (v *View) Roles() []string { return slices.Sorted(maps.Keys(v.roles)) }
+func (v *View) Roles() []string { return v.roles.Keys() }
 
 // Name returns the user's name.
 func (u *User) Name() string { return u.name }
@@ -113,6 +115,49 @@ func (r *Role) Permissions() []*authpb.Permission {
 // not change them.
 func (r *Role) Rights() []string { return r.privileges }
 
+// setUser adds or replaces a user in a View that is not published yet.
+func (v *View) setUser(u *User) {
+	v.indexRoles(u.name, u.roles)
+	v.users.Set(u.name, u)
+}
+
+func (v *View) deleteUser(name string) {
+	v.indexRoles(name, nil)
+	v.users.Delete(name)
+}
+
+// indexRoles updates usersOf for a user who is about to have these roles, which are sorted.
+func (v *View) indexRoles(user string, roles []string) {
+	var before []string
+	if u := v.User(user); u != nil {
+		before = u.roles
+	}
+	for _, role := range missingFrom(before, roles) {
+		users := v.usersOf.Get(role)
+		users.Set(user, struct{}{})
+		v.usersOf.Set(role, users)
+	}
+	for _, role := range missingFrom(roles, before) {
+		users := v.usersOf.Get(role)
+		users.Delete(user)
+		if users.Len() == 0 {
+			v.usersOf.Delete(role)
+		} else {
+			v.usersOf.Set(role, users)
+		}
+	}
+}
+
+// missingFrom returns those names that a sorted list lacks.
+func missingFrom(sorted, names []string) (missing []string) {
+	for _, name := range names {
+		if _, found := slices.BinarySearch(sorted, name); !found {
+			missing = append(missing, name)
+		}
+	}
+	return missing
+}
+
 // derive computes a user's permissions, privileges and identities from its roles. An identity with an
 // older revision is no longer valid.
 func (v *View) derive(u *User) {
@@ -122,7 +167,7 @@ func (v *View) derive(u *User) {
 	u.privileges = nil
 	var grants []grant
 	for _, name := range u.roles {
-		if r := v.roles[name]; r != nil {
+		if r := v.Role(name); r != nil {
 			grants = append(grants, r.grant)
 			u.privileges = append(u.privileges, r.privileges...)
 			u.identity.Revision = max(u.identity.Revision, r.changed)

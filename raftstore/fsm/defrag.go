@@ -273,8 +273,9 @@ func seekAfter(c *bbolt.Cursor, after []byte) (k, v []byte) {
 
 // writeSets writes change sets, and the position in the log after the last.
 func writeSets(tx *bbolt.Tx, sets []*changeSet, values *kv.Compressor) error {
+	lastAuth := lastAuthOf(sets)
 	for _, set := range sets {
-		if err := set.write(tx, values); err != nil {
+		if err := set.write(tx, values, lastAuth); err != nil {
 			return err
 		}
 	}

@@ -49,13 +49,14 @@ type changeSet struct {
 	other          int   // bytes of the requests that changed other things than keys
 }
 
-func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor) error {
+// write writes the set. lastAuth are the last changes of users and roles in the transaction.
+func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor, lastAuth *auth.Changes) error {
 	var errs []error
 	if c.keys != nil {
 		errs = append(errs, c.keys.WritePacked(tx, values))
 	}
 	if c.auth != nil {
-		errs = append(errs, c.auth.Write(tx))
+		errs = append(errs, c.auth.WriteUpTo(tx, lastAuth))
 	}
 	if c.ledger != nil {
 		errs = append(errs, c.ledger.Write(tx))
@@ -94,6 +95,16 @@ func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor) error {
 		errs = append(errs, digest.Put(tx, bucketCluster, keyClusterVersion, []byte(c.clusterVersion)))
 	}
 	return errors.Join(errs...)
+}
+
+// lastAuthOf returns the last changes of users and roles in sets, nil if there are none.
+func lastAuthOf(sets []*changeSet) *auth.Changes {
+	for _, set := range slices.Backward(sets) {
+		if set.auth != nil {
+			return set.auth
+		}
+	}
+	return nil
 }
 
 // records returns how many records the set writes, including the position.
