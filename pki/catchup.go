@@ -136,7 +136,7 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 			return err
 		}
 	}
-	if err := saveRevocations(r.o.DataDir, c.Ledger()); err != nil {
+	if err := saveRevocations(r.o.DataDir, c.Ledger(), &r.renewals); err != nil {
 		return fmt.Errorf("save the revocations: %w", err)
 	}
 	if err := r.refreshBundle(); err != nil {

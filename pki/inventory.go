@@ -19,7 +19,8 @@ func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error
 		return nil, errJustFormed
 	}
 	now := i.r.o.Now()
-	list := slices.DeleteFunc(records((*box).Ledger()), func(c *pb.CertificateRecord) bool { return longExpired(c.GetNotAfter(), now) })
+	all := func(*pb.Issued) bool { return true }
+	list := slices.DeleteFunc(records((*box).Ledger(), all), func(c *pb.CertificateRecord) bool { return longExpired(c.GetNotAfter(), now) })
 	for _, c := range list { // the ledger has the last use only to the hour
 		if serial, ok := new(big.Int).SetString(c.GetSerial(), 16); ok {
 			c.Seen = max(c.Seen, i.r.seen.at(serial.Bytes()))
@@ -28,15 +29,16 @@ func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error
 	return &pb.ListResponse{Certificates: list, LoginRules: (*box).Ledger().LoginRuleStatus(now.Unix())}, nil
 }
 
-// records returns the certificates of the ledger, ordered by expiry and serial number. They include
-// revoked ones that are not in the inventory.
-func records(view *ledger.View) []*pb.CertificateRecord {
+// records returns the wanted certificates of the ledger, ordered by expiry and serial number. They include
+// all revoked ones that are not in the inventory.
+func records(view *ledger.View, wanted func(*pb.Issued) bool) []*pb.CertificateRecord {
 	revoked := view.Revoked()
 	var out []*pb.CertificateRecord
-	known := map[string]bool{}
 	for _, i := range view.Issued() {
+		if !wanted(i) {
+			continue
+		}
 		r := revoked[string(i.GetSerial())]
-		known[string(i.GetSerial())] = true
 		c := &pb.CertificateRecord{
 			Serial: certificate.SerialText(i.GetSerial()), Profile: i.GetProfile(), Subject: i.GetSubject(), NotAfter: i.GetNotAfter(),
 			Member: i.GetMember(), Revoked: r.GetAt(), Nameless: r.GetNameless(),
@@ -53,8 +55,8 @@ func records(view *ledger.View) []*pb.CertificateRecord {
 		}
 		out = append(out, c)
 	}
-	for serial, r := range revoked {
-		if !known[serial] {
+	for _, r := range revoked {
+		if view.Record(r.GetSerial()) == nil {
 			out = append(out, &pb.CertificateRecord{Serial: certificate.SerialText(r.GetSerial()), NotAfter: r.GetNotAfter(), Revoked: r.GetAt(), Nameless: r.GetNameless()})
 		}
 	}

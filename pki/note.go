@@ -61,8 +61,8 @@ func parseGenerationNumber(s string) uint64 {
 }
 
 // saveRevocations writes what offline commands need to know of the revocations.
-func saveRevocations(dataDir string, view *ledger.View) error {
-	if err := renewals.Of(view).Save(mirrorPath(dataDir, mirrorRenewals)); err != nil {
+func saveRevocations(dataDir string, view *ledger.View, saver *renewals.Saver) error {
+	if err := saver.Save(mirrorPath(dataDir, mirrorRenewals), view); err != nil {
 		return err
 	}
 	return saveGeneration(dataDir, view.RevocationGeneration())

@@ -15,6 +15,7 @@ import (
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/internal/renewals"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
@@ -92,6 +93,7 @@ type Renewer struct {
 	// Only Run's goroutine uses these.
 	hostKeyFailed bool      // already logged
 	unsealed      time.Time // since when the vault lacks an opener; zero: it does not
+	renewals      renewals.Saver
 }
 
 // keyring has everything that a handshake needs. It is immutable, and replaced as a whole.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/internal/renewals"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -26,7 +27,7 @@ func Seed(dataDir string, member uint64, view *ledger.View) error {
 	if err := saveMirror(dataDir, member, view.Trust(), known); err != nil {
 		return err
 	}
-	return saveRevocations(dataDir, view)
+	return saveRevocations(dataDir, view, new(renewals.Saver))
 }
 
 // RevokedBy returns the certificates that a file from `conclave cert crl` revokes, and the time

@@ -74,7 +74,8 @@ func newlyRevoked(before, after *ledger.View) []*pb.CertificateRecord {
 	for serial, r := range before.Revoked() {
 		had[certificate.SerialText([]byte(serial))] = r.GetAt() != 0
 	}
-	return slices.DeleteFunc(records(after), func(c *pb.CertificateRecord) bool { return c.GetRevoked() == 0 || had[c.GetSerial()] })
+	revoked := records(after, func(i *pb.Issued) bool { return after.Revoked()[string(i.GetSerial())] != nil })
+	return slices.DeleteFunc(revoked, func(c *pb.CertificateRecord) bool { return c.GetRevoked() == 0 || had[c.GetSerial()] })
 }
 
 // knowsUser reports whether this member has any evidence of a certificate of the user.
@@ -94,7 +95,7 @@ func (r *Renewer) sameHolder(view *ledger.View, req *pb.RevokeRequest, serial []
 		like, _ := certificate.Renewal(cert) // without a profile it matches nothing
 		profile, subject = string(like.Profile), like.CN
 	}
-	return validRecords(view, r.o.Now(), func(c *pb.CertificateRecord) bool { return c.GetProfile() == profile && c.GetSubject() == subject })
+	return validRecords(view, r.o.Now(), func(c *pb.Issued) bool { return c.GetProfile() == profile && c.GetSubject() == subject })
 }
 
 // toRevoke returns an error if a request would revoke nothing, for instance because of a typo. Otherwise the
@@ -112,8 +113,8 @@ func (r *Renewer) toRevoke(req *pb.RevokeRequest, view *ledger.View) (*pb.Revoke
 		}
 		return &pb.Revoke{Certificate: &pb.Revoked{Serial: cert.SerialNumber.Bytes(), NotAfter: cert.NotAfter.Unix()}}, nil
 	case req.GetSerial() != "":
-		for _, i := range view.Issued() {
-			if certificate.SerialText(i.GetSerial()) == req.GetSerial() {
+		if serial, ok := new(big.Int).SetString(req.GetSerial(), 16); ok {
+			if i := view.Record(serial.Bytes()); i != nil && certificate.SerialText(i.GetSerial()) == req.GetSerial() {
 				return revocationOf(i), nil
 			}
 		}

@@ -103,7 +103,7 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 		if newest == 1 || d.trust.GetGenerations()[newest-2].GetRetired() != 0 {
 			return fmt.Errorf("%w: there is one generation of CAs, and nothing to retire; make new ones first (conclave cert ca rotate)", certificate.ErrRequest)
 		}
-		resp.Certificates = validRecords(d.view, i.r.o.Now(), func(r *pb.CertificateRecord) bool {
+		resp.Certificates = validRecords(d.view, i.r.o.Now(), func(r *pb.Issued) bool {
 			return r.GetGeneration() < newest && r.GetProfile() != string(certificate.ProfilePeer) && r.GetMember() == 0
 		})
 		if len(resp.Certificates) > 0 && !req.GetConfirmed() {

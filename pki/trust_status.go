@@ -23,7 +23,7 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 	t := view.Trust()
 	resp := new(pb.TrustResponse)
 	count := map[uint64]uint32{}
-	for _, r := range validRecords(view, r.o.Now(), func(r *pb.CertificateRecord) bool { return r.GetMember() == 0 }) {
+	for _, r := range validRecords(view, r.o.Now(), func(r *pb.Issued) bool { return r.GetMember() == 0 }) {
 		count[r.GetGeneration()]++
 	}
 	all, err := parseTrust(t)
@@ -61,9 +61,9 @@ func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {
 
 // validRecords returns the certificates in the inventory that match wanted and are neither expired nor
 // revoked.
-func validRecords(view *ledger.View, now time.Time, wanted func(*pb.CertificateRecord) bool) []*pb.CertificateRecord {
-	return slices.DeleteFunc(records(view), func(r *pb.CertificateRecord) bool {
+func validRecords(view *ledger.View, now time.Time, wanted func(*pb.Issued) bool) []*pb.CertificateRecord {
+	return slices.DeleteFunc(records(view, wanted), func(r *pb.CertificateRecord) bool {
 		invalid := r.GetNotAfter() <= now.Unix() || r.GetRevoked() != 0 || r.GetRejected() != ""
-		return invalid || r.GetGeneration() == 0 || !wanted(r)
+		return invalid || r.GetGeneration() == 0
 	})
 }

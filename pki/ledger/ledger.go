@@ -34,7 +34,7 @@ const HostKeyLevel = 7
 func (l *Ledger) SetLevel(level uint32) { l.level = level }
 
 // owned says which maps of a draft are copies already, and may be changed.
-type owned struct{ members, issued, revoked, noted, tokens, rules bool }
+type owned struct{ members, revoked, noted, tokens, rules bool }
 
 // View returns the state as of the last Freeze.
 func (l *Ledger) View() *View { return l.view }
@@ -72,6 +72,9 @@ func (l *Ledger) Apply(cmd []byte) (changed bool, err error) {
 func (l *Ledger) Freeze() (*View, *Changes) {
 	if l.draft == nil {
 		return l.view, nil
+	}
+	if l.changesRevocations() {
+		l.draft.revocations = new(version)
 	}
 	changes := l.changes
 	l.view, l.draft, l.changes, l.owned = l.draft, nil, nil, owned{}
@@ -130,7 +133,7 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 	}
 	if old := cur.members[c.GetMember().GetId()]; l.level >= HostKeyLevel && old.GetHostKey() != c.GetMember().GetHostKey() {
 		if i := cur.withHostKey(old); i != nil { // so that an eviction finds the replaced key
-			l.ownIssued().issued[string(i.GetSerial())], l.changes.issued[string(i.GetSerial())] = i, i
+			l.putIssued(i)
 		}
 	}
 	changed := false
@@ -155,13 +158,14 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 		added, err := l.recordLogin(r, now)
 		return dropped || added, err
 	}
-	used := l.current().usageFor(r, now)
-	dropped = l.trim(used.trimmable, now) || dropped
-	if have := len(l.current().issued); have+len(list) > maxIssued {
+	if hasLimits(r) && len(r.GetWithin()) <= maxQuotas {
+		dropped = l.trim(now) || dropped
+	}
+	if have := l.current().issued.len(); have+len(list) > maxIssued {
 		// Dropped records stay dropped: every member has dropped the same.
 		return dropped, reject("inventory is full with %d certificates; wait until some have expired", have)
 	}
-	if err := checkQuotas(r, used); err != nil {
+	if err := l.current().checkQuotas(r, now); err != nil {
 		return dropped, err
 	}
 	l.revokeLate(list, now)
@@ -174,16 +178,15 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 func (l *Ledger) addIssued(list []*pb.Issued) bool {
 	added := false
 	for _, i := range list {
-		if have, there := l.current().issued[string(i.GetSerial())]; there && (len(have.GetSha256()) > 0 || len(i.GetSha256()) == 0) {
+		if have := l.current().Record(i.GetSerial()); have != nil && (len(have.GetSha256()) > 0 || len(i.GetSha256()) == 0) {
 			continue
 		}
-		d := l.ownIssued()
-		d.issued[string(i.GetSerial())] = i
+		l.putIssued(i)
+		d := l.openDraft()
 		d.earliest = min(d.earliest, i.GetNotAfter())
 		if d.tally != nil {
 			d.tally = d.tally.with(i)
 		}
-		l.changes.issued[string(i.GetSerial())] = i
 		added = true
 	}
 	return added
@@ -195,18 +198,17 @@ func (l *Ledger) dropExpired(now int64) bool {
 	if now <= grace || l.current().earliest >= now-grace && !l.hasSurplus(now) {
 		return tokens
 	}
-	d := l.ownIssued()
+	d := l.openDraft()
 	var dropped bool
 	d.earliest, dropped = l.dropRevoked(now)
 	dropped = dropped || tokens
-	for serial, i := range d.issued {
-		if i.GetNotAfter() < now-grace {
-			delete(d.issued, serial)
-			l.changes.issued[serial], d.tally = nil, nil
-			dropped = true
-			continue
+	for i := range d.issued.of(allRecords).Values() {
+		if i.GetNotAfter() >= now-grace {
+			d.earliest = min(d.earliest, i.GetNotAfter())
+			break
 		}
-		d.earliest = min(d.earliest, i.GetNotAfter())
+		l.dropIssued(i)
+		d.tally, dropped = nil, true
 	}
 	return dropped
 }
@@ -218,11 +220,14 @@ func (l *Ledger) ownMembers() map[uint64]*pb.CertifiedMember {
 	return d.members
 }
 
-// ownIssued makes the inventory of the draft writable.
-func (l *Ledger) ownIssued() *View {
-	d := l.openDraft()
-	copyOnce(&d.issued, &l.owned.issued)
-	return d
+func (l *Ledger) putIssued(i *pb.Issued) {
+	l.openDraft().issued.put(i)
+	l.changes.issued[string(i.GetSerial())] = i
+}
+
+func (l *Ledger) dropIssued(i *pb.Issued) {
+	l.openDraft().issued.delete(i)
+	l.changes.issued[string(i.GetSerial())] = nil
 }
 
 // copyOnce replaces a map of the draft by a copy, unless owned says that it is one already.

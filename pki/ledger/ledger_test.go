@@ -74,7 +74,7 @@ func (f *fixture) commit() *View {
 	if got := f.load().View(); got.Digest() != v.Digest() {
 		f.t.Fatalf("the file holds another state than the view")
 	}
-	for _, i := range v.issued {
+	for _, i := range v.issued.all() {
 		if i.GetNotAfter() < v.earliest {
 			f.t.Fatalf("%s expires before the earliest expiry, and would not be dropped", i.GetSerial())
 		}

@@ -72,7 +72,7 @@ func (l *Ledger) ChangeLoginRule(c *pb.LoginRuleChange) error {
 
 // revokeLogins revokes the certificates of a rule. now is 0 if the time is not known.
 func (l *Ledger) revokeLogins(rule string, now int64) {
-	for _, i := range l.current().issued {
+	for _, i := range l.current().issued.all() {
 		if i.GetLogin().GetRule() == rule {
 			l.markRevoked(i.GetSerial(), i.GetNotAfter(), cmp.Or(now, i.GetAt()), false)
 		}
@@ -97,12 +97,11 @@ type logins struct {
 }
 
 func (v *View) logins(now int64) (all logins) {
-	for serial, i := range v.issued {
+	for i := range v.issued.of(allLogins).Values() {
 		switch {
-		case i.GetLogin() == nil:
 		case i.GetNotAfter() < now:
 			all.expired = append(all.expired, i)
-		case v.revoked[serial] != nil:
+		case v.revoked[string(i.GetSerial())] != nil:
 			all.revoked = append(all.revoked, i)
 		default:
 			all.valid = append(all.valid, i)
@@ -137,7 +136,7 @@ func (t *tally) with(list ...*pb.Issued) *tally {
 
 // droppable is logins, but without the records if a login under the rule will drop none of them.
 func (v *View) droppable(rule string, now int64) logins {
-	if t := v.tally; t != nil && t.earliest >= now && len(v.issued) < pb.LoginCapacity {
+	if t := v.tally; t != nil && t.earliest >= now && v.issued.len() < pb.LoginCapacity {
 		if t.records[rule] < int(v.rules[rule].GetMaxCertificates()) {
 			return logins{newest: t.newest}
 		}
@@ -161,7 +160,7 @@ func (v *View) replacedBy(login *pb.Login, all logins) (*pb.Issued, error) {
 			return i, nil
 		}
 		return nil, reject("other callers hold all %d certificates of the rule: raise its max-certificates", limit)
-	case len(v.issued)-len(all.expired) < pb.LoginCapacity:
+	case v.issued.len()-len(all.expired) < pb.LoginCapacity:
 		return nil, nil
 	case len(all.revoked) > 0:
 		return slices.MinFunc(all.revoked, byNumber), nil
@@ -205,7 +204,7 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 		return false, reject("the rule was changed or removed during the login")
 	}
 	i, all := r.GetIssued()[0], v.droppable(rule.GetName(), now)
-	if v.issued[string(i.GetSerial())] != nil { // proposed twice
+	if v.Record(i.GetSerial()) != nil { // proposed twice
 		return false, nil
 	}
 	replaced, err := v.replacedBy(i.GetLogin(), all)
@@ -227,9 +226,9 @@ func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
 }
 
 func (l *Ledger) dropLogin(i *pb.Issued) {
-	d, serial := l.ownIssued(), string(i.GetSerial())
-	delete(d.issued, serial)
-	l.changes.issued[serial], d.tally = nil, nil
+	l.dropIssued(i)
+	d, serial := l.openDraft(), string(i.GetSerial())
+	d.tally = nil
 	if d.revoked[serial] != nil {
 		l.dropRevocation(serial)
 	}

@@ -65,7 +65,7 @@ func (f *fixture) login(rule string, serials ...string) {
 }
 
 func validSerials(v *View) (list []string) {
-	for serial := range v.issued {
+	for serial := range v.issued.all() {
 		if v.revoked[serial] == nil {
 			list = append(list, serial)
 		}
@@ -203,8 +203,8 @@ func TestRecordLogin_limit(t *testing.T) {
 	if err := f.tryLogin(ruleOf("app", 2), "c/1", 9001); err != nil {
 		t.Fatal(err)
 	}
-	if v := f.wantValid("c/1", "manual"); len(v.issued) != 2 || len(v.revoked) != 0 {
-		t.Errorf("%d records and %d revocations", len(v.issued), len(v.revoked))
+	if v := f.wantValid("c/1", "manual"); v.issued.len() != 2 || len(v.revoked) != 0 {
+		t.Errorf("%d records and %d revocations", v.issued.len(), len(v.revoked))
 	}
 }
 
@@ -218,8 +218,8 @@ func TestRecordLogin_crashLoop(t *testing.T) {
 	f.login("app", "b/1", "c/1")
 	f.wantValid("a/1", "b/1", "c/1", "loop/99")
 	f.login("app", "loop/100", "a/2", "loop/101")
-	if v := f.wantValid("a/2", "b/1", "c/1", "loop/101"); len(v.issued) != 4 || len(v.revoked) != 0 {
-		t.Errorf("the loop has left %d records and %d revocations", len(v.issued), len(v.revoked))
+	if v := f.wantValid("a/2", "b/1", "c/1", "loop/101"); v.issued.len() != 4 || len(v.revoked) != 0 {
+		t.Errorf("the loop has left %d records and %d revocations", v.issued.len(), len(v.revoked))
 	}
 }
 
@@ -236,16 +236,16 @@ func TestRecordLogin_reserve(t *testing.T) {
 	f.login("full", "loop/1", "loop/2")
 	f.login("other", "a/1")
 	wantRejected(t, f.tryLogin(other, "b/1", 1000), "reserved for administrators and members")
-	if v := f.l.current(); len(v.issued) != pb.LoginCapacity || v.issued["loop/1"] != nil {
-		t.Fatalf("%d records; the replaced one is %v", len(v.issued), v.issued["loop/1"])
+	if v := f.l.current(); v.issued.len() != pb.LoginCapacity || v.Record([]byte("loop/1")) != nil {
+		t.Fatalf("%d records; the replaced one is %v", v.issued.len(), v.Record([]byte("loop/1")))
 	}
 
 	// A login replaces a revoked record, so repeated removals cannot add up.
 	f.change(&pb.LoginRuleChange{Remove: "full"})
 	f.login("other", "b/1")
 	f.change(&pb.LoginRuleChange{Remove: "other"})
-	if v := f.l.current(); len(v.issued) != pb.LoginCapacity || len(v.revoked) != pb.LoginCapacity {
-		t.Fatalf("%d records and %d revocations", len(v.issued), len(v.revoked))
+	if v := f.l.current(); v.issued.len() != pb.LoginCapacity || len(v.revoked) != pb.LoginCapacity {
+		t.Fatalf("%d records and %d revocations", v.issued.len(), len(v.revoked))
 	}
 	if pb.LoginCapacity > min(maxIssued, maxRevoked)/4*3 {
 		t.Error("less than a quarter is reserved")
@@ -362,7 +362,7 @@ func TestReplace_toleratesReplacedLogins(t *testing.T) {
 		f.login("app", "a/2")
 	}
 	later.login("app", "a/3")
-	later.l.dropLogin(later.l.current().issued["a/1"]) // as in a full inventory
+	later.l.dropLogin(later.l.current().Record([]byte("a/1"))) // as in a full inventory
 	if err := replaceWith(earlier, later); err != nil {
 		t.Fatal(err)
 	}

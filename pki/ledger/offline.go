@@ -87,7 +87,7 @@ func (l *Ledger) revokeLate(list []*pb.Issued, now int64) {
 		v, origin := l.current(), i.GetOrigin()
 		status := Valid
 		switch {
-		case v.issued[string(i.GetSerial())] != nil:
+		case v.Record(i.GetSerial()) != nil:
 		case v.members[origin.GetHost().GetMember()].GetEvicted():
 			status = Revoked
 		case origin.GetOffline():

@@ -68,7 +68,7 @@ func (v *View) OriginOf(i *pb.Issued, signer *pb.Host, parent []byte) *pb.Origin
 // withHostKey returns the record of a member's certificate with the member's host key as its origin, or nil if
 // either is missing. It keeps one earlier key.
 func (v *View) withHostKey(m *pb.CertifiedMember) *pb.Issued {
-	i := proto.CloneOf(v.issued[string(m.GetSerial())])
+	i := proto.CloneOf(v.Record(m.GetSerial()))
 	if i == nil || m.GetHostKey() == "" {
 		return nil
 	}
@@ -98,13 +98,13 @@ func (v *View) Exposed(e *pb.Eviction) map[string]Exposure {
 	for _, serial := range e.GetKeep() {
 		t.found[string(serial)] = NotExposed
 	}
-	for _, i := range v.issued {
+	for _, i := range v.issued.all() {
 		if _, offline := HostOf(i); offline && isOf(i, i.GetSubject()) {
 			t.users[i.GetSubject()] = max(t.users[i.GetSubject()], t.exposure(i))
 		}
 	}
 	exposed := map[string]Exposure{}
-	for serial, i := range v.issued {
+	for serial, i := range v.issued.all() {
 		if x := t.exposure(i); x != NotExposed {
 			exposed[serial] = x
 		}

@@ -1,57 +1,64 @@
 package ledger
 
-import pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+import (
+	"slices"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
 
 const maxQuotas = 64
 
 // usage describes the inventory before a command. All certificates of a command have the same caller.
 type usage struct {
-	valid     int   // certificates of the caller
-	covered   []int // those among them that each quota covers
-	trimmable int   // records of any caller
+	valid   int   // certificates of the caller
+	covered []int // those among them that each quota covers
 }
 
 func hasLimits(r *pb.RecordIssued) bool {
 	return len(r.GetIssued()) > 0 && (len(r.GetWithin()) > 0 || r.GetMost() > 0)
 }
 
-// usageFor reads the inventory once. It skips that for a command without limits, or with too many.
-func (v *View) usageFor(r *pb.RecordIssued, now int64) usage {
-	if !hasLimits(r) || len(r.GetWithin()) > maxQuotas {
-		return usage{}
-	}
-	by := r.GetIssued()[0].GetBy()
-	u := usage{covered: make([]int, len(r.GetWithin()))}
-	for serial, i := range v.issued {
-		if i.GetNotAfter() <= now {
-			if trimmable(i, now) {
-				u.trimmable++
+// usageFor reads the caller's unexpired records.
+func (v *View) usageFor(by string, quotas []*pb.Quota, now int64) usage {
+	u := usage{covered: make([]int, len(quotas))}
+	for _, g := range []group{requestsBy(by), loginsBy(by)} {
+		for i := range v.issued.unexpired(g, now).Values() {
+			if i.GetNotAfter() == now || i.GetMember() != 0 || v.revoked[string(i.GetSerial())] != nil {
+				continue
 			}
-			continue
-		}
-		if i.GetBy() != by || i.GetMember() != 0 || v.revoked[serial] != nil {
-			continue
-		}
-		u.valid++
-		for n, q := range r.GetWithin() {
-			if i.GetProfile() == q.GetProfile() && q.Covers(i.GetSubject()) {
-				u.covered[n]++
+			u.valid++
+			for n, q := range quotas {
+				if i.GetProfile() == q.GetProfile() && q.Covers(i.GetSubject()) {
+					u.covered[n]++
+				}
 			}
 		}
 	}
 	return u
 }
 
+// belowLimits reports whether a command is within its limits even if all unexpired records of its caller
+// count toward each. It reads no record.
+func (v *View) belowLimits(r *pb.RecordIssued, now int64) bool {
+	by := r.GetIssued()[0].GetBy()
+	n := v.issued.unexpired(requestsBy(by), now).Len() + v.issued.unexpired(loginsBy(by), now).Len() + len(r.GetIssued())
+	if most := int(r.GetMost()); most > 0 && n > most {
+		return false
+	}
+	return len(r.GetWithin()) == 0 || slices.ContainsFunc(r.GetWithin(), func(q *pb.Quota) bool { return n <= int(q.GetMax()) })
+}
+
 // checkQuotas rejects a command if its caller would then have more valid certificates than allowed. The limit
 // can be exact only here, since the log orders the requests to all members.
-func checkQuotas(r *pb.RecordIssued, u usage) error {
+func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 	if len(r.GetWithin()) > maxQuotas {
 		return reject("%d quotas in one command, %d are possible", len(r.GetWithin()), maxQuotas)
 	}
-	if !hasLimits(r) {
+	if !hasLimits(r) || v.belowLimits(r, now) {
 		return nil
 	}
 	by, more := r.GetIssued()[0].GetBy(), len(r.GetIssued())
+	u := v.usageFor(by, r.GetWithin(), now)
 	if most := int(r.GetMost()); most > 0 && u.valid+more > most {
 		return reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", by, u.valid, most)
 	}

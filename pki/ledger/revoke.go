@@ -35,9 +35,9 @@ func (v *View) Status(serial []byte, user string) Status {
 	var nameless bool
 	if r, ok := v.revoked[string(serial)]; ok {
 		nameless = r.GetNameless()
-	} else if n, ok := v.noted[user]; ok && v.issued[string(serial)] == nil {
+	} else if n, ok := v.noted[user]; ok && v.Record(serial) == nil {
 		nameless = n.GetNameless()
-	} else if user == "" || !v.forgetsUsers() || v.issued[string(serial)] != nil {
+	} else if user == "" || !v.forgetsUsers() || v.Record(serial) != nil {
 		return Valid
 	}
 	if nameless {
@@ -56,8 +56,8 @@ func (v *View) Revoked() map[string]*pb.Revoked {
 // whether a certificate with that hexadecimal serial number is valid, whatever its user and CA.
 func (v *View) Revocations() (users []string, serials map[string]bool) {
 	v, serials = v.orEmpty(), map[string]bool{}
-	for _, i := range v.issued {
-		if i.GetLogin() == nil && (v.noted[i.GetSubject()] != nil || v.Distrusts(i)) {
+	for _, i := range v.issued.all() {
+		if v.isException(i) {
 			serials[hex.EncodeToString(i.GetSerial())] = true
 		}
 	}
@@ -65,6 +65,34 @@ func (v *View) Revocations() (users []string, serials map[string]bool) {
 		serials[hex.EncodeToString(r.GetSerial())] = false
 	}
 	return slices.Sorted(maps.Keys(v.noted)), serials
+}
+
+// isException reports whether Revocations lists a record even if it is not revoked. i may be nil.
+func (v *View) isException(i *pb.Issued) bool {
+	if i == nil || i.GetLogin() != nil {
+		return false
+	}
+	return v.noted[i.GetSubject()] != nil || v.Distrusts(i)
+}
+
+// SameRevocations reports whether Revocations is known to have the same results for both views. It takes
+// constant time.
+func (v *View) SameRevocations(other *View) bool {
+	return v.orEmpty().revocations == other.orEmpty().revocations
+}
+
+// changesRevocations reports whether this batch may change the results of Revocations.
+func (l *Ledger) changesRevocations() bool {
+	c := l.changes
+	if len(c.revoked) > 0 || len(c.noted) > 0 || len(c.generations) > 0 {
+		return true
+	}
+	for serial, i := range c.issued {
+		if l.draft.isException(i) != l.view.isException(l.view.Record([]byte(serial))) {
+			return true
+		}
+	}
+	return false
 }
 
 // revoke revokes one certificate, or all of a user or a member.
@@ -77,7 +105,7 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 		return l.markRevoked(c.GetSerial(), c.GetNotAfter(), now, false) || changed, nil
 	}
 	user := l.subjectOf(r.GetUser())
-	for serial, i := range l.current().issued {
+	for serial, i := range l.current().issued.all() {
 		if i.GetMember() == r.GetMember() && i.GetMember() != 0 || l.logsInAs(i, user) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), now, false) || changed
 		}
@@ -104,7 +132,7 @@ func (l *Ledger) DeleteUser(user string) (changed bool) {
 		return changed
 	}
 	subject := l.subjectOf(user)
-	for serial, i := range l.current().issued {
+	for serial, i := range l.current().issued.all() {
 		if l.logsInAs(i, subject) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), 0, true) || changed
 		}
@@ -116,6 +144,9 @@ func (l *Ledger) DeleteUser(user string) (changed bool) {
 // subjectOf returns the subject of a user's certificates. With --client-cert-user uri, the certificates of
 // alice log in as conclave://DOMAIN/user/alice. Certificates from logins have the whole name as their subject.
 func (l *Ledger) subjectOf(user string) string {
+	if !strings.Contains(user, ":") { // a revocation calls this for each record, and parsing is slow
+		return user
+	}
 	own := func(u *url.URL) bool {
 		return slices.ContainsFunc(l.current().trust.GetGenerations(), func(g *pb.Generation) bool { return g.GetTrustDomain() == u.Host })
 	}

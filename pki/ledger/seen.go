@@ -22,14 +22,13 @@ func (l *Ledger) recordSightings(list []*pb.Sighting) (changed bool, err error) 
 		return false, reject("%d certificates seen in one command, %d are possible", len(list), MaxSightings)
 	}
 	for _, s := range list {
-		have := l.current().issued[string(s.GetSerial())]
+		have := l.current().Record(s.GetSerial())
 		if have == nil || have.GetSeen() >= s.GetAt() {
 			continue
 		}
 		next := proto.Clone(have).(*pb.Issued)
 		next.Seen = s.GetAt()
-		l.ownIssued().issued[string(s.GetSerial())] = next
-		l.changes.issued[string(s.GetSerial())] = next
+		l.putIssued(next)
 		changed = true
 	}
 	return changed, nil

@@ -1,7 +1,5 @@
 package ledger
 
-import pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-
 const (
 	// The inventory is nearly full with nearlyFull records. If there are login rules, it is also nearly full
 	// with nearlyFullForLogins records that are not from logins.
@@ -19,13 +17,12 @@ const (
 // occupancy counts records of the inventory.
 type occupancy struct{ all, logins, own int }
 
-func (o *occupancy) add(i *pb.Issued, caller string) {
-	o.all++
-	switch {
-	case i.GetLogin() != nil:
-		o.logins++
-	case i.GetBy() == caller:
-		o.own++
+// occupancyAt counts the records that have not expired at a time.
+func (v *View) occupancyAt(now int64, caller string) occupancy {
+	return occupancy{
+		all:    v.issued.unexpired(allRecords, now).Len(),
+		logins: v.issued.unexpired(allLogins, now).Len(),
+		own:    v.issued.unexpired(requestsBy(caller), now).Len(),
 	}
 }
 
@@ -37,18 +34,11 @@ func (v *View) nearlyFullWith(o occupancy) bool {
 // others need. It covers what quotas do not: revoked certificates, several callers together, and an inventory that
 // is not trimmed at this feature level. It runs before the log, so concurrent requests can exceed its limits.
 func (v *View) CheckShare(caller string, level uint32, now int64) error {
-	if len(v.orEmpty().issued) < maxUnexpired {
+	if v.orEmpty().issued.len() < maxUnexpired {
 		return nil
 	}
-	var stored, unexpired occupancy
-	for _, i := range v.issued {
-		if i.GetNotAfter() >= now-grace { // the next command drops the others
-			stored.add(i, caller)
-		}
-		if i.GetNotAfter() >= now {
-			unexpired.add(i, caller)
-		}
-	}
+	stored := v.occupancyAt(now-grace, caller) // the next command drops the others
+	unexpired := v.occupancyAt(now, caller)
 	switch {
 	case unexpired.own >= maxUnexpired:
 		return reject("%q has requested %d certificates that have not expired, including revoked ones: "+

@@ -89,7 +89,7 @@ func revokeEvicted(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
-	for serial, i := range l.view.issued {
+	for serial, i := range l.view.issued.all() {
 		if l.view.members[i.GetMember()].GetEvicted() {
 			l.markRevoked([]byte(serial), i.GetNotAfter(), max(l.view.trust.GetGenerations()[i.GetGeneration()-1].GetDistrusted(), 1), false)
 		}
@@ -123,13 +123,13 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 	v := &View{
 		trust:    new(pb.Trust),
 		members:  make(map[uint64]*pb.CertifiedMember),
-		issued:   make(map[string]*pb.Issued),
 		revoked:  make(map[string]*pb.Revoked),
 		noted:    make(map[string]*pb.NotedOnly),
 		tokens:   make(map[string]*pb.JoinToken),
 		rules:    make(map[string]*pb.LoginRule),
 		earliest: math.MaxInt64,
 	}
+	issued := make(map[string]*pb.Issued)
 	err := cmp.Or(
 		load(tx, bucketGenerations, func(k []byte, g *pb.Generation) bool {
 			v.trust.Generations = append(v.trust.Generations, g)
@@ -141,7 +141,7 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 			return bytes.Equal(k, number(m.GetId()))
 		}),
 		load(tx, bucketIssued, func(k []byte, i *pb.Issued) bool {
-			v.issued[string(k)] = i
+			issued[string(k)] = i
 			v.earliest = min(v.earliest, i.GetNotAfter())
 			return bytes.Equal(k, i.GetSerial())
 		}),
@@ -166,6 +166,7 @@ func Open(tx *bbolt.Tx) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.issued, v.revocations = newInventory(issued), new(version)
 	return &Ledger{view: v}, nil
 }
 

@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
@@ -33,10 +32,29 @@ func trimmable(i *pb.Issued, now int64) bool {
 	return !offline
 }
 
-// trim drops records if there are too many, and reports whether it did. expired is the number of trimmable ones.
-func (l *Ledger) trim(expired int, now int64) bool {
-	excess := min(len(l.current().issued)-trimFrom, expired-keptExpired)
-	if l.level < trimLevel || excess < 0 {
+// excess returns by how many records the inventory is above the limits for trimming. Below them it returns a
+// negative number.
+func (v *View) excess(now int64) int {
+	expired := v.issued.expired(allRecords, now)
+	if v.issued.len() < trimFrom || expired.Len() < keptExpired {
+		return -1
+	}
+	n := 0
+	for i := range expired.Values() {
+		if trimmable(i, now) {
+			n++
+		}
+	}
+	return min(v.issued.len()-trimFrom, n-keptExpired)
+}
+
+// trim drops records if there are too many, and reports whether it did.
+func (l *Ledger) trim(now int64) bool {
+	if l.level < trimLevel {
+		return false
+	}
+	excess := l.current().excess(now)
+	if excess < 0 {
 		return false
 	}
 	parents := map[string][]byte{}
@@ -53,13 +71,12 @@ func (l *Ledger) trim(expired int, now int64) bool {
 func (v *View) trimOrder(now int64) []*pb.Issued {
 	var list []*pb.Issued
 	isParent := map[string]bool{}
-	for _, i := range v.issued {
+	for i := range v.issued.of(allRecords).Values() {
 		isParent[string(i.GetOrigin().GetParent())] = true
 		if trimmable(i, now) {
 			list = append(list, i)
 		}
 	}
-	slices.SortFunc(list, byExpiry)
 	rank := make(map[*pb.Issued]int, len(list)) // 1 for the newest of each caller, 0 for those that come last
 	counts := map[string]int{}
 	for _, i := range slices.Backward(list) {
@@ -72,16 +89,11 @@ func (v *View) trimOrder(now int64) []*pb.Issued {
 	return list
 }
 
-func byExpiry(a, b *pb.Issued) int {
-	return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), bytes.Compare(a.GetSerial(), b.GetSerial()))
-}
-
 // dropEarly drops a record. It drops its revocation only if that of its user has the same effect, because the
 // certificate may not have expired by the clocks of other members.
 func (l *Ledger) dropEarly(i *pb.Issued) {
-	d, serial := l.ownIssued(), string(i.GetSerial())
-	delete(d.issued, serial)
-	l.changes.issued[serial] = nil
+	l.dropIssued(i)
+	d, serial := l.current(), string(i.GetSerial())
 	revocation, user := d.revoked[serial], d.noted[i.GetSubject()]
 	if revocation == nil || user == nil {
 		return
@@ -94,8 +106,8 @@ func (l *Ledger) dropEarly(i *pb.Issued) {
 // relink gives each record whose parent was dropped its nearest remaining ancestor, so that an eviction still
 // traces it. parents has the parent of each dropped record.
 func (l *Ledger) relink(parents map[string][]byte) {
-	d := l.ownIssued()
-	for serial, i := range d.issued {
+	d := l.openDraft()
+	for _, i := range d.issued.all() {
 		parent := i.GetOrigin().GetParent()
 		if _, dropped := parents[string(parent)]; !dropped {
 			continue
@@ -103,7 +115,7 @@ func (l *Ledger) relink(parents map[string][]byte) {
 		if ancestor := firstKept(parents, parent); d.Record(ancestor) != nil {
 			i = proto.CloneOf(i)
 			i.Origin.Parent = ancestor
-			d.issued[serial], l.changes.issued[serial] = i, i
+			l.putIssued(i)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 	for now := int64(1000); now < 2400; now += 100 {
 		f.fill("app", 5000, now+60)
 		f.mustRenew("app", now)
-		if n := len(f.l.current().issued); n > trimFrom {
+		if n := f.l.current().issued.len(); n > trimFrom {
 			t.Fatalf("%d records at %d", n, now)
 		}
 	}
@@ -74,7 +74,7 @@ func TestTrim_keepsEverything(t *testing.T) {
 		f.fill("other", c.valid, 9000)
 		f.fill("app", c.expired, 900)
 		f.mustRenew("app", 1000)
-		if got, want := len(f.l.current().issued), c.valid+c.expired+1; got != want {
+		if got, want := f.l.current().issued.len(), c.valid+c.expired+1; got != want {
 			t.Errorf("%s: %d records, want %d", name, got, want)
 		}
 	}
@@ -95,8 +95,8 @@ func TestTrim_revokedStaysRevoked(t *testing.T) {
 			t.Errorf("%s has status %d, want %d and no record", serial, got, want)
 		}
 	}
-	if len(v.revoked) > len(v.issued) {
-		t.Errorf("%d revocations for %d records", len(v.revoked), len(v.issued))
+	if len(v.revoked) > v.issued.len() {
+		t.Errorf("%d revocations for %d records", len(v.revoked), v.issued.len())
 	}
 	f.apply(Revoke(&pb.Revoke{User: "app"}, 1000))
 	if got := f.l.current().Status([]byte("app/1100/1"), "app"); got != Revoked {

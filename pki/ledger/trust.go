@@ -77,7 +77,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	}
 	if e := c.GetEviction(); e != nil {
 		for serial := range l.current().Exposed(e) {
-			l.markRevoked([]byte(serial), l.current().issued[serial].GetNotAfter(), now, false)
+			l.markRevoked([]byte(serial), l.current().Record([]byte(serial)).GetNotAfter(), now, false)
 		}
 	}
 	return true, nil

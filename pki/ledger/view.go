@@ -19,14 +19,20 @@ import (
 type View struct {
 	trust    *pb.Trust // generations by number, from 1
 	members  map[uint64]*pb.CertifiedMember
-	issued   map[string]*pb.Issued    // by serial
+	issued   inventory
 	revoked  map[string]*pb.Revoked   // by serial
 	noted    map[string]*pb.NotedOnly // by user
 	tokens   map[string]*pb.JoinToken // by id
 	rules    map[string]*pb.LoginRule // by name
 	tally    *tally                   // of the logins in issued; nil if it is not known
 	earliest int64                    // no recorded certificate expires before this
+
+	revocations *version // replaced when the result of Revocations may change
 }
+
+// A version is identified by its address, so those of different Ledgers never match. Values of size zero
+// could share an address.
+type version byte
 
 // emptyView has no records. The methods of a nil View use it.
 var emptyView View
@@ -66,12 +72,12 @@ func (v *View) Members() []*pb.CertifiedMember {
 
 // Issued returns the inventory, ordered by expiry and then serial number.
 func (v *View) Issued() []*pb.Issued {
-	return slices.SortedFunc(maps.Values(v.orEmpty().issued), byExpiry)
+	return slices.Collect(v.orEmpty().issued.of(allRecords).Values())
 }
 
 // Record returns the inventory's record of a certificate, nil if there is none.
 func (v *View) Record(serial []byte) *pb.Issued {
-	return v.orEmpty().issued[string(serial)]
+	return v.orEmpty().issued.bySerial.GetBytes(serial)
 }
 
 // InInventory reports whether the inventory contains exactly this certificate (DER), and not only one

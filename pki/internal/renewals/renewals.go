@@ -49,11 +49,25 @@ func Load(path string) (l *List, err error) {
 	return l, nil
 }
 
-// Save writes the list, unless the file already has it.
-func (l List) Save(path string) error {
-	text, err := json.Marshal(l)
-	if old, _ := durable.ReadChecked(path); err != nil || bytes.Equal(old, text) { // an unreadable file is replaced
-		return err
+// A Saver saves the lists of successive views. It computes a list only if the revocations have changed,
+// because that reads the whole inventory. The zero value is ready for use by one goroutine.
+type Saver struct {
+	view *ledger.View
+	text []byte // the list of view
+}
+
+// Save writes the list of a view, unless the file already has it.
+func (s *Saver) Save(path string, view *ledger.View) error {
+	if s.text == nil || !view.SameRevocations(s.view) {
+		text, err := json.Marshal(Of(view))
+		if err != nil {
+			return err
+		}
+		s.text = text
 	}
-	return durable.WriteChecked(path, text, 0o600)
+	s.view = view
+	if old, _ := durable.ReadChecked(path); bytes.Equal(old, s.text) { // an unreadable file is replaced
+		return nil
+	}
+	return durable.WriteChecked(path, s.text, 0o600)
 }
