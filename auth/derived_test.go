@@ -109,6 +109,25 @@ func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 	}
 }
 
+// The order is part of the stored record, which must be the same on members of all versions.
+func TestRoleGrantPermission_order(t *testing.T) {
+	rng := rand.New(rand.NewPCG(5, 6))
+	b := newBed(t)
+	want := []*authpb.Permission{perm(read, "7", ""), perm(read, "2", "")}
+	record, err := (&Role{name: "r", perms: want}).encode()
+	must(t, err)
+	must(t, b.view.loadRole([]byte("r"), record))
+	for _, n := range rng.Perm(50) {
+		p := perm(both, fmt.Sprint(rng.IntN(10)), fmt.Sprint("end-", n))
+		must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: p}))
+		want = append(want, p)
+	}
+	slices.SortStableFunc(want, byKey)
+	if got := b.Current().Role("r").Permissions(); !slices.EqualFunc(got, want, samePermission) {
+		t.Errorf("permissions %v, want %v", got, want)
+	}
+}
+
 func TestRoleGrantPermission_largeRole(t *testing.T) {
 	b := newBed(t)
 	b.role("r")

@@ -107,7 +107,11 @@ func (g grant) includes(other grant) bool {
 // with returns g with one more permission.
 func (g grant) with(p *authpb.Permission) grant {
 	more := grantOf([]*authpb.Permission{p})
-	return grant{g.read.with(more.read), g.write.with(more.write)}
+	read := g.read.with(more.read)
+	if slices.Equal(more.read, more.write) && slices.Equal(g.read, g.write) { // the usual case needs only one copy
+		return grant{read, read}
+	}
+	return grant{read, g.write.with(more.write)}
 }
 
 // grantOf merges permissions. It ignores those of an unknown type.

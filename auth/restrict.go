@@ -103,7 +103,7 @@ func (r *Role) within(later *Role, note func(string, ...any)) *Role {
 			next.grant = grantOf(next.perms)
 		}
 	}
-	slices.SortStableFunc(next.perms, func(a, b *authpb.Permission) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
+	slices.SortStableFunc(next.perms, byKey)
 	for _, right := range later.privileges {
 		if slices.ContainsFunc(r.privileges, func(old string) bool { return old == right || Replaces(right, old) }) {
 			next.privileges = append(next.privileges, right)

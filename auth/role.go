@@ -3,6 +3,7 @@ package auth
 import (
 	"bytes"
 	"slices"
+	"sort"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -63,14 +64,25 @@ func (s *Store) RoleGrantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 		next.perms[i] = perm
 		next.grant = grantOf(next.perms)
 	} else {
-		next.perms = append(next.perms, perm)
-		slices.SortStableFunc(next.perms, func(a, b *authpb.Permission) int { return bytes.Compare(a.GetKey(), b.GetKey()) })
-		next.grant = role.grant.with(perm)
+		next.insert(perm)
 	}
 	next.changed = s.advance().revision
 	s.putRole(&next)
 	return nil
 }
+
+// insert adds a permission on a new range, after those with the same key. r.perms must be a copy.
+func (r *Role) insert(p *authpb.Permission) {
+	if !r.sorted {
+		slices.SortStableFunc(r.perms, byKey)
+		r.sorted = true
+	}
+	at := sort.Search(len(r.perms), func(i int) bool { return byKey(r.perms[i], p) > 0 })
+	r.perms = slices.Insert(r.perms, at, p)
+	r.grant = r.grant.with(p)
+}
+
+func byKey(a, b *authpb.Permission) int { return bytes.Compare(a.GetKey(), b.GetKey()) }
 
 // RoleRevokePermission revokes a role's permission on exactly this range. Errors:
 // ErrRoleNotFound, ErrPermissionNotGranted.

@@ -45,7 +45,8 @@ type Role struct {
 	privileges []string             // sorted
 	changed    uint64               // revision of the last change of its permissions or privileges
 
-	grant grant // derived
+	grant  grant // derived
+	sorted bool  // the order of perms is verified, which that of a loaded record is not
 }
 
 // Enabled reports whether authentication is on.
