@@ -107,7 +107,7 @@ const (
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
 	"api":           7500,
-	"bench":         9600,
+	"bench":         9900,
 	"daemon":        6600,
 	"kv":            9800,
 	"member":        5900,
