@@ -3,6 +3,7 @@ package durable
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -26,10 +27,15 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 // CreateFile is WriteFile for a path that must not exist yet: an existing file
 // is left alone and the error satisfies errors.Is(err, fs.ErrExist).
 func CreateFile(path string, data []byte, perm fs.FileMode) error {
+	return CreateFileFunc(path, writeBytes(data), perm)
+}
+
+// CreateFileFunc is CreateFile for content that a function writes. If that fails, no file is created.
+func CreateFileFunc(path string, write func(io.Writer) error, perm fs.FileMode) error {
 	if _, err := os.Lstat(path); err == nil {
 		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
 	}
-	tmp, err := writeTemp(path, data, perm)
+	tmp, err := writeTempFunc(path, write, perm)
 	if err != nil {
 		return err
 	}
@@ -61,6 +67,17 @@ var errSpecial = errors.New("it is a device, a pipe or a socket; specify a regul
 
 // writeTemp writes and fsyncs data in a new file beside path, if one may take its place.
 func writeTemp(path string, data []byte, perm fs.FileMode) (name string, err error) {
+	return writeTempFunc(path, writeBytes(data), perm)
+}
+
+func writeBytes(data []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	}
+}
+
+func writeTempFunc(path string, write func(io.Writer) error, perm fs.FileMode) (name string, err error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode()&special != 0 {
 		return "", &fs.PathError{Op: "replace", Path: path, Err: errSpecial}
 	}
@@ -76,7 +93,7 @@ func writeTemp(path string, data []byte, perm fs.FileMode) (name string, err err
 			_ = os.Remove(f.Name())
 		}
 	}()
-	if _, err = f.Write(data); err != nil {
+	if err = write(f); err != nil {
 		return "", err
 	}
 	if err = f.Chmod(perm); err != nil {
