@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -27,10 +28,18 @@ func IsBinary(value string) bool { return !utf8.ValidString(value) || strings.Co
 // extension matches the end of a key from which an editor can tell the syntax.
 var extension = regexp.MustCompile(`\.\w{1,10}$`)
 
-// Key opens a value in $VISUAL or $EDITOR, on the streams of editor, and writes it if the key has not changed
+// An Editor is the user's side of an edit.
+type Editor struct {
+	term.Command // only its streams are used
+	// Invalid is called if the edit has broken the syntax of the value. Unless it returns true, to open the
+	// editor again, or an error, the value is written.
+	Invalid func(problem error) (again bool, err error)
+}
+
+// Key opens a value in $VISUAL or $EDITOR, and writes it if the key has not changed
 // meanwhile. It returns the new revision, or 0 if the user changed nothing. An error names the file that
 // contains the edit, if there is one.
-func Key(ctx context.Context, opts *client.Options, key string, editor term.Command) (revision int64, err error) {
+func Key(ctx context.Context, opts *client.Options, key string, editor Editor) (revision int64, err error) {
 	old, err := read(ctx, opts, key)
 	if err != nil {
 		return 0, err
@@ -47,7 +56,7 @@ func Key(ctx context.Context, opts *client.Options, key string, editor term.Comm
 	if err := os.WriteFile(file, []byte(before), 0o600); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))
 	}
-	err = run(ctx, editor, file)
+	err = editor.edit(ctx, file, before)
 	saved, readErr := os.ReadFile(file)
 	after := withoutAddedNewline(before, string(saved))
 	if err = cmp.Or(err, readErr); err == nil && after != before {
@@ -66,6 +75,40 @@ func Key(ctx context.Context, opts *client.Options, key string, editor term.Comm
 		err = fmt.Errorf("%w\nThe editor's files are in %s", err, dir)
 	}
 	return 0, err
+}
+
+// edit runs the editor until the file is valid, or the user accepts it.
+func (e Editor) edit(ctx context.Context, file, before string) error {
+	for {
+		if err := run(ctx, e.Command, file); err != nil {
+			return err
+		}
+		saved, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		problem := checkJSON(before, string(saved))
+		if problem == nil {
+			return nil
+		}
+		if again, err := e.Invalid(problem); err != nil || !again {
+			return err
+		}
+	}
+}
+
+// checkJSON returns an error if a JSON object or array has become invalid. A value such as 30 is JSON only by accident.
+func checkJSON(before, after string) error {
+	if strings.IndexAny(strings.TrimSpace(before), "{[") != 0 || !json.Valid([]byte(before)) {
+		return nil
+	}
+	bad, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(after), new(json.RawMessage)))
+	if !ok {
+		return nil
+	}
+	lines := strings.Split(after[:max(bad.Offset-1, 0)], "\n")
+	column := utf8.RuneCountInString(lines[len(lines)-1]) + 1
+	return fmt.Errorf("the value is no longer valid JSON: syntax error at line %d, column %d", len(lines), column)
 }
 
 // run lets a shell split the editor's arguments, as Git does. The traps make the shell wait for an editor

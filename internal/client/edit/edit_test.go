@@ -14,7 +14,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
-	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
@@ -26,6 +25,21 @@ func TestNewline_addedByEditor(t *testing.T) {
 	} {
 		if got := withoutAddedNewline(c[0], c[1]); got != c[2] {
 			t.Errorf("%q saved as %q became %q, want %q", c[0], c[1], got, c[2])
+		}
+	}
+}
+
+func TestCheckJSON_onlyBrokenObjectsAndArrays(t *testing.T) {
+	for _, c := range [][3]string{ // before, after, the place of the error
+		{"{}", "{\n\"é\": x}", "line 2, column 6"}, {" [1]\n", "", "line 1, column 1"},
+		{"{}", "[]\n", ""}, {"30", "30s", ""}, {"[section]", "[other]", ""}, {"", "{", ""},
+	} {
+		place := ""
+		if err := checkJSON(c[0], c[1]); err != nil {
+			_, place, _ = strings.Cut(err.Error(), " at ")
+		}
+		if place != c[2] {
+			t.Errorf("%q saved as %q: got %q, want %q", c[0], c[1], place, c[2])
 		}
 	}
 }
@@ -44,7 +58,7 @@ func TestKey_lostResponse(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	t.Setenv("VISUAL", "echo mine >")
-	_, err := Key(t.Context(), opts, "k", term.Command{})
+	_, err := Key(t.Context(), opts, "k", Editor{})
 	files, _ := filepath.Glob(dir + "/*/value")
 	if err == nil || len(files) != 1 || !strings.Contains(err.Error(), "may or may not") || !strings.Contains(err.Error(), files[0]) {
 		t.Fatalf("got %v, and the files %q", err, files)

@@ -4,4 +4,5 @@
 // It must not know how a member stores keys.
 //
 // Goroutines: watch has one for each watch, which it waits for, and one that reads standard input.
+// edit has one that reads the answer to its question.
 package keys

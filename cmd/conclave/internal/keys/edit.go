@@ -1,9 +1,12 @@
 package keys
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
@@ -20,7 +23,8 @@ func editCommand() *cli.Command {
 		Usage:     "Edit a value in a text editor",
 		ArgsUsage: "<key>",
 		Description: "Opens the value in $VISUAL, $EDITOR or vi. When the editor exits, it writes the key and keeps its lease. If the key\n" +
-			"changed meanwhile or cannot be written, the error names a file that contains your edit.",
+			"changed meanwhile or cannot be written, the error names a file that contains your edit. If valid JSON has become invalid,\n" +
+			"it warns, and on a terminal offers to edit again.",
 		Action: runEdit,
 	}
 }
@@ -40,7 +44,14 @@ func runEdit(c *cli.Context) error {
 	}
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	revision, err := edit.Key(ctx, &s.Options, key, editor)
+	invalid := func(problem error) (again bool, err error) {
+		session.Warn(c, problem.Error())
+		if !term.Attended(c.App.Reader) {
+			return false, nil
+		}
+		return askEditAgain(ctx, c)
+	}
+	revision, err := edit.Key(ctx, &s.Options, key, edit.Editor{Command: editor, Invalid: invalid})
 	if err != nil {
 		return err
 	}
@@ -49,4 +60,25 @@ func runEdit(c *cli.Context) error {
 		text = "No changes; the key was not written.\n"
 	}
 	return session.PrintResult(c, text, session.Fields{"key": []byte(key), "written": revision != 0, "revision": revision})
+}
+
+// askEditAgain fails after Ctrl-C or Ctrl-D.
+func askEditAgain(ctx context.Context, c *cli.Context) (bool, error) {
+	fmt.Fprint(c.App.ErrWriter, "Edit again? If not, the value is written as it is. [Y/n] ")
+	input, answers := session.Stdin(c), make(chan string, 1)
+	go func() { // a read cannot be canceled, so after a signal this lasts until the process exits
+		defer close(answers)
+		if line, err := input.ReadLine(); err == nil {
+			answers <- strings.ToLower(strings.TrimSpace(line))
+		}
+	}()
+	select {
+	case answer, ok := <-answers:
+		if ok {
+			return answer != "n" && answer != "no", nil
+		}
+	case <-ctx.Done():
+	}
+	fmt.Fprintln(c.App.ErrWriter)
+	return false, errors.New("canceled; the key was not written")
 }
