@@ -63,7 +63,7 @@ const (
 
 func imported(format, text, quotable, own string) inputFile {
 	return inputFile{name: "import " + format, text: text, quotable: quotable, own: own, read: func(_ *testing.T, path string) (string, error) {
-		set, err := transfer.Location{Path: path, Format: format}.Read(nil)
+		set, err := transfer.Location{Path: path, Format: format}.Read(nil, transfer.Options{})
 		return fmt.Sprint(set.Values), err
 	}}
 }

@@ -43,8 +43,8 @@ func (s *Set) writeDir(dir string) error {
 			defer os.Remove(dir) // succeeds only if nothing was exported
 		}
 	}
-	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != ".git" }) {
-		return errors.New("the directory is not empty; choose a new one, so that no old files are mixed with the keys")
+	if i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() != ".git" }); i >= 0 {
+		return fmt.Errorf("the directory is not empty (it contains %q); choose a new one, so that no old files are mixed with the keys", entries[i].Name())
 	}
 	stage := filepath.Join(dir, staging)
 	if err == nil {

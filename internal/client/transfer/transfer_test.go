@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
@@ -37,7 +38,7 @@ func expectError(t *testing.T, err error, want string) {
 }
 
 func parse(format, text string) (values, error) {
-	s, err := Location{Stream, format}.Read(strings.NewReader(text))
+	s, err := Location{Stream, format}.Read(strings.NewReader(text), Options{})
 	return s.Values, err
 }
 
@@ -74,7 +75,7 @@ func TestRoundTrip_randomKeysAndValues(t *testing.T) {
 			parent := t.TempDir()
 			l := Location{filepath.Join(parent, "out"), format}
 			check(t, l.Write(&Set{Values: want}, nil))
-			got, err := l.Read(nil)
+			got, err := l.Read(nil, Options{})
 			if err != nil || !maps.Equal(got.Values, want) {
 				t.Fatalf("%s, seed %d: %v\n got %q\nwant %q", format, seed, err, got.Values, want)
 			}
@@ -137,7 +138,22 @@ var documents = []struct {
 	{format: "json", text: `{"v": 1.10, "db": {"on": true, "x": null}, "s": "\ud83d\ude00\/", "b": "$base64:/wA="}`, want: values{"v": "1.10", "db/on": "true", "db/x": "null", "s": "😀/", "b": "\xff\x00"}},
 	{format: "json", text: `{"a": "1", "a": "2"}`, err: `duplicate key "a"`},
 	{format: "json", text: `{"a/b": "1", "a": {"b": "2"}}`, err: `duplicate key "a/b"`},
-	{format: "json", text: `{"a": ["hunter2"]}`, err: `key "a": lists`},
+	{format: "json", text: `{"a": [1.10, "\u00e9 <", {"z": 1e3, "b": []}], "e": [], "m": {}}`, want: values{"a": `[1.10,"\u00e9 <",{"z":1e3,"b":[]}]`, "e": "[]"}},
+	{format: "json", text: "{\"a\": [{\n\"b\": 1,\nhunter2}\n]}\n", err: "line 3: invalid JSON"},
+	{format: "json", text: "{\"a\": 1,\n}\n\n", err: "line 2: invalid JSON"},
+	{format: "json", text: `{"header": {"cluster_id": 1, "member_id": 2}, "title": "x"}`, want: values{"header/cluster_id": "1", "header/member_id": "2", "title": "x"}},
+	{format: "json", text: `{"header/cluster_id": "1", "header/member_id": "2"}`, want: values{"header/cluster_id": "1", "header/member_id": "2"}},
+	{format: "json", text: `{"kvs": [{"key": "YQ=="}]}`, want: values{"kvs": `[{"key":"YQ=="}]`}},
+	{format: "json", text: etcdSample, want: values{"a": "\xff\x00", "b": ""}},
+	{format: "json", text: `{` + header + `}`, err: "no keys"},
+	{format: "json", text: `{` + header + `,"count":3}`, err: "no keys"},
+	{format: "json", text: `{` + header + `,"kvs":[{"key":"YQ==","mod_revision":2}],"count":1}`, err: "--keys-only"},
+	{format: "json", text: `{"kvs":[{"key":"YQ==","mod_revision":2,"value":"hunter2"}]}`, err: "entry 1 of the etcdctl dump"},
+	{format: "yaml", text: etcdSample, err: "--format json"},
+	{format: "json", text: consulSample, want: values{"app/": "", "app/host": "db1"}},
+	{format: "json", text: `[{"key": "a", "flags": 0}]`, err: "item 1 needs"},
+	{format: "json", text: `[{"key": "YQ==", "mod_revision": 2, "value": "YQ=="}]`, err: "item 1 needs"},
+	{format: "json", text: `[]`, err: "no keys"},
 	{format: "json", text: `{"a": "$base64:hunter2!"}`, err: "base64"},
 	{format: "json", text: "{\"a\": 1,\n\"b\": \"hunter2", err: "line 2: invalid JSON"},
 	{format: "json", text: `{"a": 1} {"b": 2}`, err: "invalid JSON"},
@@ -151,9 +167,17 @@ var documents = []struct {
 	{format: "yaml", text: "a: 1\na: 2\n", err: `duplicate key "a"`},
 	{format: "yaml", text: "a: 1\n---\nb: 2\n", err: "line 2: a second YAML document"},
 	{format: "yaml", text: "  a: 1\nb: 2\n", err: "yaml: "},
-	{format: "yaml", text: "a: &a {x: 1}\nb: {<<: *a}\n", err: "aliases of maps"},
-	{format: "yaml", text: "a: &a {x: *a}\n", err: "aliases of maps"},
-	{format: "yaml", text: "a: {<<: {x: 1}}\n", err: "merge keys"},
+	{format: "yaml", text: "a: [1.10, '1', 007, no, true, null, ~, !!str 2, <&>, !!binary /wA=]", want: values{"a": `[1.10,"1","007","no",true,null,"~","2","<&>","$base64:/wA="]`}},
+	{format: "yaml", text: "m: &m {x: 1}\nl: &l\n- z:\n  <<: *m\n- []\nk: *l\nn: *m", want: values{"m/x": "1", "n/x": "1", "l": `[{"z":null,"x":1},[]]`, "k": `[{"z":null,"x":1},[]]`}},
+	{format: "yaml", text: "m: {own: 1}\n<<: [{x: 1, m: {hidden: 1}}, {x: 2, y: 2, <<: {z: 3}}]", want: values{"m/own": "1", "x": "1", "y": "2", "z": "3"}},
+	{format: "yaml", text: "<<: {x: 1, y: 1}\n<<: {x: 2}", want: values{"x": "2", "y": "1"}},
+	{format: "yaml", text: "<<: text\na: {'<<': {x: 1}}", want: values{"<<": "text", "a/<</x": "1"}},
+	{format: "yaml", text: "<<: [hunter2]", err: "takes a map"},
+	{format: "yaml", text: "a: &a {x: *a}\n", err: "contains itself"},
+	{format: "yaml", text: "a: &a [*a]\n", err: "contains itself"},
+	{format: "yaml", text: "a: &a {<<: *a}\n", err: "contains itself"},
+	{format: "yaml", text: "a: [{x: 1, x: 2}]", err: `duplicate key "x"`},
+	{format: "yaml", text: "a: !reference [hunter2]", err: "tags are not supported"},
 	{format: "yaml", text: "a: &hunter2\n", err: "only an anchor"},
 	{format: "yaml", text: "a: !hunter2\n", err: "tags are not supported"},
 	{format: "yaml", text: "a:hunter2\n", err: "not a map"},
@@ -194,6 +218,9 @@ func FuzzRead(tf *testing.F) {
 			if err != nil {
 				continue
 			}
+			if from == "json" && !json.Valid([]byte(textfile.Text([]byte(text)))) {
+				t.Errorf("accepted invalid JSON as %q", want)
+			}
 			for _, to := range []string{"json", "yaml"} {
 				var out bytes.Buffer
 				check(t, Location{Stream, to}.Write(&Set{Values: want}, &out))
@@ -228,7 +255,7 @@ func TestRead_directories(t *testing.T) {
 		"d/..2026/a=1 d/..2026/s/b=2 d/..data>..2026 d/a>..data/a d/s>..data/s x=3": {"a": "1", "s/b": "2"},
 	} {
 		tree(t, words)
-		if got, err := (Location{"d", directory}).Read(nil); err != nil || !maps.Equal(got.Values, want) {
+		if got, err := (Location{"d", directory}).Read(nil, Options{}); err != nil || !maps.Equal(got.Values, want) {
 			t.Errorf("%s: got %q, %v", words, got.Values, err)
 		}
 	}
@@ -248,12 +275,12 @@ func TestRead_directories(t *testing.T) {
 		"other=1":                             "no such file",
 	} {
 		tree(t, words)
-		_, err := Location{"d", directory}.Read(nil)
+		_, err := Location{"d", directory}.Read(nil, Options{})
 		expectError(t, err, want)
 	}
 	tree(t, "d/a=1 d/large=")
 	check(t, os.Truncate("d/large", maxSize+1))
-	_, err := Location{"d", directory}.Read(nil)
+	_, err := Location{"d", directory}.Read(nil, Options{})
 	expectError(t, err, "exceeds 256 MiB")
 }
 
@@ -300,7 +327,7 @@ func TestCollect_failsWithItsScan(t *testing.T) {
 			return kv, nil
 		}
 		return nil, lost
-	})
+	}, Options{})
 	if !errors.Is(err, lost) {
 		t.Errorf("got %v", err)
 	}

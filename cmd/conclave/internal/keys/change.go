@@ -71,12 +71,7 @@ func printDiff(flags *cli.Context, w io.Writer, c revert.Change) error {
 		out = append(out, fmt.Sprintf("    lease: %s -> %s\n", leaseText(from), leaseText(to)))
 	}
 	before, after := valueLines(flags, c.Before), valueLines(flags, c.After)
-	// A final newline is shown, as an empty line, only if it is added or removed.
-	complete := func(lines []string) bool { return lines == nil || len(lines) > 1 && lines[len(lines)-1] == "" }
-	if complete(before) && complete(after) {
-		before, after = before[:max(len(before)-1, 0)], after[:max(len(after)-1, 0)]
-	}
-	for _, line := range revert.Diff(before, after) {
+	for _, line := range visibleDiff(before, after) {
 		text := string(line.Mark) + " " + line.Text
 		if line.Mark == revert.Omitted {
 			text = "..."
@@ -119,11 +114,5 @@ func valueLines(c *cli.Context, kv *mvccpb.KeyValue) []string {
 	if edit.IsBinary(text) {
 		return []string{"(binary, " + fingerprint(kv.Value) + ")"}
 	}
-	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		if !term.IsPrintable(strings.ReplaceAll(line, "\t", "")) {
-			lines[i] = strconv.Quote(line)
-		}
-	}
-	return lines
+	return strings.Split(text, "\n")
 }

@@ -37,15 +37,17 @@ type planJob struct {
 	*session.Session
 	revert.Options
 	cluster *revert.Cluster
-	verb    string         // the name of the command
-	key     string         // the key or prefix, as an argument of revert
-	id      string         // of the plan
-	resume  func() string  // returns the command that continues from the preview
-	result  session.Fields // for JSON
-	values  bool           // whether the list has diffs
-	notes   io.Writer      // for sentences, which must not mix with JSON
-	limit   int            // of keys to list; 0: none
-	listed  int            // keys in the current list, including those beyond the limit
+	verb    string            // the name of the command
+	key     string            // the key or prefix, as an argument of revert
+	id      string            // of the plan
+	resume  func() string     // returns the command that continues from the preview
+	result  session.Fields    // for JSON
+	values  bool              // whether the list has diffs
+	notes   io.Writer         // for sentences, which must not mix with JSON
+	limit   int               // of keys to list; 0: none
+	listed  int               // keys in the current list, including those beyond the limit
+	printed int               // keys of the current list
+	held    []printing.Report // at most limit keys, which endList prints after the deletions
 }
 
 func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) {
@@ -107,7 +109,10 @@ func (j *planJob) compare(ctx context.Context, target revert.Scan) (plan *revert
 	if plan, err = j.cluster.Plan(ctx, j.Options); err != nil {
 		return nil, fmt.Errorf("cannot prepare the %s: %w", j.verb, err)
 	}
-	j.endList()
+	if err := j.endList(); err != nil {
+		plan.Close()
+		return nil, err
+	}
 	return plan, nil
 }
 
@@ -126,34 +131,60 @@ func (j *planJob) describeSkipped(skipped map[revert.Reason]int64) {
 	}
 }
 
-// list prints one key.
+// list adds a key to the current list. Deletions come first, so that the limit does not hide them. JSON, and a list
+// without a limit, which may not fit in memory, stay in the order of the keys.
 func (j *planJob) list(c revert.Change) error {
-	if j.listed++; j.limit > 0 && j.listed > j.limit {
-		return nil
+	j.listed++
+	deletion := c.After == nil && c.Skipped == ""
+	switch {
+	case j.limit > 0 && j.printed == j.limit:
+	case deletion, j.limit == 0, session.WantsJSON(j.CLI):
+		j.printed++
+		return j.Print.Report(j.describe(c))
+	case len(j.held) < j.limit:
+		j.held = append(j.held, j.describe(c))
 	}
+	return nil
+}
+
+func (j *planJob) describe(c revert.Change) printing.Report {
 	verb := "change"
 	if c.Before == nil {
 		verb = "create"
 	} else if c.After == nil {
 		verb = "delete"
 	}
-	fields, line := changeFields(verb, c, j.values), verb+" "+Readable(c.Key)
+	fields, line := changeFields(verb, c, j.values), verb+" "+visibleLine(Readable(c.Key))
 	if c.Skipped != "" {
 		fields["skipped"], line = c.Skipped, fmt.Sprintf("skip   %s (%s)", Readable(c.Key), skipReasons[c.Skipped].text)
 	}
-	return j.Print.Report(printing.Report{Value: fields, Text: func(w io.Writer) error {
-		if _, err := fmt.Fprintln(w, line); err != nil || !j.values || c.Skipped != "" {
+	withDiff := j.values && c.Skipped == ""
+	if !withDiff {
+		c = revert.Change{} // so that a held report does not keep the values
+	}
+	return printing.Report{Value: fields, Text: func(w io.Writer) error {
+		if _, err := fmt.Fprintln(w, line); err != nil || !withDiff {
 			return err
 		}
 		return printDiff(j.CLI, w, c)
-	}})
+	}}
 }
 
-func (j *planJob) endList() {
-	if j.limit > 0 && j.listed > j.limit {
-		fmt.Fprintf(j.notes, "... and %d more; --limit 0 lists all\n", j.listed-j.limit)
+func (j *planJob) endList() error {
+	for _, report := range j.held {
+		if j.printed == j.limit {
+			break
+		}
+		j.printed++
+		if err := j.Print.Report(report); err != nil {
+			return err
+		}
 	}
-	j.listed = 0
+	if j.listed > j.printed {
+		fmt.Fprintf(j.notes, "... and %d more; --limit 0 lists all\n", j.listed-j.printed)
+	}
+	j.listed, j.printed, j.held = 0, 0, nil
+	return nil
 }
 
 func (j *planJob) apply(plan *revert.Plan) error {
@@ -167,7 +198,7 @@ func (j *planJob) apply(plan *revert.Plan) error {
 	}
 	result, err := plan.Apply(ctx, func(done int64) { bar.Update(done, plan.Writes()) })
 	bar.Done()
-	j.endList()
+	err = cmp.Or(err, j.endList())
 	fmt.Fprintf(j.notes, "Created %d, changed %d and deleted %s.\n", result.Created, result.Changed, printing.Count(result.Deleted, "key"))
 	if result.Missed > 0 {
 		j.describeSkipped(result.Skipped)
