@@ -19,8 +19,8 @@ var maskedUnits = strings.Fields(`systemd-sysctl.service systemd-binfmt.service 
 	sys-kernel-debug.mount sys-kernel-tracing.mount getty.target console-getty.service fstrim.timer apt-daily.timer
 	apt-daily-upgrade.timer docker.service docker.socket containerd.service`)
 
-// engineFolders, in /var/lib, are outside of the host's overlay, because engines keep overlays in them.
-var engineFolders = []string{"docker", "containerd", "kubelet"}
+// engineFolders, in /var/lib, are outside of the host's overlay, because engines keep overlays or databases in them.
+var engineFolders = []string{"docker", "containerd", "kubelet", "volumes"}
 
 // bootScript is a host's first process. Engines need shared mounts, and the settings of the host's own network.
 const bootScript = `

@@ -6,9 +6,9 @@
 // network. Everything is removed afterwards, also after a timeout or an interrupt. If the machine refuses any of
 // this, the tests fail.
 //
-// `make runtimes` runs all tests, as root. Each of them can also run alone:
+// `make runtimes kubelet kubelet-load` runs all tests, as root. Each of them can also run alone:
 //
-//	go test -C test/external/runtimes/kubelet -v -timeout 0 -run TestChart_scale . -runtimes -hold 10m
+//	go test -C test/external/runtimes/kubelet -v -timeout 0 -run TestChart/lifeCycle . -runtimes -hold 10m
 //
 // The flag -hold keeps the hosts of a failed test, and prints the command that enters them. The tests build a
 // release of the checkout, unless -dist names the folder of a release or -binary a statically linked conclave.

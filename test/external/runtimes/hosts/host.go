@@ -30,6 +30,7 @@ type Host struct {
 
 	t       testing.TB
 	dir     string // the bundle
+	profile string // runs before each script
 	systemd bool
 	init    *os.Process // nil while the host is stopped
 }
@@ -137,11 +138,16 @@ func (h *Host) inspect() {
 	logs, _ := h.Try(script)
 	h.t.Logf("logs of %s:\n%s", h.Name, logs)
 	if *hold > 0 {
-		namespace, _ := os.Readlink("/proc/self/ns/pid")
-		h.t.Logf("to enter %s: nsenter --all --target $(lsns -no PID %s | head -1) %s",
-			h.Name, strings.Trim(namespace, "pid:[]"), strings.Join(runc("exec", "-t", h.id(), "bash"), " "))
-		time.Sleep(*hold)
+		h.Hold(*hold)
 	}
+}
+
+// Hold prints the command that enters the host, and waits.
+func (h *Host) Hold(duration time.Duration) {
+	namespace, _ := os.Readlink("/proc/self/ns/pid")
+	h.t.Logf("to enter %s: nsenter --all --target $(lsns -no PID %s | head -1) %s",
+		h.Name, strings.Trim(namespace, "pid:[]"), strings.Join(runc("exec", "-t", h.id(), "bash"), " "))
+	time.Sleep(duration)
 }
 
 func (h *Host) id() string { return filepath.Base(h.dir) }

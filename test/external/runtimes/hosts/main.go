@@ -31,15 +31,16 @@ func work(elements ...string) string {
 func parentCgroup() string { return filepath.Base(work()) }
 
 // Main is the TestMain of a package that starts hosts. It runs the tests in a child process with new namespaces,
-// so that the kernel removes their processes, mounts and links however they exit.
-func Main(m *testing.M) {
+// so that the kernel removes their processes, mounts and links however they exit. The downloads run before that,
+// while there is a network.
+func Main(m *testing.M, downloads ...func() error) {
 	flag.Parse()
 	var err error
 	switch {
 	case !*enabled:
 		m.Run()
 	case os.Getenv(workVariable) == "":
-		err = supervise()
+		err = supervise(downloads)
 	default:
 		if err = createBridge(); err == nil {
 			m.Run()
@@ -52,7 +53,7 @@ func Main(m *testing.M) {
 }
 
 // supervise prepares what needs the network, runs the tests, and removes their files and cgroups.
-func supervise() (err error) {
+func supervise(downloads []func() error) (err error) {
 	unshare := []string{"unshare", "--mount", "--net", "--pid", "--mount-proc", "--kill-child"}
 	if _, err := run(append(unshare, "runc", "--version")...); err != nil {
 		return fmt.Errorf("the suite needs Linux, root, runc and the permission to create namespaces: %w", err)
@@ -66,6 +67,11 @@ func supervise() (err error) {
 	defer func() { err = errors.Join(err, removeCgroups(filepath.Base(dir)), os.RemoveAll(dir)) }()
 	if err := prepareFolders(dir); err != nil {
 		return err
+	}
+	for _, download := range downloads {
+		if err := download(); err != nil {
+			return err
+		}
 	}
 	argv := slices.Concat([]string{"--pdeathsig=KILL"}, unshare, os.Args)
 	tests := exec.CommandContext(ctx, "setpriv", argv...)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"testing"
 	"time"
 )
 
@@ -13,8 +14,16 @@ const commandTimeout = 15 * time.Minute
 // command returns the command that runs a bash script as root in /root. The script stops at its first error.
 func (h *Host) command(script string, args ...string) *exec.Cmd {
 	argv := runc("exec", h.id(), "timeout", "--verbose", "--kill-after=10", fmt.Sprint(commandTimeout.Seconds()),
-		"bash", "-e", "-o", "pipefail", "-c", script, "bash")
+		"bash", "-e", "-o", "pipefail", "-c", h.profile+script, "bash")
 	return exec.Command(argv[0], append(argv[1:], args...)...)
+}
+
+// Session lets a subtest use the running host, which it must not stop. Each of its scripts begins with profile.
+func (h *Host) Session(t testing.TB, profile string) *Host {
+	session := *h
+	session.t = t
+	session.profile = profile + "\n"
+	return &session
 }
 
 // Try runs a bash script, and returns its standard output. The error includes its standard error.

@@ -1,0 +1,19 @@
+#!/bin/bash
+# volumes.sh COUNT: creates local PersistentVolumes. Each is bound only once, so a new claim is empty.
+set -euo pipefail
+
+for i in $(seq "$1"); do
+	mkdir "/var/lib/volumes/$i"
+	cat <<EOF
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: local-$i}
+spec:
+  capacity: {storage: 10Gi}
+  accessModes: [ReadWriteOnce]
+  local: {path: /var/lib/volumes/$i}
+  nodeAffinity:
+    required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: Exists}]}]}
+EOF
+done | kubectl create -f -
