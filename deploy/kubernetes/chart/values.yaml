@@ -92,7 +92,7 @@ podAnnotations: {}
 # The same for the chart's Jobs and CronJobs: for example, resources in a namespace with a
 # ResourceQuota, or an annotation that turns off a sidecar.
 jobs:
-  resources: {}
+  resources: {} # if empty, a request of 100m CPU, so that a Job does not time out on a busy node
   podAnnotations: {}
 
 # These apply to all pods.

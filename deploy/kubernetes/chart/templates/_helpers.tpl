@@ -164,9 +164,8 @@ spec:
     - name: {{ index . 2 }}
       {{- include "conclave.container" $top | nindent 6 }}
       workingDir: / # only user 65532 can enter the image's working directory
-      {{- with $jobs.resources }}
-      resources: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- /* Not in values.yaml, where Helm would merge the request with a lower limit. */}}
+      resources: {{- $jobs.resources | default (dict "requests" (dict "cpu" "100m")) | toYaml | nindent 8 }}
 {{- end }}
 
 {{/* Not empty if the chart's Jobs can connect as an administrator. */}}
