@@ -90,24 +90,46 @@
 
 - name: deploy-test
   group: interop
-  about: The Kubernetes, container and firewall files in deploy (root)
+  about: An API server validates the chart; kubeadm with several nodes; the firewall rules (root)
   run: |
+    make interop-programs
     kubernetes=$(.ci/tool kubernetes)
-    .ci/install runc umoci skopeo podman
+    .ci/install runc umoci skopeo
     KUBERNETES="$kubernetes" go test -C test/external/deploy -timeout 30m ./...
   check: {lane: waits, limit: 30m}
 
 - name: runtimes
   group: interop
-  about: The images, Compose files, units and chart on real Docker, systemd and Kubernetes; RUN selects tests (root)
+  about: The images, Compose files and units on real Docker and systemd; RUN selects tests (root)
   run: |
     make interop-programs
     .ci/install runc mmdebstrap debian-archive-keyring skopeo podman
     .ci/tool seaweedfs
-    go test -C test/external/runtimes -p 1 -timeout 80m -run "$RUN" ./... -args -runtimes
+    go test -C test/external/runtimes -p 1 -timeout 35m -run "$RUN" ./hosts ./engines -args -runtimes
   sizes: {RUN: .}
-  # It measures how long clients wait, and overloads the members, so it runs alone.
-  check: {lane: first, limit: 90m}
+  # Its containers get little CPU beside other suites, so it runs alone.
+  check: {lane: first, limit: 45m}
+
+- name: kubelet
+  group: interop
+  about: The chart and the replacement of kubeadm's etcd on a real Kubernetes node; RUN selects tests (root)
+  run: |
+    make interop-programs
+    .ci/install runc mmdebstrap debian-archive-keyring
+    go test -C test/external/runtimes/kubelet -timeout 35m -parallel 4 -run "$RUN" -skip '^TestLoad$' . -args -runtimes
+  sizes: {RUN: .}
+  # The node keeps two processors busy, so it runs alone.
+  check: {lane: first, limit: 45m}
+
+- name: kubelet-load
+  group: interop
+  about: On a real Kubernetes node, upgrades do not stall clients, and overload kills no pod with 512 MiB (root)
+  run: |
+    .ci/install runc mmdebstrap debian-archive-keyring
+    go test -C test/external/runtimes/kubelet -timeout 30m -run '^TestLoad$' . -args -runtimes -upgrades $UPGRADES
+  sizes: {UPGRADES: 5}
+  # It measures how long clients wait, so it runs alone.
+  check: {lane: first, limit: 40m}
 
 - name: packages
   group: interop

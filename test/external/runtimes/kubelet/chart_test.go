@@ -81,17 +81,18 @@ func withoutAutopilot(r *release) {
 	for range 2 {
 		r.upgrade(clientSecret + "--set replicas=5")
 		r.awaitMembers(5)
+		clients := r.connect(3)
 		r.expect(r.admin+conclave+`--discovery-srv conclave-peers.$NAMESPACE.svc.cluster.local endpoint health 2>&1 |
 			grep -c 'is healthy'`, "5")
-		r.upgrade("--set replicas=3")
+		r.writeDuring(clients, func() { r.upgrade("--set replicas=3") })
 		r.awaitMembers(3)
 	}
 
 	r.Run(`cp deploy/monitoring/alerts.yaml .
 		sed 's/role: pod/{&, kubeconfig_file: kubeconfig}/' deploy/monitoring/prometheus-kubernetes.yaml >prometheus.yml`)
 	r.Daemon("prometheus", "prometheus --web.listen-address=127.0.0.1:9090")
-	r.Until(timeout, `promtool query instant http://127.0.0.1:9090 \
-		"sum(etcd_server_has_leader{job='conclave', instance=~'$NAMESPACE/conclave-[0-9]'})" | grep '=> 3 '`)
+	r.Until(timeout, `curl -fsS 127.0.0.1:9090/api/v1/query --data-urlencode \
+		"query=sum(etcd_server_has_leader{job='conclave', instance=~'$NAMESPACE/conclave-[0-9]'})" | grep '"3"]'`)
 }
 
 // backupsToClaim are the values for backups to the claim of testdata/backup-claim.yaml.

@@ -22,7 +22,19 @@ func (r *release) clientTLS(user string) *tls.Config {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(bundle)
-	return &tls.Config{ServerName: "conclave", RootCAs: roots, Certificates: []tls.Certificate{pair}}
+	return &tls.Config{
+		Certificates: []tls.Certificate{pair},
+		// etcd's client would replace ServerName with the address, which is not in the certificate.
+		InsecureSkipVerify: true,
+		VerifyConnection: func(state tls.ConnectionState) error {
+			options := x509.VerifyOptions{DNSName: "conclave", Roots: roots, Intermediates: x509.NewCertPool()}
+			for _, issuer := range state.PeerCertificates[1:] {
+				options.Intermediates.AddCert(issuer)
+			}
+			_, err := state.PeerCertificates[0].Verify(options)
+			return err
+		},
+	}
 }
 
 // connect returns n of etcd's clients for the Service, with their default retries and backoff.
@@ -60,7 +72,7 @@ func (r *release) writeDuring(clients []*clientv3.Client, action func()) (longes
 	action()
 	for i := range writers { // so that a wait that has not ended counts too
 		if err := load.Write(r.t.Context(), i); err != nil {
-			r.t.Errorf("client %d cannot write afterwards: %v", i, err)
+			r.t.Fatalf("client %d cannot write afterwards: %v", i, err)
 		}
 	}
 	load.Stop()

@@ -120,7 +120,8 @@ func (r *release) upgrade(flags string) string {
 // uninstall waits until the members have stopped.
 func (r *release) uninstall(name string) {
 	r.t.Helper()
-	r.Run("helm uninstall --wait --cascade=foreground " + name)
+	r.Run("helm uninstall " + name)
+	r.Run("kubectl wait --for=delete pods -l app.kubernetes.io/name=conclave --timeout=5m")
 }
 
 func (r *release) url(host string) string {

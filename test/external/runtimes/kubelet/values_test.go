@@ -36,7 +36,7 @@ func unusualValues(r *release) {
 	r.Run("conclave cluster-secret new --out cluster.secret; kubectl create secret generic 100 --from-file=cluster.secret")
 	r.Run("helm install " + name + " " + chart + " -f values.yaml" + small + wait)
 	r.runBackup()
-	r.Until(timeout, "kubectl exec "+name+"-0 -- conclave snapshot take")
+	r.Until(timeout, "kubectl exec "+name+"-0 -- conclave status | grep 'Backup: *restorable'")
 
 	r.Run("helm upgrade " + name + " " + chart + " --reuse-values --set auth.user=root,auth.prefix=" + wait)
 	users := "kubectl exec " + name + "-0 -- conclave user list"
