@@ -8,6 +8,7 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/lategc"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
@@ -43,6 +44,8 @@ func paceCollector(ctx context.Context, memory *budget.Budget) {
 	}
 	paces, percent := os.Getenv("GOGC") == "", 100
 	if paces {
+		lategc.End()
+		runtime.GC() // the live heap is unknown before the first collection
 		defer debug.SetGCPercent(100)
 	}
 	collected := make(chan struct{}, 1)

@@ -13,6 +13,7 @@
 //   - commands lists the commands, most of which are grouped by noun under internal;
 //   - printing has one file for each output format;
 //   - dev runs the processes of a local cluster;
+//   - internal/lategc saves short commands a garbage collection;
 //   - exit, typed and globals are shared by all of them.
 //
 // The package must not know about consensus, certificates or storage. The server's goroutines wait for

@@ -56,13 +56,10 @@ func (u unset) Run() int {
 	return testkit.RunParallel(u.M, 3)
 }
 
-// lateGC saves a quarter of the CPU time of a short command, whose initialization would start a collection.
-const lateGC = "GOGC=400"
-
 // childEnv returns a minimal environment for a child process. GORACE makes the child report data
 // races where .ci/race finds them.
 func childEnv(extra ...string) []string {
-	return append([]string{"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE"), lateGC}, extra...)
+	return append([]string{"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE")}, extra...)
 }
 
 var longRunning = regexp.MustCompile(`/(follow|mirror|proxy|dns|discovery|leases)`)
@@ -89,7 +86,7 @@ func runScripts(t *testing.T, files []string) {
 	testscript.Run(t, testscript.Params{
 		Files: files,
 		Setup: func(env *testscript.Env) error {
-			env.Vars = append(env.Vars, "HOME="+env.WorkDir, lateGC)
+			env.Vars = append(env.Vars, "HOME="+env.WorkDir)
 			return nil
 		},
 		Condition: func(name string) (bool, error) {

@@ -73,9 +73,15 @@ func givenFlags(c *cli.Context, names []string) (out []string) {
 	return out
 }
 
-func isGlobal(name string) bool {
-	return slices.ContainsFunc(globals.Flags(), func(f cli.Flag) bool { return f.Names()[0] == name })
-}
+// globalNames are the long names of the global flags. urfave/cli runs a regular expression each time it returns one.
+var globalNames = func() (names []string) {
+	for _, f := range globals.Flags() {
+		names = append(names, f.Names()[0])
+	}
+	return names
+}()
+
+func isGlobal(name string) bool { return slices.Contains(globalNames, name) }
 
 // unreadVariables returns the server's variables that a user would expect to apply to a command
 // that works on a member's files. Variables of client flags are not reported: a shell has them

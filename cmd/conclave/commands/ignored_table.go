@@ -25,8 +25,8 @@ func (u unused) appliesTo(path string) bool {
 
 // connectionFlags returns the global flags that configure a connection, without the given ones.
 func connectionFlags(except ...string) (out []string) {
-	for _, f := range globals.Flags() {
-		if name := f.Names()[0]; name != "write-out" && name != "hex" && !slices.Contains(except, name) {
+	for _, name := range globalNames {
+		if name != "write-out" && name != "hex" && !slices.Contains(except, name) {
 			out = append(out, name)
 		}
 	}

@@ -37,9 +37,11 @@ func Known(name string) bool {
 // Named finds a flag: one that has an effect here, one of etcd's that changes nothing or is
 // refused, one that etcd itself ignores, or one of earlier versions of etcd.
 func Named(name string) (Flag, bool) {
-	for _, f := range slices.Concat(Flags(), idleFlags) {
-		if f.Name == name {
-			return f, true
+	for _, flags := range [][]Flag{Flags(), idleFlags} {
+		for i := range flags {
+			if flags[i].Name == name {
+				return flags[i], true
+			}
 		}
 	}
 	for _, r := range refusedFlags {
