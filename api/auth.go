@@ -2,13 +2,13 @@ package api
 
 import (
 	"context"
-	"net/netip"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/peer"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/internal/base/slots"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
@@ -133,23 +133,11 @@ func (s authService) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRev
 	return relay.ChangeAuth(ctx, s.relay, pb.Auth_RoleRevokePermission_FullMethodName, r, s.UserBackend.RoleRevokePermission)
 }
 
-// customerPrefix is the length of the IPv6 prefix that a provider's customer usually gets, in bits.
-const customerPrefix = 64
-
-// sourceOf returns the source of a call: an IPv4 address, the network of an IPv6 address, or "" for a
-// local socket.
+// sourceOf returns the source of a call, or "" if it has no address.
 func sourceOf(ctx context.Context) string {
 	p, ok := peer.FromContext(ctx)
-	if !ok || p.Addr == nil {
+	if !ok {
 		return ""
 	}
-	from, err := netip.ParseAddrPort(p.Addr.String())
-	if err != nil {
-		return ""
-	}
-	addr := from.Addr().Unmap().WithZone("")
-	if addr.Is6() {
-		return netip.PrefixFrom(addr, customerPrefix).Masked().String()
-	}
-	return addr.String()
+	return slots.SourceOf(p.Addr)
 }

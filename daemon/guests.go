@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -39,8 +40,9 @@ func (sec *security) newJoins() *pki.Joins {
 		Ask: func(ctx context.Context, member uint64, request []byte) ([]byte, error) {
 			return sec.mesh.Call(ctx, member, kindJoin, request)
 		},
-		Record: sec.recordJoin,
-		Login:  sec.logins.Login,
+		Record:  sec.recordJoin,
+		Login:   sec.logins.Login,
+		Crowded: listener.Crowded,
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/slots"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -34,12 +35,13 @@ const (
 
 // Joins issues certificates to holders of join tokens.
 type Joins struct {
-	r      *Renewer
-	o      JoinsOptions
-	log    zerolog.Logger
-	busy   chan struct{} // has an element for each request with a join token
-	logins chan struct{} // the same for OIDC tokens, so that a flood of those cannot keep members from joining
-	own    atomic.Pointer[joinOwn]
+	r        *Renewer
+	o        JoinsOptions
+	log      zerolog.Logger
+	busy     chan struct{} // has an element for each request with a join token
+	logins   *slots.Pool   // for OIDC tokens, so that a flood of those cannot keep members from joining
+	refusals *slots.Pool   // has one slot
+	own      atomic.Pointer[joinOwn]
 }
 
 // joinOwn is a certificate of the newest client CA that is shown only to holders of tokens.
@@ -59,12 +61,15 @@ type JoinsOptions struct {
 	Record func(ctx context.Context, remote net.Addr, req *pb.JoinRequest, answer func() *pb.JoinResponse) *pb.JoinResponse
 	// Login answers a request with an OIDC token. If it is nil, such requests are refused.
 	Login func(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse
+	// Crowded reports whether a connection could keep other clients from connecting. Its refusal is then
+	// not delayed. It may be nil.
+	Crowded func(net.Conn) bool
 }
 
 // Joins returns the service of join tokens on this member's CAs.
 func (r *Renewer) Joins(o JoinsOptions) *Joins {
 	log := r.o.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}) // the callers are not authenticated
-	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins), logins: make(chan struct{}, maxJoins)}
+	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins), logins: slots.New(maxJoins), refusals: slots.New(1)}
 }
 
 // TLS returns the settings of a connection for JoinProtocol. The member presents its server certificate
@@ -119,7 +124,7 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, members bool) {
 		return // a malformed request gets no response
 	}
 	if len(req.GetCheck()) > 0 || req.GetIdToken() != "" {
-		_ = joinwire.Write(conn, j.serveLogin(ctx, conn.RemoteAddr(), req, members))
+		_ = joinwire.Write(conn, j.serveLogin(ctx, conn, req, members))
 		return
 	}
 	select {

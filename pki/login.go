@@ -7,10 +7,19 @@ import (
 	"net"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/slots"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/ledger"
+)
+
+const (
+	// refusalInterval is the time between two refusals of OIDC tokens.
+	refusalInterval = 50 * time.Millisecond
+	// maxRefusalDelay is below the default timeout of a command, so that its user still sees the refusal.
+	maxRefusalDelay = 4 * time.Second
 )
 
 // loginCluster is a Cluster that knows its users. Any other Cluster rejects the certificates from logins.
@@ -21,7 +30,7 @@ type loginCluster interface {
 
 // serveLogin answers a request with an OIDC token, or a check of a certificate that was issued for one. The
 // reason for a refusal goes to the logs, and not to the caller.
-func (j *Joins) serveLogin(ctx context.Context, remote net.Addr, req *pb.JoinRequest, members bool) *pb.JoinResponse {
+func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinRequest, members bool) *pb.JoinResponse {
 	switch box := j.r.cluster.Load(); {
 	case members:
 		return deny("this is a peer port: specify a client URL")
@@ -33,22 +42,39 @@ func (j *Joins) serveLogin(ctx context.Context, remote net.Addr, req *pb.JoinReq
 	case !hasLevel(*box, ledger.LoginLevel): // the leader may not know logins
 		return elsewhere("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
 	}
-	select {
-	case j.logins <- struct{}{}:
-		defer func() { <-j.logins }()
-	case <-time.After(queueTimeout):
+	remote := conn.RemoteAddr()
+	queued, cancel := context.WithTimeout(ctx, queueTimeout)
+	defer cancel()
+	if j.logins.Acquire(queued, slots.SourceOf(remote)) != nil {
 		return elsewhere("the member is busy with other logins")
 	}
 	resp := j.o.Record(ctx, remote, req, func() *pb.JoinResponse { return j.forward(ctx, req, false) })
+	j.logins.Release()
 	login := resp.GetLogin()
 	if resp.GetRefusal() != "" {
 		j.log.Warn().Strs("claims", login.GetClaims()).Str("refusal", resp.GetRefusal()).Stringer("remote-addr", remote).Msg("refused a login")
 	}
 	if len(login.GetReasons()) > 0 {
+		j.delayRefusal(ctx, conn)
 		resp = deny("the cluster refused the token")
 	}
 	resp.Login = new(pb.LoginResult)
 	return resp
+}
+
+// delayRefusal slows down clients that send bad tokens in a loop. Most of the cost of a token is its TLS
+// handshake, which is over before the member sees it, so only a late response saves work. The delay follows
+// the decision, so it never applies to a valid token from the same address.
+func (j *Joins) delayRefusal(ctx context.Context, conn net.Conn) {
+	if j.o.Crowded != nil && j.o.Crowded(conn) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxRefusalDelay)
+	defer cancel()
+	if j.refusals.Acquire(ctx, slots.SourceOf(conn.RemoteAddr())) == nil {
+		wait.For(ctx, refusalInterval)
+		j.refusals.Release()
+	}
 }
 
 // isCurrent reports whether a certificate (DER) from a login needs no replacement before it is due.

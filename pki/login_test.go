@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/slots"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -273,18 +274,15 @@ func TestLogin_notServed(t *testing.T) {
 func TestLogin_separateSlots(t *testing.T) {
 	b := newLoginBed(t, 1)
 	j := b.joins[0]
-	fill := func(slots chan struct{}) {
-		for range maxJoins {
-			slots <- struct{}{}
-		}
+	for range maxJoins {
+		j.busy <- struct{}{}
 	}
-	fill(j.busy)
 	cert := b.login()
 	join, err := b.clientToken().request(pkitest.NewKey(t))
 	must(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		j := b.members[0].Joins(j.o) // its channels belong to the fake clock
-		fill(j.logins)
+		j.logins = slots.New(0)
 		if _, resp := exchange(t, j, &pb.JoinRequest{IdToken: "pod"}, false); !resp.GetElsewhere() || !strings.Contains(resp.GetRefusal(), "busy") {
 			t.Errorf("a login without a slot: %v", resp)
 		}
@@ -293,7 +291,7 @@ func TestLogin_separateSlots(t *testing.T) {
 		}
 	})
 	j = b.members[0].Joins(j.o)
-	fill(j.logins)
+	j.logins = slots.New(0)
 	if _, resp := exchange(t, j, join, false); resp.GetRefusal() != "" {
 		t.Errorf("a join token during a flood of logins: %v", resp)
 	}

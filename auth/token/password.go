@@ -12,6 +12,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/slots"
 )
 
 // The default and the bounds of --bcrypt-cost. Each step doubles the time of a check.
@@ -37,7 +38,7 @@ var (
 // that one with many logins does not block the others.
 type Passwords struct {
 	cost   int
-	slots  *slots
+	slots  *slots.Pool
 	nobody []byte // see there
 }
 
@@ -45,7 +46,7 @@ type Passwords struct {
 func NewPasswords(cost int) *Passwords {
 	return &Passwords{
 		cost:   cost,
-		slots:  newSlots(max(1, runtime.GOMAXPROCS(0)/2)),
+		slots:  slots.New(max(1, runtime.GOMAXPROCS(0)/2)),
 		nobody: nobody(cost),
 	}
 }
@@ -93,10 +94,13 @@ func (p *Passwords) Check(ctx context.Context, hash []byte, password string) (ok
 
 // inSlot runs f when it is the turn of the caller's source.
 func (p *Passwords) inSlot(ctx context.Context, f func() error) error {
-	if err := p.slots.acquire(ctx, auth.SourceOf(ctx)); err != nil {
+	switch err := p.slots.Acquire(ctx, auth.SourceOf(ctx)); {
+	case errors.Is(err, slots.ErrBusy):
+		return ErrBusy
+	case err != nil:
 		return err
 	}
-	defer p.slots.release()
+	defer p.slots.Release()
 	return f()
 }
 

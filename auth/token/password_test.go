@@ -4,12 +4,17 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/slots"
 )
 
 func hashOf(t *testing.T, p *Passwords, password string) []byte {
@@ -62,17 +67,31 @@ func TestPasswords_nobodyCostsTheSame(t *testing.T) {
 	}
 }
 
+// occupy takes all slots away, and fills the queue of the source "" until the test ends.
+func occupy(t *testing.T, p *Passwords) {
+	p.slots = slots.New(0)
+	var waiting sync.WaitGroup
+	t.Cleanup(waiting.Wait)
+	var full atomic.Bool
+	for !full.Load() {
+		waiting.Go(func() {
+			_ = p.slots.Acquire(t.Context(), "")
+			full.Store(true)
+		})
+		runtime.Gosched()
+	}
+}
+
 func TestPasswords_bounds(t *testing.T) {
 	p := NewPasswords(MinCost)
-	p.slots.free = 0
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-	defer cancel()
-	if _, err := p.Check(ctx, nil, "x"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("while others are checked: %v", err)
-	}
-	p.slots.waiting = maxWaiting
+	occupy(t, p)
 	if _, err := p.Check(t.Context(), nil, "x"); !errors.Is(err, ErrBusy) {
 		t.Errorf("while too many wait: %v", err)
+	}
+	ctx, cancel := context.WithTimeout(auth.WithSource(t.Context(), "10.0.0.1"), 10*time.Millisecond)
+	defer cancel()
+	if _, err := p.Check(ctx, nil, "x"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("another source must wait for its turn: %v", err)
 	}
 }
 
@@ -102,7 +121,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 	if n != 1 {
 		t.Errorf("50 logins at once got %d tokens", n)
 	}
-	p.slots.free, p.slots.waiting = 0, maxWaiting // no password can be checked any more
+	occupy(t, p) // no password can be checked any more
 	enter := func(user string, hash []byte, password string) error {
 		login, err := l.Enter(t.Context(), user, hash, password)
 		if login != nil {

@@ -275,6 +275,7 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 	}
 	c.tls.Store(&state)
 	if a.extra != nil && state.NegotiatedProtocol == a.extra.Protocol {
+		c.crowded = a.crowded()
 		a.extra.Serve(t)
 		return nil, nil, errServed
 	}

@@ -55,6 +55,7 @@ type conn struct {
 	tls      atomic.Pointer[tls.ConnectionState] // nil until a TLS handshake is complete
 
 	buffersCounted sync.Once
+	crowded        bool         // see Crowded
 	handshaking    bool         // TLS
 	sinceTurn      atomic.Int64 // bytes read; see turnstile
 

@@ -135,9 +135,15 @@ func (p *pool) addMemory(c *conn, n int64) {
 
 func (p *pool) probeLimit() int { return min(max(p.size/16, 1), maxProbes) }
 
-func (p *pool) establishedLimit() int {
-	forHandshakes := min(p.size/8, 1024)
-	return p.size - forHandshakes - p.probeLimit()
+func (p *pool) handshakeReserve() int { return min(p.size/8, 1024) }
+
+func (p *pool) establishedLimit() int { return p.size - p.handshakeReserve() - p.probeLimit() }
+
+// crowded reports whether handshakes use more than half of the descriptors that are reserved for them.
+func (p *pool) crowded() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.handshakes.len > p.handshakeReserve()/2
 }
 
 // establish gives a connection a free place after its handshake, or returns what is lacking.

@@ -1,6 +1,8 @@
 package listener
 
 import (
+	"crypto/tls"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -80,6 +82,20 @@ func (a *acceptor) reserveSlot(c *conn) bool {
 			return false
 		}
 	}
+}
+
+// Crowded reports whether more than half of the slots were taken when ExtraProtocol.Serve got a connection.
+// Serve should then return as soon as it can, because the connection keeps its slot.
+func Crowded(served net.Conn) bool {
+	if t, ok := served.(*tls.Conn); ok {
+		served = t.NetConn()
+	}
+	c, ok := served.(*conn)
+	return ok && c.crowded
+}
+
+func (a *acceptor) crowded() bool {
+	return int(a.slotsTaken.Load()) > a.slots/2 || a.mux.pool.crowded()
 }
 
 // takeStalled removes and returns the pending connection that has been stalled longest, or nil.

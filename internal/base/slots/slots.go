@@ -1,7 +1,8 @@
-package token
+package slots
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 )
@@ -12,9 +13,12 @@ const (
 	maxWaitingOfOne = maxWaiting / 4
 )
 
-// slots bounds how many passwords are checked at once. Waiting callers are served round-robin by source, so a
+// ErrBusy means that too many callers are waiting for a slot.
+var ErrBusy = errors.New("too many callers are waiting")
+
+// A Pool bounds how many callers work at once. Waiting callers are served round-robin by source, so a
 // source with many requests delays each other source by only one of them.
-type slots struct {
+type Pool struct {
 	mu      sync.Mutex
 	free    int
 	waiting int
@@ -22,13 +26,14 @@ type slots struct {
 	sources []string                   // those that wait, in the order of their turns
 }
 
-func newSlots(n int) *slots {
-	return &slots{free: n, queues: make(map[string][]chan struct{})}
+// New returns a Pool of n slots.
+func New(n int) *Pool {
+	return &Pool{free: n, queues: make(map[string][]chan struct{})}
 }
 
-// acquire waits for a slot for a source. The caller must return it with release. Errors: ErrBusy,
+// Acquire waits for a slot for a source. The caller must return it with Release. Errors: ErrBusy,
 // those of ctx.
-func (p *slots) acquire(ctx context.Context, source string) error {
+func (p *Pool) Acquire(ctx context.Context, source string) error {
 	mine, err := p.acquireOrQueue(source)
 	if mine == nil {
 		return err
@@ -38,14 +43,14 @@ func (p *slots) acquire(ctx context.Context, source string) error {
 		return nil
 	case <-ctx.Done():
 		if !p.leaveQueue(source, mine) {
-			p.release() // it was given meanwhile
+			p.Release() // it was given meanwhile
 		}
 		return ctx.Err()
 	}
 }
 
 // acquireOrQueue takes a free slot, or joins the queue of the source and returns its channel.
-func (p *slots) acquireOrQueue(source string) (mine chan struct{}, err error) {
+func (p *Pool) acquireOrQueue(source string) (mine chan struct{}, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	queue := p.queues[source]
@@ -66,7 +71,7 @@ func (p *slots) acquireOrQueue(source string) (mine chan struct{}, err error) {
 
 // leaveQueue removes a caller that gave up from its queue. It returns false if the caller is not in it
 // any more, because it got a slot.
-func (p *slots) leaveQueue(source string, mine chan struct{}) bool {
+func (p *Pool) leaveQueue(source string, mine chan struct{}) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	queue := p.queues[source]
@@ -84,8 +89,8 @@ func (p *slots) leaveQueue(source string, mine chan struct{}) bool {
 	return true
 }
 
-// release returns a slot, which goes to the source whose turn it is.
-func (p *slots) release() {
+// Release returns a slot, which goes to the source whose turn it is.
+func (p *Pool) Release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.waiting == 0 {
