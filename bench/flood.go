@@ -15,12 +15,13 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// The floods of `bench shares`.
+// The kinds of floods.
 const (
 	floodPuts    = "puts"    // small values
 	floodValues  = "values"  // large values
 	floodRanges  = "ranges"  // all keys in each answer
 	floodWatches = "watches" // of the keys that the others put
+	floodTokens  = "tokens"  // bad logins
 )
 
 // floodAddress is where a flood comes from.
@@ -99,7 +100,11 @@ func runFlood(ctx context.Context, _ []string) error {
 	var work sync.WaitGroup
 	for i := range spec.Clients {
 		work.Go(func() {
-			if spec.Kind == floodWatches {
+			switch spec.Kind {
+			case floodTokens:
+				answered.Add(spec.sendTokens(ctx, certs.tls))
+				return
+			case floodWatches:
 				answered.Add(spec.watch(ctx, conns[i%len(conns)]))
 				return
 			}

@@ -13,7 +13,7 @@ const noBackupOrAudit = "no-backup-or-audit"
 const segmentEvery = 2500 * time.Millisecond
 
 // recommendedRows are the rows of bench report -recommended.
-var recommendedRows = slices.Concat(servingRows, adminRows)
+var recommendedRows = slices.Concat(servingRows, adminRows, commandRows, loginRows)
 
 // servingRows measure the requests of applications.
 var servingRows = []reportRow{

@@ -127,7 +127,11 @@ func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (ans
 		return nil, err
 	}
 	var out, complaint bytes.Buffer
-	cmd := exec.CommandContext(ctx, "nice", "-n", "10", b.self, "flood")
+	niceness := "10"
+	if f.kind == floodTokens { // a handshake costs both sides alike, so a flood that yields could not saturate the members
+		niceness = "0"
+	}
+	cmd := exec.CommandContext(ctx, "nice", "-n", niceness, b.self, "flood")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &out, &complaint
 	cmd.SysProcAttr = testproc.DieWithParent()
 	if err := cmd.Run(); err != nil {
