@@ -20,6 +20,6 @@
 // the Cluster interface, and reads the replicated state as a ledger.View. Package certificate implements a
 // single CA and its certificates.
 //
-// It owns no goroutine. Renewer.Run uses that of its caller until its context ends. TLS callbacks run on the
-// goroutines of their connections.
+// Renewer.Run uses the goroutine of its caller until its context ends. TLS callbacks run on the
+// goroutines of their connections. Joins.Serve owns one more while it delays a refusal.
 package pki

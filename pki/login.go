@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/slots"
@@ -71,9 +72,24 @@ func (j *Joins) delayRefusal(ctx context.Context, conn net.Conn) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxRefusalDelay)
 	defer cancel()
+	defer onClose(conn, cancel)()
 	if j.refusals.Acquire(ctx, slots.SourceOf(conn.RemoteAddr())) == nil {
 		wait.For(ctx, refusalInterval)
 		j.refusals.Release()
+	}
+}
+
+// onClose calls closed when either side closes a connection whose request has been read, or at the latest
+// when stop is called. Afterwards, the connection can only be written to.
+func onClose(conn net.Conn, closed func()) (stop func()) {
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		_, _ = conn.Read(make([]byte, 1))
+		closed()
+	})
+	return func() {
+		_ = conn.SetReadDeadline(time.Unix(1, 0))
+		reading.Wait()
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// connFrom is a connection that has only a remote address, 192.0.2.host.
+// connFrom is a connection from 192.0.2.host.
 type connFrom struct {
 	net.Conn
 	host byte
@@ -23,8 +23,9 @@ func (c connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 
 // floodBed is a member on a fake clock that accepts only the token "good".
 type floodBed struct {
 	*Joins
-	t         *testing.T
-	checkTime time.Duration // of each token
+	t            *testing.T
+	checkTime    time.Duration // of each token
+	disconnected bool          // clients leave after their request
 }
 
 func withFloodBed(t *testing.T, test func(*testing.T, *floodBed)) {
@@ -44,8 +45,12 @@ func withFloodBed(t *testing.T, test func(*testing.T, *floodBed)) {
 
 // send checks the decision about a token, and returns how long it took.
 func (b *floodBed) send(host byte, token string) time.Duration {
+	conn, _ := net.Pipe()
+	if b.disconnected {
+		conn.Close()
+	}
 	began := time.Now()
-	resp := b.serveLogin(b.t.Context(), connFrom{host: host}, &pb.JoinRequest{IdToken: token}, false)
+	resp := b.serveLogin(b.t.Context(), connFrom{conn, host}, &pb.JoinRequest{IdToken: token}, false)
 	if accepted := resp.GetRefusal() == ""; accepted != (token == "good") || resp.GetElsewhere() {
 		b.t.Errorf("token %q: %v", token, resp)
 	}
@@ -89,6 +94,15 @@ func TestLogin_crowdedPortRefusesAtOnce(t *testing.T) {
 		b.o.Crowded = func(net.Conn) bool { return true }
 		if took := b.send(1, "bad"); took != 0 {
 			t.Errorf("the refusal kept its connection for %v", took)
+		}
+	})
+}
+
+func TestLogin_closedConnectionEndsDelay(t *testing.T) {
+	withFloodBed(t, func(t *testing.T, b *floodBed) {
+		b.disconnected = true
+		if took := b.send(1, "bad"); took != 0 {
+			t.Errorf("the refusal kept its closed connection for %v", took)
 		}
 	})
 }
