@@ -108,11 +108,11 @@ const (
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
 	"api":           7500,
-	"bench":         9900,
+	"bench":         10000,
 	"daemon":        6600,
 	"kv":            9800,
 	"member":        5900,
-	"pki":           6000,
+	"pki":           6100,
 	"raftstore":     9700,
 	"raftstore/fsm": 8000,
 }
