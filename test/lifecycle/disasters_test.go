@@ -23,10 +23,13 @@ var (
 )
 
 func (w *world) backUp(string) {
-	b := &backup{cluster: w.cluster.clone(), file: fmt.Sprint("backup", w.newID(), ".db"), writes: w.writers.Acknowledged(), evictions: w.evictions}
+	b := &backup{cluster: w.cluster.clone(), writes: w.writers.Acknowledged(), evictions: w.evictions}
+	b.file = fmt.Sprint(snapshotDir, "/backup", w.newID(), ".db")
+	b.besideOthers = w.backup != nil && (w.backup.diverged || w.backup.besideOthers)
 	for _, h := range w.all((*host).isMember) {
 		b.keys = append(b.keys, h.key)
 	}
+	w.sh("mkdir -p %s", snapshotDir)
 	w.ctl("", "snapshot", "save", b.file)
 	w.backup = b
 }

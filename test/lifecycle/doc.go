@@ -17,6 +17,8 @@
 //     rollback of all disks. Those backups stay untouched.
 //  10. An OIDC token obtains a certificate if and only if a login rule allows it. A narrowed or removed rule
 //     and its certificates stay so, unless a restore or a recovery announced otherwise.
+//  11. --restore-from gives exactly the state of a snapshot file, or of the newest one in a directory, at a
+//     raised revision. It asks before it discards newer backups or keeps the CAs.
 //
 // A sequence that violates an invariant is shrunk, and printed both as steps for -replay and as
 // shell commands.

@@ -27,11 +27,12 @@ const (
 	honest       invariant = "doctor and /readyz fail while clients cannot work"
 	ownCluster   invariant = "no host changes its cluster"
 	copyStops    invariant = "a copy of a member stops, and says what to do"
-	reported     invariant = "status reports what is wrong with discovery"
+	reported     invariant = "status reports what is wrong with discovery or the flags"
 	shipping     invariant = "continuous backup ships every acknowledged write"
 	conflicts    invariant = "the cluster reports a conflict if and only if its store has changes that it lacks"
 	backupsKept  invariant = "the backups of a branch that was left behind stay untouched"
 	asksToChoose invariant = "a restore asks if and only if no branch continues all others"
+	exactState   invariant = "--restore-from gives the state of a snapshot file, at a raised revision"
 	testError    invariant = "the test itself works"
 )
 

@@ -119,6 +119,8 @@ type backup struct {
 	keys      []int           // the members' host keys
 	evictions int
 	diverged  bool // the cluster was restored or recovered since, so it may lack what the backup has
+	// besideOthers says that its directory also has files from before a restore, a recovery or a rollback.
+	besideOthers bool
 }
 
 func (m *model) newID() int {

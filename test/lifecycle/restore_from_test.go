@@ -155,7 +155,7 @@ func (w *world) drill(kind string) {
 	w.giveSecret(d, w.secret)
 	w.listOnly(d, d)
 	// With the original's CAs, the drill also tests the certificates and the revocations.
-	flags := append(w.backupFlags(drillStore), "--restore-from", w.location(w.destination), "--restore-cas", "keep")
+	flags := append(w.backupFlags(drillStore), "--restore-from", w.location(w.destination), casFlag, keepCAs)
 	if w.autopilot {
 		flags = append(flags, "--cluster-size", "1")
 	}
