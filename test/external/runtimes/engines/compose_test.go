@@ -8,6 +8,9 @@ import (
 	"github.com/conclave-kv/conclave/test/external/runtimes/hosts"
 )
 
+// restartCounts prints 0 unless a restart policy has hidden the exit of a container.
+const restartCounts = "docker inspect --format '{{.RestartCount}}' $(docker compose ps --all --quiet) | sort -u"
+
 // startProject loads the image as docs/install.md says, and runs the commands in the header of a Compose file.
 // It returns the host, and a script that prints the value that those commands have written.
 func startProject(t *testing.T, file string) (h *hosts.Host, read string) {
@@ -25,10 +28,11 @@ func TestCompose_fixedMembers(t *testing.T) {
 	h, read := startProject(t, "deploy/containers/compose.yaml")
 	h.Until(timeout, documented(t, "docs/install.md", "docker compose up")) // doctor has a short time limit
 	expect(t, h, "docker compose exec m2 conclave member list | grep -c ', started, '", "3")
+	expect(t, h, restartCounts, "0")
 
 	const doctor = "conclave doctor --command-timeout 30s --cacert client.pem --cert client.pem --key client.pem " +
 		"--endpoints https://localhost:2379"
-	h.Run(doctor + ",https://localhost:22379,https://localhost:32379")
+	h.Until(timeout, doctor+",https://localhost:22379,https://localhost:32379") // it fails during an election
 	if out, _ := h.Try(doctor); !strings.Contains(out, "m2 is running") || strings.Contains(out, "start that member") {
 		t.Errorf("with one endpoint, doctor printed:\n%s", out)
 	}
@@ -55,13 +59,18 @@ func TestCompose_autopilot(t *testing.T) {
 		t.Helper()
 		count := fmt.Sprintf("docker compose exec conclave conclave member list | grep -c ', false$' | grep -x %d", n)
 		h.Until(timeout, count+"\n"+row("Check the cluster")[0]+"\n"+read+" | grep -x hello")
+		expect(t, h, restartCounts, "0")
 	}
 	scale := func(replicas int) {
 		h.Run(fmt.Sprintf("sed -i 's/replicas: [0-9]/replicas: %d/' compose.yaml\n%s", replicas, row("Grow")[0]))
 	}
-	resize := func(size string) { h.Run(strings.Replace(row("Grow")[1], "SIZE", size, 1)) }
+	resize := func(size string) { h.Until(timeout, strings.Replace(row("Grow")[1], "SIZE", size, 1)) }
 
 	h.Until(timeout, "docker compose exec conclave conclave doctor")
+	expect(t, h, "docker compose ps --quiet conclave | wc -l", "3")
+	// Another container reaches the cluster by the service's name.
+	expect(t, h, "docker run --rm --network conclave-autopilot_default --user 0 --volume /root/client.pem:/pem "+ownImage+
+		" --endpoints https://conclave:2379 --cacert /pem --cert /pem --key /pem get greeting --print-value-only", "hello")
 	for _, title := range []string{"Stop and start it", "Change the image or a flag"} {
 		h.Run(strings.Join(row(title), "\n"))
 		awaitVoters(3)

@@ -54,14 +54,15 @@ func TestReplace_compose(t *testing.T) {
 		for _, service := range []string{"flags", "path", "variables"} {
 			etcdctl := "docker compose exec " + service + " etcdctl "
 			h.Run(etcdctl + "put " + keys[n] + " v")
-			expect(t, h, etcdctl+"get --prefix --keys-only k", strings.Join(keys, "\n\n"))
+			expect(t, h, etcdctl+"get --prefix k", strings.Join(keys, "\nv\n")+"\nv")
 		}
 		if image == realEtcd {
 			for container, flags := range map[string]string{"etcd-path-1": "-name s1", "etcd-variables-1": ""} {
 				h.Until(timeout, documented(t, "docs/replace-etcd.md", "docker run", "CONTAINER", container, "FLAGS", flags))
 			}
 		}
-		h.Run("docker compose stop")
+		h.Run("docker compose stop --timeout 60")
+		expect(t, h, "docker wait $(docker compose ps --all --quiet)", "0\n0\n0")
 	}
 }
 
