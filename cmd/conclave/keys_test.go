@@ -71,6 +71,15 @@ func TestKubernetesValues_decoded(t *testing.T) {
 	k.expect(true, "get secret --decode", "color: aHVudGVyMg==")
 }
 
+func TestHistory_longLinesOnlyInPipes(t *testing.T) {
+	k := startKeyCommands(t)
+	long := strings.Repeat("x", 1000)
+	k.run(false, "put", "long", long+"red")
+	k.run(false, "put", "long", long+"blue")
+	k.expect(true, "history long", "+ [... 970 unchanged characters ...]"+long[:30]+"blue\n")
+	k.expect(false, "history long", "+ "+long+"blue\n")
+}
+
 func TestTree_outOfSpace(t *testing.T) {
 	k := startKeyCommands(t)
 	for _, key := range []string{"/a/x", "/a/x", "/a/y\n", "/big"} {

@@ -19,13 +19,7 @@ const (
 
 // Diff returns the lines that differ between a and b, with their context.
 func Diff(a, b []string) []Line {
-	head, tail := 0, 0
-	for head < min(len(a), len(b)) && a[head] == b[head] {
-		head++
-	}
-	for head+tail < min(len(a), len(b)) && a[len(a)-1-tail] == b[len(b)-1-tail] {
-		tail++
-	}
+	head, tail := commonEnds(a, b)
 	all := slices.Concat(marked(' ', a[:head]), edits(a[head:len(a)-tail], b[head:len(b)-tail]), marked(' ', a[len(a)-tail:]))
 	var out []Line
 	for i, line := range all {
@@ -37,6 +31,17 @@ func Diff(a, b []string) []Line {
 		}
 	}
 	return out
+}
+
+// commonEnds returns how many elements a and b share at their start and, apart from those, at their end.
+func commonEnds[T comparable](a, b []T) (head, tail int) {
+	for head < min(len(a), len(b)) && a[head] == b[head] {
+		head++
+	}
+	for head+tail < min(len(a), len(b)) && a[len(a)-1-tail] == b[len(b)-1-tail] {
+		tail++
+	}
+	return head, tail
 }
 
 func marked(mark byte, texts []string) (lines []Line) {

@@ -71,7 +71,11 @@ func printDiff(flags *cli.Context, w io.Writer, c revert.Change) error {
 		out = append(out, fmt.Sprintf("    lease: %s -> %s\n", leaseText(from), leaseText(to)))
 	}
 	before, after := valueLines(flags, c.Before), valueLines(flags, c.After)
-	for _, line := range visibleDiff(before, after) {
+	diff := visibleDiff(before, after)
+	if term.IsScreen(w) {
+		revert.Abbreviate(diff)
+	}
+	for _, line := range diff {
 		text := string(line.Mark) + " " + line.Text
 		if line.Mark == revert.Omitted {
 			text = "..."
