@@ -223,6 +223,7 @@ func TestChart_keepsReleasedNames(t *testing.T) {
 	must(t, "sh", "-c", `git -C ../../.. archive 95359ceb:deploy/kubernetes/chart | tar -x -C "$0"`, released)
 	v := values{"etcd": values{
 		"clientSecret": "c", "image": values{"tag": "0.3.0"}, "serviceAccount": values{"create": true}, "backup": values{"schedules": values{"daily": "@daily"}},
+		"jobs": values{"resources": values{"requests": values{"cpu": "1"}}}, // the name of a Job has a hash of its pod
 	}}
 	names := func(chart string) (lines []string) {
 		for _, o := range mustRender(t, "install", parentChart(t, chart, "etcd"), v, stored("Secret", "shop", nil)) {
