@@ -24,7 +24,7 @@ var scaledFile = filepath.Join(filepath.Dir(composeFile), "autopilot", "compose.
 // engine runs the service of scaledFile as Docker does: a container gets the lowest free address at
 // each start, and the service's name resolves to the running containers.
 type engine struct {
-	*kubelet
+	*testbed
 	project  *types.Project
 	replicas []*replica
 	volumes  int // the anonymous ones so far
@@ -49,7 +49,7 @@ func newEngine(t *testing.T) *engine {
 	t.Helper()
 	needRoot(t)
 	binary, err := buildBinary()
-	e := &engine{kubelet: &kubelet{t: t, net: newNetwork(t), dir: t.TempDir(), binary: binary}}
+	e := &engine{testbed: &testbed{t: t, net: newNetwork(t), dir: t.TempDir(), binary: binary}}
 	e.check(err)
 	e.check(os.Chmod(filepath.Dir(e.dir), 0o755))
 	for i := range 5 {
@@ -80,7 +80,7 @@ func (e *engine) ServeDNS(w dns.ResponseWriter, question *dns.Msg) {
 // create returns a container with a new anonymous volume.
 func (e *engine) create(service string) container {
 	e.volumes++
-	c := container{k: e.kubelet, space: e.net.hub, root: filepath.Join(e.dir, fmt.Sprint(service, e.volumes)), service: e.project.Services[service]}
+	c := container{k: e.testbed, space: e.net.hub, root: filepath.Join(e.dir, fmt.Sprint(service, e.volumes)), service: e.project.Services[service]}
 	e.check(os.MkdirAll(filepath.Join(c.root, "usr/bin"), 0o755))
 	e.check(os.MkdirAll(filepath.Join(c.root, "etc"), 0o755))
 	e.check(linkOrCopy(e.binary, filepath.Join(c.root, "usr/bin/conclave")))

@@ -4,16 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
-	"time"
 
-	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
@@ -22,7 +17,7 @@ var composeFile = filepath.Join("..", "..", "..", "deploy", "containers", "compo
 
 // container is one service of the file, with its volumes mounted.
 type container struct {
-	k           *kubelet
+	k           *testbed
 	space, root string
 	service     types.ServiceConfig
 }
@@ -69,72 +64,4 @@ func (c container) run(t *testing.T, args ...string) string {
 		t.Fatalf("%s %v: %v\n%s%s", c.service.Name, args, err, out, &problems)
 	}
 	return string(out)
-}
-
-// Three containers form a cluster, and the commands in the file give a client.
-func TestComposeRoot_forms(t *testing.T) {
-	k := newKubelet(t)
-	options, err := cli.NewProjectOptions([]string{composeFile})
-	k.check(err)
-	project, err := options.LoadProject(t.Context())
-	k.check(err)
-	all, hosts := map[string]container{}, "127.0.0.1 localhost\n"
-	for name, service := range project.Services {
-		c := container{k: k, root: filepath.Join(k.dir, name), service: service}
-		var addr string
-		c.space, addr = k.net.join(t, name)
-		hosts += addr + " " + name + "\n"
-		all[name] = c
-	}
-	for _, c := range all {
-		k.check(k.image.lay(c.root, false))
-		k.check(os.WriteFile(filepath.Join(c.root, "etc/hosts"), []byte(hosts), 0o644))
-	}
-	for range 2 { // once for each `docker compose up`
-		all["secret"].run(t, all["secret"].service.Command...)
-	}
-	for name, c := range all {
-		if _, waits := c.service.DependsOn["secret"]; !waits {
-			continue
-		}
-		ctx, stop := context.WithCancel(context.Background())
-		cmd, log := c.command(ctx, c.service.Command...), new(bytes.Buffer)
-		cmd.Stderr = log
-		k.check(cmd.Start())
-		t.Cleanup(func() {
-			stop()
-			if err := cmd.Wait(); t.Failed() {
-				t.Logf("%s: %v\n%s", name, err, log)
-			}
-		})
-	}
-	text, err := os.ReadFile(composeFile)
-	k.check(err)
-	line := func(pattern string) []string {
-		found := regexp.MustCompile(pattern).FindSubmatch(text)
-		if found == nil {
-			t.Fatalf("the file has no line %s", pattern)
-		}
-		return strings.Fields(string(found[1]))
-	}
-	issue, put := line(`exec m1 conclave (cert issue .*) >client.pem`), line(`conclave (--endpoints .*)`)
-	m1 := all["m1"]
-	deadline := time.Now().Add(patience)
-	for {
-		out, err := m1.command(t.Context(), issue...).Output()
-		if err == nil {
-			k.check(os.WriteFile(filepath.Join(m1.root, "client.pem"), out, 0o644))
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(fmt.Errorf("no certificate: %w", err))
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	if out := m1.run(t, append([]string{"--command-timeout=1m"}, put...)...); out != "OK\n" {
-		t.Errorf("put said %q", out)
-	}
-	if out := m1.run(t, append(put[:len(put)-3:len(put)-3], "member", "list")...); strings.Count(out, ", started, ") != 3 {
-		t.Errorf("members:\n%s", out)
-	}
 }

@@ -91,6 +91,15 @@ func storedSet(name string) *object {
 	}})
 }
 
+func selects(service *object, labels map[string]string) bool {
+	for key, value := range service.Spec.Selector {
+		if labels[key] != value {
+			return false
+		}
+	}
+	return true
+}
+
 // Instances in one parent share no name and no pod. An alias alone changes no name.
 func TestChart_dependencies(t *testing.T) {
 	t.Parallel()
@@ -108,10 +117,9 @@ func TestChart_dependencies(t *testing.T) {
 		}
 		sets = append(sets, o.Metadata.Name)
 		for _, s := range all {
-			p := &pod{labels: o.template().Metadata.Labels}
-			p.ready.Store(true)
-			if s.Kind == "Service" && p.selected(s) != (strings.TrimSuffix(s.Metadata.Name, "-peers") == o.Metadata.Name) {
-				t.Errorf("the Service %s has the selector %v, and the pods of %s have %v", s.Metadata.Name, s.Spec.Selector, o.Metadata.Name, p.labels)
+			labels := o.template().Metadata.Labels
+			if s.Kind == "Service" && selects(s, labels) != (strings.TrimSuffix(s.Metadata.Name, "-peers") == o.Metadata.Name) {
+				t.Errorf("the Service %s has the selector %v, and the pods of %s have %v", s.Metadata.Name, s.Spec.Selector, o.Metadata.Name, labels)
 			}
 		}
 	}

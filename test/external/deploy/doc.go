@@ -1,6 +1,6 @@
-// Package deploy tests the files of deploy for Kubernetes, containers and firewalls. The helm binary
-// renders the chart, a real API server validates the result, and the tests run the containers'
-// commands. Each container is a network namespace, and a root directory with the files of the release's image.
+// Package deploy tests the files of deploy for Kubernetes and firewalls. The helm binary renders the chart, and a
+// real API server validates the result. Clusters with several control plane nodes run kubeadm's etcd pods with runc,
+// each in a network namespace. The packages in ../runtimes run the chart's pods and the Compose files.
 //
 // It imports no Helm or Kubernetes library: those take minutes to compile.
 // `make interop T=chart-test` runs the tests that need only helm, and

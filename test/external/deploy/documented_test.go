@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -56,4 +57,23 @@ func documentedPods(t *testing.T) (pods []*object) {
 		}
 	}
 	return pods
+}
+
+func kubernetesPage(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "kubernetes.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// issuanceIn returns the command in a text that writes a certificate to a file.
+func issuanceIn(t *testing.T, text, file string) string {
+	t.Helper()
+	found := regexp.MustCompile(`exec conclave-0 -- conclave (cert issue .*--out -) >` + file).FindStringSubmatch(strings.ReplaceAll(text, "\\\n", " "))
+	if found == nil {
+		t.Fatalf("no command writes %s:\n%s", file, text)
+	}
+	return strings.Join(strings.Fields(found[1]), " ")
 }

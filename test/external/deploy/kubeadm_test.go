@@ -16,15 +16,14 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // kubeadm creates a cluster from the image, and joins a second node. A snapshot then leads to etcd.
 func TestKubeadmRoot_new(t *testing.T) {
-	k := newKubelet(t)
-	repository, tag, _ := strings.Cut(k.etcdImage().name, "/etcd:")
-	first := k.initNode(fmt.Sprintf("etcd: {local: {imageRepository: %s, imageTag: %s}}", repository, tag))
+	bed := newTestbed(t)
+	repository, tag, _ := strings.Cut(bed.etcdImage().name, "/etcd:")
+	first := bed.initNode(fmt.Sprintf("etcd: {local: {imageRepository: %s, imageTag: %s}}", repository, tag))
 	if command := first.manifest("etcd").Containers[0].Command; !slices.Contains(command, "--feature-gates=InitialCorruptCheck=true") {
 		t.Errorf("kubeadm takes the tag %s for an old etcd: %q", tag, command)
 	}
@@ -43,7 +42,7 @@ func TestKubeadmRoot_new(t *testing.T) {
 	first.etcd.stop()
 	second.etcd.stop()
 	data, peer := filepath.Join(first.root, "var/lib/etcd"), "https://"+first.addr+":2380"
-	k.check(os.Rename(data, data+".old"))
+	bed.check(os.Rename(data, data+".old"))
 	must(t, testproc.Tool(t, "etcdutl"), "snapshot", "restore", data+".old/snapshot.db", "--data-dir="+data,
 		"--name="+first.name, "--initial-cluster="+first.name+"="+peer, "--initial-advertise-peer-urls="+peer)
 	first.setImage(upstream)
@@ -53,58 +52,17 @@ func TestKubeadmRoot_new(t *testing.T) {
 	first.expectObjects(before)
 }
 
-// One line of the manifest replaces a single etcd under a running API server. The way back is in docs/replace-etcd.md.
-func TestKubeadmRoot_swap(t *testing.T) {
-	k := newKubelet(t)
-	n := k.initNode("")
-	n.expectConclave(false)
-	n.create("one")
-	before := n.objects()
-
-	n.etcd.stop()
-	n.setImage(k.etcdImage().name)
-	n.startEtcd()
-	n.expectConclave(true)
-	n.expectObjects(before)
-	n.create("two")
-	after := n.objects()
-
-	// This is what kubeadm upgrade does if its configuration does not name the image.
-	n.api.Kill()
-	n.etcd.stop()
-	n.setImage(upstream)
-	if n.startEtcd(); n.etcd.AwaitExit(patience) == 0 {
-		t.Error("etcd has accepted conclave's directory")
-	}
-	n.setImage(k.etcdImage().name)
-	n.startEtcd()
-	n.expectConclave(true)
-	n.startAPIServer() // without a cache
-	n.expectObjects(after)
-
-	n.api.Kill()
-	n.etcd.stop()
-	data := filepath.Join(n.root, "var/lib/etcd")
-	k.check(os.Rename(filepath.Join(data, "member"), filepath.Join(data, "member.conclave")))
-	k.check(os.Rename(filepath.Join(data, "member.etcd"), filepath.Join(data, "member")))
-	n.setImage(upstream)
-	n.startEtcd()
-	n.expectConclave(false)
-	n.startAPIServer()
-	n.expectObjects(before)
-}
-
 // Three members switch together. kubeadm gives each another --initial-cluster: the first knows only itself.
 func TestKubeadmRoot_three(t *testing.T) {
-	k := newKubelet(t)
-	first := k.initNode("")
+	bed := newTestbed(t)
+	first := bed.initNode("")
 	nodes := []*node{first, first.join(), first.join()}
 	first.create("one")
 	before, members := first.objects(), first.etcdctl("member", "list")
 
 	// One member alone is refused, and continues with etcd.
 	first.etcd.stop()
-	first.setImage(k.etcdImage().name)
+	first.setImage(bed.etcdImage().name)
 	first.startEtcd()
 	if code := first.etcd.AwaitExit(patience); code == 0 || !strings.Contains(first.etcd.Output(), "The directory is unchanged") {
 		t.Fatalf("beside two members of etcd, conclave has exited with %d", code)
@@ -118,7 +76,7 @@ func TestKubeadmRoot_three(t *testing.T) {
 		n.etcd.stop()
 	}
 	for _, n := range nodes {
-		n.setImage(k.etcdImage().name)
+		n.setImage(bed.etcdImage().name)
 		n.startEtcd()
 	}
 	for _, n := range nodes {
@@ -137,7 +95,7 @@ const upstream = "registry.k8s.io/etcd:3.6.5-0"
 
 // node is a control plane host: a network namespace, and a root directory in which kubeadm works.
 type node struct {
-	*kubelet
+	*testbed
 	name, space, addr, root string
 	etcd                    *running
 	api                     *testproc.Program
@@ -171,23 +129,20 @@ type staticProbe struct {
 }
 
 // newNode writes kubeadm's configuration, in which NAME and ADDRESS stand for those of the node.
-func (k *kubelet) newNode(config string) *node {
-	k.t.Helper()
-	if os.Getenv("KUBERNETES") == "" {
-		testkit.SkipForSuite(k.t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
-	}
-	n := &node{kubelet: k, name: fmt.Sprint("node", k.net.pods)}
-	n.space, n.addr = k.net.join(k.t, n.name)
-	n.root = filepath.Join(k.dir, n.name)
-	k.check(os.MkdirAll(filepath.Join(n.root, "etc/kubernetes/pki/etcd"), 0o755))
-	k.check(os.WriteFile(filepath.Join(n.root, "kubeadm.yaml"), []byte(strings.NewReplacer("NAME", n.name, "ADDRESS", n.addr).Replace(config)), 0o600))
+func (bed *testbed) newNode(config string) *node {
+	bed.t.Helper()
+	n := &node{testbed: bed, name: fmt.Sprint("node", bed.net.pods)}
+	n.space, n.addr = bed.net.join(bed.t, n.name)
+	n.root = filepath.Join(bed.dir, n.name)
+	bed.check(os.MkdirAll(filepath.Join(n.root, "etc/kubernetes/pki/etcd"), 0o755))
+	bed.check(os.WriteFile(filepath.Join(n.root, "kubeadm.yaml"), []byte(strings.NewReplacer("NAME", n.name, "ADDRESS", n.addr).Replace(config)), 0o600))
 	return n
 }
 
 // initNode runs the phases of kubeadm init for etcd and the API server, with a line of ClusterConfiguration.
-func (k *kubelet) initNode(line string) *node {
-	k.t.Helper()
-	n := k.newNode(`apiVersion: kubeadm.k8s.io/v1beta4
+func (bed *testbed) initNode(line string) *node {
+	bed.t.Helper()
+	n := bed.newNode(`apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint: {advertiseAddress: ADDRESS}
 nodeRegistration: {name: NAME}
@@ -199,13 +154,13 @@ controlPlaneEndpoint: ADDRESS:6443
 encryptionAlgorithm: ECDSA-P256
 ` + line)
 	for _, phase := range []string{"certs all", "kubeconfig admin", "kubeconfig super-admin", "etcd local", "control-plane apiserver"} {
-		testproc.Run(k.t, n.root, n.kubeadm("init phase "+phase)...)
+		testproc.Run(bed.t, n.root, n.kubeadm("init phase "+phase)...)
 	}
 	n.startEtcd()
 	n.awaitProbes()
 	n.startAPIServer()
 	for _, phase := range []string{"upload-config kubeadm", "bootstrap-token --skip-token-print"} {
-		testproc.Run(k.t, n.root, n.kubeadm("init phase "+phase)...)
+		testproc.Run(bed.t, n.root, n.kubeadm("init phase "+phase)...)
 	}
 	n.kubectl("--namespace=kube-system", "create", "configmap", "kubelet-config",
 		"--from-literal=kubelet=apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration")

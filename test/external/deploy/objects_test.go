@@ -16,16 +16,12 @@ type object struct {
 	Metadata         metadata
 	Data             map[string]string
 	Spec             spec
-	Status           struct {
-		Phase      string
-		Conditions []struct{ Status string }
-	}
-	raw map[string]any
+	raw              map[string]any
 }
 
 type metadata struct {
-	Name, UID, ResourceVersion, DeletionTimestamp string
-	Labels, Annotations                           map[string]string
+	Name, ResourceVersion string
+	Labels, Annotations   map[string]string
 }
 
 type spec struct {
@@ -68,16 +64,11 @@ type podContainer struct {
 		Name          string
 		ContainerPort int
 	}
-	VolumeMounts                                []volumeMount
-	StartupProbe, LivenessProbe, ReadinessProbe *probe
-	SecurityContext, Resources                  map[string]any
+	VolumeMounts               []volumeMount
+	SecurityContext, Resources map[string]any
 }
 
 type volumeMount struct{ Name, MountPath string }
-
-type probe struct {
-	HTTPGet struct{ Path, Port string }
-}
 
 type volume struct {
 	Name                  string
@@ -89,20 +80,6 @@ type secretVolume struct {
 	SecretName  string
 	DefaultMode uint32
 	Optional    bool
-}
-
-// identity is the user, the group and the supplementary group of a container.
-type identity struct{ user, group, fsGroup int }
-
-// identity returns the IDs of the pod's security context. It assigns missing IDs as OpenShift does.
-func (s podSpec) identity() identity {
-	id := func(key string, assigned int) int {
-		if n, ok := s.SecurityContext[key].(float64); ok {
-			return int(n)
-		}
-		return assigned
-	}
-	return identity{id("runAsUser", 1000680000), id("runAsGroup", 0), id("fsGroup", 1000680000)}
 }
 
 // template returns the pod template of a workload, or nil for other objects.

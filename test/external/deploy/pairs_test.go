@@ -15,6 +15,11 @@ import (
 // releaseName is the key under which a combination has the name of its release.
 const releaseName = "release name"
 
+const (
+	bucketURL = "s3://backups/conclave?region=test&endpoint=https://127.0.0.1:9000"
+	agentURL  = "http://127.0.0.1:9001/credentials"
+)
+
 // factors are the chart's settings, each with its alternatives. Names that look like numbers
 // find templates that do not quote them.
 var factors = [][]values{
@@ -224,8 +229,7 @@ func TestChart_factorsCoverSchema(t *testing.T) {
 	walk("", top)
 }
 
-// Every pair of values produces consistent objects. TestPodsRoot_pairs runs their containers, and
-// TestKubernetesRoot_helm submits them to an API server.
+// Every pair of values produces consistent objects. TestAPIServerRoot_validatesChart submits them to an API server.
 func TestChart_pairs(t *testing.T) {
 	t.Parallel()
 	for i, c := range pairs() {
@@ -351,6 +355,9 @@ func checkSettings(t *testing.T, c combination, o, set *object) {
 		if encode(t, value) != encode(t, want[key]) {
 			t.Errorf("%s is %v, want %v", key, value, want[key])
 		}
+	}
+	if container.Resources["requests"] == nil && want["limits"] == nil {
+		t.Error("without a request, the pod gets almost no CPU on a busy node")
 	}
 	if !strings.HasPrefix(container.Image, c.text("image.repository")) || container.Image != member.Image || container.ImagePullPolicy != member.ImagePullPolicy {
 		t.Errorf("image %s (%s), and the members have %s (%s)", container.Image, container.ImagePullPolicy, member.Image, member.ImagePullPolicy)

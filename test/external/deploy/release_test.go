@@ -122,6 +122,9 @@ func (i image) argv(entrypoint, args []string) []string {
 	return slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
 }
 
+// identity is the user, the group and the supplementary group of a container.
+type identity struct{ user, group, fsGroup int }
+
 // user returns the image's own user and group.
 func (i image) user() identity {
 	name, groupName, _ := strings.Cut(i.Config.User, ":")

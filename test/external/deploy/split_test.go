@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -66,7 +65,7 @@ func TestSplit_resourcesOverClusters(t *testing.T) {
 	}
 	for _, probe := range []string{"/readyz", "/livez"} {
 		s.eventually("a failure of "+probe, func() error {
-			err := s.call(http.MethodGet, probe, nil, nil)
+			err := s.get(probe, nil)
 			if err == nil || !strings.Contains(err.Error(), "[-]etcd-override-0 failed") {
 				return fmt.Errorf("got %w", err)
 			}
@@ -76,7 +75,7 @@ func TestSplit_resourcesOverClusters(t *testing.T) {
 	}
 
 	s.startMember("/events")
-	s.eventually("the API server to recover", func() error { return s.call(http.MethodGet, "/readyz", nil, nil) })
+	s.eventually("the API server to recover", func() error { return s.get("/readyz", nil) })
 	for i, o := range splitObjects {
 		s.eventually("POST "+o.path, func() error {
 			_, err := s.create(i, "?timeout=5s")
@@ -89,12 +88,8 @@ func TestSplit_resourcesOverClusters(t *testing.T) {
 // issues certificates from one CA.
 func newSplit(t *testing.T) (*split, string) {
 	t.Helper()
-	needRoot(t)
-	if os.Getenv("KUBERNETES") == "" {
-		testkit.SkipForSuite(t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
-	}
-	k := newKubelet(t)
-	s := &split{control: &control{kubelet: k, home: t.TempDir()}, servers: map[string][]string{"": {"https://127.0.0.1:2379"}}}
+	bed := newTestbed(t)
+	s := &split{control: &control{testbed: bed, home: t.TempDir()}, servers: map[string][]string{"": {"https://127.0.0.1:2379"}}}
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "scaling.md"))
 	s.check(err)
 	flag := regexp.MustCompile(`(?m)^--etcd-servers-overrides=(.+)$`).FindStringSubmatch(string(page))
@@ -151,8 +146,8 @@ func (s *split) startAPIServer(overrides string) {
 		"--disable-admission-plugins=ServiceAccount") // no controller creates the account of pods
 	s.api = &http.Client{Transport: &http.Transport{DialContext: s.net.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	s.t.Cleanup(s.api.CloseIdleConnections)
-	s.eventually("the API server", func() error { return s.call(http.MethodGet, "/readyz", nil, nil) })
-	s.eventually("the default namespace", func() error { return s.call(http.MethodGet, strings.TrimSuffix(core, "/"), nil, nil) })
+	s.eventually("the API server", func() error { return s.get("/readyz", nil) })
+	s.eventually("the default namespace", func() error { return s.get(strings.TrimSuffix(core, "/"), nil) })
 }
 
 // open sends a request to the API server, and returns the body of a successful response.
@@ -189,7 +184,7 @@ func (s *split) createListAndWatch(i int) {
 	s.t.Helper()
 	o := splitObjects[i]
 	var before object
-	s.check(s.call(http.MethodGet, o.path, nil, &before))
+	s.check(s.get(o.path, &before))
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
 	watch, err := s.open(ctx, http.MethodGet, o.path+"?watch=true&resourceVersion="+before.Metadata.ResourceVersion, "")
@@ -207,7 +202,7 @@ func (s *split) createListAndWatch(i int) {
 		s.t.Errorf("watch %s: got %s %s, want ADDED %s", o.path, event.Type, event.Object, name)
 	}
 	var list struct{ Items []object }
-	s.check(s.call(http.MethodGet, o.path+"?fieldSelector=metadata.name="+name, nil, &list))
+	s.check(s.get(o.path+"?fieldSelector=metadata.name="+name, &list))
 	if len(list.Items) != 1 {
 		s.t.Errorf("list %s: got %d objects named %s", o.path, len(list.Items), name)
 	}

@@ -1,0 +1,49 @@
+package deploy
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+)
+
+// patience is long, because the machine may be busy.
+const patience = 3 * time.Minute
+
+// A testbed is a network and a directory for Kubernetes' programs and the release's binary.
+type testbed struct {
+	t      *testing.T
+	net    *network
+	dir    string
+	binary string
+}
+
+func newTestbed(t *testing.T) *testbed {
+	t.Helper()
+	needRoot(t)
+	if os.Getenv("KUBERNETES") == "" {
+		testkit.SkipForSuite(t, "deploy-test", "needs Kubernetes' programs in the directory $KUBERNETES")
+	}
+	// The kernel kills a program of testproc when the thread that started it exits. within ends
+	// threads, so it must not get this one.
+	runtime.LockOSThread()
+	t.Cleanup(runtime.UnlockOSThread)
+	bed := &testbed{t: t, net: newNetwork(t), dir: t.TempDir()}
+	bed.binary = filepath.Join(bed.etcdImage().root, "usr/local/bin/conclave")
+	return bed
+}
+
+func (bed *testbed) check(err error) {
+	bed.t.Helper()
+	if err != nil {
+		bed.t.Fatal(err)
+	}
+}
+
+func (bed *testbed) eventually(what string, condition func() error) {
+	bed.t.Helper()
+	testkit.UntilNoError(bed.t, patience, what, condition)
+}
