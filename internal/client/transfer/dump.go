@@ -87,7 +87,8 @@ func (s *Set) addConsulEntry(item []byte) error {
 	}
 	err := json.Unmarshal(item, &e)
 	if complete := e.Key != "" && e.Flags != "" && e.Value != nil; err != nil || !complete {
-		return fmt.Errorf("%w, nor the output of consul kv export: item %d needs a key, flags and a value in base64", errNotMap, len(s.Values)+1)
+		return fmt.Errorf("%w, nor the output of consul kv export: item %d needs a key, flags and a value in base64; if it is another list, %s",
+			errNotMap, len(s.Values)+1, putAdvice)
 	}
 	s.fromConsul = true
 	if e.Flags != "0" {

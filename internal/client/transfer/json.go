@@ -15,6 +15,9 @@ import (
 // base64Mark begins a JSON string that stands for other bytes.
 const base64Mark = "$base64:"
 
+// ErrInvalidJSON is a syntax error, so the source may have another format.
+var ErrInvalidJSON = errors.New("invalid JSON")
+
 var errSecondValue = errors.New("invalid JSON: a second value begins; import each from its own file")
 
 // A jsonReader turns JSON into keys, one value at a time. Unlike a Go map, tokens reveal duplicate keys.
@@ -155,7 +158,7 @@ func (r *jsonReader) explain(err error) error {
 	if errors.As(json.NewDecoder(r.Buffered()).Decode(new(json.RawMessage)), &bad) {
 		unread = unread[max(bad.Offset-1, 0):]
 	}
-	return fmt.Errorf("line %d: invalid JSON; check for a comment, a trailing comma or a missing quote", r.text.newlines+1-countNewlines(unread))
+	return fmt.Errorf("line %d: %w; check for a comment, a trailing comma or a missing quote", r.text.newlines+1-countNewlines(unread), ErrInvalidJSON)
 }
 
 // tokenText returns a scalar as it is written. It reverses markBinary.

@@ -18,6 +18,8 @@ const (
 	maxSize = 256 << 20 // bytes of a file, and of the names and values of a Set
 	// maxParent bounds the path of a nested map, in bytes, because each of its keys repeats it.
 	maxParent = 1024
+	// putAdvice is for a valid file that cannot be split into keys.
+	putAdvice = "store the file as one value with conclave put KEY <FILE"
 )
 
 var (
@@ -41,13 +43,17 @@ type Set struct {
 	Locks   int  // keys of locks and elections that were left out
 	Partial bool // the source is a dump that may lack keys of its range
 
+	DroppedTags map[int]bool // the lines of a YAML file that have a tag whose meaning is lost
+
 	opts         Options
 	size         int
 	fromConsul   bool
 	nestedHeader bool // the source has a map named header, which an export never has
 }
 
-func newSet(opts Options) *Set { return &Set{Values: map[string]string{}, opts: opts} }
+func newSet(opts Options) *Set {
+	return &Set{Values: map[string]string{}, DroppedTags: map[int]bool{}, opts: opts}
+}
 
 func (s *Set) add(name, value string) error {
 	if _, ok := s.Values[name]; ok {

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -101,6 +103,18 @@ func TestYAML_boundsAliases(t *testing.T) {
 	}
 }
 
+func TestYAML_reportsDroppedTags(t *testing.T) {
+	const text = "a: !!python/name:x\nb: !!str 1\nc: !Thing {d: 2001-01-01}\n!!python/str e: 1.5\nf: ~"
+	s, err := Location{Stream, "yaml"}.Read(strings.NewReader(text), Options{})
+	check(t, err)
+	if !maps.Equal(s.Values, values{"a": "", "b": "1", "c/d": "2001-01-01", "e": "1.5", "f": "~"}) {
+		t.Errorf("got the values %q", s.Values)
+	}
+	if got := slices.Sorted(maps.Keys(s.DroppedTags)); !slices.Equal(got, []int{1, 3, 4}) {
+		t.Errorf("got the lines %v", got)
+	}
+}
+
 // Whatever a YAML list contains, its value is valid JSON.
 func FuzzYAMLList(tf *testing.F) {
 	f := testfuzz.New(tf, 1000)
@@ -162,4 +176,35 @@ func TestIgnored_asksGit(t *testing.T) {
 	t.Setenv("PATH", "")
 	_, err := l.Ignored(t.Context())
 	expectError(t, err, "not found")
+}
+
+// The documented commands stage the keys that have changed, but no ignored file, and keep Git's own files.
+func TestDocs_copyKeysIntoGit(t *testing.T) {
+	if _, err := exec.LookPath("git"); err != nil {
+		testkit.SkipHost(t, "needs git")
+	}
+	page, err := os.ReadFile("../../../docs/import-export.md")
+	check(t, err)
+	recipe := regexp.MustCompile("```sh\n([^`]*git rm[^`]*)```").FindSubmatch(page)
+	if recipe == nil {
+		t.Fatal("the page has no commands with git rm")
+	}
+	tree(t, "config/.gitignore=*.key config/.gitattributes= config/.gitmodules= config/db/.gitkeep= config/.gitlab-ci.yml=1 config/tls.key=2 config/host=3")
+	s, err := Location{"config", directory}.Read(nil, Options{})
+	check(t, err)
+	s.Values["host"], s.Values["port"] = "changed", "new"
+	delete(s.Values, ".gitlab-ci.yml")
+	export := t.TempDir()
+	check(t, Location{export, directory}.Write(s, nil))
+
+	const setup = `conclave() { cp -R "$EXPORT/." "$3"; }
+git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm first
+`
+	sh := exec.CommandContext(t.Context(), "sh", "-c", setup+string(recipe[1])+"git status --porcelain --ignored")
+	sh.Env = []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1", "TMPDIR=" + t.TempDir(), "EXPORT=" + export}
+	sh.Stderr = t.Output()
+	const want = "D  config/.gitlab-ci.yml\nM  config/host\nA  config/port\n!! config/tls.key\n"
+	if got, err := sh.Output(); err != nil || string(got) != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
 }

@@ -42,6 +42,8 @@ func (s *Set) decodeYAML(in io.Reader) error {
 		switch {
 		case len(s.Values) > 0:
 			return fmt.Errorf("line %d: a second YAML document begins; select one with --document N, from 1 to %d", document.Line, len(documents))
+		case root.Kind == yaml.SequenceNode:
+			return fmt.Errorf("%w, but a list; %s", errNotMap, putAdvice)
 		case root.Kind != yaml.MappingNode:
 			return errNotMap
 		}
@@ -57,6 +59,10 @@ func (s *Set) decodeYAML(in io.Reader) error {
 
 var blankLine = regexp.MustCompile(`(?m)^[ \t]+$`)
 
+// version12 matches the directive %YAML 1.2 where it cannot be part of a value: at the start of the file or after
+// the end of a document ("..."), with only comments and other directives in between.
+var version12 = regexp.MustCompile(`((?:^|\n\.\.\.(?:[ \t].*)?\n)(?:[ \t]*(?:[#%].*)?\n)*%YAML[ \t]+)1\.2\b`)
+
 // parseYAML returns the documents that are not empty.
 func parseYAML(text string) (documents []*yaml.Node, err error) {
 	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
@@ -64,6 +70,8 @@ func parseYAML(text string) (documents []*yaml.Node, err error) {
 		switch err := d.Decode(&document); {
 		case errors.Is(err, io.EOF):
 			return documents, nil
+		case err != nil && version12.MatchString(text): // the library accepts only 1.1, and values stay as written in both
+			return parseYAML(version12.ReplaceAllString(text, "${1}1.1"))
 		case err != nil && blankLine.MatchString(text): // YAML refuses a tab on an empty line
 			return parseYAML(blankLine.ReplaceAllString(text, ""))
 		case err != nil && strings.Contains(err.Error(), "anchor"): // it quotes the text, which may be a password

@@ -24,8 +24,8 @@ const (
 )
 
 var (
-	errExpansion = errors.New("its aliases expand to too much data; store the file as one value with conclave put")
-	errTag       = errors.New("tags are not supported; quote text that begins with an exclamation mark, or store the file as one value with conclave put")
+	errExpansion = errors.New("its aliases expand to too much data; " + putAdvice)
+	errTag       = errors.New("tags are not supported; quote text that begins with an exclamation mark, or " + putAdvice)
 )
 
 // A yamlWalker turns parsed YAML into keys. It resolves aliases and merge keys.
@@ -48,6 +48,13 @@ func (w *yamlWalker) visit(text string, depth int) error {
 		return errTooDeep
 	}
 	return nil
+}
+
+// noteTag records that a node is read without its application's tag. Version 0.4.0 loaded such files.
+func (w *yamlWalker) noteTag(n *yaml.Node) {
+	if hasCustomTag(n) {
+		w.set.DroppedTags[n.Line] = true
+	}
 }
 
 // flatten adds the values of a map, with those of its nested maps.
@@ -79,6 +86,7 @@ func (w *yamlWalker) addValue(name string, n *yaml.Node) (err error) {
 		err = w.writeJSON(&list, n, 0)
 		value = list.String()
 	} else {
+		w.noteTag(n)
 		value, err = scalar(n)
 	}
 	if err != nil {
@@ -95,13 +103,15 @@ type entry struct {
 
 // entries returns the entries of a map, followed by those that it merges.
 func (w *yamlWalker) entries(n *yaml.Node, depth int) ([]entry, error) {
+	w.noteTag(n)
 	var own []entry
 	var sources []*yaml.Node
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, value := resolve(pair[0]), resolve(pair[1])
 		if n.Style == yaml.FlowStyle && isOmitted(pair[1]) { // YAML reads {a:1} as one key
-			return nil, atLine(key, errors.New("expected KEY: VALUE within the braces"))
+			return nil, atLine(key, errors.New(`expected KEY: VALUE within the braces; write an empty value as ""`))
 		}
+		w.noteTag(key)
 		name, err := scalar(key)
 		if err := cmp.Or(err, w.visit(name, depth)); err != nil {
 			return nil, err
@@ -234,7 +244,7 @@ func scalar(n *yaml.Node) (text string, err error) {
 		err = errors.New("a list or a map cannot be the name of a key")
 	case n.Tag == binaryTag:
 		text, err = decodeBase64(n.Value)
-	case hasCustomTag(n):
+	case !strings.HasPrefix(n.ShortTag(), "!!"): // for other custom tags, see noteTag
 		err = errTag
 	case n.Anchor != "" && n.Value == "" && n.Style == 0:
 		err = errors.New("the value is only an anchor; quote text that begins with an ampersand")
@@ -255,7 +265,13 @@ func isOmitted(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && n.Tag == nullTag && n.Value == ""
 }
 
-// hasCustomTag reports whether only the file's application knows what a node means, as with !include or !Ref.
-func hasCustomTag(n *yaml.Node) bool { return !strings.HasPrefix(n.ShortTag(), "!!") }
+// standardTags are the types that YAML itself defines (https://yaml.org/type/).
+var standardTags = []string{
+	"!!str", "!!map", "!!seq", "!!int", "!!bool", "!!float", nullTag, binaryTag,
+	"!!timestamp", "!!merge", "!!omap", "!!pairs", "!!set", "!!value", "!!yaml",
+}
+
+// hasCustomTag reports whether only the file's application knows what a node means, as with !Ref or !!python/name:x.
+func hasCustomTag(n *yaml.Node) bool { return !slices.Contains(standardTags, n.ShortTag()) }
 
 func atLine(n *yaml.Node, err error) error { return fmt.Errorf("line %d: %w", n.Line, err) }

@@ -3,6 +3,7 @@ package keys
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -67,6 +68,9 @@ func runImport(c *cli.Context) error {
 		return err
 	}
 	set, err := from.Read(c.App.Reader, transfer.Options{Locks: c.Bool("include-locks"), Document: c.Int("document")})
+	if errors.Is(err, transfer.ErrInvalidJSON) && from.Path == transfer.Stream && !c.IsSet("format") {
+		err = fmt.Errorf("%w; if the input is not JSON, set --format to yaml or env", err)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot import %q: %w", from.Path, err)
 	}
@@ -119,9 +123,13 @@ func (j *importJob) check(change revert.Change) error {
 }
 
 func (j *importJob) fullKeysAdvice(doubled string) string {
+	flags, effect := j.sourceFlags(), "imports them, and deletes nothing"
+	if j.CLI.Bool("dry-run") {
+		flags, effect = append(flags, "--dry-run"), "previews their import"
+	}
 	return fmt.Sprintf("the prefix is added to each name in the source, so %q becomes %q\n"+
-		"If the names are full keys, this command imports them, and deletes nothing:\n  %s",
-		doubled[len(j.key):], doubled, j.commandLine("import", j.sourceFlags(), j.full.Root, j.from.Path))
+		"If the names are full keys, this command %s:\n  %s",
+		doubled[len(j.key):], doubled, effect, j.commandLine("import", flags, j.full.Root, j.from.Path))
 }
 
 func (j *importJob) warnIgnored(ctx context.Context) {

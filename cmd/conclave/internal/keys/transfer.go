@@ -1,6 +1,9 @@
 package keys
 
 import (
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -31,13 +34,17 @@ func prefixAndLocation(c *cli.Context) (prefix string, l transfer.Location, err 
 	return prefix, l, exit.With(exit.BadArgs, err)
 }
 
-// warnOmitted says what a set lacks, compared with the cluster or the dump that it was read from.
+// warnOmitted says what a set lacks, compared with the cluster or the file that it was read from.
 func warnOmitted(c *cli.Context, set *transfer.Set) {
 	if set.Locks > 0 {
 		session.Warn(c, "omitting "+printing.Count(set.Locks, "key")+" of locks or elections, which nothing would release after an import; see --include-locks")
 	}
 	if set.Leased > 0 {
 		session.Warn(c, "omitting the lease of "+printing.Count(set.Leased, "key")+"; if you import such a key, it never expires")
+	}
+	if lines := slices.Sorted(maps.Keys(set.DroppedTags)); len(lines) > 0 { // the tag may be an unquoted password
+		session.Warn(c, fmt.Sprintf("omitting the YAML tags on %s, starting at line %d; only what follows a tag is imported, which may be empty; "+
+			"to keep a tag, quote the value", printing.Count(len(lines), "line"), lines[0]))
 	}
 	if set.Flagged > 0 {
 		session.Warn(c, "omitting the Consul flags of "+printing.Count(set.Flagged, "key"))
