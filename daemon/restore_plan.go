@@ -82,11 +82,11 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 	}
 	if err := h.CheckSecretOpens(built.Trust); err != nil {
 		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s; if it is lost or was replaced since, or an eviction has left none, %s",
-			err, built.End, newSecret+replace)
+			err, built.KnownUntil(time.UTC), newSecret+replace)
 	}
 	if built.Unknown != "" && h.Config.RestoreCAs != config.RestoreCAsKeep {
 		return false, fmt.Errorf("certificates that were revoked after %s would be valid again, because %s; pass --restore-cas %s to accept that, or %s",
-			built.End, built.Unknown, config.RestoreCAsKeep, replace)
+			built.KnownUntil(time.UTC), built.Unknown, config.RestoreCAsKeep, replace)
 	}
 	return true, nil
 }

@@ -1,7 +1,6 @@
 package branch
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -149,7 +148,7 @@ func (t *Tree) head(r Request) (*Branch, error) {
 	b, heads := t.Find(id), t.Heads()
 	switch {
 	case t.find((*Branch).restorable) == nil:
-		return nil, errors.New("no backups found in " + t.names() + "; if other hosts have them, copy them there; only to create a new, empty cluster, start without --restore-from")
+		return nil, t.noBackups()
 	case r.Selector == "" && len(heads) == 1 && heads[0].restorable():
 		return heads[0], nil
 	case r.Selector == "" && len(heads) == 1:
@@ -162,6 +161,15 @@ func (t *Tree) head(r Request) (*Branch, error) {
 		return nil, t.ambiguous(b, "--restore-incarnation %s is out of date, because %s has a successor of that incarnation. Remove the flag to restore the newest state", r.Selector, t.names())
 	}
 	return b, nil
+}
+
+func (t *Tree) noBackups() error {
+	var naming string
+	if len(t.listings) > 0 && t.listings[0].Store.Directory != "" {
+		naming = "snapshot files must be uncompressed, and named *.db or *.db.age; "
+	}
+	return fmt.Errorf("no backups found in %s; if other hosts have them, copy them there; "+
+		"%sonly to create a new, empty cluster, start without --restore-from", t.names(), naming)
 }
 
 // ambiguous returns an error that lists the candidates: the heads that have backups, the nearest branch with

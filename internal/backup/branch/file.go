@@ -21,7 +21,7 @@ type File struct {
 }
 
 func (f *File) String() string {
-	return fmt.Sprintf("%q (revision %d, dated %s)", f.Path, f.End.Revision, f.Date.UTC().Format(time.RFC3339))
+	return fmt.Sprintf("%q (revision %d, saved or copied %s)", f.Path, f.End.Revision, f.Date.UTC().Format(time.RFC3339))
 }
 
 // file returns the File of the source, or nil.

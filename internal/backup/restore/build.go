@@ -48,7 +48,7 @@ func (p Plan) Build(ctx context.Context, path string) (r Result, err error) {
 		return r, err
 	}
 	if p.Margin > 0 {
-		r.Bump = uint64(max(p.Choice.Newest-r.At.Revision, 0)) + p.Margin
+		r.Bump = uint64(max(p.Choice.Newest-r.At.Revision, 0)+p.used) + p.Margin
 	}
 	ledger, err := fsm.ReadLedger(path)
 	if err != nil {
@@ -132,7 +132,7 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	}
 	switch {
 	case r.KeptCAs:
-		fact("The CAs are kept, so client certificates stay valid unless they were revoked by %s", timeline.Format(r.End.Time.In(zone)))
+		fact("The CAs are kept, so client certificates stay valid unless they were revoked by %s", r.KnownUntil(zone))
 	case r.Trust != nil:
 		fact("The CAs are replaced, so all clients need new certificates, and any login rules are removed")
 	}
@@ -143,12 +143,21 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 		warnings = append(warnings, "the copy has the CAs of the original, so the certificates that it issues are valid there too")
 	}
 	if r.Unknown != "" {
-		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; repeat them after the start", formatPoint(r.End, zone), r.Unknown))
+		warnings = append(warnings, fmt.Sprintf("revocations and changes to users after %s are unknown, because %s; repeat them after the start", r.KnownUntil(zone), r.Unknown))
 	}
 	for _, lost := range r.Choice.Abandoned {
 		warnings = append(warnings, "the writes, revocations and evictions of another incarnation are lost; if it evicted a host or replaced the cluster secret, restore with new CAs and a new secret: "+lost)
 	}
 	return facts, append(warnings, r.warnings...)
+}
+
+// KnownUntil names the moment up to which the state has all revocations. For a file it gives no time,
+// because the date of a copy can be much later than its content.
+func (r Result) KnownUntil(zone *time.Location) string {
+	if r.file != nil {
+		return fmt.Sprintf("the time of the snapshot (revision %d)", r.End.Revision)
+	}
+	return formatPoint(r.End, zone)
 }
 
 // describeWindow returns the facts about the source of a restore from a window.

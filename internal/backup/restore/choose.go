@@ -44,6 +44,8 @@ type Plan struct {
 
 	// file, if set, takes the place of From and the windows.
 	file *file
+	// used is the number of revisions above Choice.Newest that earlier restores have skipped.
+	used int64
 	// warnings are about snapshot files that were not chosen.
 	warnings []string
 }
@@ -64,6 +66,9 @@ func Choose(ctx context.Context, r Request) (p Plan, err error) {
 		p, err = chooseBackups(tree, r)
 	}
 	p.warnings = warnings
+	if err == nil && r.File != "" {
+		err = p.skipUsedRevisions(ctx)
+	}
 	return p, err
 }
 

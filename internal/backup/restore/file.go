@@ -79,19 +79,25 @@ func (f *file) readPosition(plain string) error {
 }
 
 // identify computes the hash. That also serves as the branch ID of a snapshot without one, such as etcd's.
-func (f *file) identify(ctx context.Context) error {
-	content, err := os.Open(f.Path)
-	if err != nil {
+func (f *file) identify(ctx context.Context) (err error) {
+	if f.sum, err = hashFile(ctx, f.Path); err != nil {
 		return err
+	}
+	f.Record.ID = cmp.Or(f.Record.ID, f.sum[:32])
+	return nil
+}
+
+func hashFile(ctx context.Context, path string) (string, error) {
+	content, err := os.Open(path)
+	if err != nil {
+		return "", err
 	}
 	defer content.Close()
 	hash := sha256.New()
 	if _, err := io.Copy(hash, &transfer{ctx: ctx, from: content}); err != nil {
-		return err
+		return "", err
 	}
-	f.sum = hex.EncodeToString(hash.Sum(nil))
-	f.Record.ID = cmp.Or(f.Record.ID, f.sum[:32])
-	return nil
+	return hex.EncodeToString(hash.Sum(nil)), nil
 }
 
 // copyTo writes the decrypted content to path, and returns the hash of what it has read.

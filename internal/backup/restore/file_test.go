@@ -53,6 +53,7 @@ func TestFile_directory(t *testing.T) {
 	s, dir := newSource(t), t.TempDir()
 	r := requestFor(t, dir)
 	wantOutcome(t, r, "no backups found")
+	wantOutcome(t, r, "named *.db")
 	s.put(1, "a")
 	weekly := s.save(dir, "weekly.db", 9) // it was copied last
 	s.put(2, "b")
@@ -70,8 +71,25 @@ func TestFile_directory(t *testing.T) {
 	wantOutcome(t, r, "cannot find the newest snapshot")
 	r.File = weekly
 	wantOutcome(t, r, target(weekly))
+	wantOutcome(t, r, "does not account for unreadable files")
+	wantOutcome(t, r, "users after the time of the snapshot (revision 2) are unknown")
 	r.To = "10:42"
 	wantOutcome(t, r, "--restore-to does not apply")
+}
+
+func TestFile_hostsWithOtherFilesAgree(t *testing.T) {
+	s, dir := newSource(t), t.TempDir()
+	r := requestFor(t, dir)
+	r.File = s.save(dir, "weekly.db", 1)
+	alone, err := Choose(t.Context(), r)
+	must(t, err)
+	s.put(2, "a")
+	s.save(dir, "daily.db", 2)
+	beside, err := Choose(t.Context(), r)
+	must(t, err)
+	if alone.Offer() != beside.Offer() {
+		t.Errorf("the offers differ: %v and %v", alone.Offer(), beside.Offer())
+	}
 }
 
 func TestFile_verified(t *testing.T) {

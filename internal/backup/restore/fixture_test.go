@@ -65,7 +65,12 @@ func newKey(t *testing.T) (file string, to []backup.Recipient) {
 
 func newSource(t *testing.T) *source {
 	t.Helper()
-	s := &source{t: t, dir: t.TempDir(), writer: segment.Writer{Cluster: 1, Member: 1, Incarnation: incarnation("a")}}
+	return newSourceOf(t, "a")
+}
+
+func newSourceOf(t *testing.T, letter string) *source {
+	t.Helper()
+	s := &source{t: t, dir: t.TempDir(), writer: segment.Writer{Cluster: 1, Member: 1, Incarnation: incarnation(letter)}}
 	s.key, s.writer.To = newKey(t)
 	var err error
 	s.machine, err = fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 20, Checksums: true})
@@ -74,7 +79,7 @@ func newSource(t *testing.T) *source {
 	s.machine.Configure(1, 1, &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 1, PeerUrls: []string{"http://m1:2380"}}}})
 	s.machine.Publish()
 	s.apply(0, fsm.KindAttributes, &conclavepb.Attributes{Member: 1, Name: "m1", Level: fsm.NewestLevel})
-	s.apply(0, fsm.KindFeatureLevel, &conclavepb.FeatureLevel{Level: fsm.NewestLevel, Incarnation: incarnation("a")})
+	s.apply(0, fsm.KindFeatureLevel, &conclavepb.FeatureLevel{Level: fsm.NewestLevel, Incarnation: incarnation(letter)})
 	s.ship()
 	return s
 }

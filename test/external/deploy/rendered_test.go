@@ -95,6 +95,18 @@ func TestChart_newerSettings(t *testing.T) {
 	}
 }
 
+func TestChart_schedulesProtectSnapshots(t *testing.T) {
+	t.Parallel()
+	for tag, want := range map[string]string{"": "save, --protect=daily.db, /backup/daily.db]", "0.4.0": "save, /backup/daily.db]"} {
+		got, err := render(t, values{
+			"auth": values{"enabled": true}, "image": values{"tag": tag}, "backup": values{"schedules": values{"daily": "@daily"}},
+		})
+		if err != nil || !strings.Contains(got, want) {
+			t.Errorf("image.tag=%s: %v; no %s in:\n%s", tag, err, want, got)
+		}
+	}
+}
+
 // Members hold the claim only while restore.from is set, because the backup Jobs may need it on another node.
 func TestChart_restoreClaim(t *testing.T) {
 	t.Parallel()

@@ -101,9 +101,12 @@ func runSnapshotList(c *cli.Context) error {
 	if err := s.Print.Backups(out); err != nil {
 		return err
 	}
-	if len(list) == 0 {
+	if files := from.describeFiles(); files != "" {
+		session.PrintMessage(c.App.ErrWriter, "Note: ", files)
+	} else if len(list) == 0 {
 		fmt.Fprintf(c.App.ErrWriter, "No backups found in %s.\n", from.path)
-	} else {
+	}
+	if len(list) > 0 {
 		describeTree(c.App.ErrWriter, from.tree)
 	}
 	return nil

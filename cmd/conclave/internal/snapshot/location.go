@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
 )
 
 // A source is an argument that names a snapshot: a file, a backup in a store, or an entire store.
@@ -35,7 +37,7 @@ func findSource(c *cli.Context, arg string) (s source, err error) {
 		return s, err
 	}
 	if err = s.list(c); err == nil && len(s.snapshots()) == 0 {
-		err = errors.New("no backups found in " + s.path)
+		err = errors.New(cmp.Or(s.describeFiles(), "no backups found in "+s.path))
 	}
 	return s, err
 }
@@ -47,6 +49,16 @@ func (s *source) list(c *cli.Context) error {
 		s.tree, err = branch.Read(c.Context, store)
 	}
 	return err
+}
+
+// describeFiles names the snapshot files in a store that was listed, or returns "" if it has none.
+func (s source) describeFiles() string {
+	paths, _ := restore.Files(backup.Directory(s.store)) // the listing reports an unreadable directory
+	if len(paths) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s has snapshot files that are not automatic backups: %q; pass one of them to the snapshot commands "+
+		"that read a file, or start the hosts with --restore-from and the directory", s.path, paths)
 }
 
 // snapshots returns those of all branches.

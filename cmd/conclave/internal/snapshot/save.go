@@ -33,7 +33,13 @@ func saveSnapshot(s *session.Session, path string) error {
 	if err != nil {
 		return err
 	}
+	if err := checkProtect(s.CLI, file); err != nil {
+		return file.finish(err)
+	}
 	version, err := fetchSnapshot(s, file)
+	if err == nil && s.CLI.IsSet(protectFlag) {
+		err = protectEarlier(s.CLI, file)
+	}
 	if err = file.finish(err); err != nil {
 		return err
 	}

@@ -30,6 +30,9 @@ func snapshotCommand() *cli.Command {
 				Flags: []cli.Flag{&cli.BoolFlag{
 					Name:  "native",
 					Usage: "keep values compressed (see the server's --compress-values): the file is smaller, but only conclave can read it",
+				}, &cli.StringFlag{
+					Name:  protectFlag,
+					Usage: "among the files in the same directory that match `PATTERN`, keep the last snapshot of each other incarnation as conclave-kept-*.db",
 				}},
 				Action: session.Args(1, "snapshot save expects one argument <filename>", runSnapshotSave),
 			},

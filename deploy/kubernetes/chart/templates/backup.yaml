@@ -25,7 +25,7 @@ spec:
 {{- end }}
 {{- range $name, $schedule := .Values.backup.schedules }}
 ---
-# The previous file is replaced once the new one is complete.
+# The previous file is replaced once the new one is complete. --protect keeps it if it is of another incarnation.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -39,7 +39,11 @@ spec:
       backoffLimit: 3
       template:
         {{- include "conclave.jobPod" (list $ "conclave-backup" "backup" "Never") | nindent 8 }}
+              {{- if include "conclave.olderImage" $ }}
               args: [snapshot, save, /backup/{{ $name }}.db]
+              {{- else }}
+              args: [snapshot, save, --protect={{ $name }}.db, /backup/{{ $name }}.db]
+              {{- end }}
               {{- include "conclave.client" (list $ $certificate) | nindent 14 }}
                 - {name: backup, mountPath: /backup}
           {{- include "conclave.clientVolumes" (list $ $certificate) | nindent 10 }}

@@ -1,0 +1,43 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+)
+
+const protectFlag = "protect"
+
+// checkProtect rejects a --protect that could not protect anything.
+func checkProtect(c *cli.Context, file *snapshotFile) error {
+	if !c.IsSet(protectFlag) {
+		return nil
+	}
+	pattern := c.String(protectFlag)
+	if _, err := filepath.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "/") {
+		return fmt.Errorf("invalid --protect %q: specify a file name or a pattern, without a directory", pattern)
+	}
+	if file.part == "" {
+		return errors.New("--protect requires saving to a regular file")
+	}
+	return nil
+}
+
+// protectEarlier applies --protect once the new snapshot is complete, and before it replaces any file.
+func protectEarlier(c *cli.Context, file *snapshotFile) error {
+	kept, err := restore.Protect(c.Context, file.part, c.String(protectFlag))
+	if err != nil {
+		return fmt.Errorf("protect the earlier snapshots: %w", err)
+	}
+	for _, path := range kept {
+		session.Warn(c, fmt.Sprintf("keeping %q, which may be the last snapshot from before the cluster was lost, restored or rolled back; "+
+			"delete it only if the cluster has all the data that you need", path))
+	}
+	return nil
+}
