@@ -51,7 +51,7 @@ func putsDuringTokenFlood(ctx context.Context, b *bench, k *cluster, _ uint64) (
 	}
 	values, err := b.timePuts(ctx, k, leader)
 	flooding.Wait()
-	if err := errors.Join(append(errs, err)...); err != nil {
+	if err := errors.Join(err, errors.Join(errs...)); err != nil {
 		return nil, err
 	}
 	var refused int64
