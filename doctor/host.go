@@ -203,6 +203,9 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 	if len(answers) > 0 {
 		f.Note = fmt.Sprintf("%d of %d members are running", here, len(answers))
 	}
+	if !formed && 0 < here && here < len(answers) {
+		f.Note += "; the cluster has not formed yet, so start the others"
+	}
 	return f
 }
 

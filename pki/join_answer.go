@@ -18,6 +18,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
 	"github.com/conclave-kv/conclave/internal/base/slots"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -311,11 +312,19 @@ func tokenRefusal(t *pb.JoinToken, err error, now time.Time) string {
 	case errors.Is(err, ledger.ErrTokenRevoked):
 		return fmt.Sprintf("join token %s was revoked: %s", id, again)
 	case errors.Is(err, ledger.ErrTokenUsed):
-		return fmt.Sprintf("join token %s was already used at %s for another key: if that was not you, revoke the certificate issued with it (conclave cert list, cert revoke), and %s", id, stamp(t.GetUsed()), again)
+		return fmt.Sprintf("join token %s was already used at %s for another key: if that was not you, have an administrator %s, and %s", id, stamp(t.GetUsed()), stolenTokenRemedy(t), again)
 	case errors.Is(err, ledger.ErrTokenExpired):
 		return fmt.Sprintf("join token %s expired at %s (the current time is %s): %s", id, stamp(t.GetNotAfter()), stamp(now.Unix()), again)
 	case errors.Is(err, ledger.ErrTokenEarly):
 		return fmt.Sprintf("join token %s was created at %s, but the current time is %s: the clock of a member is off", id, stamp(t.GetCreated()), stamp(now.Unix()))
 	}
 	return err.Error()
+}
+
+// stolenTokenRemedy says how to end the access that a token gave. Revoking its certificate would leave the renewals valid.
+func stolenTokenRemedy(t *pb.JoinToken) string {
+	if t.GetUser() == "" {
+		return "evict the member (conclave member evict)"
+	}
+	return "revoke all of the user's certificates (conclave cert revoke --user " + term.ShellQuote(t.GetUser()) + ")"
 }

@@ -127,7 +127,8 @@ func NewRenewer(o RenewerOptions) (*Renewer, error) {
 	case !errors.Is(err, ErrNoMirror):
 		return nil, fmt.Errorf("--data-dir: %w", err)
 	case o.Secret == nil:
-		return nil, fmt.Errorf("%w: this member has no certificates yet and needs the cluster secret; generate one with `conclave cluster-secret new` and copy the file to every member", vault.ErrSecretFile)
+		return nil, fmt.Errorf("%w: this member has no certificates yet and needs the cluster secret; if the cluster exists, copy its secret from a member; "+
+			"only for a new cluster, generate one with `conclave cluster-secret new`", vault.ErrSecretFile)
 	}
 	r.trustDomain = o.Secret.TrustDomain()
 	if err := r.checkSecret(); err != nil {

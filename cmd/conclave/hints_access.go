@@ -23,6 +23,10 @@ func commandHint(line cmdline.Line, err error) string {
 	case strings.Contains(text, "etcdserver: permission denied"), deniedSilently(line):
 		return auth.DenialHint(line)
 	case strings.Contains(text, "etcdserver: user name is empty") && !slices.Contains(line.Rest, ""):
+		if s := session.Last(line.App); s != nil && s.Auth == nil && s.Identity.User != "" {
+			return "the certificate of " + s.Identity.String() + " identifies nobody, usually because the user was deleted; " +
+				"an administrator can check the user, and issue a new certificate"
+		}
 		return "authentication is enabled: set --user, or --cert with a user's certificate; if you did, the user may have been deleted: check with conclave cert verify FILE. " +
 			"While authentication is disabled, a member with --client-cert-optional requires a certificate"
 	case strings.Contains(text, "etcdserver: permission is not granted to the role"):
@@ -32,6 +36,9 @@ func commandHint(line cmdline.Line, err error) string {
 			"then conclave upgrade status shows what the level waits for"
 	case strings.Contains(text, "cannot connect to") && session.UnusedContext(line.App) != "":
 		return session.UnusedContext(line.App)
+	case strings.Contains(text, "cannot connect to") && session.Last(line.App).LacksLocalCertificate():
+		return "this command needs a client certificate, even on a member's host; to get one as the administrator, run: " +
+			"conclave cert issue root --save-context local"
 	case strings.Contains(text, "mvcc: database space exceeded"):
 		return "to see which keys and how much history use the space, run conclave tree --sort-by size; to free it, see docs/space.md. " +
 			"If authentication is enabled, both require the root role"

@@ -53,9 +53,13 @@ func readSource(root string) (source, error) {
 	return s, nil
 }
 
-// manual lists the pages and their pictures. They keep their paths in a release, because messages and links use them.
+// manual lists the pages, their pictures, and the examples that they link to. They keep their paths in a release, because messages and links use them.
 func (s source) manual() (names []string) {
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/*.png", "docs/*.svg"} {
+	for _, pattern := range []string{
+		"*.md", "docs/*.md", "docs/*/*.md", "docs/*.png", "docs/*.svg",
+		"deploy/containers/*.yaml", "deploy/containers/*/*.yaml", "deploy/dns/*", "deploy/firewall/*", "deploy/monitoring/*",
+		"deploy/kubernetes/kubeadm.yaml", "deploy/kubernetes/chart/values.yaml",
+	} {
 		found, _ := fs.Glob(os.DirFS(s.root), pattern) // fails only for an invalid pattern
 		names = append(names, found...)
 	}

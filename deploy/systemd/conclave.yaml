@@ -3,7 +3,7 @@
 
 data-dir: /var/lib/conclave
 
-# The same file on every host of the cluster. Generate it once:
+# The same file on every host of the cluster. Copy it from a member; only for a new cluster, generate it:
 #   conclave cluster-secret new --out /etc/conclave/cluster.secret
 # Remove this line if you use your own certificates.
 cluster-secret-file: /etc/conclave/cluster.secret

@@ -139,7 +139,8 @@ func LoadSecret(path string) (*Secret, error) {
 	text, err := certificate.ReadPrivate(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w %s: no such file; generate it once with `conclave cluster-secret new` and copy it to every member", ErrSecretFile, path)
+		return nil, fmt.Errorf("%w %s: no such file; if the cluster exists, copy its secret from a member or your secret store; "+
+			"only for a new cluster, generate one with `conclave cluster-secret new`", ErrSecretFile, path)
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("%w %s: not readable by this user; grant read access to the user or group that runs conclave (chgrp, chmod 640)", ErrSecretFile, path)
 	case err != nil:
@@ -147,8 +148,7 @@ func LoadSecret(path string) (*Secret, error) {
 	}
 	s, err := ParseSecret(text)
 	if err != nil {
-		return nil, fmt.Errorf("%w %s: %w; copy the file again from another member, or generate one with `conclave cluster-secret new`",
-			ErrSecretFile, path, err)
+		return nil, fmt.Errorf("%w %s: %w; copy the file again from another member or your secret store", ErrSecretFile, path, err)
 	}
 	s.path = path
 	return s, nil

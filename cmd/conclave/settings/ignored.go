@@ -65,10 +65,11 @@ func SetVariables(environ []string, flag string) (out []string) {
 	return out
 }
 
-// restrictions are the settings that limit who may connect. A member does not start if it would ignore one.
+// restrictions are the settings that limit who may connect, or read backups. A member does not start if it would ignore one.
 var restrictions = []string{
 	"client-cert-auth", "client-cert-optional", "client-cert-allowed-hostname", "client-crl-file", "cluster-secret-file", "first-state",
 	"host-whitelist", "peer-client-cert-auth", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "peer-crl-file", "trusted-ca-file", "peer-trusted-ca-file",
+	"backup-encrypt-to",
 	"client-transport-security", "peer-transport-security", // sections of the file
 }
 
@@ -104,6 +105,8 @@ func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
 		s.ignore(text, mistake)
 	case resembles("root-password"), resembles("root-password-file"):
 		s.refuse(fmt.Errorf("%s: unknown setting; for the password of root, set the variable %s", name, rootPassword))
+	case resembles("backup-encrypt"), resembles("backup-encryption"), resembles("backup-encrypted-to"):
+		s.unknownRestrictions = append(s.unknownRestrictions, unknownRestriction{"backup-encrypt-to", value, text})
 	case slices.ContainsFunc(restrictions, resembles):
 		flag := restrictions[slices.IndexFunc(restrictions, resembles)]
 		s.unknownRestrictions = append(s.unknownRestrictions, unknownRestriction{flag, value, text})

@@ -108,3 +108,18 @@ func TestSettings_ignoredOrigin(t *testing.T) {
 		}
 	}
 }
+
+func TestSettings_ignoredBackupEncryption(t *testing.T) {
+	t.Parallel()
+	for text, refused := range map[string]bool{
+		"backup-to: /b\nbackup-encrypt: age1x":                           true,
+		"backup-to: /b\nbackup-encrpyt-to: [age1x]":                      true,
+		"backup-to: /b\nbackup-encrypt: false":                           false,
+		"backup-to: /b\nbackup-encrypt: age1x\nbackup-encrypt-to: age1x": false,
+		"backup-encrypt: age1x":                                          false,
+	} {
+		if _, err := fromFile(t, text); (err != nil) != refused {
+			t.Errorf("%q: got %v, want refused = %t", text, err, refused)
+		}
+	}
+}

@@ -42,6 +42,9 @@ func enforced(flag, value string, c daemon.Config) bool {
 		return !c.ClientCertOptional && requiresCertificates(c.ClientTLS, urls)
 	case flag == "peer-client-cert-auth":
 		return requiresCertificates(c.PeerTLS, c.ListenPeerURLs)
+	case flag == "backup-encrypt-to":
+		declined := err == nil && !on
+		return declined || c.BackupTo == "" || len(c.BackupEncryptTo) > 0
 	case flag == "peer-auto-tls":
 		return hasCertificate(c.PeerTLS)
 	}

@@ -139,6 +139,9 @@ func (r Result) Describe(zone *time.Location) (facts, warnings []string) {
 	for _, err := range r.Skipped {
 		warnings = append(warnings, "skipped a snapshot: "+err.Error())
 	}
+	if r.KeyFile != "" && r.file == nil && !r.Base.Encrypted {
+		warnings = append(warnings, "the snapshot is not encrypted, although a key was given; if backups should be encrypted, check --backup-encrypt-to on every member")
+	}
 	if r.Copy && r.KeptCAs {
 		warnings = append(warnings, "the copy has the CAs of the original, so the certificates that it issues are valid there too")
 	}

@@ -89,7 +89,7 @@ func (c Config) validateAdoption() error {
 	unfinished := c.stage == WithoutCA || c.stage == OldPeersClosed
 	switch {
 	case !c.BuiltInCA(), unfinished && c.ClusterSecretFile == "":
-		return fmt.Errorf(`--adopt-ca requires the cluster secret: generate one with "conclave cluster-secret new", `+
+		return fmt.Errorf(`--adopt-ca requires the cluster secret: copy it from a member that has one; if none has, generate one with "conclave cluster-secret new", `+
 			"and copy it to %s on every member, or set --cluster-secret-file", DefaultClusterSecretFile)
 	case unfinished && c.Autopilot:
 		return errors.New(`--autopilot cannot add hosts during an adoption: ` +

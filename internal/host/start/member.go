@@ -228,7 +228,7 @@ func resume(e Evidence) Step {
 	if split := e.split(); split != nil { // the advice for unlisted voters would publish the wrong half
 		return Step{Action: Resume, Conflicts: slices.Concat(split, e.otherClusters())}
 	}
-	return Step{Action: Resume, Conflicts: slices.Concat(e.otherClusters(), e.contested(), e.unlisted(), e.stillAlone())}
+	return Step{Action: Resume, Conflicts: slices.Concat(e.stillAlone(), e.otherClusters(), e.contested(), e.unlisted())}
 }
 
 // split reports hosts that serve as this cluster, while neither side counts the other as members. Old copies of
@@ -320,6 +320,7 @@ func (e Evidence) contested() (all []Problem) {
 }
 
 // stillAlone reports a member that was started once before its peers were configured. Each such host is a cluster of its own.
+// This causes other conflicts, so it comes first: the doctor shows only one.
 func (e Evidence) stillAlone() []Problem {
 	if e.Dir.LateSource == "" || len(e.Dir.Peers) > 0 {
 		return nil

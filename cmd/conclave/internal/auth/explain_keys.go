@@ -29,6 +29,11 @@ func (k keyAccess) grantedBy(r userRoles) []auth.Reason {
 	return auth.Explain(r.permissions(), k.write, []byte(k.key), []byte(k.end))
 }
 
+// below reports whether the access begins with a key, but is not to that key alone.
+func (k keyAccess) below(key string) bool {
+	return strings.HasPrefix(k.key, key) && (k.key != key || k.end != "")
+}
+
 func grantText(p *authpb.Permission) string {
 	return strings.ToLower(p.GetPermType().String()) + " " + permissionText(string(p.GetKey()), string(p.GetRangeEnd()))
 }
@@ -61,6 +66,9 @@ func (r userRoles) nearest(need keyAccess) string {
 		for _, p := range permissions[role] {
 			if score := closeness(p, need); slices.Compare(score, best) > 0 {
 				best, text = score, term.Escapef("nearest permission: %s (role %s)", grantText(p), role)
+				if len(p.GetRangeEnd()) == 0 && need.below(string(p.GetKey())) {
+					text += ", which is a single key, granted without --prefix"
+				}
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package cert
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"encoding/base64"
@@ -116,7 +117,8 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 // PrintUsage says how to use the file.
 func (f TokenFile) PrintUsage(w io.Writer, r *pb.CreateJoinTokenResponse) error {
 	token, end := r.GetToken(), time.Unix(r.GetToken().GetNotAfter(), 0).UTC()
-	whom, use := "user "+token.GetUser(), "conclave cert request --join-token-file "+term.ShellQuote(f.Path)+" --save-context default"
+	own, _ := session.SelectedContext(f.CLI) // only for its name
+	whom, use := "user "+token.GetUser(), "conclave cert request --join-token-file "+term.ShellQuote(f.Path)+" --save-context "+cmp.Or(own.Name, "default")
 	if token.GetUser() == "" {
 		whom, use = "member "+token.GetName(), term.ShellJoin([]string{"conclave", "--join-token-file", f.Path, "--name", token.GetName()})
 		if urls := r.GetUrls(); len(urls) > 0 {

@@ -18,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -79,7 +80,7 @@ func runSecretNew(c *cli.Context) error {
 		return err
 	}
 	text := fmt.Sprintf("wrote %s: secret of the new trust domain %s (mode 0600)\n", out, secret.TrustDomain())
-	text += fmt.Sprintf("use it: copy it to every member over a channel you trust, and start each with --cluster-secret-file %s\n", out)
+	text += "use it: copy it over a channel you trust to every member of the new cluster, as " + config.DefaultClusterSecretFile + " or its --cluster-secret-file\n"
 	return session.PrintResult(c, text, session.Fields{"file": out, "created": true, "trust_domain": secret.TrustDomain()})
 }
 

@@ -144,14 +144,25 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 		}
 		return nil, exit.With(exit.Code(refusals[0]), errors.Join(refusals...))
 	}
+	if slices.Contains(flags, packagedFile) {
+		return server, useServiceCredentials(c, server, packagedEnvironment)
+	}
 	// These are client flags too, so a client's shell may have them as variables.
 	const size = "max-request-bytes"
 	clients := append([]string{size}, discoveryFlags...)
 	nothingGiven := !endpoints && len(flags) == 0 && !server.GivenBesides(clients...)
 	if _, err := os.Stat(session.PackagedSettings); err == nil && nothingGiven {
-		packaged, err := settings.New([]settings.Given{{Name: "config-file", Value: session.PackagedSettings}}, nil)
-		if err != nil || !replacesEtcd(packaged.Config.DataDir, "/var/lib/etcd", "127.0.0.1:2379") {
-			return packaged, err
+		packaged, err := settings.New([]settings.Given{packagedFile}, nil)
+		if err != nil {
+			return nil, err
+		}
+		if onlyInstalled(packaged) {
+			if selected, err := session.SelectedContext(c); err != nil || selected.Name != "" {
+				return nil, err
+			}
+		}
+		if !replacesEtcd(packaged.Config.DataDir, "/var/lib/etcd", "127.0.0.1:2379") {
+			return packaged, useServiceCredentials(c, packaged, packagedEnvironment)
 		}
 		fmt.Fprintf(c.App.ErrWriter, "Note: the member on this host does not use %s, so only the endpoints are checked. To check that file, pass --config-file.\n", session.PackagedSettings)
 		return nil, nil

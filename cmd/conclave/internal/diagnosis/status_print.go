@@ -40,6 +40,10 @@ func statusReport(s *conclavepb.ClusterStatus, from *connections) printing.Repor
 		identity.User = name
 	}
 	details = append(details, &conclavepb.StatusDetail{Label: "Acts as", Text: identity.String()})
+	if len(s.GetMembers()) == 0 {
+		const next = "if this persists, run conclave doctor on a member's host, and read its log (with systemd: journalctl -u conclave)"
+		details = append(details, &conclavepb.StatusDetail{Label: "Next", Text: next})
+	}
 	for _, r := range s.GetReasons() {
 		r.Message = session.Advice(from.CLI.App, r.GetMessage())
 	}

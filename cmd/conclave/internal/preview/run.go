@@ -138,5 +138,6 @@ func PrintDryRun(c *cli.Context, text string) error {
 	for line := range strings.Lines(text) {
 		effects = append(effects, strings.TrimSpace(line))
 	}
+	defer session.Remind(c, "Dry run: nothing was changed.")
 	return session.PrintResult(c, text, session.Fields{"dry_run": true, "effects": effects})
 }

@@ -170,10 +170,18 @@ func CheckNewContext(name string, replace bool) error {
 	if _, err := store.FilesDir(name); err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	if _, err := store.Get(name); !replace && !errors.Is(err, contexts.ErrNotFound) {
-		return exit.With(exit.BadArgs, cmp.Or(err, fmt.Errorf("context %q already exists: choose another name, or replace it with --force", name)))
+	existing, err := store.Get(name)
+	if replace || errors.Is(err, contexts.ErrNotFound) {
+		return nil
 	}
-	return nil
+	if err != nil {
+		return exit.With(exit.BadArgs, err)
+	}
+	if user, _ := existing.Certificate(); user != "" {
+		return exit.Failf(exit.BadArgs, "context %q already exists, for user %q: choose another name. "+
+			"--force replaces it, and deletes any certificate and key that are stored with it", name, user)
+	}
+	return exit.Failf(exit.BadArgs, "context %q already exists: choose another name, or replace it with --force", name)
 }
 
 // SaveContext saves a context, and returns a message that says so. It becomes current only if no

@@ -50,6 +50,16 @@ func (s *Session) UseLocalMember() error {
 	return nil
 }
 
+// LacksLocalCertificate reports whether a session, which may be nil, has no cluster or credentials although this host's
+// member requires a certificate. It is false for commands that can act as root, which explain their own failures.
+func (s *Session) LacksLocalCertificate() bool {
+	if s == nil || !s.unconfigured() || s.LocalTLS != nil || s.CLI.App.Metadata[localAdminKey] != nil {
+		return false
+	}
+	cfg, ok := localSettings(s.CLI)
+	return ok && !cfg.ClientTLS.Given() && len(host.LocalMember(cfg.DataDir)) > 0
+}
+
 // unconfigured reports whether the program runs as conclave, and nothing specifies a cluster or credentials.
 func (s *Session) unconfigured() bool {
 	global := cmdline.Globals(s.CLI) // some commands have a --user of their own

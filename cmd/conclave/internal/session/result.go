@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // Fields is a result in JSON, which follows the convention in docs/output.md.
@@ -33,6 +34,13 @@ func PrintResult(c *cli.Context, text string, value any) error {
 	}
 	_, err := io.WriteString(c.App.Writer, text)
 	return err
+}
+
+// Remind adds a sentence to a result that a person reads on a terminal. Scripts get only the result.
+func Remind(c *cli.Context, text string) {
+	if term.IsScreen(c.App.Writer) && !WantsJSON(c) {
+		PrintMessage(c.App.ErrWriter, "", text)
+	}
 }
 
 // AddsJSON is WantsJSON for output that etcd's programs print as text in every format. Under their names it stays text.

@@ -22,7 +22,7 @@ for n in 0 1 2; do
 	on infra$n sed -i -E 's/^#(discovery-srv|cluster-size|autopilot):/\1:/' /etc/conclave/conclave.yaml
 done
 # Nothing is started that has no secret.
-fails on infra0 systemctl start conclave | expect 'Error: --cluster-secret-file /etc/conclave/cluster.secret: no such file; generate it once'
+fails on infra0 systemctl start conclave | expect 'Error: --cluster-secret-file /etc/conclave/cluster.secret: no such file; if the cluster exists, copy its secret'
 
 on infra0 conclave cluster-secret new --out /etc/conclave/cluster.secret
 for n in 1 2; do

@@ -10,7 +10,7 @@ said() { journalctl --no-pager -u conclave | grep -q "$1"; }
 ip link set lo up 2>/dev/null || true
 dpkg -i /conclave_*.deb
 if systemctl start conclave; then exit 1; fi
-said 'Error: --cluster-secret-file /etc/conclave/cluster.secret: no such file; generate it once'
+said 'Error: --cluster-secret-file /etc/conclave/cluster.secret: no such file; if the cluster exists, copy its secret'
 
 conclave cluster-secret new --out /etc/conclave/cluster.secret
 systemctl start conclave
