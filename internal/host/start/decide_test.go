@@ -190,6 +190,9 @@ var memberDecisions = []decision{
 	{"damaged", member, func(e *Evidence) { e.Dir.Content = Damaged }, Repair, "", 0},
 	{"its own certificate is rejected", leaderless, func(e *Evidence) { e.Settings.OwnCertificates, e.Peers[0].Reach = true, Rejects }, Wait, Rejected, FixSettings},
 	{"formed before discovery was set", member, func(e *Evidence) { e.Dir.LateSource, e.Dir.Peers = "discovery-srv", nil }, Resume, OtherCluster, StartOver},
+	{"formed before discovery was set, and rejected", leaderless, func(e *Evidence) {
+		e.Dir.LateSource, e.Dir.Peers, e.Peers[0].Reach = "discovery-srv", nil, Rejects
+	}, Resume, OtherCluster, StartOver},
 	{"recovered beside its cluster", member, func(e *Evidence) {
 		e.Dir.Cluster, e.Dir.Former, e.Discovery, e.Peers[1] = successor().Cluster, abc[1:], Discovery{}, serves(urlC, 3, ours)
 	}, Resume, OtherCluster, StopHosts},

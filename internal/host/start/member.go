@@ -207,7 +207,7 @@ func stopIfMisplaced(e Evidence) Step {
 func explainRejection(e Evidence) Step {
 	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
 	isolated := !e.hasLeader() && !slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Member != e.Dir.Member })
-	if e.Dir.Content != Member || !isolated || len(rejecting) == 0 {
+	if e.Dir.Content != Member || !isolated || len(rejecting) == 0 || e.stillAlone() != nil {
 		return Step{}
 	}
 	if e.Settings.OwnCertificates {
