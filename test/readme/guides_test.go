@@ -2,6 +2,7 @@ package readme
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,7 +30,15 @@ func followGuide(t *testing.T, name string) terminals {
 		step{who: "root@m1", command: blockWith(t, production, "auth enable"), output: anyOutput},
 		step{command: blockWith(t, production, "cert request"), output: anyOutput},
 	)
-	ts.run(steps(strings.ReplaceAll(readFile(t, name), "https://m1.example.com:2379", m.ClientURL()))...)
+	// TestSystemd_productionGuide covers what needs root, systemd or GNU install.
+	local := strings.NewReplacer(
+		"https://m1.example.com:2379", m.ClientURL(),
+		"install -D -o myapp -m 600 -t /etc/myapp/certs", `mkdir -p certs; sh -c 'cp "$@" certs' cp`,
+		"/etc/myapp/certs", "certs",
+		"conclave cert revoke --user web", "cp -RL certs leaked; conclave cert revoke --user web",
+	)
+	needsSystemd := func(s step) bool { return strings.HasPrefix(s.command, "systemctl ") }
+	ts.run(slices.DeleteFunc(steps(local.Replace(readFile(t, name))), needsSystemd)...)
 	return ts
 }
 
@@ -38,10 +47,9 @@ const revoked = anyOutput + "revoked" + anyOutput
 
 func TestGuide_issueCertificates(t *testing.T) {
 	t.Parallel()
-	const get = "conclave get /app/color --print-value-only --cacert ca.pem --cert web.pem --key web-key.pem"
+	const get = "conclave get /app/color --cert leaked/web.pem --key leaked/web-key.pem"
 	followGuide(t, "docs/issue-certificates.md").run(
-		step{who: "web@server", command: "(cd web-new; " + get + ")", output: "blue\n"},
-		step{who: "web@server", command: "(cd web; " + get + ")", output: revoked, fails: true},
+		step{command: get, output: revoked, fails: true},
 	)
 }
 

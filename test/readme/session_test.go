@@ -38,7 +38,7 @@ func blocks(t *testing.T, name, language string) []string {
 // shownTime is a time as a terminal shows it. A pipe gets another format.
 var shownTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d [^,]+`)
 
-// outputPattern returns the expression for a line of output on a page, where "..." stands for any lines.
+// outputPattern returns the expression for a line of output on a page, where "..." stands for any lines, or for a part of one.
 func outputPattern(line string) string {
 	if line == "...\n" {
 		return `(?:.*\n)+?`
@@ -46,7 +46,7 @@ func outputPattern(line string) string {
 	if at := shownTime.FindString(line); at != "" {
 		return `\S+` + regexp.QuoteMeta(line[len(at):])
 	}
-	return regexp.QuoteMeta(line)
+	return strings.ReplaceAll(regexp.QuoteMeta(line), regexp.QuoteMeta("..."), ".+")
 }
 
 // A step is a command on a page.

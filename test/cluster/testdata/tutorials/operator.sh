@@ -71,10 +71,10 @@ typed infra0 upgrade.md 'conclave upgrade status' | expect 'nothing to finish'
 # auth.md
 printf 'rootpw\nrootpw\n' | typed infra0 auth.md 'conclave user add root'
 typed infra0 auth.md 'conclave user grant-role root root'
-typed infra0 issue-certificates.md 'conclave role add app'
-typed infra0 issue-certificates.md 'conclave role grant-permission app --prefix readwrite /app/'
+typed infra0 issue-certificates.md 'conclave role add app-editor' app-editor=app
+typed infra0 issue-certificates.md 'conclave role grant-permission app-editor readwrite /app/ --prefix' app-editor=app
 printf 'alicepw\nalicepw\n' | typed infra0 auth.md 'conclave user add root' root=alice
-typed infra0 issue-certificates.md 'conclave user grant-role carol app' carol=alice
+typed infra0 issue-certificates.md 'conclave user grant-role carol app-editor' carol=alice app-editor=app
 typed infra0 team-access.md 'conclave user add alice --no-password' alice=bob
 typed infra0 auth.md 'conclave auth enable --dry-run' | expect 'user alice: loses all access except' 'user bob: loses all access (no permissions)'
 typed infra0 auth.md 'conclave auth enable'
@@ -125,6 +125,6 @@ healthy infra0 infra1 infra2
 # operations.md and monitoring.md
 again typed infra0 operations.md 'conclave doctor   ' | expect 'data-directory' 'is the leader of 3 voters'
 typed infra0 operations.md 'conclave debug raft --cluster' | expect ', leader' ', follower'
-typed infra0 monitoring.md "conclave cert issue prometheus --lifetime 1y --out prometheus"
+typed infra0 production.md "conclave cert issue prometheus --lifetime 1y --out prometheus"
 on infra0 curl --silent --cacert prometheus/ca.pem --cert prometheus/prometheus.pem --key prometheus/prometheus-key.pem \
 	https://127.0.0.1:2379/metrics | expect 'etcd_server_has_leader 1'

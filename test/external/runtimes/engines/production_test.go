@@ -16,7 +16,7 @@ const (
 	settingsFile    = "/etc/conclave/conclave.yaml"
 	secretFile      = "/etc/conclave/cluster.secret"
 	guideBucket     = "s3://backups/prod"
-	allHealthy      = "conclave status | grep 'Healthy: 3 of 3 members'"
+	allHealthy      = "conclave status | grep 'Healthy: 3 of 3 members, tolerates 1 failure'"
 )
 
 // production has the machines of the production guide. The workstation also serves DNS and S3.
@@ -40,6 +40,8 @@ func TestSystemd_productionGuide(t *testing.T) {
 	first.Run(p.block("auth enable"))
 	sendFile(first, "root.token", p.workstation, ".")
 	p.workstation.Run(p.block("cert request"))
+	expect(t, p.workstation, "conclave put greeting hello", "OK")
+	p.renewFromTimer()
 	p.backUp(bucket)
 	if metrics := p.workstation.Run(p.block("issue prometheus")); !strings.Contains(metrics, "etcd_server_has_leader 1") {
 		t.Errorf("the metrics show no leader:\n%s", metrics)
@@ -131,6 +133,33 @@ func (p production) backUp(bucket string) {
 	if report := p.workstation.Run(p.block("--restore-dry-run", guideBucket, bucket)); !strings.Contains(report, "The CAs are kept") {
 		p.t.Errorf("a restore would not keep the certificates valid:\n%s", report)
 	}
+}
+
+// renewFromTimer follows the certificate guide, with the workstation as the application's server.
+func (p production) renewFromTimer() {
+	const units = "/etc/systemd/system/"
+	h := p.workstation
+	block := func(text string, pairs ...string) string {
+		return documented(p.t, "docs/issue-certificates.md", text, append(pairs, "root@server$ ", "")...)
+	}
+	saveUnit := func(name, text string) {
+		h.Run("cat >" + units + name + " <<'END'\n" + text + "END\nsystemctl daemon-reload")
+	}
+	h.Run("useradd --system myapp; systemd-run --unit myapp --property 'ExecReload=/bin/touch /run/reloaded' sleep infinity")
+	h.Run(block("role add") + block("user add web") + block("certs web/*"))
+	saveUnit("myapp-cert.service", block("[Service]"))
+	saveUnit("myapp-cert.timer", block("[Timer]"))
+	h.Run(block("systemctl enable"))
+	h.Until(timeout, "journalctl -u myapp-cert | grep 'due for renewal'")
+
+	// Instead of waiting for 60 days, force the renewal, and let the timer elapse at once.
+	h.Run("test ! -e /run/reloaded && cp /etc/myapp/certs/web.pem before.pem")
+	saveUnit("myapp-cert.service", block("[Service]", "cert renew", "cert renew --force"))
+	saveUnit("myapp-cert.timer", block("[Timer]", "OnCalendar=daily", "OnActiveSec=1\nAccuracySec=1ms"))
+	h.Run("systemctl restart myapp-cert.timer")
+	h.Until(timeout, "test -e /run/reloaded && ! cmp before.pem /etc/myapp/certs/web.pem")
+	expect(p.t, h, "cd /etc/myapp/certs; runuser -u myapp -- conclave put /app/color blue "+
+		"--discovery-srv example.com --cacert ca.pem --cert web.pem --key web-key.pem", "OK")
 }
 
 // upgradePackage installs a package with another conclave.yaml. That must change neither the settings nor the process.
