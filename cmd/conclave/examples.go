@@ -76,6 +76,7 @@ var examples = map[string][]string{
 	"make-mirror":      {"conclave make-mirror other.example.com:2379 --prefix /config/"},
 	"follow":           {"conclave follow https://etcd.example.com:2379", "conclave follow https://etcd.example.com:2379 --cut-over"},
 	"check perf":       {"conclave check perf --load m"},
+	"check probe":      {"conclave check probe http://127.0.0.1:2381/readyz"},
 	"check rollout":    {"conclave check rollout http://m1:2381 http://m2:2381 http://m3:2381"},
 	"check datascale":  {"conclave check datascale --load s"},
 

@@ -12,8 +12,8 @@ x-image: &image
 x-member: &member
   <<: *image
   restart: unless-stopped
-  healthcheck: # of the whole cluster; Compose does not restart unhealthy containers
-    test: [CMD, conclave, status]
+  healthcheck: # needs a quorum, but no certificate; Compose does not restart unhealthy containers
+    test: [CMD, conclave, check, probe, "http://127.0.0.1:2381/readyz"]
     interval: 10s
     retries: 12
   depends_on:
@@ -22,6 +22,7 @@ x-member: &member
     CONCLAVE_INITIAL_CLUSTER: m1=https://m1:2380,m2=https://m2:2380,m3=https://m3:2380
     CONCLAVE_INITIAL_CLUSTER_STATE: auto
     CONCLAVE_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
+    CONCLAVE_LISTEN_METRICS_URLS: http://127.0.0.1:2381
     CONCLAVE_CLUSTER_SECRET_FILE: /etc/conclave/cluster.secret
     CONCLAVE_DATA_DIR: /var/lib/conclave
 

@@ -104,7 +104,7 @@ var unusedFlags = []unused{
 	},
 
 	{commands: []string{
-		"follow", "register", "recover", "reset", "auth explain", "snapshot keygen", "check rollout", "dns zone",
+		"follow", "register", "recover", "reset", "auth explain", "snapshot keygen", "check probe", "check rollout", "dns zone",
 		"cert issue", "cert renew", "cert request", "cert crl", "cert ca init", "cert ca import", "cluster-secret new", "cluster-secret rotate", "host-key new",
 		"login-rule set", "login-rule remove",
 	}, when: func(c *cli.Context) bool { return otherFormat(c) && !isJSON(c) }, flags: []string{"write-out"}, why: "this command supports only simple and json"},

@@ -20,6 +20,7 @@ services:
       - --cluster-size=3
       - --autopilot
       - --listen-client-urls=https://0.0.0.0:2379
+      - --listen-metrics-urls=http://127.0.0.1:2381
       - --backup-to=file:///var/backups/conclave?shared=true
       - --backup-continuous
       - --backup-max-loss=1s
@@ -33,8 +34,8 @@ services:
       - backups:/var/backups/conclave
     ports: ["127.0.0.1::2379"] # a free port for each replica
     restart: unless-stopped
-    healthcheck: # of the whole cluster; Compose does not restart unhealthy containers
-      test: [CMD, conclave, status]
+    healthcheck: # needs a quorum, but no certificate; Compose does not restart unhealthy containers
+      test: [CMD, conclave, check, probe, "http://127.0.0.1:2381/readyz?exclude=non_learner"]
       interval: 10s
       retries: 12
     depends_on:

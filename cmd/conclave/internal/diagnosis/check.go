@@ -21,8 +21,8 @@ const checkCleanup = 30 * time.Second
 func checkCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "check",
-		Usage:       "Check performance, memory usage or rollout safety",
-		Subcommands: []*cli.Command{checkPerfCommand(), checkDatascaleCommand(), checkRolloutCommand()},
+		Usage:       "Check performance, memory usage, health or rollout safety",
+		Subcommands: []*cli.Command{checkPerfCommand(), checkDatascaleCommand(), checkProbeCommand(), checkRolloutCommand()},
 	}
 }
 

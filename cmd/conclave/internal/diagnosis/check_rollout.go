@@ -3,22 +3,14 @@ package diagnosis
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/client"
 )
-
-// rolloutTimeout bounds the requests to one member. /readyz without a quorum takes the request
-// timeout to fail.
-const rolloutTimeout = 10 * time.Second
 
 func checkRolloutCommand() *cli.Command {
 	return &cli.Command{
@@ -61,24 +53,12 @@ func runCheckRollout(c *cli.Context) error {
 
 func observeMember(ctx context.Context, metricsURL string) rolloutMember {
 	m := rolloutMember{url: strings.TrimSuffix(metricsURL, "/")}
-	ctx, cancel := context.WithTimeout(ctx, rolloutTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	get := func(path string) (body string, ok bool) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.url+path, nil)
-		if err != nil {
-			return "", false
-		}
-		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-		if err != nil {
-			return "", false
-		}
-		defer resp.Body.Close() //nolint:errcheck // read-only
-		text, err := io.ReadAll(io.LimitReader(resp.Body, client.MaxMetricsBytes))
-		return string(text), err == nil && resp.StatusCode == http.StatusOK
-	}
-	if text, ok := get("/metrics"); ok {
+	if text, err := fetchProbe(ctx, m.url+"/metrics"); err == nil {
 		m.members = strings.Count(text, "\netcd_network_known_peers{")
-		_, m.ready = get("/readyz")
+		_, err = fetchProbe(ctx, m.url+"/readyz")
+		m.ready = err == nil
 	}
 	return m
 }
