@@ -161,7 +161,7 @@ func (h hints) rejected(err error) *cause {
 		return c
 	case h.local:
 		c.hint = "temporary root certificates are rejected once root's certificates were revoked: create a context with " +
-			"conclave cert issue root --save-context NAME --data-dir DIR --host-key-file FILE"
+			"conclave cert issue root --save-context NAME, or in a container, export a certificate with --out -"
 	case h.secure.Cert == "":
 		c.hint = "the server requires a client certificate: specify --cert and --key"
 	default:

@@ -145,7 +145,8 @@ func obstacle(self Status, peers, present []Status, majority bool) string {
 		return fmt.Sprintf("%s may have data: %s", p.Host, p.Reason)
 	}
 	if p, ok := find(present, func(p Status) bool { return p.Settings != self.Settings }); ok {
-		return fmt.Sprintf("%s has %s, but this host has %s; use the same flags and version of conclave on all hosts", p.Host, p.Settings, self.Settings)
+		return fmt.Sprintf("%s has %s, but this host has %s; use the same flags and version of conclave on all hosts "+
+			"(in Kubernetes, delete the pods that still have the old ones)", p.Host, p.Settings, self.Settings)
 	}
 	enough := 2*(len(present)+1) > len(peers)+1
 	if len(present) == len(peers) || majority && enough {

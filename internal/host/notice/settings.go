@@ -65,6 +65,7 @@ func NoRecord(path string, err error) *Notice {
 		err = errno // without the file name, which differs between members
 	}
 	return Note(CodeHostRecord, "the host record cannot be written to %s (%v), so an old copy of the data directory "+
-		"would not be detected. To enable that check, mount or create a persistent, writable directory there",
+		"would not be detected. That is expected with the Helm chart and the Compose files; "+
+		"elsewhere, mount or create a persistent, writable directory there",
 		filepath.Dir(path), err)
 }

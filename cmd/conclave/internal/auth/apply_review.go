@@ -86,6 +86,9 @@ func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, wa
 		Advice:   "To remove all of that, run:",
 		Commands: []string{"conclave apply --prune -f " + term.ShellQuote(s.CLI.String("file"))},
 	}
+	if s.CLI.String("prune-tracked") == "chart:" { // the reader has only the log of the chart's Job
+		prunable.Advice, prunable.Commands = "To remove all of that, set the Helm chart's value auth.prune=true.", nil
+	}
 	pruned := map[string]bool{}
 	for _, step := range steps {
 		prunable.Details = append(prunable.Details, step.Text)

@@ -250,6 +250,11 @@ func (j *certJob) online(r certificate.Request) (got issued, err error) {
 		return got, exit.Failf(exit.BadArgs, "--member-id: not supported over the client port; use --cluster-secret-file with --data-dir")
 	}
 	err = j.connect(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+		if j.context == nil && j.renews == nil && j.c.String("csr") == "" {
+			if err := checkDefaultOut(s, "private key"); err != nil {
+				return err
+			}
+		}
 		j.signers, j.localDir = s.Endpoints, s.LocalDataDir
 		issuer := pb.NewPKIClient(cl.ActiveConnection())
 		if j.renews != nil {

@@ -154,6 +154,9 @@ func runJoinTokenCreate(c *cli.Context) error {
 		return exit.With(exit.BadArgs, fmt.Errorf("--out: %w", err))
 	}
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+		if err := checkDefaultOut(s, "join token"); err != nil {
+			return err
+		}
 		r, err := f.Create(ctx, cl)
 		if err != nil {
 			return err

@@ -93,7 +93,7 @@ func Warn(s *session.Session, findings []*pb.AccessFinding) {
 		}
 		switch f.GetKind() {
 		case effect.KindLockout: // it is too late for the advice
-			f = &pb.AccessFinding{Text: f.GetText()}
+			f = &pb.AccessFinding{Text: summary(s, f)}
 		case effect.KindLoss, effect.KindRemains:
 			similar++
 			if similar > maxSimilar {
@@ -116,9 +116,19 @@ func Text(s *session.Session, findings []*pb.AccessFinding) string {
 	return b.String()
 }
 
+// summary returns the first line of a finding. A revocation does not lock out the local administrator, who gets a new
+// certificate for each command.
+func summary(s *session.Session, f *pb.AccessFinding) string {
+	if f.GetKind() == effect.KindLockout && s.LocalDataDir != "" && s.CLI.Command.Name == "revoke" {
+		return "after this change, status and doctor need a certificate on the members' hosts too; " +
+			"conclave cert issue root still works there"
+	}
+	return f.GetText()
+}
+
 func text(s *session.Session, f *pb.AccessFinding) string {
 	var b strings.Builder
-	b.WriteString(term.Escapef("%s\n", f.GetText()))
+	b.WriteString(term.Escapef("%s\n", summary(s, f)))
 	for _, line := range f.GetDetails() {
 		b.WriteString(term.Escapef("\t%s\n", line))
 	}

@@ -41,6 +41,20 @@ func TestCompose_fixedMembers(t *testing.T) {
 	expect(t, h, read, "hello")
 	h.Run(documented(t, "docs/reset.md", "docker compose stop", "m3 reset", "m3 reset --yes"))
 	h.Run("ls -d /var/lib/docker/volumes/conclave_m3/_data/before-reset-*")
+
+	for _, command := range []string{"cert issue root", "join-token create --user root"} {
+		if _, err := h.Try("docker compose exec m1 conclave " + command); !strings.Contains(fmt.Sprint(err), "pass --out -") {
+			t.Errorf("%s must not write to the data volume: %v", command, err)
+		}
+	}
+	expectHealthyWithoutRoot(t, h, "m1")
+}
+
+// expectHealthyWithoutRoot revokes root's certificates, and waits for the health checks after a restart.
+func expectHealthyWithoutRoot(t *testing.T, h *hosts.Host, service string) {
+	t.Helper()
+	h.Run("docker compose exec " + service + " conclave cert revoke --user root 2>&1 | grep 'cert issue root still works'")
+	h.Run("docker compose stop; docker compose up --wait")
 }
 
 // The table in docs/autoscaling.md restarts, scales and deletes a cluster.
@@ -86,6 +100,7 @@ func TestCompose_autopilot(t *testing.T) {
 	}
 	h.Run("docker compose down; docker compose up --wait")
 	awaitVoters(3)
+	expectHealthyWithoutRoot(t, h, "conclave")
 	h.Run(row("Delete it, with the backups and the secret")[0])
 	expect(t, h, "docker volume ls --quiet --filter name=conclave", "")
 }
