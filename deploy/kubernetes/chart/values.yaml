@@ -136,7 +136,7 @@ backup:
   # instance get temporary credentials from the cloud instead: see docs/kubernetes.md.
   credentialsSource: static
   # Alternatively, CronJobs save snapshots to a volume.
-  # Each schedule keeps its newest file on the volume, NAME.db:
+  # Each schedule keeps its newest file on the volume, NAME.db, and a lost cluster's last one:
   #   hourly: "5 * * * *"
   #   daily: "15 3 * * *"
   #   weekly: "25 3 * * 0"

@@ -12,3 +12,10 @@ data:
   # Members with autopilot read the size, and others read the list.
   cluster-size: "3"
   initial-cluster: conclave-0=https://conclave-0.conclave-peers.default.svc.cluster.local:2380,conclave-1=https://conclave-1.conclave-peers.default.svc.cluster.local:2380,conclave-2=https://conclave-2.conclave-peers.default.svc.cluster.local:2380
+  # Only pods that were created with the chart's restore.from read these. They can outlive that value.
+  restore-from: ""
+  restore-to: ""
+  restore-incarnation: ""
+  restore-cas: ""
+  restore-copy: "false"
+  restore-key-file: ""

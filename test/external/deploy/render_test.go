@@ -204,13 +204,43 @@ func TestChart_notes(t *testing.T) {
 // A restore needs the access keys even if the members take no backups.
 func TestChart_restore(t *testing.T) {
 	v := values{"restore": values{"from": "s3://b/p", "to": "10:42", "keySecret": "100", "copy": true, "incarnation": "0123456789abcdef.00e123"}, "backup": values{"credentialsSecret": "keys"}}
-	args := upgrade(t, v).set.pod().Containers[0].Args
+	r := upgrade(t, v)
+	args := expandedArgs(r.set, r.config)
 	for _, want := range []string{
 		"--restore-from=s3://b/p", "--restore-to=10:42", "--restore-key-file=/etc/conclave-restore/backup.key", "--backup-credentials-file=/etc/conclave-backup/credentials",
-		"--restore-copy", "--restore-incarnation=0123456789abcdef.00e123",
+		"--restore-copy=true", "--restore-incarnation=0123456789abcdef.00e123",
 	} {
 		if !slices.Contains(args, want) {
 			t.Errorf("%s is not in %v", want, args)
+		}
+	}
+}
+
+// expandedArgs returns a member's arguments, with the variables from a ConfigMap.
+func expandedArgs(set, config *object) []string {
+	member := set.pod().Containers[0]
+	args := strings.Join(member.Args, "\n")
+	for _, e := range member.Env {
+		if e.ValueFrom == nil {
+			continue
+		}
+		if value, found := config.Data[e.ValueFrom.ConfigMapKeyRef.Key]; found {
+			args = strings.ReplaceAll(args, "$("+e.Name+")", value)
+		}
+	}
+	return strings.Split(args, "\n")
+}
+
+// A pod of the previous revision restarts with the current values, unless its own refer to the user's variables.
+func TestChart_restoreCorrected(t *testing.T) {
+	old := upgrade(t, values{"restore": values{"from": "/typo", "to": "$(TIME)"}}).set
+	for _, now := range []values{{"from": "/backup", "cas": "keep"}, {"from": "", "cas": ""}} {
+		args := expandedArgs(old, upgrade(t, values{"restore": now}).config)
+		now["to"] = "$(TIME)"
+		for name, value := range now {
+			if want := "--restore-" + name + "=" + value.(string); !slices.Contains(args, want) {
+				t.Errorf("%s is not in %v", want, args)
+			}
 		}
 	}
 }

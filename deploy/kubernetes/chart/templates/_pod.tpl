@@ -19,6 +19,7 @@
 {{- $restore := .Values.restore | default dict -}}
 {{- $restoreKey := and $restore.from $restore.keySecret -}}
 {{- $restoreClaim := and $restore.from $restore.claim -}}
+{{- $restoreSettings := include "conclave.restoreSettings" . | fromJson -}}
 {{- $tmp := "conclave-tmp" -}}
 {{- range .Values.extraVolumeMounts }}{{ if eq (clean .mountPath) "/tmp" }}{{ $tmp = "" }}{{ end }}{{ end -}}
 {{- $annotations := dict -}}
@@ -90,18 +91,8 @@ spec:
         {{- if and $s3 (ne $source "static") }}
         - --backup-credentials-source={{ $source }}
         {{- end }}
-        {{- if $restore.from }}
-        {{- range $name := list "from" "to" "incarnation" "cas" }}
-        {{- with get $restore $name }}
-        - {{ printf "--restore-%s=%s" $name . | quote }}
-        {{- end }}
-        {{- end }}
-        {{- if $restore.copy }}
-        - --restore-copy
-        {{- end }}
-        {{- end }}
-        {{- if $restoreKey }}
-        - --restore-key-file=/etc/conclave-restore/backup.key
+        {{- range $restoreSettings.args }}
+        - {{ quote . }}
         {{- end }}
         {{- range .Values.extraArgs }}
         - {{ . | quote }}
@@ -116,6 +107,9 @@ spec:
         # A deleted pod serves until the Service has dropped it.
         - name: CONCLAVE_SHUTDOWN_DELAY
           value: 5s
+        {{- end }}
+        {{- with $restoreSettings.env }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
         {{- with .Values.extraEnv }}
         {{- include "conclave.yaml" (list . false) | nindent 8 }}

@@ -34,6 +34,20 @@ func restoreFromVolume(r *release) {
 	r.expectRestored("saved")
 	r.expect(r.client("get unsaved"), "")
 	r.runBackup()
+	correctRestore(r)
+}
+
+// Three pods exit because restore.cas is missing. An upgrade corrects that, although it replaces only one of them.
+func correctRestore(r *release) {
+	r.uninstall("conclave")
+	r.Run("kubectl delete pvc data-conclave-{0..2}")
+	r.Run("helm install conclave " + chart + " -f values.yaml --set restore.claim=conclave-backup,restore.from=/backup")
+	// After the second restart, the back-off is long enough for the upgrade.
+	r.Until(timeout, `kubectl get pod conclave-{0..2} -o json |
+		jq -e 'all(.items[].status.containerStatuses[0]; .restartCount >= 2 and .state.running == null)'`)
+	r.upgrade("--set restore.cas=keep")
+	r.awaitMembers(3)
+	r.expectRestored("saved")
 }
 
 // Encrypted, continuous backups in S3 are restored. The restored release keeps its CAs, and takes backups again.
