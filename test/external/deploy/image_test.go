@@ -23,7 +23,7 @@ func (bed *testbed) etcdImage() image {
 func (bed *testbed) realEtcd() image {
 	bed.t.Helper()
 	i, root := bed.etcdImage(), filepath.Join(bed.t.TempDir(), "rootfs")
-	bed.check(i.lay(root, false))
+	bed.check(i.lay(root))
 	i.name, i.root = "", root
 	bed.check(os.Remove(filepath.Join(root, "usr/local/bin/conclave")))
 	for _, name := range []string{"etcd", "etcdctl", "etcdutl"} {
@@ -54,7 +54,7 @@ func (bed *testbed) runc(i image, s settings) *running {
 	bed.t.Helper()
 	bundle, err := os.MkdirTemp(bed.dir, "container")
 	bed.check(err)
-	bed.check(i.lay(filepath.Join(bundle, "rootfs"), false))
+	bed.check(i.lay(filepath.Join(bundle, "rootfs")))
 	bed.check(os.WriteFile(filepath.Join(bundle, "rootfs/etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644)) // as engines do
 	text, err := os.ReadFile(i.spec)
 	bed.check(err)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
 )
@@ -23,12 +22,6 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	m.Run()
-}
-
-// buildBinary returns the path of the binary in the release's image.
-func buildBinary() (string, error) {
-	i, err := ownImage()
-	return filepath.Join(i.root, "usr/bin/conclave"), err
 }
 
 // linkOrCopy is os.Link for a program, and copies it if the paths are on different file systems.

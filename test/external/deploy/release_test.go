@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,11 +11,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -54,15 +51,11 @@ type image struct {
 	file, name string // the archive, and the name with the tag that it gets in a container engine
 	root, spec string // the directory with its files, and the runtime configuration that umoci has derived
 	Config     struct {
-		User, WorkingDir     string
 		Entrypoint, Cmd, Env []string
 	}
 }
 
-var (
-	ownImage  = sync.OnceValues(func() (image, error) { return unpack("conclave_*_image.tar") })
-	etcdImage = sync.OnceValues(func() (image, error) { return unpack("conclave_*_etcd-image.tar") })
-)
+var etcdImage = sync.OnceValues(func() (image, error) { return unpack("conclave_*_etcd-image.tar") })
 
 func unpack(pattern string) (i image, err error) {
 	if i.file, err = releaseFile(pattern); err != nil {
@@ -89,8 +82,7 @@ func unpack(pattern string) (i image, err error) {
 }
 
 // lay adds the image's files to a root directory, with their owners and modes. Files that are there stay.
-// With readOnly, nobody but root can write to the image's directories.
-func (i image) lay(root string, readOnly bool) error {
+func (i image) lay(root string) error {
 	return filepath.Walk(i.root, func(from string, info fs.FileInfo, err error) error {
 		if err != nil {
 			return err
@@ -103,15 +95,11 @@ func (i image) lay(root string, readOnly bool) error {
 			return linkOrCopy(from, to)
 		}
 		mode, owner := info.Mode(), info.Sys().(*syscall.Stat_t)
-		if readOnly {
-			mode &^= 0o222
-		}
 		return errors.Join(os.Mkdir(to, 0o700), os.Chown(to, int(owner.Uid), int(owner.Gid)), os.Chmod(to, mode))
 	})
 }
 
-// argv returns the command line of a container. Kubernetes calls the entrypoint "command", and
-// Compose calls the arguments so.
+// argv returns the command line of a container. Kubernetes calls the entrypoint "command".
 func (i image) argv(entrypoint, args []string) []string {
 	switch {
 	case len(entrypoint) > 0:
@@ -120,29 +108,4 @@ func (i image) argv(entrypoint, args []string) []string {
 		return slices.Concat(i.Config.Entrypoint, args)
 	}
 	return slices.Concat(i.Config.Entrypoint, i.Config.Cmd)
-}
-
-// identity is the user, the group and the supplementary group of a container.
-type identity struct{ user, group, fsGroup int }
-
-// user returns the image's own user and group.
-func (i image) user() identity {
-	name, groupName, _ := strings.Cut(i.Config.User, ":")
-	user, _ := strconv.Atoi(name) // root, unless there is a number
-	group, _ := strconv.Atoi(groupName)
-	return identity{user, group, group}
-}
-
-// chrooted returns a command that runs in root, with the image's variables and working directory.
-// The words of enter put it into its namespaces.
-func (i image) chrooted(ctx context.Context, enter []string, root string, as identity, argv []string) *exec.Cmd {
-	argv = slices.Concat(enter, []string{
-		"/usr/bin/setpriv", fmt.Sprint("--regid=", as.group), fmt.Sprint("--groups=", as.fsGroup),
-		"/usr/bin/unshare", "--root=" + root, "--wd=" + cmp.Or(i.Config.WorkingDir, "/"), fmt.Sprint("--setuid=", as.user), "--",
-	}, argv)
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Env = slices.Clone(i.Config.Env)
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = time.Minute
-	return cmd
 }
