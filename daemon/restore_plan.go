@@ -81,7 +81,9 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 		return false, nil
 	}
 	if err := h.CheckSecretOpens(built.Trust); err != nil {
-		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s; if it is lost or was replaced since, or an eviction has left none, %s",
+		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
+			"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+
+			"If you have none of these, or if the secret was replaced or a host was evicted after the backup, %s",
 			err, built.KnownUntil(time.UTC), newSecret+replace)
 	}
 	if built.Unknown != "" && h.Config.RestoreCAs != config.RestoreCAsKeep {

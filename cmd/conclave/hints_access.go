@@ -37,8 +37,10 @@ func commandHint(line cmdline.Line, err error) string {
 	case strings.Contains(text, "cannot connect to") && session.UnusedContext(line.App) != "":
 		return session.UnusedContext(line.App)
 	case strings.Contains(text, "cannot connect to") && session.Last(line.App).LacksLocalCertificate():
-		return "this command needs a client certificate, even on a member's host: pass --cacert, --cert and --key, or use a context. " +
-			"To create one for the administrator, run: conclave cert issue root --save-context local"
+		// A saved context would also apply to the commands that need no certificate here, and stop them once it is revoked.
+		return "this command needs a client certificate, even on a member's host. " +
+			"To issue the administrator's, run conclave cert issue root --out DIR, which prints the flags to pass. " +
+			"In a container, use --out - and save the output outside it"
 	case strings.Contains(text, "mvcc: database space exceeded"):
 		return "to see which keys and how much history use the space, run conclave tree --sort-by size; to free it, see docs/space.md. " +
 			"If authentication is enabled, both require the root role"

@@ -292,6 +292,7 @@ func TestRestoreFrom_CAsNeedAChoice(t *testing.T) {
 	cas = "keep"
 	other := testcluster.New(t, 1, testcluster.Options{Secure: true, Configure: configure})
 	s.wantRefusal("cannot keep the built-in CAs", other.Members...)
+	s.wantRefusal("If you have a recovery key", other.Members...)
 	cas = "new"
 	start(other.Members...)
 }

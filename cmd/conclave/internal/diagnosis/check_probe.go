@@ -34,7 +34,7 @@ func checkProbeCommand() *cli.Command {
 func runCheckProbe(c *cli.Context) error {
 	u, err := url.Parse(c.Args().First())
 	if c.NArg() != 1 || err != nil || u.Scheme != "http" || u.Host == "" || u.Path == "" {
-		return exit.Failf(exit.BadArgs, "check probe takes one HTTP URL with a path, such as http://127.0.0.1:2381/readyz")
+		return exit.Failf(exit.BadArgs, "check probe takes one http:// URL with a path, such as http://127.0.0.1:2381/readyz")
 	}
 	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
 	defer cancel()

@@ -16,7 +16,7 @@ again admin infra0 cert issue root
 
 # Other commands and programs.
 refused infra0 conclave get key
-refused infra0 conclave put key value | expect 'needs a client certificate'
+refused infra0 conclave put key value | expect 'needs a client certificate' 'cert issue root --out DIR'
 refused infra0 conclave del --prefix key
 refused infra0 conclave snapshot save all.db
 ln -s /usr/local/bin/conclave "$HOSTS/infra0/etcdctl"
