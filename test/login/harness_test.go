@@ -153,7 +153,7 @@ func launchCluster(t *testing.T, members *testproc.Cluster, flags ...string) *cl
 	c.url = c.Members[0].ClientURL()
 	c.root.run(adapt(t, blocks(t, "kubernetes.md", "Connect")[0],
 		"kubectl exec conclave-0 -- ", "", "kubectl port-forward conclave-0 2379 &", "", "https://localhost:2379", c.url,
-		"/etc/conclave/cluster.secret", c.Secret, "/var/lib/conclave/data", c.Members[0].DataDir))
+		"cert issue root", "cert issue root --cluster-secret-file "+c.Secret+" --data-dir "+c.Members[0].DataDir))
 	if ca := read(t, c.root.dir, "ca.pem"); ca != read(t, c.Certificate(), "ca.pem") {
 		t.Fatal("the commands of docs/kubernetes.md do not extract exactly the CA")
 	}
