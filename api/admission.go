@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"net/http"
 	"strings"
+	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -14,6 +16,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 	"github.com/conclave-kv/conclave/internal/server/admission"
 )
+
+// uncountedHealthChecks is how many health checks an HTTP server runs at a time outside the memory budget.
+const uncountedHealthChecks = 4
 
 // newAdmission returns the admission control for the calls that net/http and grpc-go serve.
 func (s *Server) newAdmission() *admission.Controller {
@@ -28,12 +33,33 @@ func (s *Server) newAdmission() *admission.Controller {
 	})
 }
 
+// exemptHealthChecks passes a few health checks at a time to direct, and all other requests to admitted.
+// A health check does so little that its admission would be a noticeable part of its CPU time.
+// HTTP/2 is never exempt, because each of its streams has a buffer.
+func exemptHealthChecks(direct, admitted http.Handler) http.Handler {
+	var running atomic.Int32
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor == 1 && isHealthPath(r.URL.Path) {
+			defer running.Add(-1)
+			if running.Add(1) <= uncountedHealthChecks {
+				direct.ServeHTTP(w, r)
+				return
+			}
+		}
+		admitted.ServeHTTP(w, r)
+	})
+}
+
+func isHealthPath(path string) bool {
+	return path == "/health" || strings.HasPrefix(path, "/livez") || strings.HasPrefix(path, "/readyz")
+}
+
 // classOfPath returns the class of an HTTP route or a gRPC method.
 func classOfPath(path string) admission.Class {
 	switch strings.Replace(path, "/v3beta/", "/v3/", 1) {
 	case "/v3/lease/keepalive", pb.Lease_LeaseKeepAlive_FullMethodName:
 		return admission.Renewal
-	case "/health", grpc_health_v1.Health_Check_FullMethodName, conclavepb.Debug_Raft_FullMethodName,
+	case grpc_health_v1.Health_Check_FullMethodName, conclavepb.Debug_Raft_FullMethodName,
 		"/v3/maintenance/status", pb.Maintenance_Status_FullMethodName,
 		"/v3/cluster/member/list", pb.Cluster_MemberList_FullMethodName:
 		return admission.Probe
@@ -46,7 +72,7 @@ func classOfPath(path string) admission.Class {
 		return admission.LongLived
 	}
 	switch {
-	case strings.HasPrefix(path, "/livez"), strings.HasPrefix(path, "/readyz"):
+	case isHealthPath(path):
 		return admission.Probe
 	case strings.HasPrefix(path, "/debug/pprof/"):
 		return admission.Scrape

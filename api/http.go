@@ -52,7 +52,7 @@ func newHandlers(o Options, g *grpc.Server, r *relay.Relay) (*handlers, error) {
 // request, because a gRPC stream may use it. bounded sets a timeout for everything else.
 func (s *Server) newHTTP(h http.Handler) *http.Server {
 	server := &http.Server{
-		Handler:           s.admission.Handler(h),
+		Handler:           exemptHealthChecks(h, s.admission.Handler(h)),
 		ReadHeaderTimeout: s.opts.HeaderTimeout,
 		IdleTimeout:       s.opts.IdleTimeout,
 		MaxHeaderBytes:    maxRequestHeader,
