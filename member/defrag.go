@@ -18,6 +18,9 @@ const (
 // until that is done. The member serves requests meanwhile. The defragmentation continues even if
 // ctx ends. Errors: those of fsm, too little space, ErrTooManyRequests, ErrStopped, that of ctx.
 func (m *Member) Defragment(ctx context.Context) error {
+	if ctx.Err() != nil { // do not start a copy that nobody waits for
+		return contextError(ctx)
+	}
 	done, ok := m.defragmenter.Ask()
 	if !ok {
 		return ErrTooManyRequests
