@@ -62,10 +62,14 @@ for n in 1 2; do
 	again on hub conclave cert request --join-token-file $n.token --out joined$n --endpoints https://10.0.1.10:2379
 done
 admin infra0 member evict infra2 --yes | lacks 'own certificate'
-for user in issued joined; do
-	admin infra0 cert list | grep "client, ${user}1" | lacks revoked
-	admin infra0 cert list | grep "client, ${user}2" | expect revoked
-done
+listed() { admin infra0 cert list | grep "client, $1"; }
+listed issued1 | lacks revoked
+listed issued2 | expect revoked
+listed joined2 | expect revoked
+case $(listed joined1) in
+*'issued on infra2') listed joined1 | expect revoked ;; # the leader signs for a join token, and any member may lead
+*) listed joined1 | lacks revoked ;;
+esac
 [ "$(on infra0 conclave cert list | grep -c 'client, root')" = 1 ]
 fails on infra2 conclave --command-timeout 1s user add late --no-password
 
