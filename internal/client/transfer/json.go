@@ -146,7 +146,7 @@ func (r *jsonReader) eachItem(use func(item []byte) error) error {
 
 // explain replaces the decoder's errors, which lack a line number and may quote a part of a secret.
 func (r *jsonReader) explain(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if isTruncated(err) {
 		return fmt.Errorf("line %d: invalid JSON: the file is empty or truncated, or lacks a closing quote or bracket", r.text.newlines+1)
 	}
 	bad := new(json.SyntaxError)
@@ -154,11 +154,31 @@ func (r *jsonReader) explain(err error) error {
 		return err
 	}
 	unread, _ := io.ReadAll(r.Buffered()) // from memory
+	unread = skipSeparator(unread, bad)
 	// The decoder stops before an invalid item of a list, which may have many lines.
-	if errors.As(json.NewDecoder(r.Buffered()).Decode(new(json.RawMessage)), &bad) {
+	if errors.As(json.NewDecoder(bytes.NewReader(unread)).Decode(new(json.RawMessage)), &bad) {
 		unread = unread[max(bad.Offset-1, 0):]
 	}
 	return fmt.Errorf("line %d: %w; check for a comment, a trailing comma or a missing quote", r.text.newlines+1-countNewlines(unread), ErrInvalidJSON)
+}
+
+// isTruncated reports whether the decoder's input ended too early. Within a list, Go 1.27 calls that a syntax error.
+func isTruncated(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || err.Error() == "unexpected end of JSON input"
+}
+
+// skipSeparator skips white space and a comma or colon, unless that character is the error.
+// The decoder of Go 1.27 leaves them unread before an invalid token.
+func skipSeparator(unread []byte, bad *json.SyntaxError) []byte {
+	const space = " \t\r\n"
+	unread = bytes.TrimLeft(unread, space)
+	for _, separator := range []string{",", ":"} {
+		rest, found := bytes.CutPrefix(unread, []byte(separator))
+		if found && !strings.HasPrefix(bad.Error(), "invalid character '"+separator) {
+			return bytes.TrimLeft(rest, space)
+		}
+	}
+	return unread
 }
 
 // tokenText returns a scalar as it is written. It reverses markBinary.

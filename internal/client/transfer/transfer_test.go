@@ -140,7 +140,12 @@ var documents = []struct {
 	{format: "json", text: `{"a/b": "1", "a": {"b": "2"}}`, err: `duplicate key "a/b"`},
 	{format: "json", text: `{"a": [1.10, "\u00e9 <", {"z": 1e3, "b": []}], "e": [], "m": {}}`, want: values{"a": `[1.10,"\u00e9 <",{"z":1e3,"b":[]}]`, "e": "[]"}},
 	{format: "json", text: "{\"a\": [{\n\"b\": 1,\nhunter2}\n]}\n", err: "line 3: invalid JSON"},
-	{format: "json", text: "{\"a\": 1,\n}\n\n", err: "line 2: invalid JSON"},
+	{format: "json", text: "{\n\"a\": 1,}\n\n", err: "line 2: invalid JSON"}, // Go 1.26 blames the brace, and Go 1.27 the comma
+	{format: "json", text: "{\"a\": 1,\n\n// hunter2\n}\n", err: "line 3: invalid JSON"},
+	{format: "json", text: "{\"a\":\nhunter2\n}\n", err: "line 2: invalid JSON"},
+	{format: "json", text: "{\"a\": 1\n\"b\": 2\n}\n", err: "line 2: invalid JSON"},
+	{format: "json", text: "{\"a\": 1,,\n\"b\": 2\n}\n", err: "line 1: invalid JSON"},
+	{format: "json", text: "{\"a\": [1,\n{\n\"b\": hunter2}\n]}\n", err: "line 3: invalid JSON"},
 	{format: "json", text: `{"header": {"cluster_id": 1, "member_id": 2}, "title": "x"}`, want: values{"header/cluster_id": "1", "header/member_id": "2", "title": "x"}},
 	{format: "json", text: `{"header/cluster_id": "1", "header/member_id": "2"}`, want: values{"header/cluster_id": "1", "header/member_id": "2"}},
 	{format: "json", text: `{"kvs": [{"key": "YQ=="}]}`, want: values{"kvs": `[{"key":"YQ=="}]`}},
