@@ -43,9 +43,14 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 	awaitAnswer(t, conn, alice, codes.OK)
 	cut := time.Now()
 	c.Isolate(2)
-	if _, err := root.UserRevokeRole(within(t), "alice", "a"); err != nil {
-		t.Fatal(err)
-	}
+	// With so short a timeout, a busy machine causes elections, and the isolated member may have been the leader.
+	testkit.UntilNoError(t, time.Minute, "the revocation", func() error {
+		_, err := root.UserRevokeRole(within(t), "alice", "a")
+		if errors.Is(err, rpctypes.ErrRoleNotGranted) { // an attempt that timed out has succeeded
+			return nil
+		}
+		return err
+	})
 	if r, err := root.Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
 		t.Fatal(r, err)
 	}
