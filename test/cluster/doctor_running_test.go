@@ -11,10 +11,8 @@ import (
 
 // The doctor names the cause of faults of a cluster that has run.
 func TestDoctor_faultsOfACluster(t *testing.T) {
-	t.Parallel()
 	for _, secure := range []bool{false, true} {
 		t.Run(map[bool]string{false: "plain", true: "secure"}[secure], func(t *testing.T) {
-			t.Parallel()
 			c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
 			m1, m2, m3 := c.Members[0], c.Members[1], c.Members[2]
 

@@ -17,7 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// examine runs the doctor with the settings of a member.
+// examine runs the doctor with the settings of a member. The doctor waits only a second for a member's
+// report, so tests that need reports over TLS are not parallel: other clusters in this process would delay them.
 func examine(t *testing.T, cfg daemon.Config) []doctor.Result {
 	t.Helper()
 	return examineFrom(t, cfg, false)
@@ -61,10 +62,8 @@ func problems(results []doctor.Result) string {
 // Nothing is wrong with a cluster before its first start, nor while it serves, nor
 // with a member that is stopped in between; and the doctor changes none of that.
 func TestDoctor_healthy(t *testing.T) {
-	t.Parallel()
 	for name, opts := range map[string]testcluster.Options{"plain": {}, "secure": {Secure: true}, "auto-tls": {AutoTLS: true}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			c := testcluster.New(t, 3, opts)
 			healthy(t, c.Members[0].Config(), false)
 			if _, err := os.Stat(c.Members[0].Dir); !errors.Is(err, fs.ErrNotExist) {
