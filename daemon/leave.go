@@ -28,17 +28,21 @@ func (w *watcher) watchRemoval() {
 // leave ends the attempt of a removed member, and records the removal in the data directory, because all other
 // members would refuse its ID at a later start.
 func (w *watcher) leave() {
-	w.leaving.Do(func() {
-		if !w.host.Evidence().Settings.Rejoins {
-			w.log.Warn().Str("error", start.RemovedText).Msg("server error")
-			w.log.Warn().Str("data-dir", w.host.Dir.Path).Msg("the data-dir used by this member must be removed.")
-		}
-		if w.host.Recorded().Started { // otherwise the directory may not be this member's yet
-			w.host.TryRecord(func(id *datadir.Identity) { id.Removed = time.Now().UTC().Format(time.RFC3339) },
-				"failed to record the removal in the data directory; the next start will query the peers again")
-		}
-		if wait.For(w.ctx, removalGrace) {
-			w.fail(start.RemovedMember(w.host.Evidence()))
-		}
-	})
+	if w.leaving.Swap(true) {
+		<-w.ctx.Done() // the first call ends the attempt
+		return
+	}
+
+	if !w.host.Evidence().Settings.Rejoins {
+		w.log.Warn().Str("error", start.RemovedText).Msg("server error")
+		w.log.Warn().Str("data-dir", w.host.Dir.Path).Msg("the data-dir used by this member must be removed.")
+	}
+	if w.host.Recorded().Started { // otherwise the directory may not be this member's yet
+		w.host.TryRecord(func(id *datadir.Identity) { id.Removed = time.Now().UTC().Format(time.RFC3339) },
+			"failed to record the removal in the data directory; the next start will query the peers again")
+	}
+
+	if wait.For(w.ctx, removalGrace) {
+		w.fail(start.RemovedMember(w.host.Evidence()))
+	}
 }

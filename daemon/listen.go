@@ -84,6 +84,9 @@ func (a *attempt) listener(ctx context.Context) func(network, addr string) (net.
 		if ln := a.process.ports.Listener(addr); ln != nil && network == "tcp" {
 			return ln, nil
 		}
+		if listen := a.host.Config.Listen; listen != nil {
+			return listen(ctx, network, addr)
+		}
 		return config.ListenConfig(a.host.Config).Listen(ctx, network, addr)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -41,7 +40,7 @@ type watcher struct {
 	*attempt
 	wanted   chan struct{} // a report needs a new round
 	decision atomic.Pointer[decision]
-	leaving  sync.Once
+	leaving  atomic.Bool
 
 	// Only the goroutine of watch uses these fields.
 	timer     start.Timer

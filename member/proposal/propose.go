@@ -54,6 +54,7 @@ type Proposer struct {
 	heavy     shares.Semaphore // held by the one heavy request of this member that is not applied yet
 	forwarded forwarded
 	timer     wait.SharedTimer // of the requests that wait for their outcome
+	waiters   sync.Pool        // for reuse; a waiter serves one request at a time
 
 	mu        sync.Mutex
 	next      *batch                 // the next one to be sent; nil if it has no request yet
@@ -80,6 +81,7 @@ func New(ctx context.Context, cfg Config, host Host) *Proposer {
 		wake:       make(chan struct{}, inFlight),
 		grew:       make(chan struct{}, 1),
 		throttling: make(chan struct{}, 1),
+		waiters:    sync.Pool{New: func() any { return newWaiter() }},
 		nextID:     cfg.FirstBatch,
 		proposed:   make(map[uint64]*batch),
 	}
@@ -99,9 +101,6 @@ func (p *Proposer) Failed() uint64 { return p.failed.Load() }
 
 // Unapplied returns about how many bytes of accepted requests are not applied yet.
 func (p *Proposer) Unapplied() int64 { return p.unapplied.Load() }
-
-// waiterPool keeps waiters for reuse. A waiter serves one request at a time.
-var waiterPool = sync.Pool{New: func() any { return newWaiter() }}
 
 // Propose proposes a request of this member, or one about the cluster itself, and waits until this member has
 // applied it. origin is the caller. It returns the response, or the same errors as Replicate.
@@ -128,7 +127,7 @@ func (p *Proposer) ProposeEncoded(ctx context.Context, kind fsm.Kind, body []byt
 
 // submit puts a request into a batch and waits for its outcome.
 func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]byte, error)) (any, error) {
-	client := waiterPool.Get().(*waiter)
+	client := p.waiters.Get().(*waiter)
 	client.together = w.together
 	if w.keys > heavyKeys {
 		if err := p.acquireHeavy(ctx, p.flow(ctx, w), client); err != nil {
@@ -147,7 +146,7 @@ func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]
 		p.failed.Add(1)
 		return nil, ContextError(ctx)
 	}
-	waiterPool.Put(client)
+	p.waiters.Put(client)
 	if r.Owed != nil {
 		r.Err = p.host.CompleteResponse(ctx, r.Owed)
 	}

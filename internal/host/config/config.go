@@ -268,6 +268,9 @@ type Config struct {
 	// Dial connects to peers. nil resolves names as DiscoverySRVServer says. Tests inject
 	// faults here.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Listen opens the ports of the listen URLs, unless a URL has port 0. nil opens sockets. Tests
+	// set it to use a network in memory.
+	Listen func(ctx context.Context, network, addr string) (net.Listener, error)
 
 	// Now is the clock for certificates; nil means time.Now.
 	Now func() time.Time

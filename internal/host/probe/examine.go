@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -63,9 +62,9 @@ func Run(ctx context.Context, cfg config.Config, remote bool) *Result {
 	if !remote && TakesOver(cfg) {
 		e.expectEtcd()
 	}
-	e.peers = sync.OnceValues(e.findPeers)
-	e.listed = sync.OnceValue(e.lookUpListed)
-	e.survey = sync.OnceValue(e.surveyPeers)
+	e.peers = onceValues(e.findPeers)
+	e.listed = onceValue(e.lookUpListed)
+	e.survey = onceValue(e.surveyPeers)
 	return e
 }
 
