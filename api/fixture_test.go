@@ -30,7 +30,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
+func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 // testPKI is one CA with a server and a client certificate.
 type testPKI struct {

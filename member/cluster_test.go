@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) {
 	override.LogSegmentBytes = 4 << 20
-	testkit.RunParallel(m, 3)
+	testkit.RunParallel(m)
 }
 
 // parallelUnlessShort is for tests that keep members busy. Several of them under the race detector

@@ -19,7 +19,6 @@ import (
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/base/budget"
-	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/repair"
@@ -194,7 +193,7 @@ type Member struct {
 
 // New creates a Member on an opened Machine. Start begins its work.
 func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
-	cfg.HealthInterval = cmp.Or(cfg.HealthInterval, override.HealthInterval, defaultHealthInterval)
+	cfg.HealthInterval = cmp.Or(cfg.HealthInterval, defaultHealthInterval)
 	if cfg.SameURL == nil {
 		cfg.SameURL = func(a, b string) bool { return a == b }
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
+func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 func self(i int) bootstrap.Self {
 	return bootstrap.Self{

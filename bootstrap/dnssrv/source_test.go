@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func TestMain(m *testing.M) { testkit.RunParallel(m, 8) }
+func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 // recordsOf is the zone of a world.
 func recordsOf(t *testing.T, world bootstraptest.World) (records []Record) {

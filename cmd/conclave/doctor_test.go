@@ -50,6 +50,7 @@ func unbundled(t *testing.T, path string) map[string]string {
 func TestDoctor_bundle(t *testing.T) {
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log")
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.LogOutputs = []string{log} }})
 	m := c.Members[0]
 	conclave := func(args ...string) (int, string) {

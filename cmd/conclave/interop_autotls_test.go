@@ -14,6 +14,7 @@ import (
 // etcdctl and curl reach members with self-signed certificates as they reach etcd's.
 func TestInterop_autoTLS(t *testing.T) {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{AutoTLS: true})
 	etcdctl, url := realTool(t, "etcdctl"), c.Members[1].ClientURL
 	cert := filepath.Join(c.Members[1].Dir, "fixtures", "client", "cert.pem")

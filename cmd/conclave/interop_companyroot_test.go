@@ -13,6 +13,7 @@ import (
 // etcdctl and curl that trust only a company's root use a cluster whose CA is below it.
 func TestInterop_companyRoot(t *testing.T) {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 	dir := t.TempDir()
 	run := func(line string) string {

@@ -14,6 +14,7 @@ import (
 // A certificate that was had by a join token serves etcdctl.
 func TestInterop_joinToken(t *testing.T) {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 	dir := t.TempDir()
 	run := func(line string) string {

@@ -18,7 +18,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -49,7 +48,7 @@ func awaitClusterVersion(t *testing.T, url string) {
 
 func freePort(t *testing.T) string {
 	t.Helper()
-	return testcluster.FreePorts(t, 1)[0]
+	return testkit.Ports(t, 1)[0]
 }
 
 // outcome is the part of one call that a user sees.

@@ -21,6 +21,7 @@ type keyCommands struct {
 
 func startKeyCommands(t *testing.T) keyCommands {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	return keyCommands{t, testcluster.Start(t, 1, testcluster.Options{}).Endpoints()[0]}
 }
 

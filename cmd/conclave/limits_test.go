@@ -18,6 +18,7 @@ import (
 // An operator sets limits, and sees who uses the cluster.
 func TestLimits_commands(t *testing.T) {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	run := func(args ...string) (string, error) { return runAt(t, c.Endpoints()[0], args...) }
 	want := func(text string, args ...string) {

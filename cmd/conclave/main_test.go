@@ -29,8 +29,7 @@ import (
 // scripts and for os/exec.
 func TestMain(m *testing.M) {
 	run := func() {
-		override.HealthInterval = 0 // testcluster shortens it, but scripts must meet the real one
-		syscall.Umask(0o022)        // a command that ran in the test's process may have changed it
+		syscall.Umask(0o022) // a command that ran in the test's process may have changed it
 		// On a busy machine, a cluster takes longer to answer than a shell may wait.
 		override.CompletionTime = 20 * time.Second
 		override.RenewTimeout = time.Minute
@@ -53,7 +52,7 @@ func (u unset) Run() int {
 		}
 	}
 	testcluster.SetConfigHome(os.DevNull)
-	return testkit.RunParallel(u.M, 3)
+	return testkit.RunParallel(u.M)
 }
 
 // childEnv returns a minimal environment for a child process. GORACE makes the child report data
@@ -135,7 +134,7 @@ func cmdFreePorts(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: freeports VAR...")
 	}
-	ports, err := testcluster.FindPorts(len(args))
+	ports, err := testkit.FindPorts(len(args))
 	ts.Check(err)
 	for i, name := range args {
 		ts.Setenv(name, ports[i])

@@ -50,6 +50,7 @@ func mustRun(t *testing.T, flags string, lines ...string) {
 
 func TestStatus_fromHealthyToDown(t *testing.T) {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 3, testcluster.Options{})
 	first, last := c.Members[0], c.Members[2]
 	at := "--endpoints " + first.ClientURL
@@ -80,6 +81,7 @@ func TestStatus_fromHealthyToDown(t *testing.T) {
 
 func TestStatus_withAuthentication(t *testing.T) {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 2, testcluster.Options{})
 	at := "--endpoints " + c.Members[0].ClientURL
 	mustRun(t, at, "user add root:r", "user grant-role root root", "user add bob:b", "auth enable")
@@ -91,6 +93,7 @@ func TestStatus_withAuthentication(t *testing.T) {
 
 func TestNames_cannotForgeLines(t *testing.T) {
 	t.Parallel()
+	testcluster.RealTime(t, "commands connect through real sockets")
 	at := "--endpoints=" + testcluster.Start(t, 1, testcluster.Options{}).Members[0].ClientURL
 	for _, line := range []string{
 		"user add @ --no-password", "role add @", "user grant-role @ @", "role grant-permission @ read @ --dry-run",
@@ -124,7 +127,7 @@ func (w *limitedLines) Write(b []byte) (int, error) {
 func TestStatus_watchContinuesWhileTheClusterIsDown(t *testing.T) {
 	t.Parallel()
 	out := &limitedLines{limit: 3}
-	args := strings.Fields("status --watch --interval 1ms -w json --endpoints 127.0.0.1:" + testcluster.FreePorts(t, 1)[0])
+	args := strings.Fields("status --watch --interval 1ms -w json --endpoints 127.0.0.1:" + testkit.Ports(t, 1)[0])
 	run(args, cmdline.Streams{In: strings.NewReader(""), Out: out, Err: io.Discard})
 	if got := strings.Join(out.lines, ""); strings.Count(got, `{"health":"unknown"`) != 3 || strings.Count(got, "\n") != 3 {
 		t.Errorf("want three objects, one per line: %s", got)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // watched is a member in a process of its own whose outputs are pipes, and whose
@@ -29,7 +28,7 @@ type watched struct {
 func watchMember(t *testing.T, env ...string) *watched {
 	t.Helper()
 	dir := testkit.SocketDir(t)
-	ports, err := testcluster.FindPorts(2)
+	ports, err := testkit.FindPorts(2)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +179,7 @@ func TestServices_readersGone(t *testing.T) {
 	if err := os.WriteFile(hosts, []byte("m1 127.0.0.1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ports, err := testcluster.FindPorts(2)
+	ports, err := testkit.FindPorts(2)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,9 +20,14 @@ func Cases[T any](few, all T) T {
 	return all
 }
 
-// RunParallel runs a package whose parallel tests wait more than they compute. The default of -parallel
-// becomes perCPU tests for each processor.
-func RunParallel(m *testing.M, perCPU int) int {
+// RunParallel runs a package whose parallel tests wait in real time more than they compute. It sets the
+// default of -parallel, which is the one bound on how many servers or clusters such tests run at once.
+func RunParallel(m *testing.M) int {
+	perCPU := 4
+	if Race() { // the same work takes several times as long, but the timeouts stay
+		perCPU = 2
+	}
+
 	_ = flag.Set("test.parallel", strconv.Itoa(perCPU*runtime.GOMAXPROCS(0))) // m.Run then parses the command line
 	return m.Run()
 }

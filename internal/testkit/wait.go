@@ -28,7 +28,8 @@ func UntilNoError(t testing.TB, timeout time.Duration, what string, check func()
 
 func poll(t testing.TB, timeout, interval time.Duration, what string, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(timeout)
+	began := time.Now()
+	deadline := began.Add(timeout)
 	for {
 		start := time.Now()
 		err := check()
@@ -38,7 +39,10 @@ func poll(t testing.TB, timeout, interval time.Duration, what string, check func
 		if time.Now().After(deadline) {
 			t.Fatalf("%s: timed out after %v: %v", what, timeout, err)
 		}
-		// An expensive check must leave the CPU to whatever the test is waiting for.
-		time.Sleep(min(max(interval, 2*time.Since(start)), time.Second))
+
+		// An expensive check must leave the CPU to whatever the test is waiting for. In fake time, a check
+		// seems to be free, so the pause also grows with the length of the wait.
+		pause := max(interval, 2*time.Since(start), time.Since(began)/50)
+		time.Sleep(min(pause, time.Second))
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
+func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 const kindEcho Kind = 77
 

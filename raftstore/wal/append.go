@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/override"
 )
 
 const (
@@ -137,6 +138,7 @@ func (s *Log) writeGroup(group []*raft.Log) {
 	s.writing = true
 	s.mu.Unlock()
 	s.watch.begin(watchGroup)
+	override.BeforeLogSync(s.dir)
 	err := s.disk.StoreLogs(group)
 	took := s.watch.end(watchGroup)
 	if err != nil {

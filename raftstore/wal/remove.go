@@ -3,6 +3,8 @@ package wal
 import (
 	"encoding/binary"
 	"fmt"
+
+	"github.com/conclave-kv/conclave/internal/base/override"
 )
 
 // DeleteRange removes entries from either end of the log, durably. Removing the tail also
@@ -192,6 +194,7 @@ func (s *Log) SetAll(settings ...Setting) error {
 		return ErrClosed
 	}
 	s.watch.begin(watchStable)
+	override.BeforeLogSync(s.dir)
 	err := setAll(s.disk, settings)
 	s.watch.end(watchStable)
 	if err != nil {

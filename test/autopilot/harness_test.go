@@ -3,17 +3,13 @@
 package autopilot_test
 
 import (
-	"bytes"
 	"flag"
 	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -41,14 +37,7 @@ const election = time.Second
 
 func TestMain(m *testing.M) {
 	testcluster.SetConfigHome(os.DevNull)
-	atOnce := 5                        // tests for each processor; they mostly wait
-	if flag.Parse(); testing.Short() { // as under the race detector, where members need much more time
-		atOnce = 1
-	}
-	if usual := strconv.Itoa(runtime.GOMAXPROCS(0)); flag.Lookup("test.parallel").Value.String() == usual {
-		_ = flag.Set("test.parallel", strconv.Itoa(atOnce*runtime.GOMAXPROCS(0)))
-	}
-	os.Exit(m.Run())
+	testkit.RunParallel(m)
 }
 
 // long skips a test unless -all is set.
@@ -87,7 +76,7 @@ type group struct {
 	dir      string
 	peerPort string
 	dns      *dnssrv.Server
-	log      syncBuffer
+	log      testkit.Buffer
 	// admin is the operator, or nil until form has run.
 	admin *user
 	// configure changes the settings of all hosts, and then those of single ones, before each start.
@@ -106,16 +95,12 @@ func newGroup(t *testing.T, n int, size uint) *group {
 // newGroupWith is newGroup, but without builtInCA the hosts have neither TLS nor --autopilot.
 func newGroupWith(t *testing.T, n int, size uint, builtInCA bool) *group {
 	t.Helper()
+	testcluster.RealTime(t, "needs a DNS server, and commands connect through real sockets")
 	t.Parallel()
-	ports := testcluster.FreePorts(t, 3)
+	ports := testkit.Ports(t, 3)
 	g := &group{t: t, dir: t.TempDir(), peerPort: ports[0], own: map[string]func(*daemon.Config){}}
 	g.serveDNS("127.0.0.1:" + ports[2])
-	t.Cleanup(func() {
-		_ = g.dns.Close()
-		if t.Failed() {
-			t.Log(g.log.String())
-		}
-	})
+	t.Cleanup(func() { _ = g.dns.Close() })
 	g.Cluster = testcluster.New(t, n, testcluster.Options{Secure: builtInCA, ElectionTimeout: election, Log: &g.log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.InitialCluster, cfg.Dial = "", nil
 		cfg.DiscoveryDNS, cfg.DiscoverySRVServer = usualName+":"+g.peerPort, g.dns.Addr()
@@ -224,6 +209,9 @@ func (g *group) adopt(names string) {
 // logged returns the lines that a host has logged with a text. The empty name means any host.
 func (g *group) logged(name, text string) (lines []string) {
 	for line := range strings.Lines(g.log.String()) {
+		if strings.HasPrefix(line, `{"level":"debug"`) {
+			continue
+		}
 		if strings.Contains(line, text) && strings.Contains(line, `"log-of":"`+name) {
 			lines = append(lines, line)
 		}
@@ -258,26 +246,4 @@ func (g *group) await(what string, check func() error) {
 		}
 		return err
 	})
-}
-
-// syncBuffer collects the log of all hosts, with the time of each line.
-type syncBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *syncBuffer) Write(p []byte) (int, error) {
-	if bytes.HasPrefix(p, []byte(`{"level":"debug"`)) {
-		return len(p), nil
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.text.WriteString(time.Now().Format("04:05.000 "))
-	return b.text.Write(p)
-}
-
-func (b *syncBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
 }

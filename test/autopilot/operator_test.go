@@ -18,6 +18,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/commands"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Every cluster gets this key when it has formed, and every later member must have it.
@@ -54,7 +55,7 @@ func (g *group) newUser(name string, on host) *user {
 
 // command runs a conclave command once, and returns all that it prints.
 func (g *group) command(args ...string) (string, error) {
-	var out syncBuffer
+	var out testkit.Buffer
 	line, err := cmdline.Arrange(cmdline.NewApp(cmdline.Streams{In: strings.NewReader(""), Out: &out, Err: &out}, commands.All()), args)
 	if err == nil {
 		err = line.App.RunContext(g.t.Context(), line.Argv())

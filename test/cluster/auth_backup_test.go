@@ -21,65 +21,66 @@ import (
 // A user whose role has the right backup can save snapshots on every member. If the user loses
 // the role during a download, the download ends.
 func TestAuth_backupRight(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 2, testcluster.Options{})
-	setUpUsersOn(t, c)
-	ctx := within(t)
-	root := userClient(t, "root", c.Members[0].ClientURL)
-	for _, key := range []string{"1", "2", "3", "4", "5", "6", "7", "8"} {
-		if _, err := root.Put(ctx, key, strings.Repeat("x", 1<<20)); err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 2, testcluster.Options{})
+		setUpUsersOn(t, c)
+		ctx := within(t)
+		root := userClient(t, "root", c.Members[0].ClientURL)
+		for _, key := range []string{"1", "2", "3", "4", "5", "6", "7", "8"} {
+			if _, err := root.Put(ctx, key, strings.Repeat("x", 1<<20)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		members := make([]*clientv3.Client, len(c.Members))
+		for i, m := range c.Members {
+			members[i] = userClient(t, "poor", m.ClientURL)
+			if err := snapshot(ctx, members[i]); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+				t.Fatalf("without the right: %v", err)
+			}
+		}
+		if _, err := root.RoleAdd(ctx, "savers"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	members := make([]*clientv3.Client, len(c.Members))
-	for i, m := range c.Members {
-		members[i] = userClient(t, "poor", m.ClientURL)
-		if err := snapshot(ctx, members[i]); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-			t.Fatalf("without the right: %v", err)
-		}
-	}
-	if _, err := root.RoleAdd(ctx, "savers"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := root.UserGrantRole(ctx, "poor", "savers"); err != nil {
-		t.Fatal(err)
-	}
-	grant := &conclavepb.GrantRightRequest{Role: "savers", Right: "backup"}
-	access := conclavepb.NewAccessClient(root.ActiveConnection())
-	for { // until the level of a new cluster is agreed
-		_, err := access.GrantRight(ctx, grant)
-		if err == nil {
-			break
-		}
-		if !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
+		if _, err := root.UserGrantRole(ctx, "poor", "savers"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	for _, member := range members {
-		if err := snapshot(ctx, member); err != nil {
-			t.Fatalf("with the right: %v", err)
+		grant := &conclavepb.GrantRightRequest{Role: "savers", Right: "backup"}
+		access := conclavepb.NewAccessClient(root.ActiveConnection())
+		for { // until the level of a new cluster is agreed
+			_, err := access.GrantRight(ctx, grant)
+			if err == nil {
+				break
+			}
+			if !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
+				t.Fatal(err)
+			}
 		}
-	}
+		for _, member := range members {
+			if err := snapshot(ctx, member); err != nil {
+				t.Fatalf("with the right: %v", err)
+			}
+		}
 
-	// gRPC's default window can grow until the whole snapshot fits, and then the member does not wait.
-	slow := userClientWith(t, "poor", []grpc.DialOption{grpc.WithStaticStreamWindowSize(64 << 10)}, c.Members[1].ClientURL)
-	stream, err := pb.NewMaintenanceClient(slow.ActiveConnection()).Snapshot(ctx, &pb.SnapshotRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := stream.Recv(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := root.UserRevokeRole(ctx, "poor", "savers"); err != nil {
-		t.Fatal(err)
-	}
-	// The member applies it before it answers this; what it sent before is on its way.
-	if _, err := userClient(t, "root", c.Members[1].ClientURL).UserGet(ctx, "poor"); err != nil {
-		t.Fatal(err)
-	}
-	if err := readAll(stream); status.Code(err) != codes.PermissionDenied {
-		t.Errorf("a snapshot goes on after the loss of the right: %v", err)
-	}
+		// gRPC's default window can grow until the whole snapshot fits, and then the member does not wait.
+		slow := userClientWith(t, "poor", []grpc.DialOption{grpc.WithStaticStreamWindowSize(64 << 10)}, c.Members[1].ClientURL)
+		stream, err := pb.NewMaintenanceClient(slow.ActiveConnection()).Snapshot(ctx, &pb.SnapshotRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := stream.Recv(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := root.UserRevokeRole(ctx, "poor", "savers"); err != nil {
+			t.Fatal(err)
+		}
+		// The member applies it before it answers this; what it sent before is on its way.
+		if _, err := userClient(t, "root", c.Members[1].ClientURL).UserGet(ctx, "poor"); err != nil {
+			t.Fatal(err)
+		}
+		if err := readAll(stream); status.Code(err) != codes.PermissionDenied {
+			t.Errorf("a snapshot goes on after the loss of the right: %v", err)
+		}
+	})
 }
 
 // snapshot reads one to its end.

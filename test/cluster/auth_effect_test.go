@@ -85,7 +85,7 @@ func (r *effectRun) identifies(h *heldCertificate) bool {
 	req, err := http.NewRequestWithContext(within(r.t), http.MethodPost, r.url+"/v3/conclave/access/check", strings.NewReader("{}"))
 	r.must(err)
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := (&http.Transport{TLSClientConfig: config, DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := testcluster.HTTPClient(r.t, config).Transport.RoundTrip(req)
 	if err != nil {
 		return false
 	}
@@ -169,8 +169,9 @@ func (r *effectRun) step(random *rand.Rand) {
 
 // A certificate stops working exactly when the preview of a change says so.
 func TestPreview_agreesWithMemberOnCertificates(t *testing.T) {
-	testkit.SkipSlowUnderRace(t, "tries every certificate after each change")
+	testcluster.RealTime(t, "needs an OIDC issuer")
 	t.Parallel()
+	testkit.SkipSlowUnderRace(t, "tries every certificate after each change")
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 	root := secureClient(t, c, "root")
 	setUpUsers(t, root)

@@ -52,58 +52,60 @@ func afterRevocation(t *testing.T, c *testcluster.Cluster, reader *http.Client, 
 
 // A user who has lost the role root cannot change the membership, through any member.
 func TestAuth_revokedAdministratorChangesNoMembers(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	setUpBoss(t, client(t, c.Members[0].ClientURL))
-	root := userClient(t, "root", c.Members[0].ClientURL, c.Members[1].ClientURL)
-	conn := raw(t, c.Members[2].ClientURL)
-	boss := login(t, conn, "boss")
-	before, err := root.MemberList(within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = afterRevocation(t, c, http.DefaultClient, root, func() error {
-		_, err := pb.NewClusterClient(conn).MemberRemove(bearing(within(t), boss), &pb.MemberRemoveRequest{ID: before.Header.MemberId})
-		return err
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		setUpBoss(t, client(t, c.Members[0].ClientURL))
+		root := userClient(t, "root", c.Members[0].ClientURL, c.Members[1].ClientURL)
+		conn := raw(t, c.Members[2].ClientURL)
+		boss := login(t, conn, "boss")
+		before, err := root.MemberList(within(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = afterRevocation(t, c, testcluster.HTTPClient(t, nil), root, func() error {
+			_, err := pb.NewClusterClient(conn).MemberRemove(bearing(within(t), boss), &pb.MemberRemoveRequest{ID: before.Header.MemberId})
+			return err
+		})
+		if !errors.Is(rpctypes.Error(err), rpctypes.ErrAuthOldRevision) {
+			t.Errorf("to remove a member: %v", err)
+		}
+		root.SetEndpoints(c.Members[1].ClientURL)
+		if r, err := root.MemberList(within(t)); err != nil || len(r.Members) != 3 {
+			t.Errorf("%v, %v", r, err)
+		}
 	})
-	if !errors.Is(rpctypes.Error(err), rpctypes.ErrAuthOldRevision) {
-		t.Errorf("to remove a member: %v", err)
-	}
-	root.SetEndpoints(c.Members[1].ClientURL)
-	if r, err := root.MemberList(within(t)); err != nil || len(r.Members) != 3 {
-		t.Errorf("%v, %v", r, err)
-	}
 }
 
 // Nor can that user get a certificate, which could name any user.
 func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	setUpBoss(t, secureClient(t, c, "root"))
-	root, boss := secureClient(t, c, "root"), secureClient(t, c, "boss")
-	for _, m := range c.Members {
-		root.SetEndpoints(m.ClientURL)
-		testkit.Until(t, "the member to know that authentication is on", func() bool {
-			_, err := root.Get(within(t), "k") // as nobody while it comes to know
-			return err == nil
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		setUpBoss(t, secureClient(t, c, "root"))
+		root, boss := secureClient(t, c, "root"), secureClient(t, c, "boss")
+		for _, m := range c.Members {
+			root.SetEndpoints(m.ClientURL)
+			testkit.Until(t, "the member to know that authentication is on", func() bool {
+				_, err := root.Get(within(t), "k") // as nobody while it comes to know
+				return err == nil
+			})
+		}
+		root.SetEndpoints(c.Members[0].ClientURL, c.Members[1].ClientURL)
+		boss.SetEndpoints(c.Members[2].ClientURL)
+		if _, err := boss.Get(within(t), "k"); err != nil {
+			t.Fatal(err)
+		}
+		csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, freshKey(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		reader := testcluster.HTTPClient(t, c.ClientTLS("root"))
+		t.Cleanup(reader.CloseIdleConnections)
+		err = afterRevocation(t, c, reader, root, func() error {
+			_, err := conclavepb.NewPKIClient(boss.ActiveConnection()).Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
+			return err
 		})
-	}
-	root.SetEndpoints(c.Members[0].ClientURL, c.Members[1].ClientURL)
-	boss.SetEndpoints(c.Members[2].ClientURL)
-	if _, err := boss.Get(within(t), "k"); err != nil {
-		t.Fatal(err)
-	}
-	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, freshKey(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	reader := &http.Client{Transport: &http.Transport{TLSClientConfig: c.ClientTLS("root")}}
-	t.Cleanup(reader.CloseIdleConnections)
-	err = afterRevocation(t, c, reader, root, func() error {
-		_, err := conclavepb.NewPKIClient(boss.ActiveConnection()).Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
-		return err
+		if status.Code(err) != codes.PermissionDenied {
+			t.Errorf("to issue a certificate of root: %v", err)
+		}
 	})
-	if status.Code(err) != codes.PermissionDenied {
-		t.Errorf("to issue a certificate of root: %v", err)
-	}
 }

@@ -38,6 +38,7 @@ func processorTime(t *testing.T) time.Duration {
 // checked once for each lease of a transaction, not for each put, because everybody waits while
 // it is applied. The test measures the whole process, so it must not run in parallel.
 func TestAuth_manyPutsUnderALargeLease(t *testing.T) {
+	testcluster.RealTime(t, "measures how long computation delays a put")
 	c := testcluster.Start(t, 1, testcluster.Options{})
 	setUpUsersOn(t, c)
 	alice, root := userClient(t, "alice", c.Endpoints()...), userClient(t, "root", c.Endpoints()...)

@@ -33,56 +33,61 @@ func awaitAnswer(t *testing.T, conn *grpc.ClientConn, token string, want codes.C
 // A member that is cut off does not notice when users lose rights. It answers with the rights
 // it knows for a limited time only.
 func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
-	t.Parallel()
-	const electionTimeout = 500 * time.Millisecond
-	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: electionTimeout})
-	setUpUsersOn(t, c)
-	root := userClient(t, "root", c.Members[0].ClientURL, c.Members[1].ClientURL)
-	conn := raw(t, c.Members[2].ClientURL)
-	alice, admin := login(t, conn, "alice"), login(t, conn, "root")
-	awaitAnswer(t, conn, alice, codes.OK)
-	cut := time.Now()
-	c.Isolate(2)
-	// With so short a timeout, a busy machine causes elections, and the isolated member may have been the leader.
-	testkit.UntilNoError(t, time.Minute, "the revocation", func() error {
-		_, err := root.UserRevokeRole(within(t), "alice", "a")
-		if errors.Is(err, rpctypes.ErrRoleNotGranted) { // an attempt that timed out has succeeded
-			return nil
-		}
-		return err
-	})
-	if r, err := root.Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
-		t.Fatal(r, err)
-	}
-	err := awaitAnswer(t, conn, alice, codes.Unavailable)
-	if took := time.Since(cut); took < 10*electionTimeout || status.Convert(err).Message() != status.Convert(rpctypes.ErrGRPCNoLeader).Message() {
-		t.Errorf("after %v: %v", took, err)
-	}
-	for _, token := range []string{alice, admin} {
-		_, err := pb.NewKVClient(conn).Txn(bearing(within(t), token), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{
-			RequestRange: &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}}}}})
-		if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
-			t.Errorf("a transaction: %v", err)
-		}
-		watch, err := pb.NewWatchClient(conn).Watch(bearing(within(t), token))
-		if err == nil {
-			err = watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("a/1"), StartRevision: 1}}})
-		}
-		if err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		electionTimeout := c.Members[0].Config().ElectionTimeout
+		setUpUsersOn(t, c)
+		leader := c.Members[c.AwaitLeader()]
+		follower := c.Members[(leader.Index+1)%3]
+		root := userClient(t, "root", leader.ClientURL)
+		conn := raw(t, follower.ClientURL)
+		alice, admin := login(t, conn, "alice"), login(t, conn, "root")
+		awaitAnswer(t, conn, alice, codes.OK)
+
+		cut := time.Now()
+		c.Isolate(follower.Index)
+		if _, err := root.UserRevokeRole(within(t), "alice", "a"); err != nil {
 			t.Fatal(err)
 		}
-		// With this code, a client resumes the watch at another member.
-		if r, err := watch.Recv(); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "no leader") {
-			t.Errorf("a watch: %v, %v", r, err)
+		if r, err := root.Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
+			t.Fatal(r, err)
 		}
-	}
-	refused := postStream(t, nil, c.Members[2].ClientURL+watchPath, admin, watchRangeJSON("a/", "a0"))
-	refused.says("no leader")
-	refused.ends() // so that the client asks again, perhaps another member
-	if r, err := pb.NewMaintenanceClient(conn).Status(bearing(within(t), admin), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
-		t.Errorf("how the member is: %v, %v", r, err)
-	}
-	c.Heal()
-	awaitAnswer(t, conn, admin, codes.OK)
-	awaitAnswer(t, conn, alice, codes.PermissionDenied)
+
+		err := awaitAnswer(t, conn, alice, codes.Unavailable)
+		if took := time.Since(cut); took < 10*electionTimeout || took > 13*electionTimeout {
+			t.Errorf("the member served reads for %v, want 10 to 13 election timeouts", took)
+		}
+		if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
+			t.Errorf("a read: %v", err)
+		}
+
+		for _, token := range []string{alice, admin} {
+			_, err := pb.NewKVClient(conn).Txn(bearing(within(t), token), &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{
+				RequestRange: &pb.RangeRequest{Key: []byte("a/1"), Serializable: true}}}}})
+			if !errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) {
+				t.Errorf("a transaction: %v", err)
+			}
+			watch, err := pb.NewWatchClient(conn).Watch(bearing(within(t), token))
+			if err == nil {
+				err = watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("a/1"), StartRevision: 1}}})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			// With this code, a client resumes the watch at another member.
+			if r, err := watch.Recv(); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "no leader") {
+				t.Errorf("a watch: %v, %v", r, err)
+			}
+		}
+		refused := postStream(t, nil, follower.ClientURL+watchPath, admin, watchRangeJSON("a/", "a0"))
+		refused.says("no leader")
+		refused.ends() // so that the client asks again, perhaps another member
+		if r, err := pb.NewMaintenanceClient(conn).Status(bearing(within(t), admin), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
+			t.Errorf("how the member is: %v, %v", r, err)
+		}
+
+		c.Heal()
+		awaitAnswer(t, conn, admin, codes.OK)
+		awaitAnswer(t, conn, alice, codes.PermissionDenied)
+	})
 }

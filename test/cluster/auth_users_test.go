@@ -16,7 +16,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -80,65 +79,65 @@ func userClient(t *testing.T, user string, endpoints ...string) *clientv3.Client
 
 func userClientWith(t *testing.T, user string, options []grpc.DialOption, endpoints ...string) *clientv3.Client {
 	t.Helper()
-	cl, err := clientv3.New(clientv3.Config{
-		Endpoints: endpoints, Username: user, Password: user, DialTimeout: time.Minute, DialOptions: options, Logger: zap.NewNop(),
+	cl, err := testcluster.NewClient(t, clientv3.Config{
+		Endpoints: endpoints, Username: user, Password: user, DialTimeout: time.Minute, DialOptions: options,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = cl.Close() })
 	return cl
 }
 
 func TestAuth_usersOnACluster(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	setUpUsersOn(t, c)
-	ctx := within(t)
-	for i, m := range c.Members {
-		alice := userClient(t, "alice", m.ClientURL)
-		if _, err := alice.Put(ctx, fmt.Sprintf("a/%d", i), "v", clientv3.WithPrevKV()); err != nil {
-			t.Fatal(err)
-		}
-		if r, err := alice.Get(ctx, "a/", clientv3.WithPrefix()); err != nil || len(r.Kvs) != i+1 {
-			t.Fatal(r, err)
-		}
-		for what, err := range map[string]error{
-			"put":     second(alice.Put(ctx, "b", "v")),
-			"shared":  second(alice.Put(ctx, "shared", "v")),
-			"get":     second(alice.Get(ctx, "", clientv3.WithPrefix())),
-			"delete":  second(alice.Delete(ctx, "a/", clientv3.WithFromKey())),
-			"txn":     second(alice.Txn(ctx).Then(clientv3.OpPut("a/x", ""), clientv3.OpGet("b")).Commit()),
-			"users":   second(alice.UserList(ctx)),
-			"compact": second(alice.Compact(ctx, 2)),
-		} {
-			if !errors.Is(err, rpctypes.ErrPermissionDenied) {
-				t.Errorf("%s through %s: %v", what, m.Name, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		setUpUsersOn(t, c)
+		ctx := within(t)
+		for i, m := range c.Members {
+			alice := userClient(t, "alice", m.ClientURL)
+			if _, err := alice.Put(ctx, fmt.Sprintf("a/%d", i), "v", clientv3.WithPrevKV()); err != nil {
+				t.Fatal(err)
+			}
+			if r, err := alice.Get(ctx, "a/", clientv3.WithPrefix()); err != nil || len(r.Kvs) != i+1 {
+				t.Fatal(r, err)
+			}
+			for what, err := range map[string]error{
+				"put":     second(alice.Put(ctx, "b", "v")),
+				"shared":  second(alice.Put(ctx, "shared", "v")),
+				"get":     second(alice.Get(ctx, "", clientv3.WithPrefix())),
+				"delete":  second(alice.Delete(ctx, "a/", clientv3.WithFromKey())),
+				"txn":     second(alice.Txn(ctx).Then(clientv3.OpPut("a/x", ""), clientv3.OpGet("b")).Commit()),
+				"users":   second(alice.UserList(ctx)),
+				"compact": second(alice.Compact(ctx, 2)),
+			} {
+				if !errors.Is(err, rpctypes.ErrPermissionDenied) {
+					t.Errorf("%s through %s: %v", what, m.Name, err)
+				}
+			}
+			if _, err := client(t, m.ClientURL).Get(ctx, "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+				t.Errorf("nobody: %v", err)
+			}
+			_, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{m.ClientURL}, Username: "alice", Password: "wrong", DialTimeout: time.Minute})
+			if !errors.Is(err, rpctypes.ErrAuthFailed) {
+				t.Errorf("a wrong password: %v", err)
 			}
 		}
-		if _, err := client(t, m.ClientURL).Get(ctx, "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
-			t.Errorf("nobody: %v", err)
+		root := userClient(t, "root", c.Endpoints()...)
+		if r, err := root.Get(ctx, "", clientv3.WithPrefix()); err != nil || len(r.Kvs) != 3 {
+			t.Errorf("root sees %v, %v", r, err)
 		}
-		_, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Username: "alice", Password: "wrong", DialTimeout: time.Minute, Logger: zap.NewNop()})
-		if !errors.Is(err, rpctypes.ErrAuthFailed) {
-			t.Errorf("a wrong password: %v", err)
+		if r, err := root.AuthStatus(ctx); err != nil || !r.Enabled || r.AuthRevision != 9 {
+			t.Errorf("%v, %v", r, err)
 		}
-	}
-	root := userClient(t, "root", c.Endpoints()...)
-	if r, err := root.Get(ctx, "", clientv3.WithPrefix()); err != nil || len(r.Kvs) != 3 {
-		t.Errorf("root sees %v, %v", r, err)
-	}
-	if r, err := root.AuthStatus(ctx); err != nil || !r.Enabled || r.AuthRevision != 9 {
-		t.Errorf("%v, %v", r, err)
-	}
-	awaitEqualHistory(t, c)
-	root = userClient(t, "root", c.Members[0].ClientURL) // another member could apply the change earlier
-	if _, err := root.AuthDisable(ctx); err != nil {
-		t.Error(err)
-	}
-	if _, err := client(t, c.Members[0].ClientURL).Get(ctx, "a/1"); err != nil {
-		t.Errorf("after authentication was turned off: %v", err)
-	}
+		awaitEqualHistory(t, c)
+		root = userClient(t, "root", c.Members[0].ClientURL) // another member could apply the change earlier
+		if _, err := root.AuthDisable(ctx); err != nil {
+			t.Error(err)
+		}
+		if _, err := client(t, c.Members[0].ClientURL).Get(ctx, "a/1"); err != nil {
+			t.Errorf("after authentication was turned off: %v", err)
+		}
+	})
 }
 
 func second[T any](_ T, err error) error { return err }
@@ -146,7 +145,8 @@ func second[T any](_ T, err error) error { return err }
 // raw is a connection without anything that helps.
 func raw(t *testing.T, url string, options ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient(strings.TrimPrefix(url, "http://"), append(options, grpc.WithTransportCredentials(insecure.NewCredentials()))...)
+	defaults := []grpc.DialOption{testcluster.DialOption(t), grpc.WithTransportCredentials(insecure.NewCredentials())}
+	conn, err := grpc.NewClient(strings.TrimPrefix(url, "http://"), append(defaults, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,41 +224,42 @@ func askAny(ctx context.Context, conn *grpc.ClientConn, method string, d protore
 // TestAuth_everyCallIsDecided makes every call of every service, as nobody and as a
 // user who has no rights.
 func TestAuth_everyCallIsDecided(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	setUpUsers(t, client(t, c.Members[0].ClientURL))
-	conn := raw(t, c.Members[0].ClientURL)
-	poor := login(t, conn, "poor")
-	open := []string{"/Check", "Health/List", "/AuthStatus", "/Authenticate"}
-	anyUser := []string{"Txn", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Timeline/Lookup", "Alarm", "Maintenance/Status", "Upgrade/Status", "Overview/Show", "Raft", "Proclaim", "Resign"}
-	asked := 0
-	services(func(method string, d protoreflect.MethodDescriptor) {
-		if strings.HasPrefix(method, "/grpc.health.v1.Health/Watch") {
-			return
-		}
-		free := slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(method, name) })
-		err := askAny(within(t), conn, method, d)
-		if status.Code(err) == codes.Unimplemented {
-			return // a service that is not on
-		}
-		asked++
-		denied := err != nil && strings.Contains(err.Error(), "user name is empty")
-		if want := !free; denied != want {
-			t.Errorf("%s of nobody: %v", method, err)
-		}
-		err = askAny(bearing(within(t), poor), conn, method, d)
-		denied = err != nil && strings.Contains(err.Error(), "permission denied")
-		may := slices.ContainsFunc(anyUser, func(name string) bool { return strings.HasSuffix(method, name) })
-		if want := !free && !may; denied != want {
-			t.Errorf("%s of a user without rights: %v", method, err)
-		}
-		if err := askAny(bearing(within(t), "forged"), conn, method, d); !free && (err == nil || !strings.Contains(err.Error(), "invalid auth token")) {
-			t.Errorf("%s with a token that is none: %v", method, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		setUpUsers(t, client(t, c.Members[0].ClientURL))
+		conn := raw(t, c.Members[0].ClientURL)
+		poor := login(t, conn, "poor")
+		open := []string{"/Check", "Health/List", "/AuthStatus", "/Authenticate"}
+		anyUser := []string{"Txn", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Timeline/Lookup", "Alarm", "Maintenance/Status", "Upgrade/Status", "Overview/Show", "Raft", "Proclaim", "Resign"}
+		asked := 0
+		services(func(method string, d protoreflect.MethodDescriptor) {
+			if strings.HasPrefix(method, "/grpc.health.v1.Health/Watch") {
+				return
+			}
+			free := slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(method, name) })
+			err := askAny(within(t), conn, method, d)
+			if status.Code(err) == codes.Unimplemented {
+				return // a service that is not on
+			}
+			asked++
+			denied := err != nil && strings.Contains(err.Error(), "user name is empty")
+			if want := !free; denied != want {
+				t.Errorf("%s of nobody: %v", method, err)
+			}
+			err = askAny(bearing(within(t), poor), conn, method, d)
+			denied = err != nil && strings.Contains(err.Error(), "permission denied")
+			may := slices.ContainsFunc(anyUser, func(name string) bool { return strings.HasSuffix(method, name) })
+			if want := !free && !may; denied != want {
+				t.Errorf("%s of a user without rights: %v", method, err)
+			}
+			if err := askAny(bearing(within(t), "forged"), conn, method, d); !free && (err == nil || !strings.Contains(err.Error(), "invalid auth token")) {
+				t.Errorf("%s with a token that is none: %v", method, err)
+			}
+		})
+		if asked < 42 {
+			t.Errorf("%d calls were made", asked)
 		}
 	})
-	if asked < 42 {
-		t.Errorf("%d calls were made", asked)
-	}
 }
 
 // post makes a call of the JSON gateway.
@@ -272,9 +273,7 @@ func post(t *testing.T, settings *tls.Config, url, path, token, body string) (co
 	if token != "" {
 		req.Header.Set("Authorization", token)
 	}
-	transport := &http.Transport{TLSClientConfig: settings}
-	defer transport.CloseIdleConnections()
-	resp, err := (&http.Client{Transport: transport}).Do(req)
+	resp, err := testcluster.HTTPClient(t, settings).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,157 +293,161 @@ const (
 )
 
 func TestAuth_gateway(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	url := c.Members[0].ClientURL
-	setUpUsers(t, client(t, url))
-	code, answer := post(t, nil, url, "/v3/auth/authenticate", "", `{"name":"alice","password":"alice"}`)
-	_, token, found := strings.Cut(answer, `"token":"`)
-	token, _, _ = strings.Cut(token, `"`)
-	if code != http.StatusOK || !found {
-		t.Fatal(code, answer)
-	}
-	for _, c := range []struct {
-		path, token, body string
-		code              int
-		want              string
-	}{
-		{"/v3/kv/put", token, putA, http.StatusOK, `"header"`},
-		{"/v3/kv/put", "Bearer " + token, putA, http.StatusOK, `"header"`},
-		{rangePath, token, getA, http.StatusOK, `"kvs"`},
-		{rangePath, token, getB, http.StatusForbidden, "permission denied"},
-		{rangePath, "", getA, http.StatusBadRequest, "user name is empty"},
-		{rangePath, "x" + token, getA, http.StatusUnauthorized, "invalid auth token"},
-		{"/v3/auth/user/list", token, "{}", http.StatusForbidden, "permission denied"},
-		{"/v3/auth/status", "", "{}", http.StatusOK, `"enabled":true`},
-		{"/v3/maintenance/snapshot", token, "{}", http.StatusForbidden, "permission denied"},
-		{"/v3/lease/leases", "", "{}", http.StatusBadRequest, "user name is empty"},
-	} {
-		if code, answer := post(t, nil, url, c.path, c.token, c.body); code != c.code || !strings.Contains(answer, c.want) {
-			t.Errorf("%s %s: %d %s", c.path, c.body, code, answer)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		url := c.Members[0].ClientURL
+		setUpUsers(t, client(t, url))
+		code, answer := post(t, nil, url, "/v3/auth/authenticate", "", `{"name":"alice","password":"alice"}`)
+		_, token, found := strings.Cut(answer, `"token":"`)
+		token, _, _ = strings.Cut(token, `"`)
+		if code != http.StatusOK || !found {
+			t.Fatal(code, answer)
 		}
-	}
-	resp, err := http.Get(url + "/health")
-	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Errorf("/health: %v, %v", resp, err)
-	}
-	_ = resp.Body.Close()
+		for _, c := range []struct {
+			path, token, body string
+			code              int
+			want              string
+		}{
+			{"/v3/kv/put", token, putA, http.StatusOK, `"header"`},
+			{"/v3/kv/put", "Bearer " + token, putA, http.StatusOK, `"header"`},
+			{rangePath, token, getA, http.StatusOK, `"kvs"`},
+			{rangePath, token, getB, http.StatusForbidden, "permission denied"},
+			{rangePath, "", getA, http.StatusBadRequest, "user name is empty"},
+			{rangePath, "x" + token, getA, http.StatusUnauthorized, "invalid auth token"},
+			{"/v3/auth/user/list", token, "{}", http.StatusForbidden, "permission denied"},
+			{"/v3/auth/status", "", "{}", http.StatusOK, `"enabled":true`},
+			{"/v3/maintenance/snapshot", token, "{}", http.StatusForbidden, "permission denied"},
+			{"/v3/lease/leases", "", "{}", http.StatusBadRequest, "user name is empty"},
+		} {
+			if code, answer := post(t, nil, url, c.path, c.token, c.body); code != c.code || !strings.Contains(answer, c.want) {
+				t.Errorf("%s %s: %d %s", c.path, c.body, code, answer)
+			}
+		}
+		resp, err := testcluster.HTTPClient(t, nil).Get(url + "/health")
+		if err != nil || resp.StatusCode != http.StatusOK {
+			t.Errorf("/health: %v, %v", resp, err)
+		}
+		_ = resp.Body.Close()
+	})
 }
 
 // A name with colons is one name, also for JSON clients.
 func TestAuth_gatewayNamesWithColons(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	url := c.Members[0].ClientURL
-	for _, call := range [][2]string{
-		{"/v3/auth/role/add", `{"name":"kube:r"}`},
-		{"/v3/auth/role/grant", `{"name":"kube:r","perm":{"permType":"READWRITE","key":"YS8x"}}`},
-		{"/v3/auth/user/add", `{"name":"system:masters","password":"pass:word"}`},
-		{"/v3/auth/user/grant", `{"user":"system:masters","role":"kube:r"}`},
-		{"/v3/auth/user/get", `{"name":"system:masters"}`},
-	} {
-		if code, answer := post(t, nil, url, call[0], "", call[1]); code != http.StatusOK {
-			t.Errorf("%s: %d %s", call[0], code, answer)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		url := c.Members[0].ClientURL
+		for _, call := range [][2]string{
+			{"/v3/auth/role/add", `{"name":"kube:r"}`},
+			{"/v3/auth/role/grant", `{"name":"kube:r","perm":{"permType":"READWRITE","key":"YS8x"}}`},
+			{"/v3/auth/user/add", `{"name":"system:masters","password":"pass:word"}`},
+			{"/v3/auth/user/grant", `{"user":"system:masters","role":"kube:r"}`},
+			{"/v3/auth/user/get", `{"name":"system:masters"}`},
+		} {
+			if code, answer := post(t, nil, url, call[0], "", call[1]); code != http.StatusOK {
+				t.Errorf("%s: %d %s", call[0], code, answer)
+			}
 		}
-	}
-	setUpUsers(t, client(t, url))
-	_, answer := post(t, nil, url, "/v3/auth/authenticate", "", `{"name":"system:masters","password":"pass:word"}`)
-	_, token, _ := strings.Cut(answer, `"token":"`)
-	token, _, _ = strings.Cut(token, `"`)
-	if code, answer := post(t, nil, url, "/v3/kv/put", token, putA); code != http.StatusOK {
-		t.Errorf("a put: %d %s", code, answer)
-	}
-	if code, answer := post(t, nil, url, rangePath, token, getB); code != http.StatusForbidden {
-		t.Errorf("a key without a right: %d %s", code, answer)
-	}
+		setUpUsers(t, client(t, url))
+		_, answer := post(t, nil, url, "/v3/auth/authenticate", "", `{"name":"system:masters","password":"pass:word"}`)
+		_, token, _ := strings.Cut(answer, `"token":"`)
+		token, _, _ = strings.Cut(token, `"`)
+		if code, answer := post(t, nil, url, "/v3/kv/put", token, putA); code != http.StatusOK {
+			t.Errorf("a put: %d %s", code, answer)
+		}
+		if code, answer := post(t, nil, url, rangePath, token, getB); code != http.StatusForbidden {
+			t.Errorf("a key without a right: %d %s", code, answer)
+		}
+	})
 }
 
 // With a certificate, its common name is the user, over gRPC and JSON alike; with a
 // token as well, the token counts.
 func TestAuth_certificateNames(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	url := c.Members[0].ClientURL
-	setUpUsers(t, secureClient(t, c, "whoever"))
-	ctx := within(t)
-	alice := secureClient(t, c, "alice")
-	if _, err := alice.Put(ctx, "a/1", "v"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := alice.Put(ctx, "b", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Error(err)
-	}
-	if _, err := secureClient(t, c, "stranger").Get(ctx, "a/1"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Errorf("a certificate of no user: %v", err)
-	}
-	root := secureClient(t, c, "root")
-	if _, err := root.UserList(ctx); err != nil {
-		t.Error(err)
-	}
-	for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden, "stranger": http.StatusForbidden} {
-		if code, answer := post(t, c.ClientTLS(user), url, rangePath, "", getA); code != want {
-			t.Errorf("JSON of %s: %d %s", user, code, answer)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		url := c.Members[0].ClientURL
+		setUpUsers(t, secureClient(t, c, "whoever"))
+		ctx := within(t)
+		alice := secureClient(t, c, "alice")
+		if _, err := alice.Put(ctx, "a/1", "v"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	_, answer := post(t, c.ClientTLS("root"), url, "/v3/auth/authenticate", "", `{"name":"poor","password":"poor"}`)
-	_, token, _ := strings.Cut(answer, `"token":"`)
-	token, _, _ = strings.Cut(token, `"`)
-	if code, answer := post(t, c.ClientTLS("root"), url, rangePath, token, getA); code != http.StatusForbidden {
-		t.Errorf("root's certificate with a token of poor: %d %s", code, answer)
-	}
-	// A change of the user's rights needs no new proof: the certificate is one.
-	if _, err := root.UserGrantRole(ctx, "poor", "a"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := secureClient(t, c, "poor").Put(ctx, "a/2", "v"); err != nil {
-		t.Error(err)
-	}
+		if _, err := alice.Put(ctx, "b", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+			t.Error(err)
+		}
+		if _, err := secureClient(t, c, "stranger").Get(ctx, "a/1"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+			t.Errorf("a certificate of no user: %v", err)
+		}
+		root := secureClient(t, c, "root")
+		if _, err := root.UserList(ctx); err != nil {
+			t.Error(err)
+		}
+		for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden, "stranger": http.StatusForbidden} {
+			if code, answer := post(t, c.ClientTLS(user), url, rangePath, "", getA); code != want {
+				t.Errorf("JSON of %s: %d %s", user, code, answer)
+			}
+		}
+		_, answer := post(t, c.ClientTLS("root"), url, "/v3/auth/authenticate", "", `{"name":"poor","password":"poor"}`)
+		_, token, _ := strings.Cut(answer, `"token":"`)
+		token, _, _ = strings.Cut(token, `"`)
+		if code, answer := post(t, c.ClientTLS("root"), url, rangePath, token, getA); code != http.StatusForbidden {
+			t.Errorf("root's certificate with a token of poor: %d %s", code, answer)
+		}
+		// A change of the user's rights needs no new proof: the certificate is one.
+		if _, err := root.UserGrantRole(ctx, "poor", "a"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := secureClient(t, c, "poor").Put(ctx, "a/2", "v"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // With --client-cert-user uri the certificate's URI is the user, over gRPC and JSON
 // alike, and not its common name.
 func TestAuth_certificateURIs(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) { cfg.ClientCertUser = "uri" }})
-	old := c.ClientTLS("poor").Certificates[0]
-	certificate, err := x509.ParseCertificate(old.Certificate[0])
-	if err != nil || len(certificate.URIs) != 1 || certificate.Subject.CommonName != "poor" {
-		t.Fatalf("%v, %v", certificate, err)
-	}
-	admin := secureClient(t, c, "admin")
-	user := certificate.URIs[0].String()
-	if _, err := admin.UserAddWithOptions(within(t), user, "", &clientv3.UserAddOptions{NoPassword: true}); err != nil {
-		t.Fatal(err)
-	}
-	setUpUsers(t, admin)
-	if code, answer := post(t, c.ClientTLS("poor"), c.Members[0].ClientURL, rangePath, "", getA); code != http.StatusForbidden {
-		t.Errorf("a user without a role: %d %s", code, answer)
-	}
-	root := pb.NewAuthClient(secureClient(t, c, "nobody").ActiveConnection())
-	token, err := root.Authenticate(within(t), &pb.AuthenticateRequest{Name: "root", Password: "root"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := root.UserGrantRole(bearing(within(t), token.Token), &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := secureClient(t, c, "poor").Put(within(t), "a/1", "v"); err != nil {
-		t.Errorf("the user that the URI names: %v", err)
-	}
-	if code, answer := post(t, c.ClientTLS("poor"), c.Members[0].ClientURL, rangePath, "", getA); code != http.StatusOK {
-		t.Errorf("JSON: %d %s", code, answer)
-	}
-	if _, err := secureClient(t, c, "alice").Put(within(t), "a/1", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Errorf("a common name: %v", err)
-	}
-	// The certificates of a deleted user do not log in as the next user with that name.
-	ctx := bearing(within(t), token.Token)
-	_, deleted := root.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: user})
-	_, added := root.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: "new"})
-	if _, err := root.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil || deleted != nil || added != nil {
-		t.Fatal(deleted, added, err)
-	}
-	if code, answer := post(t, &tls.Config{Certificates: []tls.Certificate{old}, RootCAs: c.ClientTLS("nobody").RootCAs}, c.Members[0].ClientURL, rangePath, "", getA); code == http.StatusOK {
-		t.Errorf("the certificate of the deleted user: %s", answer)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) { cfg.ClientCertUser = "uri" }})
+		old := c.ClientTLS("poor").Certificates[0]
+		certificate, err := x509.ParseCertificate(old.Certificate[0])
+		if err != nil || len(certificate.URIs) != 1 || certificate.Subject.CommonName != "poor" {
+			t.Fatalf("%v, %v", certificate, err)
+		}
+		admin := secureClient(t, c, "admin")
+		user := certificate.URIs[0].String()
+		if _, err := admin.UserAddWithOptions(within(t), user, "", &clientv3.UserAddOptions{NoPassword: true}); err != nil {
+			t.Fatal(err)
+		}
+		setUpUsers(t, admin)
+		if code, answer := post(t, c.ClientTLS("poor"), c.Members[0].ClientURL, rangePath, "", getA); code != http.StatusForbidden {
+			t.Errorf("a user without a role: %d %s", code, answer)
+		}
+		root := pb.NewAuthClient(secureClient(t, c, "nobody").ActiveConnection())
+		token, err := root.Authenticate(within(t), &pb.AuthenticateRequest{Name: "root", Password: "root"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := root.UserGrantRole(bearing(within(t), token.Token), &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := secureClient(t, c, "poor").Put(within(t), "a/1", "v"); err != nil {
+			t.Errorf("the user that the URI names: %v", err)
+		}
+		if code, answer := post(t, c.ClientTLS("poor"), c.Members[0].ClientURL, rangePath, "", getA); code != http.StatusOK {
+			t.Errorf("JSON: %d %s", code, answer)
+		}
+		if _, err := secureClient(t, c, "alice").Put(within(t), "a/1", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+			t.Errorf("a common name: %v", err)
+		}
+		// The certificates of a deleted user do not log in as the next user with that name.
+		ctx := bearing(within(t), token.Token)
+		_, deleted := root.UserDelete(ctx, &pb.AuthUserDeleteRequest{Name: user})
+		_, added := root.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: "new"})
+		if _, err := root.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: "a"}); err != nil || deleted != nil || added != nil {
+			t.Fatal(deleted, added, err)
+		}
+		if code, answer := post(t, &tls.Config{Certificates: []tls.Certificate{old}, RootCAs: c.ClientTLS("nobody").RootCAs}, c.Members[0].ClientURL, rangePath, "", getA); code == http.StatusOK {
+			t.Errorf("the certificate of the deleted user: %s", answer)
+		}
+	})
 }

@@ -23,93 +23,95 @@ import (
 // The leader stops while the store is absent and logs are truncated. The next leader has the changes,
 // so the first snapshot and the segments restore the same keys as the cluster has.
 func TestBackup_continuous(t *testing.T) {
-	t.Parallel()
-	parent := t.TempDir()
-	dir, away, key := filepath.Join(parent, "store"), filepath.Join(parent, "away"), filepath.Join(parent, "key")
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		parent := t.TempDir()
+		dir, away, key := filepath.Join(parent, "store"), filepath.Join(parent, "away"), filepath.Join(parent, "key")
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	private, public, err := backup.NewKey(time.Now())
-	must(err)
-	must(os.WriteFile(key, []byte(private), 0o600))
-	must(os.Mkdir(dir, 0o700))
-	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-		cfg.BackupTo, cfg.BackupEncryptTo = "file://"+dir+"?shared=true", []string{public}
-		cfg.BackupContinuous, cfg.BackupMaxLoss = true, time.Second
-		cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 1, 1
-	}})
-	destination, _, err := backup.OpenStore(dir, "")
-	must(err)
-	store, err := segment.StoreOf(destination)
-	must(err)
-	var window segment.Window
-	restorable := func(revision int64) {
-		testkit.Until(t, fmt.Sprint("revision ", revision, " is restorable"), func() bool {
-			catalog, _ := segment.List(t.Context(), store)
-			window, err = segment.Find(catalog.Windows(), segment.Target{})
-			return err == nil && window.Last.Revision == revision
-		})
-	}
-	restorable(1)
-	leader := c.AwaitLeader()
-	connect := dialer(t, c)
-	survivors := []*clientv3.Client{connect(c.Members[(leader+1)%3].ClientURL), connect(c.Members[(leader+2)%3].ClientURL)}
-	cl, revision := survivors[0], int64(0)
-	write := func() {
-		lease, err := cl.Grant(within(t), 600)
+		private, public, err := backup.NewKey(time.Now())
 		must(err)
-		for i := range 20 {
-			r, err := cl.Put(within(t), fmt.Sprint("key", i%7), fmt.Sprint(revision), clientv3.WithLease(lease.ID))
+		must(os.WriteFile(key, []byte(private), 0o600))
+		must(os.Mkdir(dir, 0o700))
+		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
+			cfg.BackupTo, cfg.BackupEncryptTo = "file://"+dir+"?shared=true", []string{public}
+			cfg.BackupContinuous, cfg.BackupMaxLoss = true, time.Second
+			cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 1, 1
+		}})
+		destination, _, err := backup.OpenStore(dir, "")
+		must(err)
+		store, err := segment.StoreOf(destination)
+		must(err)
+		var window segment.Window
+		restorable := func(revision int64) {
+			testkit.Until(t, fmt.Sprint("revision ", revision, " is restorable"), func() bool {
+				catalog, _ := segment.List(t.Context(), store)
+				window, err = segment.Find(catalog.Windows(), segment.Target{})
+				return err == nil && window.Last.Revision == revision
+			})
+		}
+		restorable(1)
+		leader := c.AwaitLeader()
+		connect := dialer(t, c)
+		survivors := []*clientv3.Client{connect(c.Members[(leader+1)%3].ClientURL), connect(c.Members[(leader+2)%3].ClientURL)}
+		cl, revision := survivors[0], int64(0)
+		write := func() {
+			lease, err := cl.Grant(within(t), 600)
 			must(err)
-			revision = r.Header.Revision
+			for i := range 20 {
+				r, err := cl.Put(within(t), fmt.Sprint("key", i%7), fmt.Sprint(revision), clientv3.WithLease(lease.ID))
+				must(err)
+				revision = r.Header.Revision
+			}
 		}
-	}
-	report := func(cl *clientv3.Client) *conclavepb.RaftReport {
-		r, _ := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
-		return r
-	}
-	write()
-	restorable(revision)
-	must(os.Rename(dir, away))
-	write()
-	testkit.Until(t, "the logs are truncated", func() bool {
-		return report(survivors[0]).GetLog().GetFirstIndex() >= window.Last.Index && report(survivors[1]).GetLog().GetFirstIndex() >= window.Last.Index
-	})
-	c.Members[leader].Stop()
-	write()
-	testkit.Until(t, "the new leader reports the failure", func() bool {
-		return report(survivors[0]).GetBackup().GetContinuous().GetFailure()+report(survivors[1]).GetBackup().GetContinuous().GetFailure() != ""
-	})
-	must(os.Rename(away, dir))
-	restorable(revision)
-	if len(window.Bases) != 1 || window.First.Revision != 1 {
-		t.Fatalf("the window begins at %v, and has %d snapshots", window.First, len(window.Bases))
-	}
-	cursor, err := replay.Open(t.Context(), segment.Reader{Store: store, KeyFile: key}, window, segment.Target{}, filepath.Join(parent, "db"))
-	must(err)
-	defer cursor.Close()
-	must(cursor.Advance(t.Context(), segment.Target{}))
-	got, err := cursor.HashKV(revision)
-	must(err)
-	want, err := cl.HashKV(within(t), cl.Endpoints()[0], revision)
-	if must(err); got.Sum != want.Hash {
-		t.Errorf("the restored keys have the hash %x, the cluster's %x", got.Sum, want.Hash)
-	}
-	for _, cl := range survivors { // one of them forwards the request
+		report := func(cl *clientv3.Client) *conclavepb.RaftReport {
+			r, _ := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+			return r
+		}
 		write()
-		r, err := conclavepb.NewBackupsClient(cl.ActiveConnection()).Take(within(t), &conclavepb.TakeBackupRequest{})
-		must(err)
-		if _, err := os.Stat(filepath.Join(dir, r.Name)); err != nil || r.Revision != revision {
-			t.Errorf("a backup at revision %d: %v, %v", revision, r, err)
+		restorable(revision)
+		must(os.Rename(dir, away))
+		write()
+		testkit.Until(t, "the logs are truncated", func() bool {
+			return report(survivors[0]).GetLog().GetFirstIndex() >= window.Last.Index && report(survivors[1]).GetLog().GetFirstIndex() >= window.Last.Index
+		})
+		c.Members[leader].Stop()
+		write()
+		testkit.Until(t, "the new leader reports the failure", func() bool {
+			return report(survivors[0]).GetBackup().GetContinuous().GetFailure()+report(survivors[1]).GetBackup().GetContinuous().GetFailure() != ""
+		})
+		must(os.Rename(away, dir))
+		restorable(revision)
+		if len(window.Bases) != 1 || window.First.Revision != 1 {
+			t.Fatalf("the window begins at %v, and has %d snapshots", window.First, len(window.Bases))
 		}
-	}
+		cursor, err := replay.Open(t.Context(), segment.Reader{Store: store, KeyFile: key}, window, segment.Target{}, filepath.Join(parent, "db"))
+		must(err)
+		defer cursor.Close()
+		must(cursor.Advance(t.Context(), segment.Target{}))
+		got, err := cursor.HashKV(revision)
+		must(err)
+		want, err := cl.HashKV(within(t), cl.Endpoints()[0], revision)
+		if must(err); got.Sum != want.Hash {
+			t.Errorf("the restored keys have the hash %x, the cluster's %x", got.Sum, want.Hash)
+		}
+		for _, cl := range survivors { // one of them forwards the request
+			write()
+			r, err := conclavepb.NewBackupsClient(cl.ActiveConnection()).Take(within(t), &conclavepb.TakeBackupRequest{})
+			must(err)
+			if _, err := os.Stat(filepath.Join(dir, r.Name)); err != nil || r.Revision != revision {
+				t.Errorf("a backup at revision %d: %v, %v", revision, r, err)
+			}
+		}
+	})
 }
 
 // Hosts that have lost everything restore with their usual flags, however they find each other.
 func TestRestoreFrom_discovery(t *testing.T) {
+	testcluster.RealTime(t, "needs DNS and discovery services")
 	t.Parallel()
 	for name, method := range discoveryMethods {
 		t.Run(name, func(t *testing.T) {

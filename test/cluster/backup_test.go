@@ -14,42 +14,42 @@ import (
 // The leader makes the backups in a directory that all members see, and the others know
 // of them. Where each member has its own, all make some.
 func TestBackup_sharedAndOwn(t *testing.T) {
-	t.Parallel()
 	for name, shared := range map[string]bool{"shared": true, "own": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			c := testcluster.Start(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
-				if cfg.BackupTo = fmt.Sprintf("file://%s?shared=true", dir); !shared {
-					cfg.BackupTo = filepath.Join(dir, fmt.Sprint(i))
-				}
-			}})
-			connect := dialer(t, c)
-			newest := map[string]int{}
-			for _, m := range c.Members {
-				debug := conclavepb.NewDebugClient(connect(m.ClientURL).ActiveConnection())
-				testkit.Until(t, m.Name+" knows a backup", func() bool {
-					r, err := debug.Raft(within(t), &conclavepb.RaftReportRequest{})
-					if err != nil || r.Backup.GetAgeSeconds() < 0 || filepath.IsAbs(r.Backup.GetNewest()) {
-						return false
+			testcluster.Run(t, func(t *testing.T) {
+				dir := t.TempDir()
+				c := testcluster.Start(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
+					if cfg.BackupTo = fmt.Sprintf("file://%s?shared=true", dir); !shared {
+						cfg.BackupTo = filepath.Join(dir, fmt.Sprint(i))
 					}
-					newest[r.Backup.Newest]++
-					return true
-				})
-			}
-			files, err := filepath.Glob(filepath.Join(dir, "*.db"))
-			if !shared {
-				files, err = filepath.Glob(filepath.Join(dir, "?", "*.db"))
-			}
-			if want := map[bool]int{true: 1, false: 3}[shared]; err != nil || len(files) != want || len(newest) != want {
-				t.Errorf("there are %v, %v; members know %v", files, err, newest)
-			}
-			for _, f := range files {
-				restored := daemon.RestoreConfig{Snapshot: f, DataDir: t.TempDir(), Name: "m", InitialCluster: "m=http://localhost:1", PeerURLs: "http://localhost:1"}
-				if _, err := daemon.Restore(restored); err != nil {
-					t.Error(err)
+				}})
+				connect := dialer(t, c)
+				newest := map[string]int{}
+				for _, m := range c.Members {
+					debug := conclavepb.NewDebugClient(connect(m.ClientURL).ActiveConnection())
+					testkit.Until(t, m.Name+" knows a backup", func() bool {
+						r, err := debug.Raft(within(t), &conclavepb.RaftReportRequest{})
+						if err != nil || r.Backup.GetAgeSeconds() < 0 || filepath.IsAbs(r.Backup.GetNewest()) {
+							return false
+						}
+						newest[r.Backup.Newest]++
+						return true
+					})
 				}
-			}
+				files, err := filepath.Glob(filepath.Join(dir, "*.db"))
+				if !shared {
+					files, err = filepath.Glob(filepath.Join(dir, "?", "*.db"))
+				}
+				if want := map[bool]int{true: 1, false: 3}[shared]; err != nil || len(files) != want || len(newest) != want {
+					t.Errorf("there are %v, %v; members know %v", files, err, newest)
+				}
+				for _, f := range files {
+					restored := daemon.RestoreConfig{Snapshot: f, DataDir: t.TempDir(), Name: "m", InitialCluster: "m=http://localhost:1", PeerURLs: "http://localhost:1"}
+					if _, err := daemon.Restore(restored); err != nil {
+						t.Error(err)
+					}
+				}
+			})
 		})
 	}
 }

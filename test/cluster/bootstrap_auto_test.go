@@ -16,72 +16,74 @@ import (
 // beside the first, which has one. A host whose member was removed comes back with what
 // is left of it.
 func TestAuto_formsAndJoins(t *testing.T) {
-	t.Parallel()
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			o.Configure = func(_ int, cfg *daemon.Config) { cfg.InitialClusterState = daemon.ClusterStateAuto }
-			c := testcluster.Start(t, 1, o)
-			cl := dialer(t, c)(c.Members[0].ClientURL)
-			putThrough(t, cl, "k", "v")
-			added := []*testcluster.Member{c.Extend(), c.Extend()}
-			for _, m := range added {
-				m.Launch()
-			}
-			join := func(m *testcluster.Member) {
-				t.Helper()
-				until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
-				m.AwaitReady()
-				if r, err := dialer(t, c)(m.ClientURL).Get(within(t), "k"); err != nil || len(r.Kvs) != 1 {
-					t.Errorf("%s reads %v, %v", m.Name, r, err)
+			testcluster.Run(t, func(t *testing.T) {
+				o.Configure = func(_ int, cfg *daemon.Config) { cfg.InitialClusterState = daemon.ClusterStateAuto }
+				c := testcluster.Start(t, 1, o)
+				cl := dialer(t, c)(c.Members[0].ClientURL)
+				putThrough(t, cl, "k", "v")
+				added := []*testcluster.Member{c.Extend(), c.Extend()}
+				for _, m := range added {
+					m.Launch()
 				}
-			}
-			join(added[0])
-			join(added[1])
-			gone := added[1]
-			until(t, "remove "+gone.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, gone.Daemon.ID())) })
-			if err := gone.AwaitEnd(); err != nil {
-				t.Fatalf("the removed member ended with %v", err)
-			}
-			gone.Launch()
-			join(gone)
+				join := func(m *testcluster.Member) {
+					t.Helper()
+					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+					m.AwaitReady()
+					if r, err := dialer(t, c)(m.ClientURL).Get(within(t), "k"); err != nil || len(r.Kvs) != 1 {
+						t.Errorf("%s reads %v, %v", m.Name, r, err)
+					}
+				}
+				join(added[0])
+				join(added[1])
+				gone := added[1]
+				until(t, "remove "+gone.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, gone.Daemon.ID())) })
+				if err := gone.AwaitEnd(); err != nil {
+					t.Fatalf("the removed member ended with %v", err)
+				}
+				gone.Launch()
+				join(gone)
+			})
 		})
 	}
 	t.Run("at once", func(t *testing.T) {
-		t.Parallel()
-		testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialClusterState = daemon.ClusterStateAuto }})
+		testcluster.Run(t, func(t *testing.T) {
+			testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialClusterState = daemon.ClusterStateAuto }})
+		})
 	})
 }
 
 // The data of a former member is kept if another cluster expects the host.
 func TestAuto_otherCluster(t *testing.T) {
-	t.Parallel()
-	list := ""
-	auto := testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-		cfg.InitialClusterState = daemon.ClusterStateAuto
-		if list != "" {
-			cfg.InitialCluster = list
+	testcluster.Run(t, func(t *testing.T) {
+		list := ""
+		auto := testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
+			cfg.InitialClusterState = daemon.ClusterStateAuto
+			if list != "" {
+				cfg.InitialCluster = list
+			}
+		}}
+		c, other := testcluster.Start(t, 2, auto), testcluster.Start(t, 1, testcluster.Options{})
+		gone := c.Members[1]
+		until(t, "remove "+gone.Name, func(ctx context.Context) error {
+			_, err := dialer(t, c)(c.Members[0].ClientURL).MemberRemove(ctx, gone.Daemon.ID())
+			return err
+		})
+		if err := gone.AwaitEnd(); err != nil {
+			t.Fatal(err)
 		}
-	}}
-	c, other := testcluster.Start(t, 2, auto), testcluster.Start(t, 1, testcluster.Options{})
-	gone := c.Members[1]
-	until(t, "remove "+gone.Name, func(ctx context.Context) error {
-		_, err := dialer(t, c)(c.Members[0].ClientURL).MemberRemove(ctx, gone.Daemon.ID())
-		return err
+		until(t, "add "+gone.Name, func(ctx context.Context) error {
+			_, err := dialer(t, other)(other.Members[0].ClientURL).MemberAdd(ctx, []string{gone.PeerURL})
+			return err
+		})
+		list = "x=" + other.Members[0].PeerURL + "," + gone.Name + "=" + gone.PeerURL
+		gone.Launch()
+		if err := gone.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {
+			t.Errorf("started: %v", err)
+		}
+		if _, err := os.Stat(filepath.Join(gone.Dir, "member", "snap", "db")); err != nil {
+			t.Error(err)
+		}
 	})
-	if err := gone.AwaitEnd(); err != nil {
-		t.Fatal(err)
-	}
-	until(t, "add "+gone.Name, func(ctx context.Context) error {
-		_, err := dialer(t, other)(other.Members[0].ClientURL).MemberAdd(ctx, []string{gone.PeerURL})
-		return err
-	})
-	list = "x=" + other.Members[0].PeerURL + "," + gone.Name + "=" + gone.PeerURL
-	gone.Launch()
-	if err := gone.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {
-		t.Errorf("started: %v", err)
-	}
-	if _, err := os.Stat(filepath.Join(gone.Dir, "member", "snap", "db")); err != nil {
-		t.Error(err)
-	}
 }

@@ -15,13 +15,13 @@ import (
 
 // Any running cluster is a registry of etcd's v3 discovery protocol.
 func TestDiscovery_throughCluster(t *testing.T) {
+	testcluster.RealTime(t, "needs a discovery service")
 	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{})
-	client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints()})
+	client, err := testcluster.NewClient(t, clientv3.Config{Endpoints: c.Endpoints()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = client.Close() })
 	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
 		token := fmt.Sprintf("%x", []byte(t.Name()))
 		if _, err := client.Put(t.Context(), "/_etcd/registry/"+token+"/_config/size", fmt.Sprint(len(world.Peers))); err != nil {

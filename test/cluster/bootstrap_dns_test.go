@@ -47,8 +47,9 @@ func awaitPublished(t *testing.T, r *dnssrv.Resolver, service string, count int)
 // The members answer DNS for their cluster: all of them for members, the live ones for
 // clients, who verify them by these names. One that is added finds the others so.
 func TestDNS_followsMembers(t *testing.T) {
+	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
-	ports := testcluster.FreePorts(t, 4)
+	ports := testkit.Ports(t, 4)
 	var joins bool
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 		cfg.ListenDNS, cfg.DNSDomain = "127.0.0.1:"+ports[i], ownDomain
@@ -65,7 +66,7 @@ func TestDNS_followsMembers(t *testing.T) {
 		t.Fatalf("found %v, %v", found, err)
 	}
 	for _, endpoint := range found.TLS {
-		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: c.ClientTLS("admin"), DialTimeout: time.Minute,
+		cl, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{endpoint}, TLS: c.ClientTLS("admin"), DialTimeout: time.Minute,
 			DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return r.DialContext(ctx, "tcp", addr) })}})
 		if err != nil {
 			t.Fatal(err)
@@ -96,8 +97,9 @@ func TestDNS_followsMembers(t *testing.T) {
 // Members that are known by names in their own domain take its DNS over from the server
 // of their first start, and find each other again when all of them were stopped.
 func TestDNS_ofTheirOwnNames(t *testing.T) {
+	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
-	at := "127.0.0.1:" + testcluster.FreePorts(t, 1)[0]
+	at := "127.0.0.1:" + testkit.Ports(t, 1)[0]
 	formed := false
 	inDomain := func(peerURL, name string) string { return strings.Replace(peerURL, "127.0.0.1", name+"."+ownDomain, 1) }
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {

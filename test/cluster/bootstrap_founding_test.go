@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -58,48 +57,48 @@ func notFounded(t *testing.T, m *testcluster.Member, want string) {
 // The ID survives restarts, and is new after forming again, a restore and a recovery. A restored
 // cluster with compressed values begins above the first feature level, and needs an ID too.
 func TestIncarnation_newForEachCluster(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 2, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.CompressValues = true }})
-	m := c.Members[0]
-	first := incarnationOf(t, c, m)
-	if other := incarnationOf(t, c, c.Members[1]); other != first {
-		t.Errorf("the members have the IDs %s and %s", first, other)
-	}
-	if _, err := through(t, c, m).Put(within(t), "k", strings.Repeat("value ", 1000)); err != nil {
-		t.Fatal(err)
-	}
-	c.Stop()
-	launchAll(c.Members...)
-	if again := incarnationOf(t, c, m); again != first {
-		t.Errorf("a restart changed the ID from %s to %s", first, again)
-	}
-	snapshot := save(t, through(t, c, m))
-	seen := map[string]string{first: "first start"}
-	changed := func(by string) {
-		id := incarnationOf(t, c, m)
-		if seen[id] != "" {
-			t.Errorf("the ID after the %s is that of the %s", by, seen[id])
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 2, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.CompressValues = true }})
+		m := c.Members[0]
+		first := incarnationOf(t, c, m)
+		if other := incarnationOf(t, c, c.Members[1]); other != first {
+			t.Errorf("the members have the IDs %s and %s", first, other)
 		}
-		seen[id] = by
-	}
-	for _, by := range []string{"second formation", "restore", "second restore"} {
-		for _, e := range c.Members {
-			if destroy(t, e); by != "second formation" {
-				restore(t, e, snapshot, 0)
-			}
+		if _, err := through(t, c, m).Put(within(t), "k", strings.Repeat("value ", 1000)); err != nil {
+			t.Fatal(err)
 		}
+		c.Stop()
 		launchAll(c.Members...)
-		changed(by)
-	}
-	c.Stop()
-	recovered(t, m, daemon.RecoverOptions{})
-	launchAll(m)
-	changed("recovery")
+		if again := incarnationOf(t, c, m); again != first {
+			t.Errorf("a restart changed the ID from %s to %s", first, again)
+		}
+		snapshot := save(t, through(t, c, m))
+		seen := map[string]string{first: "first start"}
+		changed := func(by string) {
+			id := incarnationOf(t, c, m)
+			if seen[id] != "" {
+				t.Errorf("the ID after the %s is that of the %s", by, seen[id])
+			}
+			seen[id] = by
+		}
+		for _, by := range []string{"second formation", "restore", "second restore"} {
+			for _, e := range c.Members {
+				if destroy(t, e); by != "second formation" {
+					restore(t, e, snapshot, 0)
+				}
+			}
+			launchAll(c.Members...)
+			changed(by)
+		}
+		c.Stop()
+		recovered(t, m, daemon.RecoverOptions{})
+		launchAll(m)
+		changed("recovery")
+	})
 }
 
 // Two empty hosts form no cluster beside a third that runs and does not accept them.
 func TestFounding_rejectedByPlannedMember(t *testing.T) {
-	t.Parallel()
 	for name, test := range map[string]struct {
 		secure bool
 		change func(*daemon.Config)
@@ -108,159 +107,162 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 		"another secret": {true, func(cfg *daemon.Config) {}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			change := func(*daemon.Config) {}
-			c := testcluster.Start(t, 3, testcluster.Options{Secure: test.secure, Configure: func(_ int, cfg *daemon.Config) { change(cfg) }})
-			if change = test.change; test.secure {
-				c.SecretFile = otherSecret(t)
-			}
-			for _, m := range c.Members[1:] {
-				destroy(t, m)
-				m.Dir = filepath.Join(t.TempDir(), "data") // a new host, which remembers nothing
-			}
-			a, b := c.Members[1], c.Members[2]
-			a.Launch()
-			b.Launch()
-			// The second one may be left waiting for the first.
-			if _, err := testcluster.AwaitFirstEnd(a, b); err == nil || !strings.Contains(err.Error(), "conclave member readmit") {
-				t.Errorf("got %v", err)
-			}
-			_, _ = a.End(), b.End()
+			testcluster.Run(t, func(t *testing.T) {
+				change := func(*daemon.Config) {}
+				c := testcluster.Start(t, 3, testcluster.Options{Secure: test.secure, Configure: func(_ int, cfg *daemon.Config) { change(cfg) }})
+				if change = test.change; test.secure {
+					c.SecretFile = otherSecret(t)
+				}
+				for _, m := range c.Members[1:] {
+					destroy(t, m)
+					m.Dir = filepath.Join(t.TempDir(), "data") // a new host, which remembers nothing
+				}
+				a, b := c.Members[1], c.Members[2]
+				a.Launch()
+				b.Launch()
+				// The second one may be left waiting for the first.
+				if _, err := testcluster.AwaitFirstEnd(a, b); err == nil || !strings.Contains(err.Error(), "conclave member readmit") {
+					t.Errorf("got %v", err)
+				}
+				_, _ = a.End(), b.End()
+			})
 		})
 	}
 }
 
 // A planned member that accepts connections and hangs is not absent.
 func TestFounding_plannedMemberHangs(t *testing.T) {
-	t.Parallel()
-	c := testcluster.New(t, 3, testcluster.Options{})
-	hung, err := net.Listen("tcp", strings.TrimPrefix(c.Members[2].PeerURL, "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer hung.Close()
-	c.Members[0].Launch()
-	c.Members[1].Launch()
-	for range 3 { // so one of the two has given up on its first attempt
-		conn, err := hung.Accept()
-		if err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.New(t, 3, testcluster.Options{})
+		hung := testcluster.Listen(t, strings.TrimPrefix(c.Members[2].PeerURL, "http://"))
+		c.Members[0].Launch()
+		c.Members[1].Launch()
+		for range 3 { // so one of the two has given up on its first attempt
+			conn, err := hung.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
 		}
-		defer conn.Close()
-	}
-	for _, m := range c.Members[:2] {
-		if _, err := os.Stat(filepath.Join(m.Dir, "member")); err == nil {
-			t.Errorf("%s has begun to form a cluster", m.Name)
+		for _, m := range c.Members[:2] {
+			if _, err := os.Stat(filepath.Join(m.Dir, "member")); err == nil {
+				t.Errorf("%s has begun to form a cluster", m.Name)
+			}
 		}
-	}
-	hung.Close()
-	c.Members[0].AwaitReady()
+		hung.Close()
+		c.Members[0].AwaitReady()
+	})
 }
 
 // Hosts that have been members form a cluster only all together.
 func TestFounding_formerMembersNeedAll(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Log: &log})
-	old := incarnationOf(t, c, c.Members[0])
-	for _, m := range c.Members {
-		destroy(t, m)
-	}
-	c.Members[0].Launch()
-	c.Members[1].Launch()
-	says(t, &log, "not forming an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
-	launchAll(c.Members[2])
-	c.Members[0].AwaitReady()
-	if incarnationOf(t, c, c.Members[0]) == old {
-		t.Error("the new cluster has the old incarnation ID")
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Log: &log})
+		old := incarnationOf(t, c, c.Members[0])
+		for _, m := range c.Members {
+			destroy(t, m)
+		}
+		c.Members[0].Launch()
+		c.Members[1].Launch()
+		says(t, &log, "not forming an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
+		launchAll(c.Members[2])
+		c.Members[0].AwaitReady()
+		if incarnationOf(t, c, c.Members[0]) == old {
+			t.Error("the new cluster has the old incarnation ID")
+		}
+	})
 }
 
 // The first member of a cluster that has grown loses its disk. Its flags name only itself.
 func TestFounding_formerPeerRuns(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
-	founder := c.Members[0]
-	cl := through(t, c, founder)
-	later := c.Extend()
-	if _, err := cl.MemberAdd(within(t), []string{later.PeerURL}); err != nil {
-		t.Fatal(err)
-	}
-	launchAll(later)
-	destroy(t, founder)
-	c.Members = c.Members[:1]
-	defer later.Stop()
-	founder.Launch()
-	notFounded(t, founder, "conclave member readmit "+founder.Name)
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
+		founder := c.Members[0]
+		cl := through(t, c, founder)
+		later := c.Extend()
+		if _, err := cl.MemberAdd(within(t), []string{later.PeerURL}); err != nil {
+			t.Fatal(err)
+		}
+		launchAll(later)
+		destroy(t, founder)
+		c.Members = c.Members[:1]
+		defer later.Stop()
+		founder.Launch()
+		notFounded(t, founder, "conclave member readmit "+founder.Name)
 
-	// Silence changes nothing. Only the operator's deletion of the record does.
-	later.Stop()
-	founder.Launch()
-	record := filepath.Join(filepath.Dir(config.HostKeyFile(founder.Config())), "membership", founder.Name+".json")
-	says(t, &log, "whose data may be at "+later.PeerURL, "conclave reset --forget-cluster", record)
-	resetHost(t, founder, reset.Options{ForgetCluster: true})
-	founder.Launch()
-	founder.AwaitReady()
+		// Silence changes nothing. Only the operator's deletion of the record does.
+		later.Stop()
+		founder.Launch()
+		record := filepath.Join(filepath.Dir(config.HostKeyFile(founder.Config())), "membership", founder.Name+".json")
+		says(t, &log, "whose data may be at "+later.PeerURL, "conclave reset --forget-cluster", record)
+		resetHost(t, founder, reset.Options{ForgetCluster: true})
+		founder.Launch()
+		founder.AwaitReady()
+	})
 }
 
 // A member that joined later meets a new cluster with the IDs of its own.
 func TestFounding_otherIncarnationIsRefused(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	founder := c.Members[0]
-	incarnationOf(t, c, founder)
-	later := c.Extend()
-	if _, err := through(t, c, founder).MemberAdd(within(t), []string{later.PeerURL}); err != nil {
-		t.Fatal(err)
-	}
-	launchAll(later)
-	c.Stop()
-	destroy(t, founder)
-	c.Members = c.Members[:1]
-	launchAll(founder)
-	incarnationOf(t, c, founder)
-	later.Launch()
-	notFounded(t, later, "was restored or formed again")
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		founder := c.Members[0]
+		incarnationOf(t, c, founder)
+		later := c.Extend()
+		if _, err := through(t, c, founder).MemberAdd(within(t), []string{later.PeerURL}); err != nil {
+			t.Fatal(err)
+		}
+		launchAll(later)
+		c.Stop()
+		destroy(t, founder)
+		c.Members = c.Members[:1]
+		launchAll(founder)
+		incarnationOf(t, c, founder)
+		later.Launch()
+		notFounded(t, later, "was restored or formed again")
+	})
 }
 
 // A restored cluster has no incarnation ID while one of its hosts is missing.
 func TestFounding_predecessorIsRefused(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 3, testcluster.Options{Log: &log})
-	incarnationOf(t, c, c.Members[0])
-	later := addLearner(t, c)
-	file := save(t, client(t, c.Members[0].ClientURL))
-	c.Stop()
-	c.Members = c.Members[:3]
-	t.Cleanup(later.Stop)
-	for _, m := range c.Members[:2] {
-		destroy(t, m)
-		restore(t, m, file, 0)
-	}
-	launchAll(c.Members[:2]...)
-	later.Launch()
-	testkit.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
-	putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 3, testcluster.Options{Log: &log})
+		incarnationOf(t, c, c.Members[0])
+		later := addLearner(t, c)
+		file := save(t, client(t, c.Members[0].ClientURL))
+		c.Stop()
+		c.Members = c.Members[:3]
+		t.Cleanup(later.Stop)
+		for _, m := range c.Members[:2] {
+			destroy(t, m)
+			restore(t, m, file, 0)
+		}
+		launchAll(c.Members[:2]...)
+		later.Launch()
+		testkit.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
+		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
+	})
 }
 
 // Empty hosts at the addresses of lost members are not voters of the survivor's cluster.
 func TestRecover_emptyHostsAreNoVoters(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	survivor := c.Members[0]
-	testkit.Until(t, "the survivor's record of the others", func() bool {
-		claims, _ := os.ReadFile(filepath.Join(survivor.Dir, "member", "claims.json"))
-		return strings.Count(string(claims), ":") == 3
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		survivor := c.Members[0]
+		testkit.Until(t, "the survivor's record of the others", func() bool {
+			claims, _ := os.ReadFile(filepath.Join(survivor.Dir, "member", "claims.json"))
+			return strings.Count(string(claims), ":") == 3
+		})
+		c.Stop()
+		destroy(t, c.Members[1])
+		destroy(t, c.Members[2])
+		launchAll(c.Members[1:]...) // without the built-in CA, nothing tells them of the stopped member
+		if _, err := daemon.Recover(t.Context(), survivor.Config(), daemon.RecoverOptions{}, zerolog.Nop()); err != nil {
+			t.Error(err)
+		}
 	})
-	c.Stop()
-	destroy(t, c.Members[1])
-	destroy(t, c.Members[2])
-	launchAll(c.Members[1:]...) // without the built-in CA, nothing tells them of the stopped member
-	if _, err := daemon.Recover(t.Context(), survivor.Config(), daemon.RecoverOptions{}, zerolog.Nop()); err != nil {
-		t.Error(err)
-	}
 }
 
 // resetHost stops a member, and does what conclave reset --yes does.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -96,38 +97,38 @@ func checkFirstState(t *testing.T, m *testcluster.Member) {
 // No member serves clients before the users exist, even if the leader dies before or right
 // after they are committed.
 func TestFirstState_leaderEnds(t *testing.T) {
-	t.Parallel()
 	for _, when := range []string{"entering leader state", "applied the initial users"} {
 		t.Run(when, func(t *testing.T) {
-			t.Parallel()
-			file := writeFirstState(t, "")
-			log := &firstLog{text: when, first: make(chan string, 1)}
-			c := testcluster.New(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
-			ctx, cancel := context.WithCancel(within(t))
-			var intruders sync.WaitGroup
-			for _, m := range c.Members {
-				cl := client(t, m.ClientURL)
-				intruders.Go(func() { intrude(ctx, t, cl) })
-				m.Launch()
-			}
-			var leader *testcluster.Member
-			select {
-			case name := <-log.first:
-				leader = c.Members[slices.IndexFunc(c.Members, func(m *testcluster.Member) bool { return m.Name == name })]
-			case <-ctx.Done():
-				t.Fatalf("no member says %q", when)
-			}
-			leader.Stop()
-			for _, m := range c.Members {
-				if m != leader {
-					m.AwaitReady()
-					checkFirstState(t, m)
+			testcluster.Run(t, func(t *testing.T) {
+				file := writeFirstState(t, "")
+				log := &firstLog{text: when, first: make(chan string, 1)}
+				c := testcluster.New(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
+				ctx, cancel := context.WithCancel(within(t))
+				var intruders sync.WaitGroup
+				for _, m := range c.Members {
+					cl := client(t, m.ClientURL)
+					intruders.Go(func() { intrude(ctx, t, cl) })
+					m.Launch()
 				}
-			}
-			launchAll(leader)
-			checkFirstState(t, leader)
-			cancel()
-			intruders.Wait()
+				var leader *testcluster.Member
+				select {
+				case name := <-log.first:
+					leader = c.Members[slices.IndexFunc(c.Members, func(m *testcluster.Member) bool { return m.Name == name })]
+				case <-ctx.Done():
+					t.Fatalf("no member says %q", when)
+				}
+				leader.Stop()
+				for _, m := range c.Members {
+					if m != leader {
+						m.AwaitReady()
+						checkFirstState(t, m)
+					}
+				}
+				launchAll(leader)
+				checkFirstState(t, leader)
+				cancel()
+				intruders.Wait()
+			})
 		})
 	}
 }
@@ -150,29 +151,29 @@ func intrude(ctx context.Context, t *testing.T, cl *clientv3.Client) {
 }
 
 func TestFirstState_differs(t *testing.T) {
-	t.Parallel()
 	file, other := writeFirstState(t, ""), writeFirstState(t, "# another\n")
 	for _, tt := range []struct{ name, second, want string }{
 		{"another file", other, "initial members were started with different --first-state files"},
 		{"no file", "", " without one"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			files := []string{file, tt.second}
-			c := testcluster.New(t, 2, testcluster.Options{Configure: func(i int, cfg *daemon.Config) { cfg.FirstState = files[i] }})
-			for _, m := range c.Members {
-				m.Launch()
-			}
-			_, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
-			if err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("a member ended with %v, want %q", err, tt.want)
-			}
-			for _, m := range c.Members {
-				_ = m.End() // the other one may have ended for the same reason
-				if _, err := os.Stat(filepath.Join(m.Dir, "member")); !os.IsNotExist(err) {
-					t.Errorf("%s wrote something: %v", m.Name, err)
+			testcluster.Run(t, func(t *testing.T) {
+				files := []string{file, tt.second}
+				c := testcluster.New(t, 2, testcluster.Options{Configure: func(i int, cfg *daemon.Config) { cfg.FirstState = files[i] }})
+				for _, m := range c.Members {
+					m.Launch()
 				}
-			}
+				_, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
+				if err == nil || !strings.Contains(err.Error(), tt.want) {
+					t.Errorf("a member ended with %v, want %q", err, tt.want)
+				}
+				for _, m := range c.Members {
+					_ = m.End() // the other one may have ended for the same reason
+					if _, err := os.Stat(filepath.Join(m.Dir, "member")); !os.IsNotExist(err) {
+						t.Errorf("%s wrote something: %v", m.Name, err)
+					}
+				}
+			})
 		})
 	}
 }
@@ -180,31 +181,31 @@ func TestFirstState_differs(t *testing.T) {
 // Once a cluster has begun, its later changes stay at every start, whether the file says
 // something else or is gone.
 func TestFirstState_laterStarts(t *testing.T) {
-	t.Parallel()
-	file := writeFirstState(t, "")
-	log := newLog(t)
-	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
-	m := c.Members[0]
-	checkFirstState(t, m)
-	if _, err := userClient(t, "root", m.ClientURL).UserDelete(within(t), "alice"); err != nil {
-		t.Fatal(err)
-	}
-	m.Stop()
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
-	launchAll(m)
-	users, err := userClient(t, "root", m.ClientURL).UserList(within(t))
-	if err != nil || !slices.Equal(users.Users, []string{"root"}) {
-		t.Errorf("users are %v, error %v", users, err)
-	}
-	if n := log.count("ignoring --first-state"); n != 1 {
-		t.Errorf("%d lines say that the file is ignored", n)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		file := writeFirstState(t, "")
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
+		m := c.Members[0]
+		checkFirstState(t, m)
+		if _, err := userClient(t, "root", m.ClientURL).UserDelete(within(t), "alice"); err != nil {
+			t.Fatal(err)
+		}
+		m.Stop()
+		if err := os.Remove(file); err != nil {
+			t.Fatal(err)
+		}
+		launchAll(m)
+		users, err := userClient(t, "root", m.ClientURL).UserList(within(t))
+		if err != nil || !slices.Equal(users.Users, []string{"root"}) {
+			t.Errorf("users are %v, error %v", users, err)
+		}
+		if n := log.Count("ignoring --first-state"); n != 1 {
+			t.Errorf("%d lines say that the file is ignored", n)
+		}
+	})
 }
 
 func TestFirstState_refusesBadFiles(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
 	for _, tt := range []struct{ name, text, want string }{
 		{"missing", "", "no such file"},
@@ -212,54 +213,57 @@ func TestFirstState_refusesBadFiles(t *testing.T) {
 		{"certificates that nobody reads", "version: 1\nauthentication: on\nusers:\n- {name: root, certificate: true, roles: [root]}\n", "nobody could log in as root"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			file := filepath.Join(dir, tt.name)
-			if tt.text != "" {
-				if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {
-					t.Fatal(err)
+			testcluster.Run(t, func(t *testing.T) {
+				file := filepath.Join(dir, tt.name)
+				if tt.text != "" {
+					if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {
+						t.Fatal(err)
+					}
 				}
-			}
-			c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
-			c.Members[0].Launch()
-			if err := c.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "--first-state") {
-				t.Errorf("the start ends with %v, want --first-state and %q", err, tt.want)
-			}
-			if _, err := os.Stat(c.Members[0].Dir); !os.IsNotExist(err) {
-				t.Errorf("something was written: %v", err)
-			}
+				c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
+				c.Members[0].Launch()
+				if err := c.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "--first-state") {
+					t.Errorf("the start ends with %v, want --first-state and %q", err, tt.want)
+				}
+				if _, err := os.Stat(c.Members[0].Dir); !os.IsNotExist(err) {
+					t.Errorf("something was written: %v", err)
+				}
+			})
 		})
 	}
 }
 
 func TestApply_runningCluster(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	awaitLevel(t, c)
-	text, err := os.ReadFile(writeFirstState(t, ""))
-	if err != nil {
-		t.Fatal(err)
-	}
-	url := c.Members[0].ClientURL
-	apply := func(cl *clientv3.Client, r *conclavepb.AccessApplyRequest) (int, error) {
-		resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(within(t), r)
-		return len(resp.GetSteps()), err
-	}
-	anybody := client(t, url)
-	const steps = firstChanges + 2 // a limit, and authentication
-	for _, tt := range []struct {
-		dry  bool
-		want int
-	}{{true, steps}, {true, steps}, {false, steps}} {
-		if n, err := apply(anybody, &conclavepb.AccessApplyRequest{File: text, DryRun: tt.dry}); err != nil || n != tt.want {
-			t.Fatalf("dry run %t: %d steps, want %d; error %v", tt.dry, n, tt.want, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		awaitLevel(t, c)
+		text, err := os.ReadFile(writeFirstState(t, ""))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	checkFirstState(t, c.Members[0])
-	if n, err := apply(userClient(t, "root", url), &conclavepb.AccessApplyRequest{File: text, Prune: true}); err != nil || n != 0 {
-		t.Errorf("a second time: %d steps, error %v", n, err)
-	}
-	for name, cl := range map[string]*clientv3.Client{"alice": userClient(t, "alice", url), "anybody": anybody} {
-		if _, err := apply(cl, &conclavepb.AccessApplyRequest{File: text, DryRun: true}); err == nil {
-			t.Errorf("%s may apply", name)
+		url := c.Members[0].ClientURL
+		apply := func(cl *clientv3.Client, r *conclavepb.AccessApplyRequest) (int, error) {
+			resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(within(t), r)
+			return len(resp.GetSteps()), err
 		}
-	}
+		anybody := client(t, url)
+		const steps = firstChanges + 2 // a limit, and authentication
+		for _, tt := range []struct {
+			dry  bool
+			want int
+		}{{true, steps}, {true, steps}, {false, steps}} {
+			if n, err := apply(anybody, &conclavepb.AccessApplyRequest{File: text, DryRun: tt.dry}); err != nil || n != tt.want {
+				t.Fatalf("dry run %t: %d steps, want %d; error %v", tt.dry, n, tt.want, err)
+			}
+		}
+		checkFirstState(t, c.Members[0])
+		if n, err := apply(userClient(t, "root", url), &conclavepb.AccessApplyRequest{File: text, Prune: true}); err != nil || n != 0 {
+			t.Errorf("a second time: %d steps, error %v", n, err)
+		}
+		for name, cl := range map[string]*clientv3.Client{"alice": userClient(t, "alice", url), "anybody": anybody} {
+			if _, err := apply(cl, &conclavepb.AccessApplyRequest{File: text, DryRun: true}); err == nil {
+				t.Errorf("%s may apply", name)
+			}
+		}
+	})
 }

@@ -80,63 +80,64 @@ func companyCA(t *testing.T) (*conclavepb.OwnCA, *x509.Certificate) {
 // Clients that trust only the root of their company use every member, also one that joined
 // by a token and one that was started again.
 func TestTrust_companyRoot(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "m4.token")
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
-		if i == 3 {
-			cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
-			cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+	testcluster.Run(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "m4.token")
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
+			if i == 3 {
+				cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
+				cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+			}
+		}})
+		awaitLevel(t, c)
+		own, root := companyCA(t)
+		cl := clientWith(t, c.ClientTLS("root"), c.Endpoints()...)
+		ca := func() conclavepb.PKIClient { return conclavepb.NewPKIClient(cl.ActiveConnection()) }
+		if _, err := ca().RotateCA(within(t), &conclavepb.RotateCARequest{ClientCa: own}); err != nil {
+			t.Fatal(err)
 		}
-	}})
-	awaitLevel(t, c)
-	own, root := companyCA(t)
-	cl := clientWith(t, c.ClientTLS("root"), c.Endpoints()...)
-	ca := func() conclavepb.PKIClient { return conclavepb.NewPKIClient(cl.ActiveConnection()) }
-	if _, err := ca().RotateCA(within(t), &conclavepb.RotateCARequest{ClientCa: own}); err != nil {
-		t.Fatal(err)
-	}
-	key, err := certificate.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	csr, err := certificate.NewRequest(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	issued, err := ca().Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	keyPEM, err := certificate.EncodeKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pair, err := tls.X509KeyPair(issued.GetCertificatePem(), keyPEM)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ca().RetireCA(within(t), &conclavepb.RetireCARequest{Confirmed: true}); err != nil {
-		t.Fatal(err)
-	}
-	trusts := x509.NewCertPool()
-	trusts.AddCert(root)
-	config := &tls.Config{RootCAs: trusts, Certificates: []tls.Certificate{pair}}
-	reaches := func(m *testcluster.Member) {
-		t.Helper()
-		testkit.Until(t, m.Name+" serves a client that trusts only the root", func() bool { return serves(m.ClientURL, config) })
-	}
-	for _, m := range c.Members {
-		reaches(m)
-	}
+		key, err := certificate.NewKey()
+		if err != nil {
+			t.Fatal(err)
+		}
+		csr, err := certificate.NewRequest(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		issued, err := ca().Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "root", Csr: csr})
+		if err != nil {
+			t.Fatal(err)
+		}
+		keyPEM, err := certificate.EncodeKey(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pair, err := tls.X509KeyPair(issued.GetCertificatePem(), keyPEM)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ca().RetireCA(within(t), &conclavepb.RetireCARequest{Confirmed: true}); err != nil {
+			t.Fatal(err)
+		}
+		trusts := x509.NewCertPool()
+		trusts.AddCert(root)
+		config := &tls.Config{RootCAs: trusts, Certificates: []tls.Certificate{pair}}
+		reaches := func(m *testcluster.Member) {
+			t.Helper()
+			testkit.Until(t, m.Name+" serves a client that trusts only the root", func() bool { return serves(t, m.ClientURL, config) })
+		}
+		for _, m := range c.Members {
+			reaches(m)
+		}
 
-	cl = clientWith(t, config, c.Endpoints()...)
-	m := c.Extend()
-	until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
-	writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
-	launchAll(m)
-	reaches(m)
-	c.Members[0].Stop()
-	launchAll(c.Members[0])
-	reaches(c.Members[0])
-	putThrough(t, cl, "k", "v")
+		cl = clientWith(t, config, c.Endpoints()...)
+		m := c.Extend()
+		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
+		launchAll(m)
+		reaches(m)
+		c.Members[0].Stop()
+		launchAll(c.Members[0])
+		reaches(c.Members[0])
+		putThrough(t, cl, "k", "v")
+	})
 }

@@ -22,63 +22,62 @@ import (
 
 // The cluster decides which names a client gets in its certificate.
 func TestSecure_issueDecidesNames(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	key := freshKey(t)
-	csr := func(tmpl x509.CertificateRequest) []byte {
-		der, err := x509.CreateCertificateRequest(rand.Reader, &tmpl, key)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		key := freshKey(t)
+		csr := func(tmpl x509.CertificateRequest) []byte {
+			der, err := x509.CreateCertificateRequest(rand.Reader, &tmpl, key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return der
+		}
+		plain := csr(x509.CertificateRequest{})
+		isCA, err := asn1.Marshal(struct{ CA bool }{true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return der
-	}
-	plain := csr(x509.CertificateRequest{})
-	isCA, err := asn1.Marshal(struct{ CA bool }{true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	issuer := conclavepb.NewPKIClient(secureClient(t, c, "bob").ActiveConnection())
-	for name, req := range map[string]*conclavepb.IssueRequest{
-		"peer profile":    {Profile: "peer", Cn: "m", Hosts: []string{"h"}, Csr: plain},
-		"cross profile":   {Profile: "cross", Cn: "m", Csr: plain},
-		"no profile":      {Cn: "m", Csr: plain},
-		"hundred years":   {Profile: "client", Cn: "bob", Csr: plain, LifetimeSeconds: 100 * 365 * 24 * 3600},
-		"overflow":        {Profile: "client", Cn: "bob", Csr: plain, LifetimeSeconds: 1 << 62},
-		"hosts of a user": {Profile: "client", Cn: "bob", Csr: plain, Hosts: []string{"h"}},
-		"zero in name":    {Profile: "client", Cn: "root\x00", Csr: plain},
-		"newline in name": {Profile: "client", Cn: "bob\nroot", Csr: plain},
-		"no name":         {Profile: "client", Csr: plain},
-		"CA bit": {Profile: "client", Cn: "bob", Csr: csr(x509.CertificateRequest{
-			ExtraExtensions: []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 19}, Value: isCA}}})},
-		"other name":   {Profile: "client", Cn: "bob", Csr: csr(x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}})},
-		"more hosts":   {Profile: "server", Cn: "s", Hosts: []string{"s"}, Csr: csr(x509.CertificateRequest{DNSNames: []string{"bank.example"}})},
-		"huge request": {Profile: "client", Cn: "bob", Csr: make([]byte, 1<<20)},
-		"garbage":      {Profile: "client", Cn: "bob", Csr: []byte("garbage")},
-	} {
-		t.Run(name, func(t *testing.T) {
+		issuer := conclavepb.NewPKIClient(secureClient(t, c, "bob").ActiveConnection())
+		for name, req := range map[string]*conclavepb.IssueRequest{
+			"peer profile":    {Profile: "peer", Cn: "m", Hosts: []string{"h"}, Csr: plain},
+			"cross profile":   {Profile: "cross", Cn: "m", Csr: plain},
+			"no profile":      {Cn: "m", Csr: plain},
+			"hundred years":   {Profile: "client", Cn: "bob", Csr: plain, LifetimeSeconds: 100 * 365 * 24 * 3600},
+			"overflow":        {Profile: "client", Cn: "bob", Csr: plain, LifetimeSeconds: 1 << 62},
+			"hosts of a user": {Profile: "client", Cn: "bob", Csr: plain, Hosts: []string{"h"}},
+			"zero in name":    {Profile: "client", Cn: "root\x00", Csr: plain},
+			"newline in name": {Profile: "client", Cn: "bob\nroot", Csr: plain},
+			"no name":         {Profile: "client", Csr: plain},
+			"CA bit": {Profile: "client", Cn: "bob", Csr: csr(x509.CertificateRequest{
+				ExtraExtensions: []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 19}, Value: isCA}}})},
+			"other name":   {Profile: "client", Cn: "bob", Csr: csr(x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}})},
+			"more hosts":   {Profile: "server", Cn: "s", Hosts: []string{"s"}, Csr: csr(x509.CertificateRequest{DNSNames: []string{"bank.example"}})},
+			"huge request": {Profile: "client", Cn: "bob", Csr: make([]byte, 1<<20)},
+			"garbage":      {Profile: "client", Cn: "bob", Csr: []byte("garbage")},
+		} {
 			_, err := issuer.Issue(within(t), req)
 			if status.Code(err) != codes.InvalidArgument {
-				t.Errorf("%v", err)
+				t.Errorf("%s: %v", name, err)
 			}
-		})
-	}
-	// Odd names are names like others, and stay one user.
-	for _, user := range []string{"a/b", "../root", "bob@example.com", "o'neil", "ü 名", "a%2Fb", "conclave://x/user/root"} {
-		resp, err := issuer.Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: plain})
-		if err != nil {
-			t.Errorf("%q: %v", user, err)
-			continue
 		}
-		block, _ := pem.Decode(resp.CertificatePem)
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil || cert.Subject.CommonName != user || len(cert.URIs) != 1 || cert.IsCA {
-			t.Errorf("%q: %v, CN %q, URIs %v", user, err, cert.Subject.CommonName, cert.URIs)
+		// Odd names are names like others, and stay one user.
+		for _, user := range []string{"a/b", "../root", "bob@example.com", "o'neil", "ü 名", "a%2Fb", "conclave://x/user/root"} {
+			resp, err := issuer.Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: plain})
+			if err != nil {
+				t.Errorf("%q: %v", user, err)
+				continue
+			}
+			block, _ := pem.Decode(resp.CertificatePem)
+			cert, err := x509.ParseCertificate(block.Bytes)
+			if err != nil || cert.Subject.CommonName != user || len(cert.URIs) != 1 || cert.IsCA {
+				t.Errorf("%q: %v, CN %q, URIs %v", user, err, cert.Subject.CommonName, cert.URIs)
+			}
+			shown := tls.Certificate{Certificate: [][]byte{block.Bytes}, PrivateKey: key}
+			if code, err := knock(t, c.Members[0].ClientURL, showing(shown)); code != http.StatusOK {
+				t.Errorf("%q is refused: %d, %v", user, code, err)
+			}
 		}
-		shown := tls.Certificate{Certificate: [][]byte{block.Bytes}, PrivateKey: key}
-		if code, err := knock(t, c.Members[0].ClientURL, showing(shown)); code != http.StatusOK {
-			t.Errorf("%q is refused: %d, %v", user, code, err)
-		}
-	}
+	})
 }
 
 // plainClients has members serve clients without TLS.
@@ -90,12 +89,13 @@ func plainClients(_ int, cfg *daemon.Config) {
 
 // Nobody gets certificates over plaintext, not even from a member that serves keys there.
 func TestSecure_issueNotOverPlaintext(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: plainClients})
-	cli := client(t, strings.Replace(c.Members[0].ClientURL, "https:", "http:", 1))
-	putThrough(t, cli, "a", "b")
-	_, err := conclavepb.NewPKIClient(cli.ActiveConnection()).Issue(context.Background(), &conclavepb.IssueRequest{Profile: "client", Cn: "root"})
-	if status.Code(err) != codes.PermissionDenied {
-		t.Errorf("%v", err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: plainClients})
+		cli := client(t, strings.Replace(c.Members[0].ClientURL, "https:", "http:", 1))
+		putThrough(t, cli, "a", "b")
+		_, err := conclavepb.NewPKIClient(cli.ActiveConnection()).Issue(context.Background(), &conclavepb.IssueRequest{Profile: "client", Cn: "root"})
+		if status.Code(err) != codes.PermissionDenied {
+			t.Errorf("%v", err)
+		}
+	})
 }

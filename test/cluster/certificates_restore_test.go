@@ -19,73 +19,74 @@ import (
 // A restored cluster has CAs of its own, unless it is to keep those of the snapshot; these do
 // not come back on a host that knows that somebody else may have their keys.
 func TestTrust_restoredCluster(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	admin := secureClient(t, c, "root")
-	key, err := certificate.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	csr, err := certificate.NewRequest(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	issued, err := conclavepb.NewPKIClient(admin.ActiveConnection()).Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "alice", Csr: csr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := certificate.FirstCertificate(issued.GetCertificatePem())
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(issued.GetCaPem())
-	alice := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}}
-	file := save(t, admin)
-
-	again := func(newCAs bool) (*testcluster.Cluster, daemon.Restored) {
-		t.Helper()
-		to := testcluster.New(t, 1, testcluster.Options{Secure: true})
-		to.SecretFile = c.SecretFile
-		m := to.Members[0]
-		r, err := daemon.Restore(daemon.RestoreConfig{
-			Snapshot: file, DataDir: m.Dir, Name: m.Name, InitialCluster: m.Config().InitialCluster,
-			Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL, NewCAs: newCAs,
-		})
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		admin := secureClient(t, c, "root")
+		key, err := certificate.NewKey()
 		if err != nil {
 			t.Fatal(err)
 		}
-		return to, r
-	}
-	fresh, r := again(true)
-	if len(r.Ended()) != 1 || r.Ended()[0].GetSubject() != "alice" {
-		t.Errorf("certificates that end: %v", r.Ended())
-	}
-	launchAll(fresh.Members[0])
-	if serves(fresh.Members[0].ClientURL, alice) || !serves(fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
-		t.Error("new CAs: the certificate of before is let in, or one of now is not")
-	}
-	kept, r := again(false)
-	launchAll(kept.Members[0])
-	if len(r.Ended()) != 0 || !serves(kept.Members[0].ClientURL, alice) {
-		t.Errorf("kept CAs: the certificate of before is not let in (%v)", r.Ended())
-	}
+		csr, err := certificate.NewRequest(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		issued, err := conclavepb.NewPKIClient(admin.ActiveConnection()).Issue(within(t), &conclavepb.IssueRequest{Profile: "client", Cn: "alice", Csr: csr})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cert, err := certificate.FirstCertificate(issued.GetCertificatePem())
+		if err != nil {
+			t.Fatal(err)
+		}
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(issued.GetCaPem())
+		alice := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}}
+		file := save(t, admin)
 
-	evicted, _ := again(false)
-	host, err := vault.NewHostKey(evicted.Members[0].HostKeyFile(), time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(evicted.Members[0].HostKeyFile())
-	if err != nil {
-		t.Fatal(err)
-	}
-	text = fmt.Appendf(text, "#distrusted %s 1\n", issued.GetTrustDomain())
-	if err := os.WriteFile(evicted.Members[0].HostKeyFile(), text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	evicted.Members[0].Launch()
-	if err := evicted.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--keep-cas") {
-		t.Errorf("with %v: %v", host, err)
-	}
+		again := func(newCAs bool) (*testcluster.Cluster, daemon.Restored) {
+			t.Helper()
+			to := testcluster.New(t, 1, testcluster.Options{Secure: true})
+			to.SecretFile = c.SecretFile
+			m := to.Members[0]
+			r, err := daemon.Restore(daemon.RestoreConfig{
+				Snapshot: file, DataDir: m.Dir, Name: m.Name, InitialCluster: m.Config().InitialCluster,
+				Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL, NewCAs: newCAs,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return to, r
+		}
+		fresh, r := again(true)
+		if len(r.Ended()) != 1 || r.Ended()[0].GetSubject() != "alice" {
+			t.Errorf("certificates that end: %v", r.Ended())
+		}
+		launchAll(fresh.Members[0])
+		if serves(t, fresh.Members[0].ClientURL, alice) || !serves(t, fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
+			t.Error("new CAs: the certificate of before is let in, or one of now is not")
+		}
+		kept, r := again(false)
+		launchAll(kept.Members[0])
+		if len(r.Ended()) != 0 || !serves(t, kept.Members[0].ClientURL, alice) {
+			t.Errorf("kept CAs: the certificate of before is not let in (%v)", r.Ended())
+		}
+
+		evicted, _ := again(false)
+		host, err := vault.NewHostKey(evicted.Members[0].HostKeyFile(), time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(evicted.Members[0].HostKeyFile())
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = fmt.Appendf(text, "#distrusted %s 1\n", issued.GetTrustDomain())
+		if err := os.WriteFile(evicted.Members[0].HostKeyFile(), text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		evicted.Members[0].Launch()
+		if err := evicted.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--keep-cas") {
+			t.Errorf("with %v: %v", host, err)
+		}
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"testing"
 	"time"
@@ -22,7 +21,7 @@ import (
 // openConnection is a connection that is open, with one answer read from it.
 func openConnection(t *testing.T, addr string, cfg *tls.Config) *tls.Conn {
 	t.Helper()
-	conn, err := tls.Dial("tcp", addr, cfg)
+	conn, err := testcluster.DialTLS(t, addr, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,64 +49,64 @@ func open(conn *tls.Conn, patience time.Duration) bool {
 // Connections of a revoked certificate end on every listener of every member, and no
 // new ones come.
 func TestRevoked_offEveryListener(t *testing.T) {
-	t.Parallel()
-	metrics, split := testcluster.FreePorts(t, 3), testcluster.FreePorts(t, 1)
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
-		cfg.ListenMetricsURLs = daemon.MustParseURLs("https://127.0.0.1:" + metrics[i])
-		if i == 2 { // gRPC alone on the client port
-			cfg.ListenClientHTTPURLs = daemon.MustParseURLs("https://127.0.0.1:" + split[0])
+	testcluster.Run(t, func(t *testing.T) {
+		metrics, split := testkit.Ports(t, 3), testkit.Ports(t, 1)
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
+			cfg.ListenMetricsURLs = daemon.MustParseURLs("https://127.0.0.1:" + metrics[i])
+			if i == 2 { // gRPC alone on the client port
+				cfg.ListenClientHTTPURLs = daemon.MustParseURLs("https://127.0.0.1:" + split[0])
+			}
+		}})
+		awaitLevel(t, c)
+		alice, bob := c.ClientTLS("alice"), c.ClientTLS("bob")
+		h2 := func(cfg *tls.Config) *tls.Config {
+			cfg = cfg.Clone()
+			cfg.NextProtos = []string{"h2"}
+			return cfg
 		}
-	}})
-	awaitLevel(t, c)
-	alice, bob := c.ClientTLS("alice"), c.ClientTLS("bob")
-	h2 := func(cfg *tls.Config) *tls.Config {
-		cfg = cfg.Clone()
-		cfg.NextProtos = []string{"h2"}
-		return cfg
-	}
-	type port struct {
-		addr string
-		form func(*tls.Config) *tls.Config
-	}
-	same := func(cfg *tls.Config) *tls.Config { return cfg }
-	ports := []port{{"127.0.0.1:" + split[0], same}}
-	for i, m := range c.Members {
-		addr := daemon.MustParseURLs(m.ClientURL)[0].Host
-		ports = append(ports, port{"127.0.0.1:" + metrics[i], same}, port{addr, h2})
-		if i != 2 {
-			ports = append(ports, port{addr, same})
+		type port struct {
+			addr string
+			form func(*tls.Config) *tls.Config
 		}
-	}
-	var hers, his []*tls.Conn
-	for _, p := range ports {
-		hers, his = append(hers, openConnection(t, p.addr, p.form(alice))), append(his, openConnection(t, p.addr, p.form(bob)))
-	}
-	admin := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
-	began := time.Now()
-	if _, err := admin.Revoke(within(t), &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}); err != nil {
-		t.Fatal(err)
-	}
-	for i, conn := range hers {
-		if open(conn, time.Minute) {
-			t.Errorf("%s serves on", ports[i].addr)
+		same := func(cfg *tls.Config) *tls.Config { return cfg }
+		ports := []port{{"127.0.0.1:" + split[0], same}}
+		for i, m := range c.Members {
+			addr := daemon.MustParseURLs(m.ClientURL)[0].Host
+			ports = append(ports, port{"127.0.0.1:" + metrics[i], same}, port{addr, h2})
+			if i != 2 {
+				ports = append(ports, port{addr, same})
+			}
 		}
-	}
-	t.Logf("all connections ended after %v", time.Since(began).Round(time.Millisecond))
-	for i, conn := range his {
-		if !open(conn, 10*time.Millisecond) {
-			t.Errorf("%s: the connection of another user ended", ports[i].addr)
+		var hers, his []*tls.Conn
+		for _, p := range ports {
+			hers, his = append(hers, openConnection(t, p.addr, p.form(alice))), append(his, openConnection(t, p.addr, p.form(bob)))
 		}
-		if err := handshakeAgain(ports[i].addr, alice); err == nil {
-			t.Errorf("%s lets the revoked certificate in", ports[i].addr)
+		admin := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection())
+		began := time.Now()
+		if _, err := admin.Revoke(within(t), &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for i, conn := range hers {
+			if open(conn, time.Minute) {
+				t.Errorf("%s serves on", ports[i].addr)
+			}
+		}
+		t.Logf("all connections ended after %v", time.Since(began).Round(time.Millisecond))
+		for i, conn := range his {
+			if !open(conn, 10*time.Millisecond) {
+				t.Errorf("%s: the connection of another user ended", ports[i].addr)
+			}
+			if err := handshakeAgain(t, ports[i].addr, alice); err == nil {
+				t.Errorf("%s lets the revoked certificate in", ports[i].addr)
+			}
+		}
+	})
 }
 
 // handshakeAgain opens a connection and waits for an answer: with TLS 1.3 a refusal comes
 // after the handshake.
-func handshakeAgain(addr string, cfg *tls.Config) error {
-	dialer := &tls.Dialer{Config: cfg, NetDialer: &net.Dialer{Timeout: time.Minute}}
-	conn, err := dialer.Dial("tcp", addr)
+func handshakeAgain(t *testing.T, addr string, cfg *tls.Config) error {
+	conn, err := testcluster.DialTLS(t, addr, cfg)
 	if err != nil {
 		return err
 	}
@@ -122,83 +121,85 @@ func handshakeAgain(addr string, cfg *tls.Config) error {
 // A member whose certificate was revoked makes itself another and stays, also when it
 // was away meanwhile.
 func TestRevoked_memberComesBack(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	awaitLevel(t, c)
-	admin := secureClient(t, c, "root")
-	admin.SetEndpoints(c.Members[0].ClientURL) // the one that stays
-	authority := conclavepb.NewPKIClient(admin.ActiveConnection())
-	for i, m := range c.Members[1:] {
-		id, away := m.Daemon.ID(), i == 1
-		testkit.Until(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
-			list, err := authority.List(within(t), &conclavepb.ListRequest{})
-			if err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		awaitLevel(t, c)
+		admin := secureClient(t, c, "root")
+		admin.SetEndpoints(c.Members[0].ClientURL) // the one that stays
+		authority := conclavepb.NewPKIClient(admin.ActiveConnection())
+		for i, m := range c.Members[1:] {
+			id, away := m.Daemon.ID(), i == 1
+			testkit.Until(t, "the certificate of "+m.Name+" to be in the inventory", func() bool {
+				list, err := authority.List(within(t), &conclavepb.ListRequest{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, r := range list.GetCertificates() {
+					if r.GetMember() == id && r.GetProfile() == "peer" {
+						return true
+					}
+				}
+				return false
+			})
+			if away {
+				m.Stop()
+			}
+			if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
 				t.Fatal(err)
 			}
-			for _, r := range list.GetCertificates() {
-				if r.GetMember() == id && r.GetProfile() == "peer" {
-					return true
-				}
+			if away {
+				launchAll(m)
 			}
-			return false
-		})
-		if away {
-			m.Stop()
+			putThrough(t, admin, m.Name, "after")
+			// It answers from its own state when that has the write.
+			own := dialer(t, c)(m.ClientURL)
+			if resp, err := own.Get(within(t), m.Name); err != nil || len(resp.Kvs) != 1 {
+				t.Fatalf("%s after its certificate was revoked: %v, %v", m.Name, resp, err)
+			}
 		}
-		if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
-			t.Fatal(err)
-		}
-		if away {
-			launchAll(m)
-		}
-		putThrough(t, admin, m.Name, "after")
-		// It answers from its own state when that has the write.
-		own := dialer(t, c)(m.ClientURL)
-		if resp, err := own.Get(within(t), m.Name); err != nil || len(resp.Kvs) != 1 {
-			t.Fatalf("%s after its certificate was revoked: %v, %v", m.Name, resp, err)
-		}
-	}
+	})
 }
 
 // The certificate of a deleted user is useless for a new user with the same name.
 func TestRevoked_nameOfADeletedUser(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	root, alice := secureClient(t, c, "root"), secureClient(t, c, "alice")
-	ctx := within(t)
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		root, alice := secureClient(t, c, "root"), secureClient(t, c, "alice")
+		ctx := within(t)
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	addUser := func(name string) {
-		t.Helper()
-		must(root.UserAdd(ctx, name, "secret"))
-		must(root.UserGrantRole(ctx, name, "root"))
-	}
-	must(root.RoleAdd(ctx, "root"))
-	must(root.UserAdd(ctx, "root", "secret"))
-	must(root.UserGrantRole(ctx, "root", "root"))
-	addUser("alice")
-	must(root.AuthEnable(ctx))
-	must(alice.Get(ctx, "x"))
-	must(root.UserDelete(ctx, "alice"))
-	addUser("alice")
-	if _, err := alice.Get(ctx, "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
-		t.Errorf("the certificate of the deleted user: %v", err)
-	}
+		addUser := func(name string) {
+			t.Helper()
+			must(root.UserAdd(ctx, name, "secret"))
+			must(root.UserGrantRole(ctx, name, "root"))
+		}
+		must(root.RoleAdd(ctx, "root"))
+		must(root.UserAdd(ctx, "root", "secret"))
+		must(root.UserGrantRole(ctx, "root", "root"))
+		addUser("alice")
+		must(root.AuthEnable(ctx))
+		must(alice.Get(ctx, "x"))
+		must(root.UserDelete(ctx, "alice"))
+		addUser("alice")
+		if _, err := alice.Get(ctx, "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+			t.Errorf("the certificate of the deleted user: %v", err)
+		}
 
-	// A watch ends too, although it never sees a state in which authentication is on and the user is missing.
-	addUser("bob")
-	events := secureClient(t, c, "bob").Watch(ctx, "x", clientv3.WithCreatedNotify())
-	must(nil, new(<-events).Err())
-	must(root.AuthDisable(ctx))
-	must(root.UserDelete(ctx, "bob"))
-	addUser("bob")
-	must(root.AuthEnable(ctx))
-	must(root.Put(ctx, "x", "secret"))
-	if got := <-events; len(got.Events) > 0 || ctx.Err() != nil { // the client closes the channel
-		t.Errorf("the watch of the deleted user: %+v", got)
-	}
+		// A watch ends too, although it never sees a state in which authentication is on and the user is missing.
+		addUser("bob")
+		events := secureClient(t, c, "bob").Watch(ctx, "x", clientv3.WithCreatedNotify())
+		must(nil, new(<-events).Err())
+		must(root.AuthDisable(ctx))
+		must(root.UserDelete(ctx, "bob"))
+		addUser("bob")
+		must(root.AuthEnable(ctx))
+		must(root.Put(ctx, "x", "secret"))
+		if got := <-events; len(got.Events) > 0 || ctx.Err() != nil { // the client closes the channel
+			t.Errorf("the watch of the deleted user: %+v", got)
+		}
+	})
 }

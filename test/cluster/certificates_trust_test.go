@@ -24,8 +24,9 @@ import (
 )
 
 // serves tells whether a port serves somebody with that certificate.
-func serves(url string, config *tls.Config) bool {
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}, Timeout: time.Minute}
+func serves(t *testing.T, url string, config *tls.Config) bool {
+	client := testcluster.HTTPClient(t, config)
+	client.Timeout = time.Minute
 	resp, err := client.Get(url + "/version")
 	if err != nil {
 		return false
@@ -37,125 +38,128 @@ func serves(url string, config *tls.Config) bool {
 // The disk, the host key and the secret file of a host that was thrown out, copied before,
 // open no port of any member.
 func TestTrust_evictedDiskOpensNothing(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	admin := secureClient(t, c, "root")
-	gone := c.Members[(c.AwaitLeader()+1)%3]
-	ids := make([]uint64, 0, 3)
-	for _, m := range c.Members {
-		ids = append(ids, m.Daemon.ID())
-	}
-	ca := conclavepb.NewPKIClient(admin.ActiveConnection())
-	keys := vault.Keychain{}
-	testkit.Until(t, "the host has a key that opens those of the CAs", func() (ok bool) {
-		if host, err := vault.LoadHostKey(gone.HostKeyFile()); err == nil {
-			keys.Host = host
-			_, err = pki.ClientAuthority(gone.Dir, keys)
-			ok = err == nil
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		admin := secureClient(t, c, "root")
+		gone := c.Members[(c.AwaitLeader()+1)%3]
+		ids := make([]uint64, 0, 3)
+		for _, m := range c.Members {
+			ids = append(ids, m.Daemon.ID())
 		}
-		return ok
-	})
+		ca := conclavepb.NewPKIClient(admin.ActiveConnection())
+		keys := vault.Keychain{}
+		testkit.Until(t, "the host has a key that opens those of the CAs", func() (ok bool) {
+			if host, err := vault.LoadHostKey(gone.HostKeyFile()); err == nil {
+				keys.Host = host
+				_, err = pki.ClientAuthority(gone.Dir, keys)
+				ok = err == nil
+			}
+			return ok
+		})
 
-	copied := filepath.Join(t.TempDir(), "disk")
-	gone.Stop()
-	if err := os.CopyFS(copied, os.DirFS(gone.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	clients, err := pki.ClientAuthority(copied, keys)
-	if err != nil {
-		t.Fatal(err)
-	}
-	members, err := pki.PeerAuthority(copied, keys)
-	if err != nil {
-		t.Fatal(err)
-	}
-	stolen := map[string]*tls.Config{}
-	with := func(name string, certs ...tls.Certificate) {
-		stolen[name] = &tls.Config{InsecureSkipVerify: true, Certificates: certs}
-	}
-	with("root, by the stolen CA", testcluster.Certify(t, clients, certificate.Request{Profile: certificate.ProfileClient, CN: "root"}))
-	for _, id := range ids {
-		with(fmt.Sprintf("member %x, by the stolen CA", id), testcluster.Certify(t, members, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
-	}
-	own, err := tls.LoadX509KeyPair(filepath.Join(copied, "pki", "peer.pem"), filepath.Join(copied, "pki", "peer.pem"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	with("its own certificate", own)
-	remaining := slices.DeleteFunc(slices.Clone(c.Members), func(m *testcluster.Member) bool { return m == gone })
-	if !serves(remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !serves(remaining[0].PeerURL, stolen["its own certificate"]) {
-		t.Fatal("what was stolen opens no port before the eviction either")
-	}
-	// The eviction revokes the caller's certificate too, so its connection may close before the response.
-	_, err = ca.Evict(within(t), &conclavepb.EvictRequest{Member: ids[gone.Index], Confirmed: true, RevokeOwn: true})
-	if err != nil && status.Code(err) != codes.Unavailable {
-		t.Fatal(err)
-	}
-	for _, m := range remaining {
-		for name, config := range stolen {
-			for port, u := range map[string]string{"client": m.ClientURL, "peer": m.PeerURL} {
-				testkit.Until(t, fmt.Sprintf("%s is refused on the %s port of %s", name, port, m.Name), func() bool {
-					return !serves(u, config)
-				})
+		copied := filepath.Join(t.TempDir(), "disk")
+		gone.Stop()
+		if err := os.CopyFS(copied, os.DirFS(gone.Dir)); err != nil {
+			t.Fatal(err)
+		}
+		clients, err := pki.ClientAuthority(copied, keys)
+		if err != nil {
+			t.Fatal(err)
+		}
+		members, err := pki.PeerAuthority(copied, keys)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stolen := map[string]*tls.Config{}
+		with := func(name string, certs ...tls.Certificate) {
+			stolen[name] = &tls.Config{InsecureSkipVerify: true, Certificates: certs}
+		}
+		with("root, by the stolen CA", testcluster.Certify(t, clients, certificate.Request{Profile: certificate.ProfileClient, CN: "root"}))
+		for _, id := range ids {
+			with(fmt.Sprintf("member %x, by the stolen CA", id), testcluster.Certify(t, members, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
+		}
+		own, err := tls.LoadX509KeyPair(filepath.Join(copied, "pki", "peer.pem"), filepath.Join(copied, "pki", "peer.pem"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		with("its own certificate", own)
+		remaining := slices.DeleteFunc(slices.Clone(c.Members), func(m *testcluster.Member) bool { return m == gone })
+		if !serves(t, remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !serves(t, remaining[0].PeerURL, stolen["its own certificate"]) {
+			t.Fatal("what was stolen opens no port before the eviction either")
+		}
+		// The eviction revokes the caller's certificate too, so its connection may close before the response.
+		_, err = ca.Evict(within(t), &conclavepb.EvictRequest{Member: ids[gone.Index], Confirmed: true, RevokeOwn: true})
+		if err != nil && status.Code(err) != codes.Unavailable {
+			t.Fatal(err)
+		}
+		for _, m := range remaining {
+			for name, config := range stolen {
+				for port, u := range map[string]string{"client": m.ClientURL, "peer": m.PeerURL} {
+					testkit.Until(t, fmt.Sprintf("%s is refused on the %s port of %s", name, port, m.Name), func() bool {
+						return !serves(t, u, config)
+					})
+				}
 			}
 		}
-	}
+	})
 }
 
 // A member that is stopped does not get the new CAs, so the quorum would be lost permanently.
 func TestTrust_evictionKeepsTheQuorum(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	leader := c.AwaitLeader()
-	asked, stolen, down := c.Members[leader], c.Members[(leader+1)%3], c.Members[(leader+2)%3]
-	admin := secureClient(t, c, "root")
-	admin.SetEndpoints(asked.ClientURL)
-	ca, downID := conclavepb.NewPKIClient(admin.ActiveConnection()), down.Daemon.ID()
-	evict := func(confirmed bool, want string) bool {
-		_, err := ca.Evict(within(t), &conclavepb.EvictRequest{Member: stolen.Daemon.ID(), Confirmed: confirmed, RevokeOwn: true})
-		return err != nil && strings.Contains(err.Error(), want)
-	}
-	down.Stop()
-	testkit.Until(t, "a refusal with one of three members down", func() bool { return evict(false, "would lose the quorum") })
-	if !evict(true, down.Name) {
-		t.Fatal("a confirmed eviction was not refused with the name of the stopped member")
-	}
-	testkit.Until(t, "the removal of the stopped member", func() bool {
-		_, err := admin.MemberRemove(within(t), downID)
-		return err == nil
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		leader := c.AwaitLeader()
+		asked, stolen, down := c.Members[leader], c.Members[(leader+1)%3], c.Members[(leader+2)%3]
+		admin := secureClient(t, c, "root")
+		admin.SetEndpoints(asked.ClientURL)
+		ca, downID := conclavepb.NewPKIClient(admin.ActiveConnection()), down.Daemon.ID()
+		evict := func(confirmed bool, want string) bool {
+			_, err := ca.Evict(within(t), &conclavepb.EvictRequest{Member: stolen.Daemon.ID(), Confirmed: confirmed, RevokeOwn: true})
+			return err != nil && strings.Contains(err.Error(), want)
+		}
+		down.Stop()
+		testkit.Until(t, "a refusal with one of three members down", func() bool { return evict(false, "would lose the quorum") })
+		if !evict(true, down.Name) {
+			t.Fatal("a confirmed eviction was not refused with the name of the stopped member")
+		}
+		testkit.Until(t, "the removal of the stopped member", func() bool {
+			_, err := admin.MemberRemove(within(t), downID)
+			return err == nil
+		})
+		if !evict(true, "run conclave member remove") {
+			t.Fatal("one of two voters was evicted before its removal")
+		}
+		if _, err := admin.Put(within(t), "k", "v"); err != nil {
+			t.Error(err)
+		}
 	})
-	if !evict(true, "run conclave member remove") {
-		t.Fatal("one of two voters was evicted before its removal")
-	}
-	if _, err := admin.Put(within(t), "k", "v"); err != nil {
-		t.Error(err)
-	}
 }
 
 // A crash can leave a member's copy of the CAs behind its log.
 func TestRecover_takesTheCAsFromTheLog(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 2, testcluster.Options{Secure: true})
-	m := c.Members[c.AwaitLeader()]
-	key, err := vault.NewRecoveryKey(filepath.Join(t.TempDir(), "recovery.key"), time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca, mirror := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection()), filepath.Join(m.Dir, "pki", "mirror.pb")
-	outdated, err := os.ReadFile(mirror)
-	if err != nil {
-		t.Fatal(err)
-	}
-	testkit.Until(t, "a recovery key", func() bool {
-		_, err := ca.SetRecoveryKey(within(t), &conclavepb.SetRecoveryKeyRequest{Recipient: key.Recipient()})
-		return err == nil
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 2, testcluster.Options{Secure: true})
+		m := c.Members[c.AwaitLeader()]
+		key, err := vault.NewRecoveryKey(filepath.Join(t.TempDir(), "recovery.key"), time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ca, mirror := conclavepb.NewPKIClient(secureClient(t, c, "root").ActiveConnection()), filepath.Join(m.Dir, "pki", "mirror.pb")
+		outdated, err := os.ReadFile(mirror)
+		if err != nil {
+			t.Fatal(err)
+		}
+		testkit.Until(t, "a recovery key", func() bool {
+			_, err := ca.SetRecoveryKey(within(t), &conclavepb.SetRecoveryKeyRequest{Recipient: key.Recipient()})
+			return err == nil
+		})
+		c.Stop()
+		if err := os.WriteFile(mirror, outdated, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		recovered(t, m, daemon.RecoverOptions{})
+		if _, err := pki.ClientAuthority(m.Dir, vault.Keychain{Recovery: key}); err != nil {
+			t.Error(err)
+		}
 	})
-	c.Stop()
-	if err := os.WriteFile(mirror, outdated, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	recovered(t, m, daemon.RecoverOptions{})
-	if _, err := pki.ClientAuthority(m.Dir, vault.Keychain{Recovery: key}); err != nil {
-		t.Error(err)
-	}
 }

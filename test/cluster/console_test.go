@@ -16,83 +16,85 @@ import (
 // People can log in with name and password at a separate port, although the client port
 // requires certificates.
 func TestConsole_passwordWithoutCertificate(t *testing.T) {
-	t.Parallel()
-	console := "https://127.0.0.1:" + testcluster.FreePorts(t, 1)[0]
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.ListenConsoleURLs = daemon.MustParseURLs(console)
-	}})
-	nobody := c.ClientTLS("root").Clone()
-	nobody.Certificates, nobody.GetClientCertificate = nil, nil
-	if code, out := post(t, nobody, console, "/v3/kv/range", "", `{"key":"YQ=="}`); code != http.StatusForbidden || !strings.Contains(out, "conclave auth enable") {
-		t.Errorf("without authentication: %d %s", code, out)
-	}
-	setUpUsers(t, secureClient(t, c, "root"))
-	if code, out := post(t, nobody, console, "/v3/conclave/overview/show", "", "{}"); code == http.StatusOK {
-		t.Errorf("nobody is told of the members: %s", out)
-	}
-	code, answer := post(t, nobody, console, "/v3/auth/authenticate", "", `{"name":"root","password":"root"}`)
-	var login struct{ Token string }
-	if err := json.Unmarshal([]byte(answer), &login); err != nil || login.Token == "" {
-		t.Fatalf("sign in: %d %s", code, answer)
-	}
-	if code, out := post(t, nobody, console, "/v3/auth/user/list", login.Token, "{}"); code != http.StatusOK {
-		t.Errorf("users as root: %d %s", code, out)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		console := "https://127.0.0.1:" + testkit.Ports(t, 1)[0]
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
+			cfg.ListenConsoleURLs = daemon.MustParseURLs(console)
+		}})
+		nobody := c.ClientTLS("root").Clone()
+		nobody.Certificates, nobody.GetClientCertificate = nil, nil
+		if code, out := post(t, nobody, console, "/v3/kv/range", "", `{"key":"YQ=="}`); code != http.StatusForbidden || !strings.Contains(out, "conclave auth enable") {
+			t.Errorf("without authentication: %d %s", code, out)
+		}
+		setUpUsers(t, secureClient(t, c, "root"))
+		if code, out := post(t, nobody, console, "/v3/conclave/overview/show", "", "{}"); code == http.StatusOK {
+			t.Errorf("nobody is told of the members: %s", out)
+		}
+		code, answer := post(t, nobody, console, "/v3/auth/authenticate", "", `{"name":"root","password":"root"}`)
+		var login struct{ Token string }
+		if err := json.Unmarshal([]byte(answer), &login); err != nil || login.Token == "" {
+			t.Fatalf("sign in: %d %s", code, answer)
+		}
+		if code, out := post(t, nobody, console, "/v3/auth/user/list", login.Token, "{}"); code != http.StatusOK {
+			t.Errorf("users as root: %d %s", code, out)
+		}
+	})
 }
 
 // One answer has the state of all members, even if one of them is gone.
 func TestConsole_overviewTellsOfLostMember(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	type overview struct {
-		Members []struct {
-			Name, Error string
-			Figures     struct {
-				Version string
-				Ends    string `json:"certificate_ends"`
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		type overview struct {
+			Members []struct {
+				Name, Error string
+				Figures     struct {
+					Version string
+					Ends    string `json:"certificate_ends"`
+				}
+			}
+			Findings []struct {
+				State    string
+				Problems []string
 			}
 		}
-		Findings []struct {
-			State    string
-			Problems []string
+		show := func() (o overview) {
+			code, out := post(t, c.ClientTLS("root"), c.Members[0].ClientURL, "/v3/conclave/overview/show", "", "{}")
+			if err := json.Unmarshal([]byte(out), &o); code != http.StatusOK || err != nil {
+				t.Fatalf("%d %s: %v", code, out, err)
+			}
+			return o
 		}
-	}
-	show := func() (o overview) {
-		code, out := post(t, c.ClientTLS("root"), c.Members[0].ClientURL, "/v3/conclave/overview/show", "", "{}")
-		if err := json.Unmarshal([]byte(out), &o); code != http.StatusOK || err != nil {
-			t.Fatalf("%d %s: %v", code, out, err)
+		o := show()
+		if len(o.Members) != 3 {
+			t.Fatalf("members: %+v", o.Members)
 		}
-		return o
-	}
-	o := show()
-	if len(o.Members) != 3 {
-		t.Fatalf("members: %+v", o.Members)
-	}
-	testkit.UntilNoError(t, time.Minute, "the figures of all members", func() error {
-		for _, m := range show().Members {
-			if m.Error != "" || m.Figures.Version == "" || m.Figures.Ends == "" {
-				return fmt.Errorf("%+v", m)
+		testkit.UntilNoError(t, time.Minute, "the figures of all members", func() error {
+			for _, m := range show().Members {
+				if m.Error != "" || m.Figures.Version == "" || m.Figures.Ends == "" {
+					return fmt.Errorf("%+v", m)
+				}
+			}
+			return nil
+		})
+		c.Members[2].Stop()
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+			o = show()
+			lost, told := 0, false
+			for _, m := range o.Members {
+				if m.Error != "" {
+					lost++
+				}
+			}
+			for _, f := range o.Findings {
+				told = told || strings.Contains(strings.Join(f.Problems, "\n"), "restart it")
+			}
+			if lost == 1 && told {
+				return
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("a member was stopped: %+v", o)
 			}
 		}
-		return nil
 	})
-	c.Members[2].Stop()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		o = show()
-		lost, told := 0, false
-		for _, m := range o.Members {
-			if m.Error != "" {
-				lost++
-			}
-		}
-		for _, f := range o.Findings {
-			told = told || strings.Contains(strings.Join(f.Problems, "\n"), "restart it")
-		}
-		if lost == 1 && told {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("a member was stopped: %+v", o)
-		}
-	}
 }

@@ -28,6 +28,7 @@ sh -c "$(relocate backup)" backup "$OUT" 14
 
 // After a revocation of root, only recorded certificates of root are valid.
 func TestBackupTimer_afterRootWasRevoked(t *testing.T) {
+	testcluster.RealTime(t, "commands connect through real sockets")
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 	m, out := c.Members[0], t.TempDir()
 	root := clientWith(t, c.ClientTLS("root"), m.ClientURL)

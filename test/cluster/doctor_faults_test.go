@@ -43,6 +43,7 @@ type fault struct {
 
 // Before a cluster's first start the doctor names the cause of each fault.
 func TestDoctor_faultsBeforeTheStart(t *testing.T) {
+	testcluster.RealTime(t, "needs DNS, a discovery service and the host's ports")
 	t.Parallel()
 	for _, f := range slices.Concat(listFaults(), hostFaults(), certificateFaults()) {
 		t.Run(f.name, func(t *testing.T) {
@@ -185,7 +186,7 @@ func newToken(t *testing.T, size int) string {
 		server.Close()
 		_ = file.Close()
 	})
-	resp, err := http.Get(fmt.Sprintf("%s/new?size=%d", server.URL, size))
+	resp, err := testcluster.HTTPClient(t, nil).Get(fmt.Sprintf("%s/new?size=%d", server.URL, size))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +219,7 @@ func hostFaults() []fault {
 	}, {
 		name: "DNS port taken", start: true, check: "ports", words: []string{"--listen-dns", "already in use"},
 		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
-			port := testcluster.FreePorts(t, 1)[0]
+			port := testkit.Ports(t, 1)[0]
 			listens(t, "http://127.0.0.1:"+port)
 			cfg.ListenDNS, cfg.DNSDomain = "127.0.0.1:"+port, "example.com"
 		},
@@ -262,12 +263,7 @@ func hostFaults() []fault {
 // listens takes the port of a URL.
 func listens(t *testing.T, url string) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", url[strings.Index(url, "//")+2:])
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = ln.Close() })
-	return ln
+	return testcluster.Listen(t, url[strings.Index(url, "//")+2:])
 }
 
 func certificateFaults() []fault {
@@ -343,7 +339,7 @@ func otherSecret(t *testing.T) string {
 func answers(t *testing.T, m *testcluster.Member) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, m.Name+" to listen", func() error {
-		conn, err := net.Dial("tcp", m.PeerURL[strings.Index(m.PeerURL, "//")+2:])
+		conn, err := testcluster.Dial(t, m.PeerURL[strings.Index(m.PeerURL, "//")+2:])
 		if err != nil {
 			return err
 		}

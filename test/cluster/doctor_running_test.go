@@ -13,39 +13,41 @@ import (
 func TestDoctor_faultsOfACluster(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(map[bool]string{false: "plain", true: "secure"}[secure], func(t *testing.T) {
-			c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
-			m1, m2, m3 := c.Members[0], c.Members[1], c.Members[2]
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
+				m1, m2, m3 := c.Members[0], c.Members[1], c.Members[2]
 
-			other := m1.Config()
-			other.DataDir = m2.Dir
-			awaitFinding(t, other, "data-directory", "belongs to member m2", "start m1 with its own directory")
+				other := m1.Config()
+				other.DataDir = m2.Dir
+				awaitFinding(t, other, "data-directory", "belongs to member m2", "start m1 with its own directory")
 
-			lost := m1.Config()
-			lost.DataDir = t.TempDir()
-			check, words := "membership", `already started as "m1"`
-			if secure { // they know the certificate that it had
-				check, words = "members", "its data was lost"
-			}
-			awaitFinding(t, lost, check, words, "conclave member readmit")
+				lost := m1.Config()
+				lost.DataDir = t.TempDir()
+				check, words := "membership", `already started as "m1"`
+				if secure { // they know the certificate that it had
+					check, words = "members", "its data was lost"
+				}
+				awaitFinding(t, lost, check, words, "conclave member readmit")
 
-			c.CutOneWay(0, 2)
-			awaitFinding(t, m2.Config(), "both-ways", "m1 cannot reach m3", m3.PeerURL, "firewalls")
-			c.Heal()
+				c.CutOneWay(0, 2)
+				awaitFinding(t, m2.Config(), "both-ways", "m1 cannot reach m3", m3.PeerURL, "firewalls")
+				c.Heal()
 
-			m3.Stop()
-			awaitFinding(t, m1.Config(), "members", "m3", "connection refused", "start that member")
-			cl := dialer(t, c)(m1.ClientURL)
-			id := idOf(t, cl, m3)
-			until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
-			awaitFinding(t, m3.Config(), "membership", "permanently removed", "conclave member add m3")
-			m2.Stop()
-			awaitFinding(t, m1.Config(), "leader", "no quorum: 1 of 2 voters are responding", "start m2")
+				m3.Stop()
+				awaitFinding(t, m1.Config(), "members", "m3", "connection refused", "start that member")
+				cl := dialer(t, c)(m1.ClientURL)
+				id := idOf(t, cl, m3)
+				until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
+				awaitFinding(t, m3.Config(), "membership", "permanently removed", "conclave member add m3")
+				m2.Stop()
+				awaitFinding(t, m1.Config(), "leader", "no quorum: 1 of 2 voters are responding", "start m2")
+			})
 		})
 	}
 }
 
 // awaitFinding runs the doctor until a check says the words: members notice a fault after
-// a while, and a busy machine answers late.
+// a while.
 func awaitFinding(t *testing.T, cfg daemon.Config, check string, words ...string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
@@ -59,9 +61,10 @@ func awaitFinding(t *testing.T, cfg daemon.Config, check string, words ...string
 // The doctor recognizes the data directory of another cluster, even if its members have the
 // same names.
 func TestDoctor_directoryOfAnotherCluster(t *testing.T) {
-	t.Parallel()
-	one, two := testcluster.Start(t, 1, testcluster.Options{}), testcluster.Start(t, 1, testcluster.Options{})
-	cfg := two.Members[0].Config()
-	cfg.DataDir = one.Members[0].Dir
-	awaitFinding(t, cfg, "membership", "belongs to cluster", "specify this member's own directory")
+	testcluster.Run(t, func(t *testing.T) {
+		one, two := testcluster.Start(t, 1, testcluster.Options{}), testcluster.Start(t, 1, testcluster.Options{})
+		cfg := two.Members[0].Config()
+		cfg.DataDir = one.Members[0].Dir
+		awaitFinding(t, cfg, "membership", "belongs to cluster", "specify this member's own directory")
+	})
 }

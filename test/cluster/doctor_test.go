@@ -17,8 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// examine runs the doctor with the settings of a member. The doctor waits only a second for a member's
-// report, so tests that need reports over TLS are not parallel: other clusters in this process would delay them.
+// examine runs the doctor with the settings of a member.
 func examine(t *testing.T, cfg daemon.Config) []doctor.Result {
 	t.Helper()
 	return examineFrom(t, cfg, false)
@@ -33,7 +32,7 @@ func examineFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Resul
 }
 
 // healthy runs the doctor until it finds nothing wrong, and returns what it says then: a
-// new cluster raises its feature level a moment later, and a busy machine answers late.
+// new cluster raises its feature level a moment later.
 func healthy(t *testing.T, cfg daemon.Config, elsewhere bool) (results []doctor.Result) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, "a report without problems", func() error {
@@ -64,34 +63,37 @@ func problems(results []doctor.Result) string {
 func TestDoctor_healthy(t *testing.T) {
 	for name, opts := range map[string]testcluster.Options{"plain": {}, "secure": {Secure: true}, "auto-tls": {AutoTLS: true}} {
 		t.Run(name, func(t *testing.T) {
-			c := testcluster.New(t, 3, opts)
-			healthy(t, c.Members[0].Config(), false)
-			if _, err := os.Stat(c.Members[0].Dir); !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("the doctor has made the data directory: %v", err)
-			}
-			launchAll(c.Members...)
-			for _, r := range healthy(t, c.Members[0].Config(), false) {
-				optional := r.Check == "last-snapshot" || r.Check == "memory" || r.Check == "autopilot" || r.Check == "zones" // not in use, or no limit
-				if r.State != doctor.OK && (r.State != doctor.Skipped || !optional) {
-					t.Errorf("%s is %s: %s", r.Check, r.State, r.Note)
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.New(t, 3, opts)
+				healthy(t, c.Members[0].Config(), false)
+				if _, err := os.Stat(c.Members[0].Dir); !errors.Is(err, fs.ErrNotExist) {
+					t.Errorf("the doctor has made the data directory: %v", err)
 				}
-			}
-			c.Members[0].Stop()
-			healthy(t, c.Members[0].Config(), false)
-			launchAll(c.Members[0])
+				launchAll(c.Members...)
+				for _, r := range healthy(t, c.Members[0].Config(), false) {
+					optional := r.Check == "last-snapshot" || r.Check == "memory" || r.Check == "autopilot" || r.Check == "zones" // not in use, or no limit
+					if r.State != doctor.OK && (r.State != doctor.Skipped || !optional) {
+						t.Errorf("%s is %s: %s", r.Check, r.State, r.Note)
+					}
+				}
+				c.Members[0].Stop()
+				healthy(t, c.Members[0].Config(), false)
+				launchAll(c.Members[0])
+			})
 		})
 	}
 }
 
 // The doctor takes no place in a registry: there a member registers when it starts.
 func TestDoctor_registersNobody(t *testing.T) {
+	testcluster.RealTime(t, "needs a discovery service")
 	t.Parallel()
 	c := testcluster.New(t, 1, testcluster.Options{})
 	cfg := c.Members[0].Config()
 	cfg.InitialCluster, cfg.Discovery = "", newToken(t, 1)
 	healthy(t, cfg, false)
 	healthy(t, cfg, true)
-	resp, err := http.Get(cfg.Discovery)
+	resp, err := testcluster.HTTPClient(t, nil).Get(cfg.Discovery)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,6 +106,7 @@ func TestDoctor_registersNobody(t *testing.T) {
 
 // A host that is no member finds the cluster by each kind of settings.
 func TestDoctor_fromElsewhere(t *testing.T) {
+	testcluster.RealTime(t, "needs a discovery service")
 	t.Parallel()
 	c := testcluster.New(t, 3, testcluster.Options{})
 	token := newToken(t, 3)

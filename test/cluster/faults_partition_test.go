@@ -14,7 +14,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/memnet"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -76,28 +78,16 @@ func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err e
 
 // Rounds of partition and heal under concurrent writes and reads: no read is
 // stale, nothing acknowledged is lost, and after each healing all members have
-// the same history. A failing round is repeated with -seed. Rounds wait more
-// than they compute, so that two clusters run beside each other.
+// the same history. A failing round is repeated with -seed.
 func TestCluster_partitionRounds(t *testing.T) {
-	n := cmp.Or(*rounds, 4)
-	if testkit.Long() && !testing.Short() {
-		n = cmp.Or(*rounds, 25)
-	}
-	half := uint64(n+1) / 2
-	for _, seeds := range [][2]uint64{{*seed, *seed + half}, {*seed + half, *seed + uint64(n)}} {
-		t.Run(fmt.Sprintf("seeds from %d", seeds[0]), func(t *testing.T) {
-			t.Parallel()
-			partitionRounds(t, seeds[0], seeds[1])
-		})
-	}
+	n := cmp.Or(*rounds, testkit.Cases(4, 25))
+	testcluster.Run(t, func(t *testing.T) { partitionRounds(t, *seed, *seed+uint64(n)) })
 }
 
 // partitionRounds plays the rounds of the seeds from first to before end.
 func partitionRounds(t *testing.T, first, end uint64) {
-	if first >= end {
-		return
-	}
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 200 * time.Millisecond})
+	c.SetLinks(memnet.Link{Latency: time.Millisecond})
 	clients := perMember(t, c)
 	registers := make([]*register, 4)
 	for i := range registers {
@@ -136,13 +126,13 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 	for i, r := range registers {
 		via := rand.New(rand.NewPCG(rng.Uint64(), 1))
 		work.Go(func() {
-			for ctx.Err() == nil {
+			for wait.For(ctx, time.Millisecond) {
 				r.write(ctx, clients[via.IntN(len(clients))])
 			}
 		})
 		reader := clients[i%len(clients)]
 		work.Go(func() {
-			for ctx.Err() == nil {
+			for wait.For(ctx, time.Millisecond) {
 				ok, err := r.read(ctx, reader)
 				if ok {
 					checked.Add(1)
@@ -158,9 +148,9 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 	}
 	for range 1 + rng.IntN(3) {
 		cut(c, rng)
-		pause(ctx, time.Duration(50+rng.IntN(400))*time.Millisecond)
+		time.Sleep(time.Duration(50+rng.IntN(400)) * time.Millisecond)
 		c.Heal()
-		pause(ctx, time.Duration(rng.IntN(150))*time.Millisecond)
+		time.Sleep(time.Duration(rng.IntN(150)) * time.Millisecond)
 	}
 	stop()
 	work.Wait()
@@ -187,14 +177,6 @@ func cut(c *testcluster.Cluster, rng *rand.Rand) {
 	}
 }
 
-// pause lets a fault act for a while; how long is part of the schedule.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
 // awaitEqual waits until every member reads every register's acknowledged
 // value, then compares their histories.
 func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client, registers []*register) {
@@ -213,6 +195,7 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 				if ctx.Err() != nil {
 					t.Fatalf("member %d does not answer after healing", i)
 				}
+				time.Sleep(time.Millisecond)
 			}
 		}
 	}
@@ -222,34 +205,35 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 // A leader that is cut off and does not know it yet confirms no read: what the
 // others agree on meanwhile must never be missed.
 func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: time.Second})
-	clients := perMember(t, c)
-	putThrough(t, clients[0], "k", "old")
-	old := c.AwaitLeader()
-	c.Isolate(old)
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-	defer cancel()
-	if resp, err := clients[old].Get(ctx, "k"); err == nil {
-		t.Fatalf("a leader without a majority confirmed a read: %v", resp.Kvs)
-	}
-	if _, err := clients[old].Get(within(t), "k", clientv3.WithSerializable()); err != nil {
-		t.Fatalf("serializable read without a majority: %v", err)
-	}
-	if _, err := clients[(old+1)%3].Put(within(t), "k", "new"); err != nil {
-		t.Fatalf("write through the majority: %v", err)
-	}
-	read := make(chan string, 1)
-	go func() {
-		resp, err := clients[old].Get(within(t), "k")
-		if err != nil {
-			read <- err.Error()
-			return
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		clients := perMember(t, c)
+		putThrough(t, clients[0], "k", "old")
+		old := c.AwaitLeader()
+		c.Isolate(old)
+		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+		defer cancel()
+		if resp, err := clients[old].Get(ctx, "k"); err == nil {
+			t.Fatalf("a leader without a majority confirmed a read: %v", resp.Kvs)
 		}
-		read <- string(resp.Kvs[0].Value)
-	}()
-	c.Heal()
-	if got := <-read; got != "new" {
-		t.Fatalf("the healed leader read %q", got)
-	}
+		if _, err := clients[old].Get(within(t), "k", clientv3.WithSerializable()); err != nil {
+			t.Fatalf("serializable read without a majority: %v", err)
+		}
+		if _, err := clients[(old+1)%3].Put(within(t), "k", "new"); err != nil {
+			t.Fatalf("write through the majority: %v", err)
+		}
+		read := make(chan string, 1)
+		go func() {
+			resp, err := clients[old].Get(within(t), "k")
+			if err != nil {
+				read <- err.Error()
+				return
+			}
+			read <- string(resp.Kvs[0].Value)
+		}()
+		c.Heal()
+		if got := <-read; got != "new" {
+			t.Fatalf("the healed leader read %q", got)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -26,88 +27,90 @@ var ownRoutes = map[string]int{
 
 // Each route keeps the rule of its method.
 func TestGateway_ownRoutesKeepRules(t *testing.T) {
-	t.Parallel()
-	ports := testcluster.FreePorts(t, 2)
-	plain, console := "http://127.0.0.1:"+ports[0], "https://127.0.0.1:"+ports[1]
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.ListenClientURLs = append(cfg.ListenClientURLs, daemon.MustParseURLs(plain)...)
-		cfg.EnableConsole, cfg.ListenConsoleURLs = true, daemon.MustParseURLs(console)
-	}})
-	setUpUsers(t, secureClient(t, c, "root"))
-	url := c.Members[0].ClientURL
-	for route, want := range ownRoutes {
-		if code, out := post(t, c.ClientTLS("poor"), url, "/v3/conclave/"+route, "", "{}"); code != want {
-			t.Errorf("%s as a user without rights: %d %s, want %d", route, code, out, want)
+	testcluster.Run(t, func(t *testing.T) {
+		ports := testkit.Ports(t, 2)
+		plain, console := "http://127.0.0.1:"+ports[0], "https://127.0.0.1:"+ports[1]
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
+			cfg.ListenClientURLs = append(cfg.ListenClientURLs, daemon.MustParseURLs(plain)...)
+			cfg.EnableConsole, cfg.ListenConsoleURLs = true, daemon.MustParseURLs(console)
+		}})
+		setUpUsers(t, secureClient(t, c, "root"))
+		url := c.Members[0].ClientURL
+		for route, want := range ownRoutes {
+			if code, out := post(t, c.ClientTLS("poor"), url, "/v3/conclave/"+route, "", "{}"); code != want {
+				t.Errorf("%s as a user without rights: %d %s, want %d", route, code, out, want)
+			}
 		}
-	}
-	code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/certificates/list", "", "{}")
-	var list struct {
-		Certificates []struct{ Serial, Subject string }
-	}
-	if err := json.Unmarshal([]byte(out), &list); code != http.StatusOK || err != nil || len(list.Certificates) == 0 {
-		t.Errorf("the inventory as root: %d %s", code, out)
-	}
-	const alice = `{"name":"alice","password":true,"roles":["a"]}`
-	const a = `{"name":"a","permissions":[{"key":"YS8=","range_end":"YTA=","read":true,"write":true},{"key":"c2hhcmVk","read":true}]}`
-	if code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/access/list", "", "{}"); code != http.StatusOK || !strings.Contains(out, alice) || !strings.Contains(out, a) {
-		t.Errorf("users and roles as root: %d %s", code, out)
-	}
-	signIn := func(user string) string {
-		_, answer := post(t, nil, plain, "/v3/auth/authenticate", "", `{"name":"`+user+`","password":"`+user+`"}`)
-		_, token, _ := strings.Cut(answer, `"token":"`)
-		token, _, _ = strings.Cut(token, `"`)
-		return token
-	}
-	token := signIn("root")
-	if code, out := post(t, nil, plain, "/v3/auth/user/list", token, "{}"); code != http.StatusOK {
-		t.Fatalf("users with a token over plaintext: %d %s", code, out)
-	}
-	for _, route := range []string{"certificates/list", "ca/status", "join-tokens/list", "certificates/revocation-list"} {
-		if code, out := post(t, nil, plain, "/v3/conclave/"+route, token, "{}"); code != http.StatusForbidden || !strings.Contains(out, "TLS") {
-			t.Errorf("%s over plaintext: %d %s", route, code, out)
+		code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/certificates/list", "", "{}")
+		var list struct {
+			Certificates []struct{ Serial, Subject string }
 		}
-	}
-	// Over TLS a password proves as much as a certificate.
-	bare := c.ClientTLS("root")
-	bare.Certificates = nil
-	for user, want := range map[string]int{"root": http.StatusOK, "poor": http.StatusForbidden} {
-		if code, out := post(t, bare, console, "/v3/conclave/certificates/list", signIn(user), "{}"); code != want {
-			t.Errorf("the inventory as %s, with a token and no certificate: %d %s", user, code, out)
+		if err := json.Unmarshal([]byte(out), &list); code != http.StatusOK || err != nil || len(list.Certificates) == 0 {
+			t.Errorf("the inventory as root: %d %s", code, out)
 		}
-	}
-	if code, out := post(t, bare, console, "/v3/conclave/certificates/list", "", "{}"); code == http.StatusOK {
-		t.Errorf("the inventory as nobody: %s", out)
-	}
-	for _, route := range []string{"ca/rotate", "secret/rotate", "certificates/rotate", "certificates/evict"} {
-		if code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/"+route, "", "{}"); code != http.StatusNotFound {
-			t.Errorf("%s: %d %s", route, code, out)
+		const alice = `{"name":"alice","password":true,"roles":["a"]}`
+		const a = `{"name":"a","permissions":[{"key":"YS8=","range_end":"YTA=","read":true,"write":true},{"key":"c2hhcmVk","read":true}]}`
+		if code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/access/list", "", "{}"); code != http.StatusOK || !strings.Contains(out, alice) || !strings.Contains(out, a) {
+			t.Errorf("users and roles as root: %d %s", code, out)
 		}
-	}
+		signIn := func(user string) string {
+			_, answer := post(t, nil, plain, "/v3/auth/authenticate", "", `{"name":"`+user+`","password":"`+user+`"}`)
+			_, token, _ := strings.Cut(answer, `"token":"`)
+			token, _, _ = strings.Cut(token, `"`)
+			return token
+		}
+		token := signIn("root")
+		if code, out := post(t, nil, plain, "/v3/auth/user/list", token, "{}"); code != http.StatusOK {
+			t.Fatalf("users with a token over plaintext: %d %s", code, out)
+		}
+		for _, route := range []string{"certificates/list", "ca/status", "join-tokens/list", "certificates/revocation-list"} {
+			if code, out := post(t, nil, plain, "/v3/conclave/"+route, token, "{}"); code != http.StatusForbidden || !strings.Contains(out, "TLS") {
+				t.Errorf("%s over plaintext: %d %s", route, code, out)
+			}
+		}
+		// Over TLS a password proves as much as a certificate.
+		bare := c.ClientTLS("root")
+		bare.Certificates = nil
+		for user, want := range map[string]int{"root": http.StatusOK, "poor": http.StatusForbidden} {
+			if code, out := post(t, bare, console, "/v3/conclave/certificates/list", signIn(user), "{}"); code != want {
+				t.Errorf("the inventory as %s, with a token and no certificate: %d %s", user, code, out)
+			}
+		}
+		if code, out := post(t, bare, console, "/v3/conclave/certificates/list", "", "{}"); code == http.StatusOK {
+			t.Errorf("the inventory as nobody: %s", out)
+		}
+		for _, route := range []string{"ca/rotate", "secret/rotate", "certificates/rotate", "certificates/evict"} {
+			if code, out := post(t, c.ClientTLS("root"), url, "/v3/conclave/"+route, "", "{}"); code != http.StatusNotFound {
+				t.Errorf("%s: %d %s", route, code, out)
+			}
+		}
+	})
 }
 
 // Root can read a member's audit log through that member. If it has none, the error says so.
 func TestGateway_auditRecords(t *testing.T) {
-	t.Parallel()
-	c, _ := audited(t, 1, "writes", testcluster.Options{})
-	url := c.Members[0].ClientURL
-	for _, key := range []string{"a", "b"} {
-		putThrough(t, client(t, url), key, "v")
-	}
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		code, out := post(t, nil, url, "/v3/conclave/audit/records", "", `{"key":"`+b64("a")+`","method":"KV/Put"}`)
-		var found struct{ Records []string }
-		if err := json.Unmarshal([]byte(out), &found); code != http.StatusOK || err != nil {
-			t.Fatal(code, out)
+	testcluster.Run(t, func(t *testing.T) {
+		c, _ := audited(t, 1, "writes", testcluster.Options{})
+		url := c.Members[0].ClientURL
+		for _, key := range []string{"a", "b"} {
+			putThrough(t, client(t, url), key, "v")
 		}
-		if len(found.Records) == 1 && strings.Contains(found.Records[0], `"key":"`+b64("a")+`"`) {
-			break
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+			code, out := post(t, nil, url, "/v3/conclave/audit/records", "", `{"key":"`+b64("a")+`","method":"KV/Put"}`)
+			var found struct{ Records []string }
+			if err := json.Unmarshal([]byte(out), &found); code != http.StatusOK || err != nil {
+				t.Fatal(code, out)
+			}
+			if len(found.Records) == 1 && strings.Contains(found.Records[0], `"key":"`+b64("a")+`"`) {
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatal(out)
+			}
 		}
-		if time.Now().After(deadline) {
-			t.Fatal(out)
+		none := testcluster.Start(t, 1, testcluster.Options{})
+		if code, out := post(t, nil, none.Members[0].ClientURL, "/v3/conclave/audit/records", "", "{}"); code != http.StatusBadRequest || !strings.Contains(out, "--audit-log") {
+			t.Errorf("without an audit log: %d %s", code, out)
 		}
-	}
-	none := testcluster.Start(t, 1, testcluster.Options{})
-	if code, out := post(t, nil, none.Members[0].ClientURL, "/v3/conclave/audit/records", "", "{}"); code != http.StatusBadRequest || !strings.Contains(out, "--audit-log") {
-		t.Errorf("without an audit log: %d %s", code, out)
-	}
+	})
 }

@@ -38,8 +38,7 @@ func postStream(t *testing.T, settings *tls.Config, url, token, body string) *po
 	if token != "" {
 		req.Header.Set("Authorization", token)
 	}
-	transport := &http.Transport{TLSClientConfig: settings, DisableKeepAlives: true}
-	resp, err := (&http.Client{Transport: transport}).Do(req)
+	resp, err := testcluster.HTTPClient(t, settings).Do(req)
 	if err != nil {
 		cancel()
 		t.Fatal(err)
@@ -99,226 +98,231 @@ const watchPath = "/v3/watch"
 // A client like Patroni reads events and nothing else. When the server has ended all
 // watches of its request, the answer ends, and the client asks again.
 func TestGateway_watchAnswerEnds(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	url := c.Members[0].ClientURL
-	for _, body := range []string{"", "{}", "garbage", `{"create_request":`} {
-		if code, answer := post(t, nil, url, watchPath, "", body); code != http.StatusBadRequest || !strings.Contains(answer, "asks for no watch") {
-			t.Errorf("%q: %d %s", body, code, answer)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		url := c.Members[0].ClientURL
+		for _, body := range []string{"", "{}", "garbage", `{"create_request":`} {
+			if code, answer := post(t, nil, url, watchPath, "", body); code != http.StatusBadRequest || !strings.Contains(answer, "asks for no watch") {
+				t.Errorf("%q: %d %s", body, code, answer)
+			}
 		}
-	}
-	anonymous := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
-	anonymous.says(`"created":true`)
-	count, err := conclavepb.NewAccessClient(raw(t, url)).Watches(within(t), &conclavepb.AccessWatchesRequest{})
-	if err != nil || count.GetAnonymous() != 1 || count.GetDenied() != 0 {
-		t.Errorf("watches that will end: %v, %v", count, err)
-	}
-	setUpUsers(t, client(t, url))
-	anonymous.says("user name is empty")
-	anonymous.ends()
+		anonymous := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
+		anonymous.says(`"created":true`)
+		count, err := conclavepb.NewAccessClient(raw(t, url)).Watches(within(t), &conclavepb.AccessWatchesRequest{})
+		if err != nil || count.GetAnonymous() != 1 || count.GetDenied() != 0 {
+			t.Errorf("watches that will end: %v, %v", count, err)
+		}
+		setUpUsers(t, client(t, url))
+		anonymous.says("user name is empty")
+		anonymous.ends()
 
-	root := userClient(t, "root", url)
-	conn := raw(t, url)
-	one := watchRangeJSON("a/", "a0")
-	watch := func(what string) *posted {
-		p := postStream(t, nil, url+watchPath, login(t, conn, "alice"), what)
-		p.says(`"created":true`)
-		return p
-	}
-	right := func(change func(context.Context, string, string, string) error) {
-		t.Helper()
-		if err := change(within(t), "a", "a/", "a0"); err != nil {
+		root := userClient(t, "root", url)
+		conn := raw(t, url)
+		one := watchRangeJSON("a/", "a0")
+		watch := func(what string) *posted {
+			p := postStream(t, nil, url+watchPath, login(t, conn, "alice"), what)
+			p.says(`"created":true`)
+			return p
+		}
+		right := func(change func(context.Context, string, string, string) error) {
+			t.Helper()
+			if err := change(within(t), "a", "a/", "a0"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		revoke := func(ctx context.Context, role, key, end string) error {
+			return second(root.RoleRevokePermission(ctx, role, key, end))
+		}
+		grant := func(ctx context.Context, role, key, end string) error {
+			return second(root.RoleGrantPermission(ctx, role, key, end, clientv3.PermissionType(clientv3.PermRead)))
+		}
+
+		revoked, both := watch(one), watch(one+watchRangeJSON("shared", ""))
+		both.says(`"created":true`)
+		right(revoke)
+		revoked.says("permission denied")
+		revoked.ends()
+		both.says("permission denied") // and goes on with the other watch
+		refused := postStream(t, nil, url+watchPath, login(t, conn, "alice"), one)
+		refused.says("permission denied")
+		refused.ends()
+		right(grant)
+
+		changed := watch(one)
+		putThrough(t, root, "shared", "v")
+		both.says(`"events"`)
+		if _, err := root.UserChangePassword(within(t), "alice", "alice"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	revoke := func(ctx context.Context, role, key, end string) error {
-		return second(root.RoleRevokePermission(ctx, role, key, end))
-	}
-	grant := func(ctx context.Context, role, key, end string) error {
-		return second(root.RoleGrantPermission(ctx, role, key, end, clientv3.PermissionType(clientv3.PermRead)))
-	}
-
-	revoked, both := watch(one), watch(one+watchRangeJSON("shared", ""))
-	both.says(`"created":true`)
-	right(revoke)
-	revoked.says("permission denied")
-	revoked.ends()
-	both.says("permission denied") // and goes on with the other watch
-	refused := postStream(t, nil, url+watchPath, login(t, conn, "alice"), one)
-	refused.says("permission denied")
-	refused.ends()
-	right(grant)
-
-	changed := watch(one)
-	putThrough(t, root, "shared", "v")
-	both.says(`"events"`)
-	if _, err := root.UserChangePassword(within(t), "alice", "alice"); err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range []*posted{changed, both} {
-		p.says("invalid auth token")
-		p.ends()
-	}
+		for _, p := range []*posted{changed, both} {
+			p.says("invalid auth token")
+			p.ends()
+		}
+	})
 }
 
 // A change of rights that leaves a user what a watch shows ends nothing.
 func TestGateway_watchKeepsItsRight(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	url := c.Members[0].ClientURL
-	setUpUsers(t, client(t, url))
-	root := userClient(t, "root", url)
-	p := postStream(t, nil, url+watchPath, login(t, raw(t, url), "alice"), watchRangeJSON("a/", "a0"))
-	p.says(`"created":true`)
-	ctx, read := within(t), clientv3.PermissionType(clientv3.PermRead)
-	for i, change := range []func() error{
-		func() error { return second(root.RoleGrantPermission(ctx, "a", "a/", "a0", read)) }, // less than before
-		func() error { return second(root.RoleAdd(ctx, "b")) },
-		func() error { return second(root.RoleGrantPermission(ctx, "b", "a/", "a/m", read)) },
-		func() error { return second(root.RoleGrantPermission(ctx, "b", "a/m", "b", read)) },
-		func() error { return second(root.UserGrantRole(ctx, "alice", "b")) },
-		func() error { return second(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
-		func() error { return second(root.UserRevokeRole(ctx, "alice", "a")) },
-		func() error { return second(root.RoleDelete(ctx, "a")) },
-		func() error { return second(root.UserChangePassword(ctx, "poor", "other")) },
-	} {
-		if err := change(); err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		url := c.Members[0].ClientURL
+		setUpUsers(t, client(t, url))
+		root := userClient(t, "root", url)
+		p := postStream(t, nil, url+watchPath, login(t, raw(t, url), "alice"), watchRangeJSON("a/", "a0"))
+		p.says(`"created":true`)
+		ctx, read := within(t), clientv3.PermissionType(clientv3.PermRead)
+		for i, change := range []func() error{
+			func() error { return second(root.RoleGrantPermission(ctx, "a", "a/", "a0", read)) }, // less than before
+			func() error { return second(root.RoleAdd(ctx, "b")) },
+			func() error { return second(root.RoleGrantPermission(ctx, "b", "a/", "a/m", read)) },
+			func() error { return second(root.RoleGrantPermission(ctx, "b", "a/m", "b", read)) },
+			func() error { return second(root.UserGrantRole(ctx, "alice", "b")) },
+			func() error { return second(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
+			func() error { return second(root.UserRevokeRole(ctx, "alice", "a")) },
+			func() error { return second(root.RoleDelete(ctx, "a")) },
+			func() error { return second(root.UserChangePassword(ctx, "poor", "other")) },
+		} {
+			if err := change(); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := root.Put(ctx, "a/x", fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+			p.says(`"events"`)
 		}
-		if _, err := root.Put(ctx, "a/x", fmt.Sprint(i)); err != nil {
-			t.Fatal(err)
-		}
-		p.says(`"events"`)
-	}
+	})
 }
 
 // A client's certificate still counts when authentication is enabled: watches of a user who has
 // the right go on, over JSON and gRPC.
 func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	url := c.Members[0].ClientURL
-	admin := secureClient(t, c, "whoever")
-	watches := map[string]*posted{}
-	for _, user := range []string{"alice", "poor", "stranger"} {
-		watches[user] = postStream(t, c.ClientTLS(user), url+watchPath, "", watchRangeJSON("a/", "a0"))
-		watches[user].says(`"created":true`)
-	}
-	ctx, cancel := context.WithCancel(within(t))
-	defer cancel()
-	overGRPC := secureClient(t, c, "alice").Watch(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
-	if r := <-overGRPC; !r.Created {
-		t.Fatal(r)
-	}
-	putThrough(t, admin, "a/lead/1", "old")
-	watches["alice"].says(`"events"`)
-	watches["poor"].says(`"events"`)
-	watches["stranger"].says(`"events"`)
-	<-overGRPC
-	observed := postStream(t, c.ClientTLS("alice"), url+"/v3/election/observe", "", `{"name":"YS9sZWFk"}`) // a/lead
-	observed.says(`"value":"b2xk"`)
-	setUpUsers(t, admin)
-	for _, user := range []string{"poor", "stranger"} {
-		watches[user].says("permission denied")
-		watches[user].ends()
-	}
-	if _, err := secureClient(t, c, "root").Put(within(t), "a/lead/1", "new"); err != nil {
-		t.Fatal(err)
-	}
-	watches["alice"].says(`"events"`)
-	if r := <-overGRPC; r.Err() != nil || len(r.Events) != 1 {
-		t.Errorf("over gRPC: %v, %v", r, r.Err())
-	}
-	observed.says(`"value":"bmV3"`)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		url := c.Members[0].ClientURL
+		admin := secureClient(t, c, "whoever")
+		watches := map[string]*posted{}
+		for _, user := range []string{"alice", "poor", "stranger"} {
+			watches[user] = postStream(t, c.ClientTLS(user), url+watchPath, "", watchRangeJSON("a/", "a0"))
+			watches[user].says(`"created":true`)
+		}
+		ctx, cancel := context.WithCancel(within(t))
+		defer cancel()
+		overGRPC := secureClient(t, c, "alice").Watch(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
+		if r := <-overGRPC; !r.Created {
+			t.Fatal(r)
+		}
+		putThrough(t, admin, "a/lead/1", "old")
+		watches["alice"].says(`"events"`)
+		watches["poor"].says(`"events"`)
+		watches["stranger"].says(`"events"`)
+		<-overGRPC
+		observed := postStream(t, c.ClientTLS("alice"), url+"/v3/election/observe", "", `{"name":"YS9sZWFk"}`) // a/lead
+		observed.says(`"value":"b2xk"`)
+		setUpUsers(t, admin)
+		for _, user := range []string{"poor", "stranger"} {
+			watches[user].says("permission denied")
+			watches[user].ends()
+		}
+		if _, err := secureClient(t, c, "root").Put(within(t), "a/lead/1", "new"); err != nil {
+			t.Fatal(err)
+		}
+		watches["alice"].says(`"events"`)
+		if r := <-overGRPC; r.Err() != nil || len(r.Events) != 1 {
+			t.Errorf("over gRPC: %v, %v", r, r.Err())
+		}
+		observed.says(`"value":"bmV3"`)
+	})
 }
 
 // Over gRPC and WebSockets a client can ask for another watch: the stream goes on
 // without any, as in etcd.
 func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	url := c.Members[0].ClientURL
-	ctx := within(t)
-	setUpUsers(t, client(t, url))
-	conn := raw(t, url)
-	token := login(t, conn, "alice")
-	stream, err := pb.NewWatchClient(conn).Watch(bearing(ctx, token))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ask := func(key string) (string, error) {
-		err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}})
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		url := c.Members[0].ClientURL
+		ctx := within(t)
+		setUpUsers(t, client(t, url))
+		conn := raw(t, url)
+		token := login(t, conn, "alice")
+		stream, err := pb.NewWatchClient(conn).Watch(bearing(ctx, token))
 		if err != nil {
-			return "", err
-		}
-		r, err := stream.Recv()
-		return r.GetCancelReason(), err
-	}
-	if why, err := ask("b"); err != nil || !strings.Contains(why, "permission denied") {
-		t.Fatal(why, err)
-	}
-	if why, err := ask("a/"); err != nil || why != "" {
-		t.Errorf("the second watch over gRPC: %q, %v", why, err)
-	}
-
-	socket, _, err := websocket.Dial(ctx, url+watchPath, &websocket.DialOptions{Subprotocols: []string{"Bearer", token}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = socket.CloseNow() }()
-	for _, talk := range [][2]string{{watchRangeJSON("b", ""), "permission denied"}, {watchRangeJSON("a/", "a0"), `"created":true`}} {
-		if err := socket.Write(ctx, websocket.MessageText, []byte(talk[0])); err != nil {
 			t.Fatal(err)
 		}
-		if _, answer, err := socket.Read(ctx); err != nil || !strings.Contains(string(answer), talk[1]) {
-			t.Errorf("over a WebSocket: %s, %v", answer, err)
+		ask := func(key string) (string, error) {
+			err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}})
+			if err != nil {
+				return "", err
+			}
+			r, err := stream.Recv()
+			return r.GetCancelReason(), err
 		}
-	}
+		if why, err := ask("b"); err != nil || !strings.Contains(why, "permission denied") {
+			t.Fatal(why, err)
+		}
+		if why, err := ask("a/"); err != nil || why != "" {
+			t.Errorf("the second watch over gRPC: %q, %v", why, err)
+		}
 
-	// A gRPC client that has nothing more to ask is not sent away either.
-	quiet, cancel := context.WithCancel(bearing(ctx, token))
-	if stream, err = pb.NewWatchClient(conn).Watch(quiet); err != nil {
-		t.Fatal(err)
-	}
-	if why, err := ask("b"); err != nil || !strings.Contains(why, "permission denied") {
-		t.Fatal(why, err)
-	}
-	if err := stream.CloseSend(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- second(stream.Recv()) }()
-	if _, err := userClient(t, "root", url).Put(ctx, "b", "v"); err != nil { // which wakes all streams
-		t.Fatal(err)
-	}
-	select {
-	case err := <-ended:
-		t.Errorf("the stream has ended: %v", err)
-	case <-time.After(200 * time.Millisecond): // what must not happen has no condition to wait for
-	}
-	cancel()
-	if err := <-ended; errors.Is(err, io.EOF) {
-		t.Error("the stream had ended")
-	}
+		socket, _, err := websocket.Dial(ctx, url+watchPath, &websocket.DialOptions{HTTPClient: testcluster.HTTPClient(t, nil), Subprotocols: []string{"Bearer", token}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = socket.CloseNow() }()
+		for _, talk := range [][2]string{{watchRangeJSON("b", ""), "permission denied"}, {watchRangeJSON("a/", "a0"), `"created":true`}} {
+			if err := socket.Write(ctx, websocket.MessageText, []byte(talk[0])); err != nil {
+				t.Fatal(err)
+			}
+			if _, answer, err := socket.Read(ctx); err != nil || !strings.Contains(string(answer), talk[1]) {
+				t.Errorf("over a WebSocket: %s, %v", answer, err)
+			}
+		}
+
+		// A gRPC client that has nothing more to ask is not sent away either.
+		quiet, cancel := context.WithCancel(bearing(ctx, token))
+		if stream, err = pb.NewWatchClient(conn).Watch(quiet); err != nil {
+			t.Fatal(err)
+		}
+		if why, err := ask("b"); err != nil || !strings.Contains(why, "permission denied") {
+			t.Fatal(why, err)
+		}
+		if err := stream.CloseSend(); err != nil {
+			t.Fatal(err)
+		}
+		ended := make(chan error, 1)
+		go func() { ended <- second(stream.Recv()) }()
+		if _, err := userClient(t, "root", url).Put(ctx, "b", "v"); err != nil { // which wakes all streams
+			t.Fatal(err)
+		}
+		select {
+		case err := <-ended:
+			t.Errorf("the stream has ended: %v", err)
+		case <-time.After(200 * time.Millisecond): // what must not happen has no condition to wait for
+		}
+		cancel()
+		if err := <-ended; errors.Is(err, io.EOF) {
+			t.Error("the stream had ended")
+		}
+	})
 }
 
 // A client that speaks only HTTP/2 is known by its certificate like any other.
 func TestGateway_certificateOverOnlyHTTP2(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	setUpUsers(t, secureClient(t, c, "whoever"))
-	for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden} {
-		var only http.Protocols
-		only.SetHTTP2(true)
-		transport := &http.Transport{TLSClientConfig: c.ClientTLS(user), Protocols: &only}
-		resp, err := (&http.Client{Transport: transport}).Post(c.Members[0].ClientURL+rangePath, "application/json", strings.NewReader(getA))
-		if err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		setUpUsers(t, secureClient(t, c, "whoever"))
+		for user, want := range map[string]int{"alice": http.StatusOK, "poor": http.StatusForbidden} {
+			var only http.Protocols
+			only.SetHTTP2(true)
+			transport := &http.Transport{DialContext: testcluster.Dialer(t), TLSClientConfig: c.ClientTLS(user), Protocols: &only}
+			resp, err := (&http.Client{Transport: transport}).Post(c.Members[0].ClientURL+rangePath, "application/json", strings.NewReader(getA))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != want || resp.ProtoMajor != 2 {
+				t.Errorf("%s: %s %s, %v", user, resp.Proto, resp.Status, err)
+			}
+			_ = resp.Body.Close()
+			transport.CloseIdleConnections()
 		}
-		if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != want || resp.ProtoMajor != 2 {
-			t.Errorf("%s: %s %s, %v", user, resp.Proto, resp.Status, err)
-		}
-		_ = resp.Body.Close()
-		transport.CloseIdleConnections()
-	}
+	})
 }

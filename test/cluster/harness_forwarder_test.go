@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // forwarder passes TCP connections on to another address. Its settings apply to new connections.
@@ -19,10 +21,8 @@ type forwarder struct {
 // forward starts a forwarder that runs until the test ends.
 func forward(t *testing.T, listen, target string) *forwarder {
 	t.Helper()
-	ln, err := net.Listen("tcp", listen)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := testcluster.Listen(t, listen)
+	dial := testcluster.Dialer(t)
 	f := &forwarder{Listener: ln}
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
@@ -36,7 +36,7 @@ func forward(t *testing.T, listen, target string) *forwarder {
 				_ = from.Close()
 				continue
 			}
-			to, err := new(net.Dialer).DialContext(ctx, "tcp", target)
+			to, err := dial(ctx, "tcp", target)
 			if err != nil {
 				_ = from.Close()
 				continue

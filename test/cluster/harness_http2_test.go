@@ -13,6 +13,8 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // firstRoom is how many bytes of data a server takes before it says that it
@@ -23,7 +25,7 @@ const firstRoom = 65535
 // would: it lets the server send nothing but headers, and does not read them.
 type rawConn struct {
 	t    *testing.T
-	conn *net.TCPConn
+	conn net.Conn
 	fr   *http2.Framer
 	next uint32
 	room map[uint32]int // that the server has left, by stream; 0: of all
@@ -35,7 +37,7 @@ func dialRaw(t *testing.T, endpoint string) *rawConn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := net.Dial("tcp", u.Host)
+	conn, err := testcluster.Dial(t, u.Host)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +45,7 @@ func dialRaw(t *testing.T, endpoint string) *rawConn {
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
 		t.Fatal(err)
 	}
-	c := &rawConn{t: t, conn: conn.(*net.TCPConn), fr: http2.NewFramer(conn, conn), next: 1, room: map[uint32]int{0: firstRoom}}
+	c := &rawConn{t: t, conn: conn, fr: http2.NewFramer(conn, conn), next: 1, room: map[uint32]int{0: firstRoom}}
 	if err := c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0}); err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +153,7 @@ func (c *rawConn) flood(stream uint32, msg proto.Message, n int) (sent int) {
 // with what was sent to it unread.
 func (c *rawConn) reset() {
 	c.t.Helper()
-	if err := c.conn.SetLinger(0); err != nil {
+	if err := c.conn.(*net.TCPConn).SetLinger(0); err != nil {
 		c.t.Fatal(err)
 	}
 	c.conn.Close()

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // system is a running cluster of three members, of conclave or of etcd. Both send watches
@@ -180,6 +181,7 @@ func (k *kube) events(ch clientv3.WatchChan, n int) (all []*clientv3.Event) {
 
 // A secure cluster of three behaves as kube-apiserver expects.
 func TestKube_contract(t *testing.T) {
+	testcluster.RealTime(t, "covers the API end to end on real sockets")
 	testkit.SkipIfShort(t, "makes thousands of writes in a row")
 	t.Parallel()
 	kubeContract(t, startInProcess(t))

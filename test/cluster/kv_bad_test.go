@@ -185,49 +185,51 @@ func contents(t *testing.T, kv pb.KVClient) string {
 
 // Every invalid request gets exactly etcd's code and text, and changes nothing.
 func TestKV_refusals(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	kv := pb.NewKVClient(client(t, c.Endpoints()...).ActiveConnection())
-	prepare(t, kv)
-	before := contents(t, kv)
-	for _, r := range refusals() {
-		_, err := sendKV(within(t), kv, r.req)
-		if s := status.Convert(err); s.Code() != r.code || s.Message() != r.text {
-			t.Errorf("%s: %v %q, want %v %q", r.name, s.Code(), s.Message(), r.code, r.text)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		kv := pb.NewKVClient(client(t, c.Endpoints()...).ActiveConnection())
+		prepare(t, kv)
+		before := contents(t, kv)
+		for _, r := range refusals() {
+			_, err := sendKV(within(t), kv, r.req)
+			if s := status.Convert(err); s.Code() != r.code || s.Message() != r.text {
+				t.Errorf("%s: %v %q, want %v %q", r.name, s.Code(), s.Message(), r.code, r.text)
+			}
+			if now := contents(t, kv); now != before {
+				t.Fatalf("%s changed %s to %s", r.name, before, now)
+			}
 		}
-		if now := contents(t, kv); now != before {
-			t.Fatalf("%s changed %s to %s", r.name, before, now)
-		}
-	}
+	})
 }
 
 // Requests exactly at the limits are accepted.
 func TestKV_limitsAreInclusive(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.MaxTxnOps = 200 }})
-	kv := pb.NewKVClient(client(t, c.Endpoints()...).ActiveConnection())
-	for name, req := range map[string]proto.Message{
-		"--max-txn-ops":        then(puts(200)...),
-		"nested":               then(append(puts(197), nested(putKeyOp("x"), putKeyOp("y")))...),
-		"deep":                 then(deep(199)),
-		"largest":              &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1572864-8)},
-		"unknown compare":      &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k"), Result: 9, Target: 9}}, Success: puts(1)},
-		"overlapping deletes":  then(del("a", "c"), del("b", "\x00")),
-		"either of two":        then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: puts(1), Failure: puts(1)}}}),
-		"backward range":       &pb.RangeRequest{Key: []byte("z"), RangeEnd: []byte("a")},
-		"deletion of nothing":  &pb.DeleteRangeRequest{Key: []byte("z"), RangeEnd: []byte("a")},
-		"revision below zero":  &pb.RangeRequest{Key: []byte("k"), Revision: -1, Limit: -1},
-		"huge limit":           &pb.RangeRequest{Key: []byte("k"), Limit: 1<<63 - 1},
-		"transaction of none":  &pb.TxnRequest{},
-		"a nested one of none": then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{}}),
-	} {
-		if _, err := sendKV(within(t), kv, req); err != nil {
-			t.Errorf("%s: %v", name, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.MaxTxnOps = 200 }})
+		kv := pb.NewKVClient(client(t, c.Endpoints()...).ActiveConnection())
+		for name, req := range map[string]proto.Message{
+			"--max-txn-ops":        then(puts(200)...),
+			"nested":               then(append(puts(197), nested(putKeyOp("x"), putKeyOp("y")))...),
+			"deep":                 then(deep(199)),
+			"largest":              &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1572864-8)},
+			"unknown compare":      &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k"), Result: 9, Target: 9}}, Success: puts(1)},
+			"overlapping deletes":  then(del("a", "c"), del("b", "\x00")),
+			"either of two":        then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: puts(1), Failure: puts(1)}}}),
+			"backward range":       &pb.RangeRequest{Key: []byte("z"), RangeEnd: []byte("a")},
+			"deletion of nothing":  &pb.DeleteRangeRequest{Key: []byte("z"), RangeEnd: []byte("a")},
+			"revision below zero":  &pb.RangeRequest{Key: []byte("k"), Revision: -1, Limit: -1},
+			"huge limit":           &pb.RangeRequest{Key: []byte("k"), Limit: 1<<63 - 1},
+			"transaction of none":  &pb.TxnRequest{},
+			"a nested one of none": then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{}}),
+		} {
+			if _, err := sendKV(within(t), kv, req); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-	}
-	if _, err := kv.Txn(within(t), then(puts(201)...)); status.Convert(err).Message() != tooMany {
-		t.Errorf("one more than --max-txn-ops: %v", err)
-	}
+		if _, err := kv.Txn(within(t), then(puts(201)...)); status.Convert(err).Message() != tooMany {
+			t.Errorf("one more than --max-txn-ops: %v", err)
+		}
+	})
 }
 
 // rawCodec sends bytes as they are, under the name of protobuf.
@@ -244,44 +246,45 @@ var _ encoding.Codec = rawCodec{}
 
 // Bytes that are no request are refused, and the member goes on.
 func TestKV_malformedRequests(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	cl := client(t, c.Endpoints()...)
-	conn, kv := cl.ActiveConnection(), pb.NewKVClient(cl.ActiveConnection())
-	prepare(t, kv)
-	before := contents(t, kv)
-	circle := []byte{} // a transaction in itself until it is as long as may be
-	for len(circle) < 1<<20 {
-		inner := append(appendLen([]byte{0x22}, len(circle)), circle...) // RequestOp.request_txn
-		circle = append(appendLen([]byte{0x12}, len(inner)), inner...)   // TxnRequest.success
-		if len(circle) > 50_000 {
-			break
-		}
-	}
-	for name, body := range map[string][]byte{
-		"cut length":     {0x0a, 0x05, 'k'},
-		"cut varint":     {0x18, 0xff},
-		"long varint":    bytes.Repeat([]byte{0xff}, 20),
-		"wrong wire":     {0x0f, 0x01},
-		"huge length":    {0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f},
-		"field zero":     {0x02, 0x00},
-		"end of a group": {0x0c},
-		"nested forever": circle,
-	} {
-		for _, method := range []string{pb.KV_Range_FullMethodName, pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName, pb.KV_Txn_FullMethodName, pb.KV_Compact_FullMethodName} {
-			var answer []byte
-			err := conn.Invoke(within(t), method, body, &answer, grpc.ForceCodec(rawCodec{}))
-			if err == nil || strings.Contains(err.Error(), "panic") {
-				t.Errorf("%s to %s: %v, %d bytes", name, method, err, len(answer))
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		cl := client(t, c.Endpoints()...)
+		conn, kv := cl.ActiveConnection(), pb.NewKVClient(cl.ActiveConnection())
+		prepare(t, kv)
+		before := contents(t, kv)
+		circle := []byte{} // a transaction in itself until it is as long as may be
+		for len(circle) < 1<<20 {
+			inner := append(appendLen([]byte{0x22}, len(circle)), circle...) // RequestOp.request_txn
+			circle = append(appendLen([]byte{0x12}, len(inner)), inner...)   // TxnRequest.success
+			if len(circle) > 50_000 {
+				break
 			}
 		}
-	}
-	if now := contents(t, kv); now != before {
-		t.Errorf("%s became %s", before, now)
-	}
-	if _, err := cl.Put(within(t), "after", "v"); err != nil {
-		t.Error(err)
-	}
+		for name, body := range map[string][]byte{
+			"cut length":     {0x0a, 0x05, 'k'},
+			"cut varint":     {0x18, 0xff},
+			"long varint":    bytes.Repeat([]byte{0xff}, 20),
+			"wrong wire":     {0x0f, 0x01},
+			"huge length":    {0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f},
+			"field zero":     {0x02, 0x00},
+			"end of a group": {0x0c},
+			"nested forever": circle,
+		} {
+			for _, method := range []string{pb.KV_Range_FullMethodName, pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName, pb.KV_Txn_FullMethodName, pb.KV_Compact_FullMethodName} {
+				var answer []byte
+				err := conn.Invoke(within(t), method, body, &answer, grpc.ForceCodec(rawCodec{}))
+				if err == nil || strings.Contains(err.Error(), "panic") {
+					t.Errorf("%s to %s: %v, %d bytes", name, method, err, len(answer))
+				}
+			}
+		}
+		if now := contents(t, kv); now != before {
+			t.Errorf("%s became %s", before, now)
+		}
+		if _, err := cl.Put(within(t), "after", "v"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func appendLen(b []byte, n int) []byte {

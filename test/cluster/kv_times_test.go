@@ -16,52 +16,53 @@ import (
 
 // All members report the same times, whether they led, followed, or caught up after a restart.
 func TestTimes_sameAfterLeaderChange(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	lookup := func(m *testcluster.Member, r *conclavepb.LookupRequest) (*conclavepb.LookupResponse, error) {
-		return conclavepb.NewTimelineClient(client(t, m.ClientURL).ActiveConnection()).Lookup(within(t), r)
-	}
-	leader := c.Members[c.AwaitLeader()]
-	other := c.Members[(leader.Index+1)%3]
-	testkit.Until(t, "times are recorded", func() bool {
-		r, err := lookup(other, &conclavepb.LookupRequest{})
-		return err == nil && r.GetEarliestTime() != 0
-	})
-	var revisions, from, to []int64
-	write := func() {
-		from = append(from, time.Now().Unix())
-		r, err := client(t, other.ClientURL).Put(within(t), "k", "v")
-		if err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		lookup := func(m *testcluster.Member, r *conclavepb.LookupRequest) (*conclavepb.LookupResponse, error) {
+			return conclavepb.NewTimelineClient(client(t, m.ClientURL).ActiveConnection()).Lookup(within(t), r)
 		}
-		revisions, to = append(revisions, r.Header.Revision), append(to, time.Now().Unix())
-	}
-	write()
-	leader.Stop()
-	c.AwaitLeader()
-	testkit.Until(t, "the next second", func() bool { return time.Now().Unix() > to[0] })
-	write()
-	launchAll(leader)
+		leader := c.Members[c.AwaitLeader()]
+		other := c.Members[(leader.Index+1)%3]
+		testkit.Until(t, "times are recorded", func() bool {
+			r, err := lookup(other, &conclavepb.LookupRequest{})
+			return err == nil && r.GetEarliestTime() != 0
+		})
+		var revisions, from, to []int64
+		write := func() {
+			from = append(from, time.Now().Unix())
+			r, err := client(t, other.ClientURL).Put(within(t), "k", "v")
+			if err != nil {
+				t.Fatal(err)
+			}
+			revisions, to = append(revisions, r.Header.Revision), append(to, time.Now().Unix())
+		}
+		write()
+		leader.Stop()
+		c.AwaitLeader()
+		testkit.Until(t, "the next second", func() bool { return time.Now().Unix() > to[0] })
+		write()
+		launchAll(leader)
 
-	var first []int64
-	for _, m := range c.Members {
-		r, err := lookup(m, &conclavepb.LookupRequest{Time: to[0], Revisions: revisions})
-		if err != nil {
-			t.Fatal(err)
+		var first []int64
+		for _, m := range c.Members {
+			r, err := lookup(m, &conclavepb.LookupRequest{Time: to[0], Revisions: revisions})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if first == nil {
+				first = r.GetTimes()
+			}
+			if !slices.Equal(r.GetTimes(), first) || r.GetRevision() != revisions[0] {
+				t.Errorf("%s: %v, want revision %d and the times %v", m.Name, r, revisions[0], first)
+			}
 		}
-		if first == nil {
-			first = r.GetTimes()
+		for i, second := range first {
+			if second < from[i] || second > to[i] {
+				t.Errorf("revision %d has the time %d, want %d to %d", revisions[i], second, from[i], to[i])
+			}
 		}
-		if !slices.Equal(r.GetTimes(), first) || r.GetRevision() != revisions[0] {
-			t.Errorf("%s: %v, want revision %d and the times %v", m.Name, r, revisions[0], first)
+		if _, err := lookup(other, &conclavepb.LookupRequest{Revisions: make([]int64, timeline.MaxRevisions+1)}); status.Code(err) != codes.InvalidArgument {
+			t.Errorf("too many revisions: %v", err)
 		}
-	}
-	for i, second := range first {
-		if second < from[i] || second > to[i] {
-			t.Errorf("revision %d has the time %d, want %d to %d", revisions[i], second, from[i], to[i])
-		}
-	}
-	if _, err := lookup(other, &conclavepb.LookupRequest{Revisions: make([]int64, timeline.MaxRevisions+1)}); status.Code(err) != codes.InvalidArgument {
-		t.Errorf("too many revisions: %v", err)
-	}
+	})
 }

@@ -41,6 +41,7 @@ func fillHeavy(t *testing.T, c *clientv3.Client, n int) {
 // other clients' puts go on. The timeout is long because three members in one process, on few
 // busy processors, starve each other.
 func TestCluster_heavyRequests(t *testing.T) {
+	testcluster.RealTime(t, "checks that computation causes no election, and fake time stands still during computation")
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "writes many records on each member")
 	heavyKeys := *heavyBatches * 64 * 64

@@ -72,6 +72,7 @@ func withLongAnswers(t *testing.T) (m *testcluster.Member, cli *clientv3.Client,
 // A long answer counts towards the limit until its client has received it or has gone. A client
 // that does not read one does not delay short answers.
 func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
+	testcluster.RealTime(t, "fills real sockets")
 	m, cli, counted := withLongAnswers(t)
 	readAll := func() {
 		t.Helper()
@@ -129,6 +130,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 // A long answer to a JSON client counts towards the limit until the client has received it or
 // has gone.
 func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
+	testcluster.RealTime(t, "fills real sockets")
 	testkit.SkipIfShort(t, "makes two answers of many MiB of JSON")
 	m, _, counted := withLongAnswers(t)
 	all := func() *http.Response {

@@ -55,136 +55,139 @@ func beyond(t *testing.T, c *clientv3.Client) (refused error) {
 
 // A limit holds on every member, for its user alone, and also after a restart.
 func TestLimits_onACluster(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	setUpBoss(t, client(t, c.Members[0].ClientURL))
-	root := userClient(t, "root", c.Endpoints()...)
-	for _, do := range []func() error{
-		func() error { _, err := root.UserAdd(within(t), "ci", "ci"); return err },
-		func() error { _, err := root.UserGrantRole(within(t), "ci", "root"); return err },
-	} {
-		if err := do(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	shares := conclavepb.NewSharesClient(root.ActiveConnection())
-	testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
-		_, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
-		if err != nil && !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
-			t.Fatal(err)
-		}
-		return err == nil
-	})
-	check := func(m *testcluster.Member) {
-		t.Helper()
-		err := beyond(t, userClient(t, "ci", m.ClientURL))
-		const want = `etcdserver: too many requests: user "ci" may have 1 writes a second on each member`
-		if !strings.Contains(err.Error(), want) || status.Code(err) != codes.ResourceExhausted {
-			t.Errorf("%s refused with %s %v", m.Name, status.Code(err), err)
-		}
-		boss := userClient(t, "boss", m.ClientURL)
-		for range 20 {
-			if _, err := boss.Put(within(t), "k", "v"); err != nil {
-				t.Errorf("%s: a put of another user: %v", m.Name, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		setUpBoss(t, client(t, c.Members[0].ClientURL))
+		root := userClient(t, "root", c.Endpoints()...)
+		for _, do := range []func() error{
+			func() error { _, err := root.UserAdd(within(t), "ci", "ci"); return err },
+			func() error { _, err := root.UserGrantRole(within(t), "ci", "root"); return err },
+		} {
+			if err := do(); err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
-	for _, m := range c.Members {
-		check(m)
-	}
-	c.Members[2].Stop()
-	launchAll(c.Members[2])
-	check(c.Members[2])
+		shares := conclavepb.NewSharesClient(root.ActiveConnection())
+		testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
+			_, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
+			if err != nil && !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
+				t.Fatal(err)
+			}
+			return err == nil
+		})
+		check := func(m *testcluster.Member) {
+			t.Helper()
+			err := beyond(t, userClient(t, "ci", m.ClientURL))
+			const want = `etcdserver: too many requests: user "ci" may have 1 writes a second on each member`
+			if !strings.Contains(err.Error(), want) || status.Code(err) != codes.ResourceExhausted {
+				t.Errorf("%s refused with %s %v", m.Name, status.Code(err), err)
+			}
+			boss := userClient(t, "boss", m.ClientURL)
+			for range 20 {
+				if _, err := boss.Put(within(t), "k", "v"); err != nil {
+					t.Errorf("%s: a put of another user: %v", m.Name, err)
+				}
+			}
+		}
+		for _, m := range c.Members {
+			check(m)
+		}
+		c.Members[2].Stop()
+		launchAll(c.Members[2])
+		check(c.Members[2])
 
-	if _, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1, ReportOnly: true}); err != nil {
-		t.Fatal(err)
-	}
-	ci := userClient(t, "ci", c.Members[0].ClientURL)
-	at := conclavepb.NewSharesClient(userClient(t, "root", c.Members[0].ClientURL).ActiveConnection())
-	reporting := func() *conclavepb.LimitState {
-		r, err := at.ListLimits(within(t), &conclavepb.ListLimitsRequest{})
-		if err != nil || len(r.GetLimits()) != 1 || !r.GetLimits()[0].GetLimit().GetReportOnly() {
-			return nil
+		if _, err := shares.SetLimit(within(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1, ReportOnly: true}); err != nil {
+			t.Fatal(err)
 		}
-		return r.GetLimits()[0]
-	}
-	testkit.Until(t, "the member to have the changed limit", func() bool { return reporting() != nil })
-	testkit.Until(t, "a limit that only reports to count", func() bool {
-		if err := putAtOnce(t, ci); err != nil {
-			t.Fatalf("a limit that only reports refused: %v", err)
+		ci := userClient(t, "ci", c.Members[0].ClientURL)
+		at := conclavepb.NewSharesClient(userClient(t, "root", c.Members[0].ClientURL).ActiveConnection())
+		reporting := func() *conclavepb.LimitState {
+			r, err := at.ListLimits(within(t), &conclavepb.ListLimitsRequest{})
+			if err != nil || len(r.GetLimits()) != 1 || !r.GetLimits()[0].GetLimit().GetReportOnly() {
+				return nil
+			}
+			return r.GetLimits()[0]
 		}
-		return reporting().GetRefused() > 0
+		testkit.Until(t, "the member to have the changed limit", func() bool { return reporting() != nil })
+		testkit.Until(t, "a limit that only reports to count", func() bool {
+			if err := putAtOnce(t, ci); err != nil {
+				t.Fatalf("a limit that only reports refused: %v", err)
+			}
+			return reporting().GetRefused() > 0
+		})
+		if _, err := shares.RemoveLimit(within(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := shares.RemoveLimit(within(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); status.Code(err) != codes.NotFound {
+			t.Errorf("removing it again: %v", err)
+		}
+		if _, err := conclavepb.NewSharesClient(ci.ActiveConnection()).Usage(within(t), &conclavepb.UsageRequest{}); err != nil {
+			t.Error(err)
+		}
 	})
-	if _, err := shares.RemoveLimit(within(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := shares.RemoveLimit(within(t), &conclavepb.RemoveLimitRequest{Subject: limitOf("ci")}); status.Code(err) != codes.NotFound {
-		t.Errorf("removing it again: %v", err)
-	}
-	if _, err := conclavepb.NewSharesClient(ci.ActiveConnection()).Usage(within(t), &conclavepb.UsageRequest{}); err != nil {
-		t.Error(err)
-	}
 }
 
 // A member says who used it, and for what.
 func TestUsage_ofAMember(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	alice, bob := secureClient(t, c, "alice"), secureClient(t, c, "bob")
-	for n := range 10 {
-		putThrough(t, alice, fmt.Sprint("/jobs/a/", n), "12345")
-	}
-	if _, err := bob.Get(within(t), "/jobs/a/", clientv3.WithPrefix()); err != nil {
-		t.Fatal(err)
-	}
-	var seen atomic.Int64
-	ctx, cancel := context.WithCancel(within(t))
-	defer cancel()
-	for r := range bob.Watch(ctx, "/jobs/", clientv3.WithPrefix(), clientv3.WithRev(1)) {
-		if seen.Add(int64(len(r.Events))) >= 10 {
-			break
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		alice, bob := secureClient(t, c, "alice"), secureClient(t, c, "bob")
+		for n := range 10 {
+			putThrough(t, alice, fmt.Sprint("/jobs/a/", n), "12345")
 		}
-	}
-	r, err := conclavepb.NewSharesClient(alice.ActiveConnection()).Usage(within(t), &conclavepb.UsageRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	of := func(name string) *conclavepb.Usage {
-		i := slices.IndexFunc(r.GetCallers(), func(u *conclavepb.Usage) bool { return u.GetUser() == name })
-		if i < 0 {
-			t.Fatalf("%s is not among %v", name, r.GetCallers())
+		if _, err := bob.Get(within(t), "/jobs/a/", clientv3.WithPrefix()); err != nil {
+			t.Fatal(err)
 		}
-		return r.GetCallers()[i]
-	}
-	if a := of("alice"); a.GetWrites() != 10 || a.GetBytesIn() != 10*uint64(len("/jobs/a/012345")) {
-		t.Errorf("alice, who put ten keys, is counted as %v", a)
-	}
-	if b := of("bob"); b.GetReads() != 1 || b.GetBytesOut() <= 10*uint64(len("/jobs/a/012345")) {
-		t.Errorf("bob, who read ten keys and watched them, is counted as %v", b)
-	}
-	if !slices.ContainsFunc(r.GetPrefixes(), func(u *conclavepb.Usage) bool {
-		return string(u.GetPrefix()) == "/jobs/a/" && u.GetWrites() == 10 && u.GetReads() == 1
-	}) {
-		t.Errorf("the prefixes are %v", r.GetPrefixes())
-	}
+		var seen atomic.Int64
+		ctx, cancel := context.WithCancel(within(t))
+		defer cancel()
+		for r := range bob.Watch(ctx, "/jobs/", clientv3.WithPrefix(), clientv3.WithRev(1)) {
+			if seen.Add(int64(len(r.Events))) >= 10 {
+				break
+			}
+		}
+		r, err := conclavepb.NewSharesClient(alice.ActiveConnection()).Usage(within(t), &conclavepb.UsageRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		of := func(name string) *conclavepb.Usage {
+			i := slices.IndexFunc(r.GetCallers(), func(u *conclavepb.Usage) bool { return u.GetUser() == name })
+			if i < 0 {
+				t.Fatalf("%s is not among %v", name, r.GetCallers())
+			}
+			return r.GetCallers()[i]
+		}
+		if a := of("alice"); a.GetWrites() != 10 || a.GetBytesIn() != 10*uint64(len("/jobs/a/012345")) {
+			t.Errorf("alice, who put ten keys, is counted as %v", a)
+		}
+		if b := of("bob"); b.GetReads() != 1 || b.GetBytesOut() <= 10*uint64(len("/jobs/a/012345")) {
+			t.Errorf("bob, who read ten keys and watched them, is counted as %v", b)
+		}
+		if !slices.ContainsFunc(r.GetPrefixes(), func(u *conclavepb.Usage) bool {
+			return string(u.GetPrefix()) == "/jobs/a/" && u.GetWrites() == 10 && u.GetReads() == 1
+		}) {
+			t.Errorf("the prefixes are %v", r.GetPrefixes())
+		}
+	})
 }
 
 // A restored cluster has the limits of the snapshot, as it has its users.
 func TestRestore_keepsLimits(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	cl := client(t, c.Endpoints()...)
-	limit := &conclavepb.Limit{Subject: limitOf("ci"), Reads: 7}
-	testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
-		_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(within(t), limit)
-		return err == nil
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		cl := client(t, c.Endpoints()...)
+		limit := &conclavepb.Limit{Subject: limitOf("ci"), Reads: 7}
+		testkit.Until(t, "a limit to be set, when the level of the new cluster is agreed", func() bool {
+			_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(within(t), limit)
+			return err == nil
+		})
+		file := save(t, cl)
+		restored := testcluster.New(t, 1, testcluster.Options{})
+		restore(t, restored.Members[0], file, 0)
+		launchAll(restored.Members[0])
+		r, err := conclavepb.NewSharesClient(client(t, restored.Endpoints()...).ActiveConnection()).ListLimits(within(t), &conclavepb.ListLimitsRequest{})
+		if err != nil || len(r.GetLimits()) != 1 || !proto.Equal(r.GetLimits()[0].GetLimit(), limit) {
+			t.Errorf("the restored cluster has %v, %v", r, err)
+		}
 	})
-	file := save(t, cl)
-	restored := testcluster.New(t, 1, testcluster.Options{})
-	restore(t, restored.Members[0], file, 0)
-	launchAll(restored.Members[0])
-	r, err := conclavepb.NewSharesClient(client(t, restored.Endpoints()...).ActiveConnection()).ListLimits(within(t), &conclavepb.ListLimitsRequest{})
-	if err != nil || len(r.GetLimits()) != 1 || !proto.Equal(r.GetLimits()[0].GetLimit(), limit) {
-		t.Errorf("the restored cluster has %v, %v", r, err)
-	}
 }

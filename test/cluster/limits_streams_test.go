@@ -45,6 +45,7 @@ func quiet(t *testing.T) (c *testcluster.Cluster, cl *clientv3.Client, goroutine
 // Clients that watch and never read hold bounded memory, keep nobody from
 // writing or watching, and leave nothing behind when they are gone.
 func TestWatch_clientsThatNeverRead(t *testing.T) {
+	testcluster.RealTime(t, "fills and resets real sockets")
 	c, cl, before := quiet(t)
 	const streams, watches, puts, size = 100, 20, 1000, 20 << 10
 	start := heapInUse()
@@ -107,6 +108,7 @@ func TestWatch_clientsThatNeverRead(t *testing.T) {
 // A client that renews without reading is not served beyond what fits the
 // connection, and leaves nothing behind.
 func TestLease_clientsThatNeverRead(t *testing.T) {
+	testcluster.RealTime(t, "fills and resets real sockets")
 	const clients = 20
 	c, cl, before := quiet(t)
 	lease, err := cl.Grant(within(t), 600)
@@ -145,6 +147,7 @@ func TestLease_clientsThatNeverRead(t *testing.T) {
 // A client that goes on asking and takes no answer is not read any more after a
 // while, so that answers do not pile up.
 func TestStreams_floods(t *testing.T) {
+	testcluster.RealTime(t, "fills and resets real sockets")
 	c, cl, before := quiet(t)
 	start := heapInUse()
 	for i, x := range []struct {
@@ -186,6 +189,7 @@ func TestStreams_floods(t *testing.T) {
 // An invalid request ends its stream, and an invalid frame its connection. Other clients do not
 // notice, and nothing is left behind.
 func TestStreams_garbage(t *testing.T) {
+	testcluster.RealTime(t, "resets real sockets")
 	c, cl, before := quiet(t)
 	for _, method := range []string{watchMethod, keepAliveMethod} {
 		for name, body := range map[string][]byte{
@@ -249,69 +253,71 @@ func TestStreams_garbage(t *testing.T) {
 // Ten thousand creations sent at once are all answered, in order, and so are
 // their cancellations, and ten thousand of both in turn.
 func TestWatch_bursts(t *testing.T) {
-	_, cl, before := quiet(t)
-	start := heapInUse()
-	const n = 10_000
-	ctx, cancel := context.WithCancel(within(t))
-	defer cancel()
-	stream, err := pb.NewWatchClient(cl.ActiveConnection()).Watch(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	sent := make(chan error, 1)
-	burst := func(request func(i int64) []*pb.WatchRequest) {
-		go func() {
-			for i := range int64(n) {
-				for _, r := range request(i) {
-					if err := stream.Send(r); err != nil {
-						sent <- err
-						return
-					}
-				}
-			}
-			sent <- nil
-		}()
-	}
-	expect := func(what string, i int64, created, canceled bool) {
-		t.Helper()
-		r, err := stream.Recv()
-		if err != nil || r.WatchId != i || r.Created != created || r.Canceled != canceled || r.CancelReason != "" {
-			t.Fatalf("%s %d: %v, %v", what, i, r, err)
-		}
-	}
-	done := func() {
-		t.Helper()
-		if err := <-sent; err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		_, cl, before := quiet(t)
+		start := heapInUse()
+		const n = 10_000
+		ctx, cancel := context.WithCancel(within(t))
+		defer cancel()
+		stream, err := pb.NewWatchClient(cl.ActiveConnection()).Watch(ctx)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	key := func(i int64) *pb.WatchRequest {
-		return createWatch(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "w%d", i), RangeEnd: fmt.Appendf(nil, "w%d0", i)})
-	}
-	burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(i)} })
-	for i := range int64(n) {
-		expect("creation", i, true, false)
-	}
-	done()
-	perWatch := (heapInUse() - start) / n
-	t.Logf("%d bytes of heap for each watch", perWatch)
-	if perWatch > 2048 {
-		t.Errorf("a watch takes %d bytes of heap", perWatch)
-	}
-	burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{cancelWatch(i), cancelWatch(i + 5*n)} })
-	for i := range int64(n) {
-		expect("cancellation", i, false, true)
-	}
-	done()
-	burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(n + i), cancelWatch(n + i)} })
-	for i := range int64(n) {
-		expect("creation", n+i, true, false)
-		expect("cancellation", n+i, false, true)
-	}
-	done()
-	cancel()
-	goroutinesBack(t, before)
-	if grown := heapInUse() - start; grown > 8<<20 {
-		t.Errorf("%d KiB of heap are left", grown>>10)
-	}
+		sent := make(chan error, 1)
+		burst := func(request func(i int64) []*pb.WatchRequest) {
+			go func() {
+				for i := range int64(n) {
+					for _, r := range request(i) {
+						if err := stream.Send(r); err != nil {
+							sent <- err
+							return
+						}
+					}
+				}
+				sent <- nil
+			}()
+		}
+		expect := func(what string, i int64, created, canceled bool) {
+			t.Helper()
+			r, err := stream.Recv()
+			if err != nil || r.WatchId != i || r.Created != created || r.Canceled != canceled || r.CancelReason != "" {
+				t.Fatalf("%s %d: %v, %v", what, i, r, err)
+			}
+		}
+		done := func() {
+			t.Helper()
+			if err := <-sent; err != nil {
+				t.Fatal(err)
+			}
+		}
+		key := func(i int64) *pb.WatchRequest {
+			return createWatch(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "w%d", i), RangeEnd: fmt.Appendf(nil, "w%d0", i)})
+		}
+		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(i)} })
+		for i := range int64(n) {
+			expect("creation", i, true, false)
+		}
+		done()
+		perWatch := (heapInUse() - start) / n
+		t.Logf("%d bytes of heap for each watch", perWatch)
+		if perWatch > 2048 {
+			t.Errorf("a watch takes %d bytes of heap", perWatch)
+		}
+		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{cancelWatch(i), cancelWatch(i + 5*n)} })
+		for i := range int64(n) {
+			expect("cancellation", i, false, true)
+		}
+		done()
+		burst(func(i int64) []*pb.WatchRequest { return []*pb.WatchRequest{key(n + i), cancelWatch(n + i)} })
+		for i := range int64(n) {
+			expect("creation", n+i, true, false)
+			expect("cancellation", n+i, false, true)
+		}
+		done()
+		cancel()
+		goroutinesBack(t, before)
+		if grown := heapInUse() - start; grown > 8<<20 {
+			t.Errorf("%d KiB of heap are left", grown>>10)
+		}
+	})
 }

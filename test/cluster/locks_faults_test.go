@@ -17,55 +17,56 @@ import (
 // A client that waits for a lock through a follower keeps its place while a new leader is
 // elected. An observer keeps its view.
 func TestLocks_leaderChange(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	clients := perMember(t, c)
-	lead := leaderOf(t, c, clients)
-	rest := (lead + 1) % 3
-	cl, conn := clients[rest], clients[rest].ActiveConnection()
-	locks, elections := lockpb.NewLockClient(conn), lockpb.NewElectionClient(conn)
-	lease := func() int64 {
-		granted, err := cl.Grant(within(t), 600)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		clients := perMember(t, c)
+		lead := leaderOf(t, c, clients)
+		rest := (lead + 1) % 3
+		cl, conn := clients[rest], clients[rest].ActiveConnection()
+		locks, elections := lockpb.NewLockClient(conn), lockpb.NewElectionClient(conn)
+		lease := func() int64 {
+			granted, err := cl.Grant(within(t), 600)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return int64(granted.ID)
+		}
+		first, err := locks.Lock(within(t), &lockpb.LockRequest{Name: []byte("l"), Lease: lease()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return int64(granted.ID)
-	}
-	first, err := locks.Lock(within(t), &lockpb.LockRequest{Name: []byte("l"), Lease: lease()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	observed, err := elections.Observe(within(t), &lockpb.LeaderRequest{Name: []byte("l")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(first.Key) {
-		t.Fatalf("observed %v, %v", resp, err)
-	}
-	type answer struct {
-		resp *lockpb.LockResponse
-		err  error
-	}
-	got := make(chan answer, 1)
-	second := lease()
-	ctx := within(t)
-	go func() {
-		resp, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("l"), Lease: second})
-		got <- answer{resp, err}
-	}()
-	testkit.Until(t, "two in the queue", func() bool { return countOf(ctx, cl, "l/") == 2 })
+		observed, err := elections.Observe(within(t), &lockpb.LeaderRequest{Name: []byte("l")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(first.Key) {
+			t.Fatalf("observed %v, %v", resp, err)
+		}
+		type answer struct {
+			resp *lockpb.LockResponse
+			err  error
+		}
+		got := make(chan answer, 1)
+		second := lease()
+		ctx := within(t)
+		go func() {
+			resp, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("l"), Lease: second})
+			got <- answer{resp, err}
+		}()
+		testkit.Until(t, "two in the queue", func() bool { return countOf(ctx, cl, "l/") == 2 })
 
-	c.Members[lead].Stop()
-	if _, err := locks.Unlock(within(t), &lockpb.UnlockRequest{Key: first.Key}); err != nil {
-		t.Fatal(err)
-	}
-	a := <-got
-	if want := fmt.Sprintf("l/%x", second); a.err != nil || string(a.resp.Key) != want {
-		t.Fatalf("the waiter got %v, %v, want %s", a.resp, a.err, want)
-	}
-	if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(a.resp.Key) {
-		t.Errorf("observed %v, %v", resp, err)
-	}
+		c.Members[lead].Stop()
+		if _, err := locks.Unlock(within(t), &lockpb.UnlockRequest{Key: first.Key}); err != nil {
+			t.Fatal(err)
+		}
+		a := <-got
+		if want := fmt.Sprintf("l/%x", second); a.err != nil || string(a.resp.Key) != want {
+			t.Fatalf("the waiter got %v, %v, want %s", a.resp, a.err, want)
+		}
+		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Key) != string(a.resp.Key) {
+			t.Errorf("observed %v, %v", resp, err)
+		}
+	})
 }
 
 func countOf(ctx context.Context, cl *clientv3.Client, prefix string) int64 {
@@ -94,77 +95,79 @@ func leaderOf(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client) 
 
 // An observer sees no value that is proclaimed after it has lost the right to.
 func TestLocks_observerLosesTheRight(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	setUpUsers(t, client(t, c.Members[0].ClientURL))
-	ctx := within(t)
-	root := userClient(t, "root", c.Members[0].ClientURL)
-	conn := raw(t, c.Members[0].ClientURL)
-	elections := lockpb.NewElectionClient(conn)
-	as := bearing(ctx, login(t, conn, "root"))
-	led, err := elections.Campaign(as, &lockpb.CampaignRequest{Name: []byte("a"), Value: []byte("first")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	observed, err := elections.Observe(bearing(ctx, login(t, conn, "alice")), &lockpb.LeaderRequest{Name: []byte("a")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if resp, err := observed.Recv(); err != nil || string(resp.Kv.Value) != "first" {
-		t.Fatalf("%v, %v", resp, err)
-	}
-	if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := elections.Proclaim(as, &lockpb.ProclaimRequest{Leader: led.Leader, Value: []byte("not to be seen")}); err != nil {
-		t.Fatal(err)
-	}
-	resp, err := observed.Recv()
-	if s := status.Convert(err); s.Code() != codes.PermissionDenied {
-		t.Errorf("after the loss: %v, %v", resp, err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		setUpUsers(t, client(t, c.Members[0].ClientURL))
+		ctx := within(t)
+		root := userClient(t, "root", c.Members[0].ClientURL)
+		conn := raw(t, c.Members[0].ClientURL)
+		elections := lockpb.NewElectionClient(conn)
+		as := bearing(ctx, login(t, conn, "root"))
+		led, err := elections.Campaign(as, &lockpb.CampaignRequest{Name: []byte("a"), Value: []byte("first")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		observed, err := elections.Observe(bearing(ctx, login(t, conn, "alice")), &lockpb.LeaderRequest{Name: []byte("a")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if resp, err := observed.Recv(); err != nil || string(resp.Kv.Value) != "first" {
+			t.Fatalf("%v, %v", resp, err)
+		}
+		if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := elections.Proclaim(as, &lockpb.ProclaimRequest{Leader: led.Leader, Value: []byte("not to be seen")}); err != nil {
+			t.Fatal(err)
+		}
+		resp, err := observed.Recv()
+		if s := status.Convert(err); s.Code() != codes.PermissionDenied {
+			t.Errorf("after the loss: %v, %v", resp, err)
+		}
+	})
 }
 
 // A waiter that loses the permission leaves the queue, although it may no longer delete its key.
 func TestLocks_waiterLosesThePermission(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	setUpUsers(t, client(t, c.Members[0].ClientURL))
-	ctx, conn := within(t), raw(t, c.Members[0].ClientURL)
-	root, locks := userClient(t, "root", c.Members[0].ClientURL), lockpb.NewLockClient(conn)
-	asRoot, asAlice := bearing(ctx, login(t, conn, "root")), bearing(ctx, login(t, conn, "alice"))
-	queued := func() int64 {
-		resp, err := root.Get(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		setUpUsers(t, client(t, c.Members[0].ClientURL))
+		ctx, conn := within(t), raw(t, c.Members[0].ClientURL)
+		root, locks := userClient(t, "root", c.Members[0].ClientURL), lockpb.NewLockClient(conn)
+		asRoot, asAlice := bearing(ctx, login(t, conn, "root")), bearing(ctx, login(t, conn, "alice"))
+		queued := func() int64 {
+			resp, err := root.Get(ctx, "a/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return resp.Count
+		}
+		held, err := locks.Lock(asRoot, &lockpb.LockRequest{Name: []byte("a")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return resp.Count
-	}
-	held, err := locks.Lock(asRoot, &lockpb.LockRequest{Name: []byte("a")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	lease, err := root.Grant(ctx, 600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	results := make(chan error, 2)
-	for _, id := range []int64{0, int64(lease.ID)} {
-		go func() { results <- second(locks.Lock(asAlice, &lockpb.LockRequest{Name: []byte("a"), Lease: id})) }()
-	}
-	testkit.Until(t, "two waiters", func() bool { return queued() == 3 })
-	if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := locks.Unlock(asRoot, &lockpb.UnlockRequest{Key: held.Key}); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		if err := <-results; status.Convert(err).Message() != "etcdserver: revision of auth store is old" {
-			t.Fatalf("a waiter without the permission: %v", err)
+		lease, err := root.Grant(ctx, 600)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if n := queued(); n != 0 {
-		t.Errorf("%d keys still block the lock", n)
-	}
+		results := make(chan error, 2)
+		for _, id := range []int64{0, int64(lease.ID)} {
+			go func() { results <- second(locks.Lock(asAlice, &lockpb.LockRequest{Name: []byte("a"), Lease: id})) }()
+		}
+		testkit.Until(t, "two waiters", func() bool { return queued() == 3 })
+		if _, err := root.RoleRevokePermission(ctx, "a", "a/", "a0"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := locks.Unlock(asRoot, &lockpb.UnlockRequest{Key: held.Key}); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if err := <-results; status.Convert(err).Message() != "etcdserver: revision of auth store is old" {
+				t.Fatalf("a waiter without the permission: %v", err)
+			}
+		}
+		if n := queued(); n != 0 {
+			t.Errorf("%d keys still block the lock", n)
+		}
+	})
 }

@@ -19,6 +19,7 @@ import (
 
 // The certificate of a login identifies the user of its rule, whichever field names the users of other certificates.
 func TestLogin_ignoresClientCertUser(t *testing.T) {
+	testcluster.RealTime(t, "needs an OIDC issuer")
 	t.Parallel()
 	file := func(text string) string {
 		path := filepath.Join(t.TempDir(), "file")

@@ -126,7 +126,7 @@ func (f *loginFixture) settings(c *oidclogin.Certificate) *tls.Config {
 func (f *loginFixture) rejects(when, subject string, c *oidclogin.Certificate) {
 	f.t.Helper()
 	f.catchUp()
-	if serves(f.follower, f.settings(c)) {
+	if serves(f.t, f.follower, f.settings(c)) {
 		f.t.Errorf("%s, the certificate is accepted", when)
 	}
 	if _, err := f.to.Login(within(f.t), f.token(subject)); !errors.Is(err, oidclogin.ErrRefused) {
@@ -135,6 +135,7 @@ func (f *loginFixture) rejects(when, subject string, c *oidclogin.Certificate) {
 }
 
 func TestLogins_atFollower(t *testing.T) {
+	testcluster.RealTime(t, "needs an OIDC issuer")
 	t.Parallel()
 	f := newLoginFixture(t, 3)
 	for _, check := range []func(*loginFixture){loginCreatesNoCredential, loginEndsWithItsRule, loginFollowsRotation} {
@@ -185,7 +186,7 @@ func loginEndsWithItsRule(f *loginFixture) {
 	f.ok(f.root.UserRevokeRole(ctx, "app", "root"))
 
 	f.issuer.Down.Store(true)
-	if f.catchUp(); !serves(f.follower, f.settings(got)) {
+	if f.catchUp(); !serves(f.t, f.follower, f.settings(got)) {
 		f.t.Error("while the issuer is down, a valid certificate is rejected")
 	}
 	f.issuer.Down.Store(false)
@@ -204,7 +205,7 @@ func loginEndsWithItsRule(f *loginFixture) {
 	f.ok(f.root.UserAddWithOptions(ctx, "app", "", &clientv3.UserAddOptions{NoPassword: true}))
 	f.rejects("after the user was replaced", "job", got)
 	f.set(loginRule(f.issuer, "job"))
-	if f.catchUp(); serves(f.follower, f.settings(got)) {
+	if f.catchUp(); serves(f.t, f.follower, f.settings(got)) {
 		f.t.Error("a new user and rule make an old certificate valid")
 	}
 }
@@ -230,7 +231,7 @@ func loginFollowsRotation(f *loginFixture) {
 			last = got
 			return nil
 		})
-		testkit.Until(f.t, when+", the certificate works", func() bool { return serves(f.follower, f.settings(last)) })
+		testkit.Until(f.t, when+", the certificate works", func() bool { return serves(f.t, f.follower, f.settings(last)) })
 	}
 	f.catchUp()
 	renews("without a change", false)
@@ -266,6 +267,7 @@ func loginFollowsRotation(f *loginFixture) {
 
 // The client verifies the server before it sends anything.
 func TestLogins_onlyToMembers(t *testing.T) {
+	testcluster.RealTime(t, "needs an OIDC issuer")
 	t.Parallel()
 	f := &loginFixture{t: t, issuer: testissuer.New(t), Cluster: testcluster.Start(t, 1, testcluster.Options{Secure: true})}
 	_, ca := f.Authorities()

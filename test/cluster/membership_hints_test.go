@@ -41,43 +41,45 @@ func awaitHealthyWithNote(t *testing.T, cl *clientv3.Client, text string, want b
 
 // As in a rollout behind a DNS cache, m2 and m3 cannot reach each other by name when m1 stops.
 func TestHints_keepTheQuorum(t *testing.T) {
-	t.Parallel()
-	var stale atomic.Bool
-	var c *testcluster.Cluster
-	c = testcluster.New(t, 3, testcluster.Options{Secure: true, Configure: func(from int, cfg *daemon.Config) {
-		cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			host, port, _ := net.SplitHostPort(addr)
-			involvesFirst := from == 0 || strings.HasSuffix(c.Members[0].PeerURL, addr)
-			if stale.Load() && host == "localhost" && !involvesFirst {
-				return nil, &net.OpError{Op: "dial", Err: errors.New("no route to host")}
+	testcluster.Run(t, func(t *testing.T) {
+		var stale atomic.Bool
+		var c *testcluster.Cluster
+		c = testcluster.New(t, 3, testcluster.Options{Secure: true, Configure: func(from int, cfg *daemon.Config) {
+			dial := cfg.Dial
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				host, port, _ := net.SplitHostPort(addr)
+				involvesFirst := from == 0 || strings.HasSuffix(c.Members[0].PeerURL, addr)
+				if stale.Load() && host == "localhost" && !involvesFirst {
+					return nil, &net.OpError{Op: "dial", Err: errors.New("no route to host")}
+				}
+				conn, err := dial(ctx, network, "127.0.0.1:"+port)
+				if err != nil {
+					return nil, err
+				}
+				return routedConn{conn}, nil
 			}
-			conn, err := new(net.Dialer).DialContext(ctx, network, "127.0.0.1:"+port)
-			if err != nil {
-				return nil, err
-			}
-			return routedConn{conn}, nil
+		}})
+		for _, m := range c.Members {
+			m.PeerURL = strings.Replace(m.PeerURL, "127.0.0.1", "localhost", 1)
 		}
-	}})
-	for _, m := range c.Members {
-		m.PeerURL = strings.Replace(m.PeerURL, "127.0.0.1", "localhost", 1)
-	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-	}
-	stale.Store(true)
-	c.Members[2].Stop()
-	c.Members[2].Launch()
-	c.Members[2].AwaitReady()
+		for _, m := range c.Members {
+			m.Launch()
+		}
+		for _, m := range c.Members {
+			m.AwaitReady()
+		}
+		stale.Store(true)
+		c.Members[2].Stop()
+		c.Members[2].Launch()
+		c.Members[2].AwaitReady()
 
-	cl := dialer(t, c)(c.Members[1].ClientURL)
-	awaitHealthyWithNote(t, cl, "until DNS caches expire", true)
-	c.Members[0].Stop()
-	putThrough(t, cl, "k", "v")
+		cl := dialer(t, c)(c.Members[1].ClientURL)
+		awaitHealthyWithNote(t, cl, "until DNS caches expire", true)
+		c.Members[0].Stop()
+		putThrough(t, cl, "k", "v")
 
-	stale.Store(false)
-	c.Members[0].Launch()
-	awaitHealthyWithNote(t, cl, "until DNS caches expire", false)
+		stale.Store(false)
+		c.Members[0].Launch()
+		awaitHealthyWithNote(t, cl, "until DNS caches expire", false)
+	})
 }

@@ -41,126 +41,127 @@ func writeToken(t *testing.T, client *clientv3.Client, path string, req *conclav
 // A fourth member joins by a token, without the cluster secret, starts again without the
 // token, and answers holders of others.
 func TestJoinToken_fourthMember(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "m4.token")
-	c, log := audited(t, 3, "writes", testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
-		if i == 3 {
-			cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
-			cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
-		}
-	}})
-	cl := secureClient(t, c, "root")
-	m := c.Extend()
-	until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
-	writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
-	launchAll(m)
-	own, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: c.ClientTLS("root"), DialTimeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { own.Close() })
-	putThrough(t, own, "k", "v")
-
-	// A thief of the token has nothing now.
-	thief := filepath.Join(t.TempDir(), "data")
-	token, err := pki.LoadJoinToken(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	members := token.ID()
-	if _, err := (pki.JoinRequest{Token: token}).JoinAsMember(within(t), thief); !errors.Is(err, pki.ErrJoin) {
-		t.Errorf("a second use of the token: %v", err)
-	}
-
-	m.Stop()
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
-	launchAll(m)
-	if got, err := own.Get(within(t), "k"); err != nil || got.Count != 1 {
-		t.Fatalf("after a restart: %v, %v", got, err)
-	}
-
-	// It makes itself new certificates, as those do that have the secret.
-	authority := conclavepb.NewPKIClient(own.ActiveConnection())
-	id := m.Daemon.ID()
-	valid := func() (serials []string) {
-		list, err := authority.List(within(t), &conclavepb.ListRequest{})
+	testcluster.Run(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "m4.token")
+		c, log := audited(t, 3, "writes", testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
+			if i == 3 {
+				cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
+				cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+			}
+		}})
+		cl := secureClient(t, c, "root")
+		m := c.Extend()
+		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
+		launchAll(m)
+		own, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: c.ClientTLS("root"), DialTimeout: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range list.GetCertificates() {
-			if r.GetMember() == id && r.GetProfile() == "peer" && r.GetRevoked() == 0 {
-				serials = append(serials, r.GetSerial())
+		putThrough(t, own, "k", "v")
+
+		// A thief of the token has nothing now.
+		thief := filepath.Join(t.TempDir(), "data")
+		token, err := pki.LoadJoinToken(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		members := token.ID()
+		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(within(t), thief); !errors.Is(err, pki.ErrJoin) {
+			t.Errorf("a second use of the token: %v", err)
+		}
+
+		m.Stop()
+		if err := os.Remove(file); err != nil {
+			t.Fatal(err)
+		}
+		launchAll(m)
+		if got, err := own.Get(within(t), "k"); err != nil || got.Count != 1 {
+			t.Fatalf("after a restart: %v, %v", got, err)
+		}
+
+		// It makes itself new certificates, as those do that have the secret.
+		authority := conclavepb.NewPKIClient(own.ActiveConnection())
+		id := m.Daemon.ID()
+		valid := func() (serials []string) {
+			list, err := authority.List(within(t), &conclavepb.ListRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range list.GetCertificates() {
+				if r.GetMember() == id && r.GetProfile() == "peer" && r.GetRevoked() == 0 {
+					serials = append(serials, r.GetSerial())
+				}
+			}
+			return serials
+		}
+		first := valid()
+		if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Until(t, fmt.Sprint("a certificate that replaces ", first), func() bool { return len(valid()) > 0 })
+		putThrough(t, own, "k", "v2")
+
+		file = filepath.Join(t.TempDir(), "alice.token")
+		writeToken(t, own, file, &conclavepb.CreateJoinTokenRequest{User: "alice"})
+		if token, err = pki.LoadJoinToken(file); err != nil {
+			t.Fatal(err)
+		}
+		// Asked at the new member alone.
+		text, err := os.ReadFile(file)
+		if err != nil || !strings.Contains(string(text), m.ClientURL) {
+			t.Fatalf("the token does not name %s: %v", m.ClientURL, err)
+		}
+		out := certificate.OutputPaths(t.TempDir(), "alice")
+		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token, URLs: []string{m.ClientURL}}).JoinAsClient(within(t), out, false); err != nil {
+			t.Fatal(err)
+		}
+
+		c.Stop()
+		var told []map[string]any
+		for i := range c.Members {
+			records, _ := recorded(t, log(i))
+			told = append(told, records...)
+		}
+		for _, want := range [][]string{
+			{"decision", "allowed", "proof", "join-token", "id", members, "name", m.Name},
+			{"decision", "denied", "proof", "none", "id", members},
+			{"decision", "allowed", "proof", "join-token", "id", token.ID(), "cn", "alice"},
+		} {
+			if !has(told, append(want, "rpc", pki.JoinProtocol)...) {
+				t.Errorf("no record has %q", want)
 			}
 		}
-		return serials
-	}
-	first := valid()
-	if _, err := authority.Revoke(within(t), &conclavepb.RevokeRequest{Member: id}); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Until(t, fmt.Sprint("a certificate that replaces ", first), func() bool { return len(valid()) > 0 })
-	putThrough(t, own, "k", "v2")
-
-	file = filepath.Join(t.TempDir(), "alice.token")
-	writeToken(t, own, file, &conclavepb.CreateJoinTokenRequest{User: "alice"})
-	if token, err = pki.LoadJoinToken(file); err != nil {
-		t.Fatal(err)
-	}
-	// Asked at the new member alone.
-	text, err := os.ReadFile(file)
-	if err != nil || !strings.Contains(string(text), m.ClientURL) {
-		t.Fatalf("the token does not name %s: %v", m.ClientURL, err)
-	}
-	out := certificate.OutputPaths(t.TempDir(), "alice")
-	if _, err := (pki.JoinRequest{Token: token, URLs: []string{m.ClientURL}}).JoinAsClient(within(t), out, false); err != nil {
-		t.Fatal(err)
-	}
-
-	c.Stop()
-	var told []map[string]any
-	for i := range c.Members {
-		records, _ := recorded(t, log(i))
-		told = append(told, records...)
-	}
-	for _, want := range [][]string{
-		{"decision", "allowed", "proof", "join-token", "id", members, "name", m.Name},
-		{"decision", "denied", "proof", "none", "id", members},
-		{"decision", "allowed", "proof", "join-token", "id", token.ID(), "cn", "alice"},
-	} {
-		if !has(told, append(want, "rpc", pki.JoinProtocol)...) {
-			t.Errorf("no record has %q", want)
-		}
-	}
+	})
 }
 
 // A start that ends before the member has started is repeated with what it has, also
 // when the token has ended meanwhile.
 func TestJoinToken_interrupted(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "m2.token")
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
-		cfg.StrictReconfigCheck = false
-		if i == 1 {
-			cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
-			cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+	testcluster.Run(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "m2.token")
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
+			cfg.StrictReconfigCheck = false
+			if i == 1 {
+				cfg.ClusterSecretFile, cfg.JoinTokenFile = "", file
+				cfg.InitialCluster, cfg.InitialClusterState = "", daemon.ClusterStateNew
+			}
+		}})
+		awaitLevel(t, c)
+		cl := secureClient(t, c, "root")
+		m := c.Extend()
+		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
+		token, err := pki.LoadJoinToken(file)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}})
-	awaitLevel(t, c)
-	cl := secureClient(t, c, "root")
-	m := c.Extend()
-	until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
-	writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
-	token, err := pki.LoadJoinToken(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := (pki.JoinRequest{Token: token}).JoinAsMember(within(t), m.Dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
-	launchAll(m)
+		if _, err := (pki.JoinRequest{Dial: testcluster.Dialer(t), Token: token}).JoinAsMember(within(t), m.Dir); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Remove(file); err != nil {
+			t.Fatal(err)
+		}
+		launchAll(m)
+	})
 }

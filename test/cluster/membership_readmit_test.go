@@ -43,36 +43,36 @@ func refusedReadmission(t *testing.T, cl *clientv3.Client, name, why string) {
 // A host that lost its disk is refused, until it was readmitted. Then the very start that
 // formed the cluster joins it under a new id.
 func TestReadmit_lostDisk(t *testing.T) {
-	t.Parallel()
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}, "self-signed": {AutoTLS: true}, "certificates": withCertificates(t)} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 3, o)
-			lost := c.Members[2]
-			cl := through(t, c, c.Members[0])
-			putThrough(t, cl, "k", "v")
-			old := idOf(t, cl, lost)
-			refusedReadmission(t, cl, "m3", "the member runs")
-			refusedReadmission(t, cl, "m4", "no member has or had that name")
-			refusedReadmission(t, cl, "", "no member has or had that name")
-			destroy(t, lost)
-			refusedStart(t, lost, "member remove", `was already started as "m3"`, "conclave member readmit m3")
-			if left, _ := os.ReadDir(lost.Dir); len(left) > 0 && !o.AutoTLS { // whose certificates are there
-				t.Errorf("the refused start left %v", left)
-			}
-			var r *conclavepb.ReadmitResponse
-			until(t, "readmit", func(ctx context.Context) (err error) {
-				r, err = readmit(ctx, cl, "m3")
-				return err
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, o)
+				lost := c.Members[2]
+				cl := through(t, c, c.Members[0])
+				putThrough(t, cl, "k", "v")
+				old := idOf(t, cl, lost)
+				refusedReadmission(t, cl, "m3", "the member runs")
+				refusedReadmission(t, cl, "m4", "no member has or had that name")
+				refusedReadmission(t, cl, "", "no member has or had that name")
+				destroy(t, lost)
+				refusedStart(t, lost, "member remove", `was already started as "m3"`, "conclave member readmit m3")
+				if left, _ := os.ReadDir(lost.Dir); len(left) > 0 && !o.AutoTLS { // whose certificates are there
+					t.Errorf("the refused start left %v", left)
+				}
+				var r *conclavepb.ReadmitResponse
+				until(t, "readmit", func(ctx context.Context) (err error) {
+					r, err = readmit(ctx, cl, "m3")
+					return err
+				})
+				launchAll(lost)
+				if id := idOf(t, cl, lost); r.Removed != old || id != r.Added || id == old || lost.Daemon.ID() != id {
+					t.Errorf("%x was %x, and is %x: %v", lost.Daemon.ID(), old, id, r)
+				}
+				if list, err := cl.MemberList(within(t)); err != nil || len(list.Members) != 3 {
+					t.Errorf("%v, %v", list, err)
+				}
+				awaitEqualHistory(t, c)
 			})
-			launchAll(lost)
-			if id := idOf(t, cl, lost); r.Removed != old || id != r.Added || id == old || lost.Daemon.ID() != id {
-				t.Errorf("%x was %x, and is %x: %v", lost.Daemon.ID(), old, id, r)
-			}
-			if list, err := cl.MemberList(within(t)); err != nil || len(list.Members) != 3 {
-				t.Errorf("%v, %v", list, err)
-			}
-			awaitEqualHistory(t, c)
 		})
 	}
 }
@@ -101,6 +101,7 @@ var discoveryMethods = map[string]func(*testing.T, *testcluster.Cluster) func(*d
 
 // The same holds whichever way the first start found its peers.
 func TestReadmit_foundPeers(t *testing.T) {
+	testcluster.RealTime(t, "needs DNS and discovery services")
 	t.Parallel()
 	for name, way := range discoveryMethods {
 		t.Run(name, func(t *testing.T) {
@@ -145,19 +146,19 @@ func awaitVotes(t *testing.T, cl *clientv3.Client, want int) {
 
 // Each host loses its disk once. The last one knows only outdated ids of the others.
 func TestReadmit_allInTurn(t *testing.T) {
-	t.Parallel()
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 3, o)
-			for i, lost := range c.Members {
-				cl := through(t, c, c.Members[(i+1)%3])
-				destroy(t, lost)
-				until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, lost.Name)) })
-				launchAll(lost)
-				awaitVotes(t, cl, 3)
-			}
-			awaitEqualHistory(t, c)
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, o)
+				for i, lost := range c.Members {
+					cl := through(t, c, c.Members[(i+1)%3])
+					destroy(t, lost)
+					until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, lost.Name)) })
+					launchAll(lost)
+					awaitVotes(t, cl, 3)
+				}
+				awaitEqualHistory(t, c)
+			})
 		})
 	}
 }
@@ -166,98 +167,100 @@ func TestReadmit_allInTurn(t *testing.T) {
 // changes, or the start, while no member is reachable, or too few to join. The host's first
 // list of members may be long out of date.
 func TestReadmit_interrupted(t *testing.T) {
-	t.Parallel()
-	first := ""
-	c := testcluster.New(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
-		if i == 2 && first != "" {
-			cfg.InitialCluster = first
-		}
-	}})
-	lost := c.Members[2]
-	first = lost.Config().InitialCluster
-	launchAll(c.Members...)
-	cl := dialer(t, c)(c.Members[0].ClientURL)
-	later := c.Extend()
-	until(t, "add "+later.Name, func(ctx context.Context) error {
-		_, err := cl.MemberAddAsLearner(ctx, []string{later.PeerURL})
-		return err
-	})
-	old := idOf(t, cl, lost)
-	destroy(t, lost)
-	until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, old)) })
-	again := func(removed uint64) uint64 {
-		t.Helper()
-		var r *conclavepb.ReadmitResponse
-		var err error
-		testkit.Until(t, "the others to notice that m3 is gone", func() bool {
-			r, err = readmit(within(t), cl, "m3")
-			return err == nil || !strings.Contains(err.Error(), "the member runs")
+	testcluster.Run(t, func(t *testing.T) {
+		first := ""
+		c := testcluster.New(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
+			if i == 2 && first != "" {
+				cfg.InitialCluster = first
+			}
+		}})
+		lost := c.Members[2]
+		first = lost.Config().InitialCluster
+		launchAll(c.Members...)
+		cl := dialer(t, c)(c.Members[0].ClientURL)
+		later := c.Extend()
+		until(t, "add "+later.Name, func(ctx context.Context) error {
+			_, err := cl.MemberAddAsLearner(ctx, []string{later.PeerURL})
+			return err
 		})
-		if err != nil || r.Removed != removed || r.Added == removed {
-			t.Fatalf("%v, %v; want %x to be removed", r, err, removed)
-		}
-		return r.Added
-	}
-	id := again(again(0))
-
-	c.Isolate(2)
-	lost.Launch()
-	c.Heal()
-	lost.AwaitReady()
-	if lost.Daemon.ID() != id {
-		t.Fatalf("%x has joined, and not %x", lost.Daemon.ID(), id)
-	}
-
-	for _, readmitted := range []bool{false, true} { // once more since the start was interrupted
-		left := filepath.Join(lost.Dir, "member", "identity.json")
-		text, err := os.ReadFile(left)
-		if err != nil {
-			t.Fatal(err)
-		}
+		old := idOf(t, cl, lost)
 		destroy(t, lost)
-		before := id
-		id = again(id)
-		text = bytes.Replace(text, []byte(`"started": true`), []byte(`"started": false`), 1)
-		text = bytes.ReplaceAll(text, fmt.Append(nil, before), fmt.Append(nil, id))
-		if readmitted {
-			id = again(id)
+		until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, old)) })
+		again := func(removed uint64) uint64 {
+			t.Helper()
+			var r *conclavepb.ReadmitResponse
+			var err error
+			testkit.Until(t, "the others to notice that m3 is gone", func() bool {
+				r, err = readmit(within(t), cl, "m3")
+				return err == nil || !strings.Contains(err.Error(), "the member runs")
+			})
+			if err != nil || r.Removed != removed || r.Added == removed {
+				t.Fatalf("%v, %v; want %x to be removed", r, err, removed)
+			}
+			return r.Added
 		}
-		if err := errors.Join(os.MkdirAll(filepath.Dir(left), 0o700), os.WriteFile(left, text, 0o600)); err != nil {
-			t.Fatal(err)
-		}
-		launchAll(lost)
+		id := again(again(0))
+
+		c.Isolate(2)
+		lost.Launch()
+		c.Heal()
+		lost.AwaitReady()
 		if lost.Daemon.ID() != id {
 			t.Fatalf("%x has joined, and not %x", lost.Daemon.ID(), id)
 		}
-	}
+
+		for _, readmitted := range []bool{false, true} { // once more since the start was interrupted
+			left := filepath.Join(lost.Dir, "member", "identity.json")
+			text, err := os.ReadFile(left)
+			if err != nil {
+				t.Fatal(err)
+			}
+			destroy(t, lost)
+			before := id
+			id = again(id)
+			text = bytes.Replace(text, []byte(`"started": true`), []byte(`"started": false`), 1)
+			text = bytes.ReplaceAll(text, fmt.Append(nil, before), fmt.Append(nil, id))
+			if readmitted {
+				id = again(id)
+			}
+			if err := errors.Join(os.MkdirAll(filepath.Dir(left), 0o700), os.WriteFile(left, text, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			launchAll(lost)
+			if lost.Daemon.ID() != id {
+				t.Fatalf("%x has joined, and not %x", lost.Daemon.ID(), id)
+			}
+		}
+	})
 }
 
 // Hosts that lost their data find each other, but not their old cluster, where the last
 // member was recovered alone. They form no second one, and join when they were added.
 func TestReadmit_afterRecovery(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	survivor, lost := c.Members[0], c.Members[1:]
-	for _, m := range lost {
-		destroy(t, m)
-	}
-	survivor.Stop()
-	recovered(t, survivor, daemon.RecoverOptions{})
-	launchAll(survivor)
-	for _, m := range lost {
-		m.Launch()
-	}
-	cl := client(t, survivor.ClientURL)
-	for _, m := range lost {
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "refusing to form a new cluster") || !strings.Contains(err.Error(), "member add "+m.Name) {
-			t.Errorf("%s said %v", m.Name, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		survivor, lost := c.Members[0], c.Members[1:]
+		for _, m := range lost {
+			destroy(t, m)
 		}
-		if left, _ := os.ReadDir(m.Dir); len(left) > 0 {
-			t.Errorf("%s has begun a cluster", m.Name)
+		survivor.Stop()
+		recovered(t, survivor, daemon.RecoverOptions{})
+		launchAll(survivor)
+		for _, m := range lost {
+			m.Launch()
 		}
-	}
-	for _, m := range lost {
-		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
-		launchAll(m)
-	}
+		cl := client(t, survivor.ClientURL)
+		for _, m := range lost {
+			if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "refusing to form a new cluster") || !strings.Contains(err.Error(), "member add "+m.Name) {
+				t.Errorf("%s said %v", m.Name, err)
+			}
+			if left, _ := os.ReadDir(m.Dir); len(left) > 0 {
+				t.Errorf("%s has begun a cluster", m.Name)
+			}
+		}
+		for _, m := range lost {
+			until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+			launchAll(m)
+		}
+	})
 }

@@ -13,64 +13,65 @@ import (
 
 // replaceDeadSoon sets the shortest --replace-dead-after that is allowed: ten election timeouts.
 func replaceDeadSoon(_ int, cfg *daemon.Config) {
-	cfg.ElectionTimeout, cfg.HeartbeatInterval = 2*time.Second, 200*time.Millisecond
 	cfg.ReplaceDeadAfter = 10 * cfg.ElectionTimeout
 }
 
 // With --replace-dead-after a learner takes the place of a member that died, which then
 // learns that it was removed.
 func TestReplaceDead_flag(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Configure: replaceDeadSoon})
-	cl := client(t, c.Members[0].ClientURL)
-	dead, standby := c.Members[2], c.Extend()
-	until(t, "add a learner", func(ctx context.Context) error {
-		_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
-		return err
-	})
-	launchAll(standby)
-	dead.Stop()
-	testkit.Until(t, "the learner to have a vote", func() bool {
-		list, err := cl.MemberList(within(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, e := range list.Members {
-			if e.ID == standby.Daemon.ID() && !e.IsLearner {
-				return len(list.Members) == 3
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Configure: replaceDeadSoon})
+		cl := client(t, c.Members[0].ClientURL)
+		dead, standby := c.Members[2], c.Extend()
+		until(t, "add a learner", func(ctx context.Context) error {
+			_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
+			return err
+		})
+		launchAll(standby)
+		dead.Stop()
+		testkit.Until(t, "the learner to have a vote", func() bool {
+			list, err := cl.MemberList(within(t))
+			if err != nil {
+				t.Fatal(err)
 			}
+			for _, e := range list.Members {
+				if e.ID == standby.Daemon.ID() && !e.IsLearner {
+					return len(list.Members) == 3
+				}
+			}
+			return false
+		})
+		dead.Launch()
+		if err := dead.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
+			t.Errorf("the dead member has come back: %v", err)
 		}
-		return false
 	})
-	dead.Launch()
-	if err := dead.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
-		t.Errorf("the dead member has come back: %v", err)
-	}
 }
 
 // A voter that the leader alone has lost is alive: the other members are connected with
 // it, and nobody takes its place.
 func TestReplaceDead_cutOffFromLeader(t *testing.T) {
-	t.Parallel()
-	said := newWaitFor("is still connected to it")
-	c := testcluster.Start(t, 3, testcluster.Options{Log: said, Configure: replaceDeadSoon})
-	cl := client(t, c.Members[0].ClientURL)
-	standby := c.Extend()
-	until(t, "add a learner", func(ctx context.Context) error {
-		_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
-		return err
+	testcluster.Run(t, func(t *testing.T) {
+		said := newWaitFor("is still connected to it")
+		c := testcluster.Start(t, 3, testcluster.Options{Log: said, Configure: replaceDeadSoon})
+		cl := client(t, c.Members[0].ClientURL)
+		standby := c.Extend()
+		until(t, "add a learner", func(ctx context.Context) error {
+			_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
+			return err
+		})
+		launchAll(standby)
+		lead := c.AwaitLeader()
+		lost := (lead + 1) % 3
+		c.Cut(lead, lost)
+		select {
+		case <-said.found:
+		case <-time.After(time.Minute):
+			t.Fatal("nobody says why the voter stays")
+		}
+		list, err := client(t, c.Members[lead].ClientURL).MemberList(within(t))
+		if err != nil || len(list.Members) != 4 {
+			t.Errorf("the members are %v, %v", list, err)
+		}
 	})
-	launchAll(standby)
-	lead := c.AwaitLeader()
-	lost := (lead + 1) % 3
-	c.Cut(lead, lost)
-	select {
-	case <-said.found:
-	case <-time.After(time.Minute):
-		t.Fatal("nobody says why the voter stays")
-	}
-	list, err := client(t, c.Members[lead].ClientURL).MemberList(within(t))
-	if err != nil || len(list.Members) != 4 {
-		t.Errorf("the members are %v, %v", list, err)
-	}
 }

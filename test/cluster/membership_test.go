@@ -13,10 +13,10 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/memnet"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -32,11 +32,10 @@ func dialer(t *testing.T, c *testcluster.Cluster) func(endpoints ...string) *cli
 // clientWith makes a client with these certificates.
 func clientWith(t *testing.T, settings *tls.Config, endpoints ...string) *clientv3.Client {
 	t.Helper()
-	cl, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: settings, DialTimeout: time.Minute, Logger: zap.NewNop()})
+	cl, err := testcluster.NewClient(t, clientv3.Config{Endpoints: endpoints, TLS: settings, DialTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cl.Close() })
 	return cl
 }
 
@@ -76,99 +75,101 @@ func idOf(t *testing.T, client *clientv3.Client, m *testcluster.Member) uint64 {
 // A cluster of one grows to three and is left by its first member, in plain text
 // and with the built-in CA; everything is there at the end.
 func TestMembership_growAndLeave(t *testing.T) {
-	t.Parallel()
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprintf("secure=%v", secure), func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 1, testcluster.Options{Secure: secure, Configure: func(_ int, cfg *daemon.Config) { cfg.StrictReconfigCheck = false }})
-			dial := dialer(t, c)
-			first := c.Members[0]
-			cl := dial(first.ClientURL)
-			for i := range 100 {
-				putThrough(t, cl, fmt.Sprintf("k%d", i), "v")
-			}
-			for range 2 {
-				m := c.Extend()
-				until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
-				launchAll(m)
-				if _, err := dial(m.ClientURL).Put(within(t), "by "+m.Name, "v"); err != nil {
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 1, testcluster.Options{Secure: secure, Configure: func(_ int, cfg *daemon.Config) { cfg.StrictReconfigCheck = false }})
+				dial := dialer(t, c)
+				first := c.Members[0]
+				cl := dial(first.ClientURL)
+				for i := range 100 {
+					putThrough(t, cl, fmt.Sprintf("k%d", i), "v")
+				}
+				for range 2 {
+					m := c.Extend()
+					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+					launchAll(m)
+					if _, err := dial(m.ClientURL).Put(within(t), "by "+m.Name, "v"); err != nil {
+						t.Fatal(err)
+					}
+				}
+				stays := dial(c.Members[1].ClientURL, c.Members[2].ClientURL)
+				if _, err := stays.MemberRemove(within(t), idOf(t, cl, first)); err != nil {
 					t.Fatal(err)
 				}
-			}
-			stays := dial(c.Members[1].ClientURL, c.Members[2].ClientURL)
-			if _, err := stays.MemberRemove(within(t), idOf(t, cl, first)); err != nil {
-				t.Fatal(err)
-			}
-			if err := first.AwaitEnd(); err != nil {
-				t.Fatalf("the removed member ended with %v", err)
-			}
-			resp, err := stays.Get(within(t), "", withAll()...)
-			if err != nil || resp.Count != 102 {
-				t.Fatalf("%d keys, %v", resp.Count, err)
-			}
-			// It does not come back.
-			first.Launch()
-			if err := first.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") || !strings.Contains(err.Error(), "conclave member add") {
-				t.Fatalf("started again: %v", err)
-			}
+				if err := first.AwaitEnd(); err != nil {
+					t.Fatalf("the removed member ended with %v", err)
+				}
+				resp, err := stays.Get(within(t), "", withAll()...)
+				if err != nil || resp.Count != 102 {
+					t.Fatalf("%d keys, %v", resp.Count, err)
+				}
+				// It does not come back.
+				first.Launch()
+				if err := first.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") || !strings.Contains(err.Error(), "conclave member add") {
+					t.Fatalf("started again: %v", err)
+				}
+			})
 		})
 	}
 }
 
 // A write at a removed member can never complete, so it fails before its timeout. Watches move to another member.
 func TestMembership_removedWhileServing(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	stays, leaves := c.Members[0], c.Members[2]
-	admin, app := client(t, stays.ClientURL), client(t, leaves.ClientURL)
-	ctx := within(t)
-	events := app.Watch(ctx, "after", clientv3.WithRev(1), clientv3.WithCreatedNotify())
-	<-events
-	failed := make(chan error, 1)
-	go func() {
-		var err error
-		for err == nil {
-			_, err = app.Put(ctx, "k", "v")
-		}
-		failed <- err
-	}()
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		c.SetLinks(memnet.Link{Latency: 5 * time.Millisecond}) // so that time passes during the writes
+		stays, leaves := c.Members[0], c.Members[2]
+		admin, app := client(t, stays.ClientURL), client(t, leaves.ClientURL)
+		ctx := within(t)
+		events := app.Watch(ctx, "after", clientv3.WithRev(1), clientv3.WithCreatedNotify())
+		<-events
+		failed := make(chan error, 1)
+		go func() {
+			var err error
+			for err == nil {
+				_, err = app.Put(ctx, "k", "v")
+			}
+			failed <- err
+		}()
 
-	id := idOf(t, admin, leaves)
-	until(t, "remove", func(ctx context.Context) error { return second(app.MemberRemove(ctx, id)) })
-	if err := <-failed; !errors.Is(err, rpctypes.ErrStopped) {
-		t.Errorf("the write in progress failed with %v, want %v", err, rpctypes.ErrStopped)
-	}
-	if err := leaves.AwaitEnd(); err != nil {
-		t.Fatal(err)
-	}
-	app.SetEndpoints(stays.ClientURL)
-	putThrough(t, admin, "after", "v")
-	if resp := <-events; len(resp.Events) != 1 {
-		t.Errorf("the watch did not resume: %v", resp.Err())
-	}
+		id := idOf(t, admin, leaves)
+		until(t, "remove", func(ctx context.Context) error { return second(app.MemberRemove(ctx, id)) })
+		if err := <-failed; !errors.Is(err, rpctypes.ErrStopped) {
+			t.Errorf("the write in progress failed with %v, want %v", err, rpctypes.ErrStopped)
+		}
+		if err := leaves.AwaitEnd(); err != nil {
+			t.Fatal(err)
+		}
+		app.SetEndpoints(stays.ClientURL)
+		putThrough(t, admin, "after", "v")
+		if resp := <-events; len(resp.Events) != 1 {
+			t.Errorf("the watch did not resume: %v", resp.Err())
+		}
+	})
 }
 
 // A member that was off while it was removed learns it from its peers, and its
 // start fails.
 func TestMembership_removedWhileOff(t *testing.T) {
-	t.Parallel()
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprintf("secure=%v", secure), func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
-			cl := dialer(t, c)(c.Members[0].ClientURL)
-			off := c.Members[2]
-			id := idOf(t, cl, off)
-			off.Stop()
-			until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
-			off.Launch()
-			if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
-				t.Fatalf("started: %v", err)
-			}
-			off.Launch()
-			if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "(recorded at ") {
-				t.Fatalf("started again: %v", err)
-			}
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
+				cl := dialer(t, c)(c.Members[0].ClientURL)
+				off := c.Members[2]
+				id := idOf(t, cl, off)
+				off.Stop()
+				until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
+				off.Launch()
+				if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
+					t.Fatalf("started: %v", err)
+				}
+				off.Launch()
+				if err := off.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "(recorded at ") {
+					t.Fatalf("started again: %v", err)
+				}
+			})
 		})
 	}
 }
@@ -176,158 +177,164 @@ func TestMembership_removedWhileOff(t *testing.T) {
 // A learner joins, serves its own reads, is promoted, and a wiped one is refused
 // with the way back.
 func TestMembership_learner(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	cl := client(t, c.Members[0].ClientURL)
-	m := c.Extend()
-	added, err := cl.MemberAddAsLearner(within(t), []string{m.PeerURL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	launchAll(m)
-	own := client(t, m.ClientURL)
-	if _, err := own.Get(within(t), "k", clientv3.WithSerializable()); err != nil {
-		t.Errorf("serializable read: %v", err)
-	}
-	if _, err := own.Get(within(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
-		t.Errorf("linearizable read: %v", err)
-	}
-	until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
-	until(t, "write through the promoted one", func(ctx context.Context) error { // once it has heard of it
-		_, err := own.Put(ctx, "k", "v")
-		return err
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		cl := client(t, c.Members[0].ClientURL)
+		m := c.Extend()
+		added, err := cl.MemberAddAsLearner(within(t), []string{m.PeerURL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		launchAll(m)
+		own := client(t, m.ClientURL)
+		if _, err := own.Get(within(t), "k", clientv3.WithSerializable()); err != nil {
+			t.Errorf("serializable read: %v", err)
+		}
+		if _, err := own.Get(within(t), "k"); err == nil || !strings.Contains(err.Error(), "rpc not supported for learner") {
+			t.Errorf("linearizable read: %v", err)
+		}
+		until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
+		until(t, "write through the promoted one", func(ctx context.Context) error { // once it has heard of it
+			_, err := own.Put(ctx, "k", "v")
+			return err
+		})
+		m.Stop()
+		if err := os.RemoveAll(m.Dir); err != nil {
+			t.Fatal(err)
+		}
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was already started as \"m2\"") || !strings.Contains(err.Error(), "conclave member readmit m2") {
+			t.Fatalf("a wiped member: %v", err)
+		}
 	})
-	m.Stop()
-	if err := os.RemoveAll(m.Dir); err != nil {
-		t.Fatal(err)
-	}
-	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was already started as \"m2\"") || !strings.Contains(err.Error(), "conclave member readmit m2") {
-		t.Fatalf("a wiped member: %v", err)
-	}
 }
 
 // A member that cannot join says why in one line, with the remedy.
 func TestMembership_refusedJoins(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	cl := client(t, c.Members[0].ClientURL)
-	m := c.Extend()
-	m.Launch()
-	err := m.AwaitEnd()
-	if err == nil || !strings.Contains(err.Error(), "run \"conclave member add m2 --peer-urls="+m.PeerURL) {
-		t.Fatalf("not added: %v", err)
-	}
-	if _, err := os.Stat(m.Dir); !os.IsNotExist(err) {
-		t.Errorf("a refused start left its directory: %v", err)
-	}
-	if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
-		t.Fatal(err)
-	}
-	other := c.Extend() // in the list of m now, and not in the cluster
-	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
-		t.Fatalf("one too many: %v", err)
-	}
-	c.Drop(other)
-	launchAll(m)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		cl := client(t, c.Members[0].ClientURL)
+		m := c.Extend()
+		m.Launch()
+		err := m.AwaitEnd()
+		if err == nil || !strings.Contains(err.Error(), "run \"conclave member add m2 --peer-urls="+m.PeerURL) {
+			t.Fatalf("not added: %v", err)
+		}
+		if _, err := os.Stat(m.Dir); !os.IsNotExist(err) {
+			t.Errorf("a refused start left its directory: %v", err)
+		}
+		if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
+			t.Fatal(err)
+		}
+		other := c.Extend() // in the list of m now, and not in the cluster
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
+			t.Fatalf("one too many: %v", err)
+		}
+		c.Drop(other)
+		launchAll(m)
+	})
 }
 
 // A joining member that is stopped again and again gets there with the same
 // command.
 func TestMembership_interruptedJoin(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	cl := client(t, c.Members[0].ClientURL)
-	for i := range 200 {
-		putThrough(t, cl, fmt.Sprint(i), strings.Repeat("v", 1000))
-	}
-	m := c.Extend()
-	if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 15 {
-		m.Launch()
-		time.Sleep(time.Duration(i*7) * time.Millisecond) // the length of the fault
-		m.Stop()
-	}
-	launchAll(m)
-	resp, err := client(t, m.ClientURL).Get(within(t), "", withAll()...)
-	if err != nil || resp.Count != 200 {
-		t.Fatalf("%d keys, %v", resp.Count, err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		cl := client(t, c.Members[0].ClientURL)
+		for i := range 200 {
+			putThrough(t, cl, fmt.Sprint(i), strings.Repeat("v", 1000))
+		}
+		m := c.Extend()
+		if _, err := cl.MemberAdd(within(t), []string{m.PeerURL}); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 15 {
+			m.Launch()
+			time.Sleep(time.Duration(i*7) * time.Millisecond) // the length of the fault
+			m.Stop()
+		}
+		launchAll(m)
+		resp, err := client(t, m.ClientURL).Get(within(t), "", withAll()...)
+		if err != nil || resp.Count != 200 {
+			t.Fatalf("%d keys, %v", resp.Count, err)
+		}
+	})
 }
 
 // A member that comes back at another address tells the cluster itself; and a
 // cluster whose members all have moved finds itself by the list of one start.
 func TestMembership_moved(t *testing.T) {
-	skipRaftAddressRace(t)
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	cl := perMember(t, c)
-	one := c.Members[2]
-	one.Stop()
-	one.Relocate()
-	launchAll(one)
-	awaitURL(t, cl[0], one)
-	c.Stop()
-	for _, m := range c.Members {
-		m.Relocate()
-	}
-	launchAll(c.Members...)
-	for _, m := range c.Members {
-		awaitURL(t, cl[0], m)
-	}
-	c.Stop()
-	one.ExchangeURLs(c.Members[1])
-	launchAll(c.Members...)
-	for _, m := range c.Members {
-		awaitURL(t, cl[0], m)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		skipRaftAddressRace(t)
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		cl := perMember(t, c)
+		one := c.Members[2]
+		one.Stop()
+		one.Relocate()
+		launchAll(one)
+		awaitURL(t, cl[0], one)
+		c.Stop()
+		for _, m := range c.Members {
+			m.Relocate()
+		}
+		launchAll(c.Members...)
+		for _, m := range c.Members {
+			awaitURL(t, cl[0], m)
+		}
+		c.Stop()
+		one.ExchangeURLs(c.Members[1])
+		launchAll(c.Members...)
+		for _, m := range c.Members {
+			awaitURL(t, cl[0], m)
+		}
+	})
 }
 
 // A member waits at the address of a stopped one, and then returns to its own.
 func TestMembership_movedBack(t *testing.T) {
-	skipRaftAddressRace(t)
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
-	one.Stop()
-	other.Stop()
-	one.ExchangeURLs(other)
-	launchAll(one)
-	testkit.Until(t, "a placeholder URL", func() bool {
-		resp, err := cl.MemberList(within(t))
-		return err == nil && strings.Contains(fmt.Sprint(resp.Members), ".invalid")
+	testcluster.Run(t, func(t *testing.T) {
+		skipRaftAddressRace(t)
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
+		one.Stop()
+		other.Stop()
+		one.ExchangeURLs(other)
+		launchAll(one)
+		testkit.Until(t, "a placeholder URL", func() bool {
+			resp, err := cl.MemberList(within(t))
+			return err == nil && strings.Contains(fmt.Sprint(resp.Members), ".invalid")
+		})
+		one.Stop()
+		one.ExchangeURLs(other)
+		launchAll(one, other)
+		awaitURL(t, cl, one)
 	})
-	one.Stop()
-	one.ExchangeURLs(other)
-	launchAll(one, other)
-	awaitURL(t, cl, one)
 }
 
 // A member gives up a new address while there is no quorum. The cluster applies the change in its absence.
 func TestMembership_movedTooLate(t *testing.T) {
-	skipRaftAddressRace(t)
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
-	id := idOf(t, cl, one)
-	c.Stop()
-	one.ExchangeURLs(other)
-	one.Launch()
-	testkit.Until(t, "the record of the move", func() bool {
-		identity, _ := os.ReadFile(filepath.Join(one.Dir, "member", "identity.json"))
-		return strings.Contains(string(identity), `"moving"`)
+	testcluster.Run(t, func(t *testing.T) {
+		skipRaftAddressRace(t)
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		cl, one, other := perMember(t, c)[0], c.Members[1], c.Members[2]
+		id := idOf(t, cl, one)
+		c.Stop()
+		one.ExchangeURLs(other)
+		one.Launch()
+		testkit.Until(t, "the record of the move", func() bool {
+			identity, _ := os.ReadFile(filepath.Join(one.Dir, "member", "identity.json"))
+			return strings.Contains(string(identity), `"moving"`)
+		})
+		one.Stop()
+		one.ExchangeURLs(other)
+		launchAll(c.Members[0], other)
+		if _, err := cl.MemberUpdate(within(t), id, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); err != nil {
+			t.Fatal(err)
+		}
+		launchAll(one)
+		awaitURL(t, cl, one)
 	})
-	one.Stop()
-	one.ExchangeURLs(other)
-	launchAll(c.Members[0], other)
-	if _, err := cl.MemberUpdate(within(t), id, []string{"http://127.0.0.1:" + testcluster.FreePorts(t, 1)[0]}); err != nil {
-		t.Fatal(err)
-	}
-	launchAll(one)
-	awaitURL(t, cl, one)
 }
 
 // awaitURL waits until the cluster knows a member's peer URL.
@@ -352,28 +359,29 @@ func awaitURL(t *testing.T, cl *clientv3.Client, m *testcluster.Member) {
 // A leader that was cut off does not say what it cannot know: that a member is
 // not there.
 func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	leader := c.AwaitLeader()
-	cl := client(t, c.Members[leader].ClientURL)
-	putThrough(t, cl, "k", "v")
-	c.Isolate(leader)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
-	if err == nil || strings.Contains(err.Error(), "member not found") {
-		t.Fatalf("the cut off leader says %v", err)
-	}
-	c.Heal()
-	until(t, "the answer of a leader that leads", func(ctx context.Context) error {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		leader := c.AwaitLeader()
+		cl := client(t, c.Members[leader].ClientURL)
+		putThrough(t, cl, "k", "v")
+		c.Isolate(leader)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
 		_, err := cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
-		for err != nil && strings.Contains(err.Error(), "request timed out") && ctx.Err() == nil { // sent amid the change of leader
-			_, err = cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
+		if err == nil || strings.Contains(err.Error(), "member not found") {
+			t.Fatalf("the cut off leader says %v", err)
 		}
-		if err != nil && strings.Contains(err.Error(), "member not found") {
-			return nil
-		}
-		return err
+		c.Heal()
+		until(t, "the answer of a leader that leads", func(ctx context.Context) error {
+			_, err := cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
+			for err != nil && strings.Contains(err.Error(), "request timed out") && ctx.Err() == nil { // sent amid the change of leader
+				_, err = cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
+			}
+			if err != nil && strings.Contains(err.Error(), "member not found") {
+				return nil
+			}
+			return err
+		})
 	})
 }
 

@@ -40,54 +40,55 @@ func repeatedKeys(line string) (twice []string, err error) {
 // The log says when a peer goes away and when it returns, and does not repeat itself in between. No
 // line has a key twice.
 func TestLogs_peerOff(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 3, testcluster.Options{Log: &log, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.CompactHashCheckTime = 20 * time.Millisecond // repeated until all members answer
-	}})
-	first := c.AwaitLeader()
-	leader, follower, off := c.Members[first], c.Members[(first+1)%3], c.Members[(first+2)%3]
-	client := client(t, leader.ClientURL) // a client does not repeat a compaction that it sent to the stopped member
-	putThrough(t, client, "a", "b")
-	const sends = "etcd_network_peer_sent_failures_total"
-	failures := func() float64 { return metricSum(t, leader, sends) + metricSum(t, follower, sends) } // either may lead later
-	began, failed, offID := len(log.String()), failures(), fmt.Sprintf("%x", off.Daemon.ID())
-	off.Stop()
-	if _, err := client.Compact(within(t), 2); err != nil {
-		t.Fatal(err)
-	}
-	testkit.Until(t, "50 failed attempts to reach the peer", func() bool { return failures() >= failed+50 })
-	text, named := log.String()[began:], false
-	type message struct {
-		Level, Message string
-		Member         string `json:"log-of"`
-	}
-	times := map[message]int{}
-	for line := range strings.Lines(text) {
-		var m message
-		if err := json.Unmarshal([]byte(line), &m); err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 3, testcluster.Options{Log: &log, Configure: func(_ int, cfg *daemon.Config) {
+			cfg.CompactHashCheckTime = 20 * time.Millisecond // repeated until all members answer
+		}})
+		first := c.AwaitLeader()
+		leader, follower, off := c.Members[first], c.Members[(first+1)%3], c.Members[(first+2)%3]
+		client := client(t, leader.ClientURL) // a client does not repeat a compaction that it sent to the stopped member
+		putThrough(t, client, "a", "b")
+		const sends = "etcd_network_peer_sent_failures_total"
+		failures := func() float64 { return metricSum(t, leader, sends) + metricSum(t, follower, sends) } // either may lead later
+		began, failed, offID := len(log.String()), failures(), fmt.Sprintf("%x", off.Daemon.ID())
+		off.Stop()
+		if _, err := client.Compact(within(t), 2); err != nil {
 			t.Fatal(err)
 		}
-		if m.Level == "debug" || m.Member == off.Name {
-			continue
+		testkit.Until(t, "50 failed attempts to reach the peer", func() bool { return failures() >= failed+50 })
+		text, named := log.String()[began:], false
+		type message struct {
+			Level, Message string
+			Member         string `json:"log-of"`
 		}
-		named = named || strings.Contains(line, offID)
-		if times[m]++; times[m] > 5 {
-			t.Fatalf("%s repeats %q:\n%s", m.Member, m.Message, text)
+		times := map[message]int{}
+		for line := range strings.Lines(text) {
+			var m message
+			if err := json.Unmarshal([]byte(line), &m); err != nil {
+				t.Fatal(err)
+			}
+			if m.Level == "debug" || m.Member == off.Name {
+				continue
+			}
+			named = named || strings.Contains(line, offID)
+			if times[m]++; times[m] > 5 {
+				t.Fatalf("%s repeats %q:\n%s", m.Member, m.Message, text)
+			}
 		}
-	}
-	if !named {
-		t.Errorf("no line names the stopped peer:\n%s", text)
-	}
-	began = len(log.String())
-	launchAll(off)
-	testkit.Until(t, "a line that the peer is back", func() bool {
-		return strings.Contains(log.String()[began:], "established connection with peer")
+		if !named {
+			t.Errorf("no line names the stopped peer:\n%s", text)
+		}
+		began = len(log.String())
+		launchAll(off)
+		testkit.Until(t, "a line that the peer is back", func() bool {
+			return strings.Contains(log.String()[began:], "established connection with peer")
+		})
+		c.Stop()
+		for line := range strings.Lines(log.String()) {
+			if twice, err := repeatedKeys(line); err != nil || len(twice) > 0 {
+				t.Errorf("%q stand twice, or %v, in %s", twice, err, line)
+			}
+		}
 	})
-	c.Stop()
-	for line := range strings.Lines(log.String()) {
-		if twice, err := repeatedKeys(line); err != nil || len(twice) > 0 {
-			t.Errorf("%q stand twice, or %v, in %s", twice, err, line)
-		}
-	}
 }

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
 // monitoring is the directory of the files that users give Prometheus and Grafana.
@@ -48,7 +47,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	}
 	writeFile(t, filepath.Join(dir, "prometheus.yaml"), "global: {scrape_interval: 1s, evaluation_interval: 2s}\n"+config)
 	writeFile(t, filepath.Join(dir, "alerts.yaml"), readFile(t, filepath.Join(monitoring, "alerts.yaml")))
-	address := "127.0.0.1:" + testcluster.FreePorts(t, 1)[0]
+	address := "127.0.0.1:" + testkit.Ports(t, 1)[0]
 	launch(t, "prometheus", dir, installed(t, "prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=data", "--web.listen-address="+address)
 
 	var dashboard struct {

@@ -21,6 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/host/reset"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/memnet"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -48,35 +49,35 @@ func recovered(t *testing.T, m *testcluster.Member, o daemon.RecoverOptions) dae
 // behind: it writes again, and what it lacks was written after the revision and the time
 // that were named.
 func TestRecover_twoOfThreeDisks(t *testing.T) {
-	t.Parallel()
-	// Beside the other cluster tests, and with the race detector, a busy host makes fewer than ten writes a second.
-	const writeLimit = 5 * time.Minute
+	const writeLimit = 10 * time.Second
 	for seed := range *recoveries {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			t.Parallel()
-			rng := rand.New(rand.NewPCG(uint64(seed), 16))
-			c := testcluster.Start(t, 3, testcluster.Options{})
-			var writers []testproc.Writer
-			for _, cl := range perMember(t, c) {
-				writers = append(writers, testproc.Put(cl, time.Second))
-			}
-			load := testproc.StartLoad(0, writers...)
-			defer load.Stop()
-			load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
-			survivor := rng.IntN(3)
-			if seed%2 == 0 {
-				c.Isolate(survivor)
-				load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
-			}
-			for i, m := range c.Members {
-				if i != survivor {
-					destroy(t, m)
+			testcluster.Run(t, func(t *testing.T) {
+				rng := rand.New(rand.NewPCG(uint64(seed), 16))
+				c := testcluster.Start(t, 3, testcluster.Options{})
+				c.SetLinks(memnet.Link{Latency: time.Millisecond}) // so that writes are in flight when members stop
+				var writers []testproc.Writer
+				for _, cl := range perMember(t, c) {
+					writers = append(writers, testproc.Put(cl, time.Second))
 				}
-			}
-			c.Members[survivor].Stop()
-			load.Stop()
-			c.Heal()
-			checkRecovered(t, c.Members[survivor], load.Acknowledged())
+				load := testproc.StartLoad(time.Millisecond, writers...)
+				defer load.Stop()
+				load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
+				survivor := rng.IntN(3)
+				if seed%2 == 0 {
+					c.Isolate(survivor)
+					load.AwaitWrites(t, writeLimit, 1+rng.IntN(500))
+				}
+				for i, m := range c.Members {
+					if i != survivor {
+						destroy(t, m)
+					}
+				}
+				c.Members[survivor].Stop()
+				load.Stop()
+				c.Heal()
+				checkRecovered(t, c.Members[survivor], load.Acknowledged())
+			})
 		})
 	}
 }
@@ -121,27 +122,28 @@ func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes
 
 // While a majority answers there is nothing to recover, and nothing changes.
 func TestRecover_refusedWithQuorum(t *testing.T) {
-	t.Parallel()
 	for name, options := range map[string]testcluster.Options{"secret": {Secure: true}, "self-signed": {AutoTLS: true}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 3, options)
-			m := c.Members[0]
-			for _, there := range []string{"3 of 3", "2 of 3"} {
-				c.Members[0].Stop()
-				_, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{}, zerolog.Nop())
-				if err == nil || !strings.Contains(err.Error(), "has not lost its quorum: including this member, "+there) {
-					t.Errorf("%s there: %v", there, err)
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, options)
+				m := c.Members[0]
+				for _, there := range []string{"3 of 3", "2 of 3"} {
+					c.Members[0].Stop()
+					_, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{}, zerolog.Nop())
+					if err == nil || !strings.Contains(err.Error(), "has not lost its quorum: including this member, "+there) {
+						t.Errorf("%s there: %v", there, err)
+					}
+					c.Members[1].Stop()
 				}
-				c.Members[1].Stop()
-			}
-			launchAll(m)
+				launchAll(m)
+			})
 		})
 	}
 }
 
 // Where the names of the others cannot be resolved, nobody knows whether they are there.
 func TestRecover_namesUnknown(t *testing.T) {
+	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
 	var server string
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
@@ -173,73 +175,74 @@ func TestRecover_namesUnknown(t *testing.T) {
 
 // Of several survivors the newest is taken: the other one names it, running or not.
 func TestRecover_newerSurvivor(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 5, testcluster.Options{})
-	c.Members[0].Stop()
-	putThrough(t, client(t, c.Members[1].ClientURL), "k", "v")
-	for _, m := range c.Members[2:] {
-		destroy(t, m)
-	}
-	older, newer := c.Members[0], c.Members[1]
-	refusal := func(o daemon.RecoverOptions, want ...string) {
-		t.Helper()
-		_, err := daemon.Recover(t.Context(), older.Config(), o, zerolog.Nop())
-		for _, w := range append(want, "has a newer log") {
-			if err == nil || !strings.Contains(err.Error(), w) {
-				t.Errorf("got %v, want %q", err, w)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 5, testcluster.Options{})
+		c.Members[0].Stop()
+		putThrough(t, client(t, c.Members[1].ClientURL), "k", "v")
+		for _, m := range c.Members[2:] {
+			destroy(t, m)
+		}
+		older, newer := c.Members[0], c.Members[1]
+		refusal := func(o daemon.RecoverOptions, want ...string) {
+			t.Helper()
+			_, err := daemon.Recover(t.Context(), older.Config(), o, zerolog.Nop())
+			for _, w := range append(want, "has a newer log") {
+				if err == nil || !strings.Contains(err.Error(), w) {
+					t.Errorf("got %v, want %q", err, w)
+				}
 			}
 		}
-	}
-	refusal(daemon.RecoverOptions{}, newer.PeerURL, "stop it and run `conclave recover` there")
-	newer.Stop()
-	refusal(daemon.RecoverOptions{Survivors: []string{newer.Dir}}, newer.Dir)
-	r := recovered(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})
-	if r.Whole {
-		t.Error("two logs of five are called whole")
-	}
-	launchAll(newer)
-	if got, err := client(t, newer.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
-		t.Errorf("got %v, %v", got, err)
-	}
+		refusal(daemon.RecoverOptions{}, newer.PeerURL, "stop it and run `conclave recover` there")
+		newer.Stop()
+		refusal(daemon.RecoverOptions{Survivors: []string{newer.Dir}}, newer.Dir)
+		r := recovered(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})
+		if r.Whole {
+			t.Error("two logs of five are called whole")
+		}
+		launchAll(newer)
+		if got, err := client(t, newer.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
+			t.Errorf("got %v, %v", got, err)
+		}
+	})
 }
 
 // Members that come back stop and say why; with an empty directory one joins. Client
 // certificates stay good.
 func TestRecover_oldMembersStop(t *testing.T) {
-	t.Parallel()
 	for name, o := range map[string]testcluster.Options{"plaintext": {}, "cluster secret": {Secure: true}, "self-signed": {AutoTLS: true}, "certificates": withCertificates(t)} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 3, o)
-			m, old, last := c.Members[0], c.Members[1], c.Members[2]
-			cl := through(t, c, m)
-			putThrough(t, cl, "k", "v")
-			c.Stop()
-			r := recovered(t, m, daemon.RecoverOptions{})
-			if r.ClusterID == r.OldCluster || r.MemberID == r.OldMember {
-				t.Errorf("old ids: %+v", r)
-			}
-			launchAll(m)
-			old.Launch()
-			if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), "member add m2") {
-				t.Errorf("the old member said %v", err)
-			}
-			if got, err := cl.Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
-				t.Fatalf("got %v, %v", got, err)
-			}
-			if _, err := cl.MemberAdd(within(t), []string{old.PeerURL}); err != nil {
-				t.Fatal(err)
-			}
-			c.Members = c.Members[:2]
-			old.Dir += "-anew"
-			old.Launch() // by the command it was first started with
-			old.AwaitReady()
-			m.Stop()
-			last.Launch()
-			defer last.Stop()
-			if err := last.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), old.PeerURL) {
-				t.Errorf("the last member said %v", err)
-			}
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, o)
+				m, old, last := c.Members[0], c.Members[1], c.Members[2]
+				cl := through(t, c, m)
+				putThrough(t, cl, "k", "v")
+				c.Stop()
+				r := recovered(t, m, daemon.RecoverOptions{})
+				if r.ClusterID == r.OldCluster || r.MemberID == r.OldMember {
+					t.Errorf("old ids: %+v", r)
+				}
+				launchAll(m)
+				old.Launch()
+				if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), "member add m2") {
+					t.Errorf("the old member said %v", err)
+				}
+				if got, err := cl.Get(within(t), "k"); err != nil || len(got.Kvs) != 1 {
+					t.Fatalf("got %v, %v", got, err)
+				}
+				if _, err := cl.MemberAdd(within(t), []string{old.PeerURL}); err != nil {
+					t.Fatal(err)
+				}
+				c.Members = c.Members[:2]
+				old.Dir += "-anew"
+				old.Launch() // by the command it was first started with
+				old.AwaitReady()
+				m.Stop()
+				last.Launch()
+				defer last.Stop()
+				if err := last.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), old.PeerURL) {
+					t.Errorf("the last member said %v", err)
+				}
+			})
 		})
 	}
 }
@@ -247,102 +250,104 @@ func TestRecover_oldMembersStop(t *testing.T) {
 // Users, roles and leases are as before, and time in which nobody served counts for no
 // lease.
 func TestRecover_usersAndLeases(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	setUpUsersOn(t, c)
-	m := c.Members[0]
-	const ttl = 600
-	grant := func(key string) clientv3.LeaseID {
-		t.Helper()
-		alice := userClient(t, "alice", m.ClientURL)
-		lease, err := alice.Grant(within(t), ttl)
-		if err == nil {
-			_, err = alice.Put(within(t), key, "v", clientv3.WithLease(lease.ID))
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		setUpUsersOn(t, c)
+		m := c.Members[0]
+		const ttl = 600
+		grant := func(key string) clientv3.LeaseID {
+			t.Helper()
+			alice := userClient(t, "alice", m.ClientURL)
+			lease, err := alice.Grant(within(t), ttl)
+			if err == nil {
+				_, err = alice.Put(within(t), key, "v", clientv3.WithLease(lease.ID))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return lease.ID
 		}
-		if err != nil {
+		left := func(id clientv3.LeaseID) int64 {
+			t.Helper()
+			r, err := userClient(t, "root", m.ClientURL).TimeToLive(within(t), id, clientv3.WithAttachedKeys())
+			if err != nil || len(r.Keys) != 1 || r.GrantedTTL != ttl {
+				t.Fatalf("the lease has %+v, %v", r, err)
+			}
+			return r.TTL
+		}
+		kept, renewed := grant("a/kept"), grant("a/renewed")
+		time.Sleep(10 * time.Second) // each poll would log in
+		testkit.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
+		if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(within(t), renewed); err != nil {
 			t.Fatal(err)
 		}
-		return lease.ID
-	}
-	left := func(id clientv3.LeaseID) int64 {
-		t.Helper()
-		r, err := userClient(t, "root", m.ClientURL).TimeToLive(within(t), id, clientv3.WithAttachedKeys())
-		if err != nil || len(r.Keys) != 1 || r.GrantedTTL != ttl {
-			t.Fatalf("the lease has %+v, %v", r, err)
+		c.Stop()
+		recovered(t, m, daemon.RecoverOptions{})
+		launchAll(m)
+		// A new leader adds two seconds, which others may have promised. The renewal has replicated the clock.
+		if a, b := left(kept), left(renewed); a > ttl-6 || b <= ttl-6 {
+			t.Errorf("the leases have %d and %d seconds left", a, b)
 		}
-		return r.TTL
-	}
-	kept, renewed := grant("a/kept"), grant("a/renewed")
-	time.Sleep(10 * time.Second) // each poll would log in
-	testkit.Until(t, "time of the leases to pass", func() bool { return left(kept) <= ttl-10 })
-	if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(within(t), renewed); err != nil {
-		t.Fatal(err)
-	}
-	c.Stop()
-	recovered(t, m, daemon.RecoverOptions{})
-	launchAll(m)
-	// A new leader adds two seconds, which others may have promised. The renewal has replicated the clock.
-	if a, b := left(kept), left(renewed); a > ttl-6 || b <= ttl-6 {
-		t.Errorf("the leases have %d and %d seconds left", a, b)
-	}
-	alice := userClient(t, "alice", m.ClientURL)
-	if got, err := alice.Get(within(t), "a/kept"); err != nil || len(got.Kvs) != 1 {
-		t.Errorf("alice got %v, %v", got, err)
-	}
-	if _, err := alice.Put(within(t), "shared", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
-		t.Errorf("alice may write what she may only read: %v", err)
-	}
-	if _, err := client(t, m.ClientURL).Get(within(t), "a/kept"); err == nil {
-		t.Error("authentication is off")
-	}
-	if r, err := userClient(t, "root", m.ClientURL).UserList(within(t)); err != nil || !slices.Equal(r.Users, []string{"alice", "poor", "root"}) {
-		t.Errorf("the users are %v, %v", r, err)
-	}
+		alice := userClient(t, "alice", m.ClientURL)
+		if got, err := alice.Get(within(t), "a/kept"); err != nil || len(got.Kvs) != 1 {
+			t.Errorf("alice got %v, %v", got, err)
+		}
+		if _, err := alice.Put(within(t), "shared", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+			t.Errorf("alice may write what she may only read: %v", err)
+		}
+		if _, err := client(t, m.ClientURL).Get(within(t), "a/kept"); err == nil {
+			t.Error("authentication is off")
+		}
+		if r, err := userClient(t, "root", m.ClientURL).UserList(within(t)); err != nil || !slices.Equal(r.Users, []string{"alice", "poor", "root"}) {
+			t.Errorf("the users are %v, %v", r, err)
+		}
+	})
 }
 
 // A member that was only cut off is recovered by mistake: the others had their quorum all
 // the time, go on, and say which one has to go. They do so even if they learn of it amid an election.
 func TestRecover_byMistake(t *testing.T) {
-	t.Parallel()
-	said := newWaitFor("but this cluster has had a quorum since")
-	waits := newWaitFor("this member stops unless a leader is elected")
-	c := testcluster.Start(t, 3, testcluster.Options{Log: io.MultiWriter(said, waits)})
-	c.Isolate(0)
-	c.Members[0].Stop()
-	recovered(t, c.Members[0], daemon.RecoverOptions{})
-	launchAll(c.Members[0])
-	c.Cut(1, 2)
-	for _, m := range c.Members[1:] {
-		cl := client(t, m.ClientURL)
-		for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
-			status, err := cl.Status(ctx, m.ClientURL)
-			if err != nil {
-				t.Fatalf("%s still knows a leader: %v", m.Name, err)
-			}
-			if status.Leader == 0 {
-				break
+	testcluster.Run(t, func(t *testing.T) {
+		said := newWaitFor("but this cluster has had a quorum since")
+		waits := newWaitFor("this member stops unless a leader is elected")
+		c := testcluster.Start(t, 3, testcluster.Options{Log: io.MultiWriter(said, waits)})
+		c.Isolate(0)
+		c.Members[0].Stop()
+		recovered(t, c.Members[0], daemon.RecoverOptions{})
+		launchAll(c.Members[0])
+		c.Cut(1, 2)
+		for _, m := range c.Members[1:] {
+			cl := client(t, m.ClientURL)
+			for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
+				status, err := cl.Status(ctx, m.ClientURL)
+				if err != nil {
+					t.Fatalf("%s still knows a leader: %v", m.Name, err)
+				}
+				if status.Leader == 0 {
+					break
+				}
 			}
 		}
-	}
-	c.Heal()
-	c.Cut(1, 2)
-	select {
-	case <-waits.found:
-	case <-said.found: // an earlier election has proved that the cluster continued
-	case <-time.After(time.Minute):
-		t.Fatal("nobody waits for the end of the election")
-	}
-	c.Heal()
-	select {
-	case <-said.found:
-	case <-time.After(time.Minute):
-		t.Fatal("nobody says that there are two clusters")
-	}
-	for _, m := range c.Members[1:] {
-		if _, err := client(t, m.ClientURL).Put(within(t), "k", "v"); err != nil {
-			t.Errorf("%s: %v", m.Name, err)
+		c.Heal()
+		c.Cut(1, 2)
+		select {
+		case <-waits.found:
+		case <-said.found: // an earlier election has proved that the cluster continued
+		case <-time.After(time.Minute):
+			t.Fatal("nobody waits for the end of the election")
 		}
-	}
+		c.Heal()
+		select {
+		case <-said.found:
+		case <-time.After(time.Minute):
+			t.Fatal("nobody says that there are two clusters")
+		}
+		for _, m := range c.Members[1:] {
+			if _, err := client(t, m.ClientURL).Put(within(t), "k", "v"); err != nil {
+				t.Errorf("%s: %v", m.Name, err)
+			}
+		}
+	})
 }
 
 // waitFor is a log that tells when a text comes.
@@ -363,105 +368,109 @@ func (w *waitFor) Write(line []byte) (int, error) {
 
 // recover keeps the old data directory whole: a member can start from it.
 func TestRecover_wayBack(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	c.Stop()
-	m := c.Members[0]
-	no := errors.New("no")
-	if _, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{Confirm: func(daemon.Recovery) error { return no }}, zerolog.Nop()); !errors.Is(err, no) {
-		t.Fatal(err)
-	}
-	r := recovered(t, m, daemon.RecoverOptions{})
-	m.Dir = r.Kept
-	launchAll(c.Members...)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		c.Stop()
+		m := c.Members[0]
+		no := errors.New("no")
+		if _, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{Confirm: func(daemon.Recovery) error { return no }}, zerolog.Nop()); !errors.Is(err, no) {
+			t.Fatal(err)
+		}
+		r := recovered(t, m, daemon.RecoverOptions{})
+		m.Dir = r.Kept
+		launchAll(c.Members...)
+	})
 }
 
 // A supervisor restarts the old members while the new cluster is down. They must not form a quorum again.
 func TestRecover_oldMembersStayStopped(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	c.Stop()
-	survivor, old, unaware := c.Members[0], c.Members[1], c.Members[2]
-	file := filepath.Join(old.Dir, "member", "superseded")
-	expect := func(err error, want string) {
-		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Fatalf("got %v, want %q", err, want)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		c.Stop()
+		survivor, old, unaware := c.Members[0], c.Members[1], c.Members[2]
+		file := filepath.Join(old.Dir, "member", "superseded")
+		expect := func(err error, want string) {
+			t.Helper()
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Fatalf("got %v, want %q", err, want)
+			}
 		}
-	}
-	recovered(t, survivor, daemon.RecoverOptions{})
-	launchAll(survivor)
-	old.Launch()
-	expect(old.AwaitEnd(), "was recovered without it")
+		recovered(t, survivor, daemon.RecoverOptions{})
+		launchAll(survivor)
+		old.Launch()
+		expect(old.AwaitEnd(), "was recovered without it")
 
-	survivor.Stop()
-	old.Launch()
-	expect(old.AwaitEnd(), file)
-	expect(second(daemon.Recover(t.Context(), old.Config(), daemon.RecoverOptions{}, zerolog.Nop())), file)
-	expect(second(daemon.Recover(t.Context(), unaware.Config(), daemon.RecoverOptions{Survivors: []string{old.Dir}}, zerolog.Nop())), file)
-	if text, err := os.ReadFile(file); !strings.Contains(string(text), survivor.PeerURL) {
-		t.Errorf("the file does not name the new cluster: %q, %v", text, err)
-	}
+		survivor.Stop()
+		old.Launch()
+		expect(old.AwaitEnd(), file)
+		expect(second(daemon.Recover(t.Context(), old.Config(), daemon.RecoverOptions{}, zerolog.Nop())), file)
+		expect(second(daemon.Recover(t.Context(), unaware.Config(), daemon.RecoverOptions{Survivors: []string{old.Dir}}, zerolog.Nop())), file)
+		if text, err := os.ReadFile(file); !strings.Contains(string(text), survivor.PeerURL) {
+			t.Errorf("the file does not name the new cluster: %q, %v", text, err)
+		}
 
-	resetHost(t, old, reset.Options{ForgetSuccessor: true, KeepData: true})
-	launchAll(old, unaware)
+		resetHost(t, old, reset.Options{ForgetSuccessor: true, KeepData: true})
+		launchAll(old, unaware)
+	})
 }
 
 // The survivor has a new address, which the old members know only from --initial-cluster.
 func TestRecover_survivorHasMoved(t *testing.T) {
-	t.Parallel()
-	force := false
-	c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
-	c.Stop()
-	refused := func(m *testcluster.Member, want string) {
-		t.Helper()
-		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want %q", m.Name, err, want)
+	testcluster.Run(t, func(t *testing.T) {
+		force := false
+		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
+		c.Stop()
+		refused := func(m *testcluster.Member, want string) {
+			t.Helper()
+			m.Launch()
+			if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %q", m.Name, err, want)
+			}
 		}
-	}
-	survivor := c.Members[0]
-	r := recovered(t, survivor, daemon.RecoverOptions{})
-	survivor.PeerURL = "http://127.0.0.1:" + testkit.Ports(t, 1)[0]
-	launchAll(survivor)
-	refused(c.Members[1], "was recovered without it")
+		survivor := c.Members[0]
+		r := recovered(t, survivor, daemon.RecoverOptions{})
+		survivor.PeerURL = "http://127.0.0.1:" + testkit.Ports(t, 1)[0]
+		launchAll(survivor)
+		refused(c.Members[1], "was recovered without it")
 
-	force = true
-	refused(c.Members[2], "has already been recovered")
-	survivor.Stop()
-	refused(c.Members[2], "superseded")
-	survivor.Dir = r.Kept
-	refused(survivor, "remove the flag to undo the recovery")
+		force = true
+		refused(c.Members[2], "has already been recovered")
+		survivor.Stop()
+		refused(c.Members[2], "superseded")
+		survivor.Dir = r.Kept
+		refused(survivor, "remove the flag to undo the recovery")
+	})
 }
 
 // --force-new-cluster acts once for a data directory.
 func TestForceNewCluster_once(t *testing.T) {
-	t.Parallel()
-	force := false
-	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
-	launchAll(c.Members...)
-	before := c.Members[0].Daemon.ID()
-	force = true
-	m := c.Members[0]
-	m.Stop()
-	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "has not lost its quorum") {
-		t.Errorf("with a majority: %v", err)
-	}
-	c.Stop()
-	var ids []uint64
-	for range 2 {
-		launchAll(m)
-		ids = append(ids, m.Daemon.ID())
+	testcluster.Run(t, func(t *testing.T) {
+		force := false
+		c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ForceNewCluster = force }})
+		launchAll(c.Members...)
+		before := c.Members[0].Daemon.ID()
+		force = true
+		m := c.Members[0]
 		m.Stop()
-	}
-	if ids[0] == before || ids[1] != ids[0] {
-		t.Errorf("ids %x, then %x", before, ids)
-	}
-	empty := c.Members[1]
-	empty.Dir += "-empty"
-	empty.Launch()
-	if err := empty.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains none") {
-		t.Errorf("without a member: %v", err)
-	}
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "has not lost its quorum") {
+			t.Errorf("with a majority: %v", err)
+		}
+		c.Stop()
+		var ids []uint64
+		for range 2 {
+			launchAll(m)
+			ids = append(ids, m.Daemon.ID())
+			m.Stop()
+		}
+		if ids[0] == before || ids[1] != ids[0] {
+			t.Errorf("ids %x, then %x", before, ids)
+		}
+		empty := c.Members[1]
+		empty.Dir += "-empty"
+		empty.Launch()
+		if err := empty.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains none") {
+			t.Errorf("without a member: %v", err)
+		}
+	})
 }

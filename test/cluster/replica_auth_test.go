@@ -48,48 +48,50 @@ func enforcesPermissions(t *testing.T, root, alice *clientv3.Client) {
 }
 
 func TestReplica_password(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner, ElectionTimeout: 500 * time.Millisecond})
-	m := addLearner(t, c)
-	setUpUsers(t, client(t, c.Members[0].ClientURL))
-	root, alice := userClient(t, "root", c.Members[0].ClientURL), userClient(t, "alice", m.ClientURL)
-	if _, err := client(t, m.ClientURL).Get(within(t), "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
-		t.Errorf("a read without a user: %v", err)
-	}
-	enforcesPermissions(t, root, alice)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
+		m := addLearner(t, c)
+		setUpUsers(t, client(t, c.Members[0].ClientURL))
+		root, alice := userClient(t, "root", c.Members[0].ClientURL), userClient(t, "alice", m.ClientURL)
+		if _, err := client(t, m.ClientURL).Get(within(t), "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+			t.Errorf("a read without a user: %v", err)
+		}
+		enforcesPermissions(t, root, alice)
 
-	if _, err := root.UserChangePassword(within(t), "alice", "another password"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := alice.Get(within(t), "a/1"); err == nil {
-		t.Error("the previous password and its token are still accepted")
-	}
+		if _, err := root.UserChangePassword(within(t), "alice", "another password"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := alice.Get(within(t), "a/1"); err == nil {
+			t.Error("the previous password and its token are still accepted")
+		}
 
-	// A partitioned replica cannot learn of revocations, so it stops serving serializable reads too.
-	conn := raw(t, m.ClientURL)
-	token := login(t, conn, "root")
-	awaitAnswer(t, conn, token, codes.OK)
-	c.Isolate(m.Index)
-	awaitAnswer(t, conn, token, codes.Unavailable)
+		// A partitioned replica cannot learn of revocations, so it stops serving serializable reads too.
+		conn := raw(t, m.ClientURL)
+		token := login(t, conn, "root")
+		awaitAnswer(t, conn, token, codes.OK)
+		c.Isolate(m.Index)
+		awaitAnswer(t, conn, token, codes.Unavailable)
+	})
 }
 
 func TestReplica_certificate(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: serveAsLearner})
-	awaitLevel(t, c)
-	m := addLearner(t, c)
-	root := clientWith(t, c.ClientTLS("root"), c.Members[0].ClientURL)
-	setUpUsers(t, root)
-	settings := c.ClientTLS("alice")
-	enforcesPermissions(t, root, clientWith(t, settings, m.ClientURL))
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: serveAsLearner})
+		awaitLevel(t, c)
+		m := addLearner(t, c)
+		root := clientWith(t, c.ClientTLS("root"), c.Members[0].ClientURL)
+		setUpUsers(t, root)
+		settings := c.ClientTLS("alice")
+		enforcesPermissions(t, root, clientWith(t, settings, m.ClientURL))
 
-	addr := daemon.MustParseURLs(m.ClientURL)[0].Host
-	conn := openConnection(t, addr, settings)
-	revoke := &conclavepb.RevokeRequest{Certificate: settings.Certificates[0].Certificate[0]}
-	if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), revoke); err != nil {
-		t.Fatal(err)
-	}
-	if open(conn, time.Minute) || handshakeAgain(addr, settings) == nil {
-		t.Error("the replica still accepts the revoked certificate")
-	}
+		addr := daemon.MustParseURLs(m.ClientURL)[0].Host
+		conn := openConnection(t, addr, settings)
+		revoke := &conclavepb.RevokeRequest{Certificate: settings.Certificates[0].Certificate[0]}
+		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), revoke); err != nil {
+			t.Fatal(err)
+		}
+		if open(conn, time.Minute) || handshakeAgain(t, addr, settings) == nil {
+			t.Error("the replica still accepts the revoked certificate")
+		}
+	})
 }

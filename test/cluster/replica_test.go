@@ -107,45 +107,45 @@ func wantEvent(t *testing.T, watch clientv3.WatchChan, value string) {
 
 func wantHTTP(t *testing.T, url string, want int) {
 	t.Helper()
-	if code, body := httpStatus(within(t), url); code != want {
+	if code, body := httpStatus(t, url); code != want {
 		t.Errorf("%s: got %d %s, want %d", url, code, body, want)
 	}
 }
 
 func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
-	t.Parallel()
 	for _, server := range []string{daemon.NewConfig().ClientServer, daemon.ClientServerGRPC} {
 		t.Run(server, func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-				cfg.ServeAsLearner, cfg.ClientServer = true, server
-			}})
-			url := addLearner(t, c).ClientURL
-			voter, replica, ctx := client(t, c.Members[0].ClientURL), client(t, url), within(t)
-			watch := createdWatch(ctx, t, replica, "a/1")
-			putThrough(t, voter, "a/1", "first")
-			wantEvent(t, watch, "first")
-			if err := replica.RequestProgress(ctx); err != nil {
-				t.Fatal(err)
-			}
-			if resp := <-watch; !resp.IsProgressNotify() {
-				t.Errorf("got %v, want a progress notification", resp)
-			}
-			for range 20 {
-				readsLatest(t, voter, replica, "a/1")
-			}
-			refusesWrites(t, voter, replica)
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
+					cfg.ServeAsLearner, cfg.ClientServer = true, server
+				}})
+				url := addLearner(t, c).ClientURL
+				voter, replica, ctx := client(t, c.Members[0].ClientURL), client(t, url), within(t)
+				watch := createdWatch(ctx, t, replica, "a/1")
+				putThrough(t, voter, "a/1", "first")
+				wantEvent(t, watch, "first")
+				if err := replica.RequestProgress(ctx); err != nil {
+					t.Fatal(err)
+				}
+				if resp := <-watch; !resp.IsProgressNotify() {
+					t.Errorf("got %v, want a progress notification", resp)
+				}
+				for range 20 {
+					readsLatest(t, voter, replica, "a/1")
+				}
+				refusesWrites(t, voter, replica)
 
-			events := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
-			events.says(`"created":true`)
-			putThrough(t, voter, "a/1", "new")
-			events.says(`"value":"bmV3"`)
-			if code, body := post(t, nil, url, "/v3/kv/range", "", getA); code != http.StatusOK || !strings.Contains(body, `"value":"bmV3"`) {
-				t.Errorf("range through the gateway: %d %s", code, body)
-			}
-			if _, body := post(t, nil, url, "/v3/kv/put", "", getA); !strings.Contains(body, "rpc not supported for learner") {
-				t.Errorf("put through the gateway: %s", body)
-			}
+				events := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
+				events.says(`"created":true`)
+				putThrough(t, voter, "a/1", "new")
+				events.says(`"value":"bmV3"`)
+				if code, body := post(t, nil, url, "/v3/kv/range", "", getA); code != http.StatusOK || !strings.Contains(body, `"value":"bmV3"`) {
+					t.Errorf("range through the gateway: %d %s", code, body)
+				}
+				if _, body := post(t, nil, url, "/v3/kv/put", "", getA); !strings.Contains(body, "rpc not supported for learner") {
+					t.Errorf("put through the gateway: %s", body)
+				}
+			})
 		})
 	}
 }
@@ -189,200 +189,208 @@ func keepAliveStatus(ctx context.Context, cl *clientv3.Client, id clientv3.Lease
 }
 
 func TestReplica_offByDefault(t *testing.T) {
-	t.Parallel()
-	learner := client(t, addLearner(t, testcluster.Start(t, 1, testcluster.Options{})).ClientURL)
-	for kind, read := range linearizableReads {
-		if _, err := read(within(t), learner, "k"); !refusedByLearner(err) {
-			t.Errorf("%s: got %v", kind, err)
+	testcluster.Run(t, func(t *testing.T) {
+		learner := client(t, addLearner(t, testcluster.Start(t, 1, testcluster.Options{})).ClientURL)
+		for kind, read := range linearizableReads {
+			if _, err := read(within(t), learner, "k"); !refusedByLearner(err) {
+				t.Errorf("%s: got %v", kind, err)
+			}
 		}
-	}
-	if resp := <-learner.Watch(within(t), "k"); !refusedByLearner(resp.Err()) {
-		t.Errorf("watch: got %v", resp.Err())
-	}
+		if resp := <-learner.Watch(within(t), "k"); !refusedByLearner(resp.Err()) {
+			t.Errorf("watch: got %v", resp.Err())
+		}
+	})
 }
 
 // /readyz fails as on every learner, because a load balancer must not send writes to a replica.
 func TestReplica_healthAndMaintenance(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
-	url := addLearner(t, c).ClientURL
-	for _, path := range []string{"/health", "/livez", "/readyz?exclude=non_learner"} {
-		wantHTTP(t, url+path, http.StatusOK)
-	}
-	wantHTTP(t, url+"/readyz", http.StatusServiceUnavailable)
-	replica, ctx := client(t, url), within(t)
-	health := grpc_health_v1.NewHealthClient(raw(t, url))
-	stream, err := health.Watch(ctx, &grpc_health_v1.HealthCheckRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for what, err := range map[string]error{
-		"gRPC health check": second(health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})),
-		"gRPC health watch": second(stream.Recv()),
-		"alarm list":        second(replica.AlarmList(ctx)),
-		"hashkv":            second(replica.HashKV(ctx, url, 0)),
-		"defragment":        second(replica.Defragment(ctx, url)),
-		"revision times":    second(conclavepb.NewTimelineClient(raw(t, url)).Lookup(ctx, &conclavepb.LookupRequest{Revisions: []int64{1}})),
-	} {
-		if err != nil {
-			t.Errorf("%s: %v", what, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
+		url := addLearner(t, c).ClientURL
+		for _, path := range []string{"/health", "/livez", "/readyz?exclude=non_learner"} {
+			wantHTTP(t, url+path, http.StatusOK)
 		}
-	}
+		wantHTTP(t, url+"/readyz", http.StatusServiceUnavailable)
+		replica, ctx := client(t, url), within(t)
+		health := grpc_health_v1.NewHealthClient(raw(t, url))
+		stream, err := health.Watch(ctx, &grpc_health_v1.HealthCheckRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for what, err := range map[string]error{
+			"gRPC health check": second(health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})),
+			"gRPC health watch": second(stream.Recv()),
+			"alarm list":        second(replica.AlarmList(ctx)),
+			"hashkv":            second(replica.HashKV(ctx, url, 0)),
+			"defragment":        second(replica.Defragment(ctx, url)),
+			"revision times":    second(conclavepb.NewTimelineClient(raw(t, url)).Lookup(ctx, &conclavepb.LookupRequest{Revisions: []int64{1}})),
+		} {
+			if err != nil {
+				t.Errorf("%s: %v", what, err)
+			}
+		}
+	})
 }
 
 func TestReplica_clientEndpoints(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
-	voterURL, replicaURL := c.Members[0].ClientURL, addLearner(t, c).ClientURL
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
+		voterURL, replicaURL := c.Members[0].ClientURL, addLearner(t, c).ClientURL
 
-	only := client(t, replicaURL)
-	if err := only.Sync(within(t)); !refusedByLearner(err) || !slices.Equal(only.Endpoints(), []string{replicaURL}) {
-		t.Errorf("a client of the replica has %v after a sync: %v", only.Endpoints(), err)
-	}
-	both := client(t, replicaURL, voterURL)
-	for range 4 { // the client retries a refused write on the voter
-		readsLatest(t, both, both, "k")
-	}
-	if err := both.Sync(within(t)); err != nil || !slices.Equal(both.Endpoints(), []string{voterURL}) {
-		t.Errorf("a client of both members has %v after a sync: %v", both.Endpoints(), err)
-	}
+		only := client(t, replicaURL)
+		if err := only.Sync(within(t)); !refusedByLearner(err) || !slices.Equal(only.Endpoints(), []string{replicaURL}) {
+			t.Errorf("a client of the replica has %v after a sync: %v", only.Endpoints(), err)
+		}
+		both := client(t, replicaURL, voterURL)
+		for range 4 { // the client retries a refused write on the voter
+			readsLatest(t, both, both, "k")
+		}
+		if err := both.Sync(within(t)); err != nil || !slices.Equal(both.Endpoints(), []string{voterURL}) {
+			t.Errorf("a client of both members has %v after a sync: %v", both.Endpoints(), err)
+		}
+	})
 }
 
 func TestReplica_partitioned(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner, ElectionTimeout: time.Second})
-	m := addLearner(t, c)
-	voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
-	readsLatest(t, voter, replica, "k")
-	waiting, strict := createdWatch(within(t), t, replica, "k"), createdWatch(clientv3.WithRequireLeader(within(t)), t, replica, "k")
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
+		m := addLearner(t, c)
+		voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
+		readsLatest(t, voter, replica, "k")
+		waiting, strict := createdWatch(within(t), t, replica, "k"), createdWatch(clientv3.WithRequireLeader(within(t)), t, replica, "k")
 
-	c.Isolate(m.Index)
-	putThrough(t, voter, "k", "unseen")
-	readsFail(t, replica, "k")
-	if resp := <-strict; !errors.Is(resp.Err(), rpctypes.ErrNoLeader) {
-		t.Errorf("a watch that requires a leader got %v, %v", resp.Events, resp.Err())
-	}
-	wantHTTP(t, m.ClientURL+"/health", http.StatusServiceUnavailable)
-	wantHTTP(t, m.ClientURL+"/readyz?exclude=non_learner", http.StatusServiceUnavailable)
+		c.Isolate(m.Index)
+		putThrough(t, voter, "k", "unseen")
+		readsFail(t, replica, "k")
+		if resp := <-strict; !errors.Is(resp.Err(), rpctypes.ErrNoLeader) {
+			t.Errorf("a watch that requires a leader got %v, %v", resp.Events, resp.Err())
+		}
+		wantHTTP(t, m.ClientURL+"/health", http.StatusServiceUnavailable)
+		wantHTTP(t, m.ClientURL+"/readyz?exclude=non_learner", http.StatusServiceUnavailable)
 
-	c.Heal()
-	wantEvent(t, waiting, "unseen")
-	readsLatest(t, voter, replica, "k")
+		c.Heal()
+		wantEvent(t, waiting, "unseen")
+		readsLatest(t, voter, replica, "k")
+	})
 }
 
 // The replica and the leader are two of four members, and one of three voters. The leader must not
 // count the replica when it confirms a read.
 func TestReplica_partitionedWithLeader(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Configure: serveAsLearner})
-	m := addLearner(t, c)
-	leader := c.AwaitLeader()
-	others := []*testcluster.Member{c.Members[(leader+1)%3], c.Members[(leader+2)%3]}
-	majority, replica := client(t, others[0].ClientURL, others[1].ClientURL), client(t, m.ClientURL)
-	readsLatest(t, majority, replica, "k")
-	for _, other := range others {
-		c.Cut(other.Index, leader)
-		c.Cut(other.Index, m.Index)
-	}
-	readsFail(t, replica, "k") // begins before the leader steps down
-	testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(within(t), "k", "unseen")) })
-	readsFail(t, replica, "k")
-	c.Heal()
-	testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(within(t), "k")) })
-	readsLatest(t, majority, replica, "k")
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Configure: serveAsLearner})
+		m := addLearner(t, c)
+		leader := c.AwaitLeader()
+		others := []*testcluster.Member{c.Members[(leader+1)%3], c.Members[(leader+2)%3]}
+		majority, replica := client(t, others[0].ClientURL, others[1].ClientURL), client(t, m.ClientURL)
+		readsLatest(t, majority, replica, "k")
+		for _, other := range others {
+			c.Cut(other.Index, leader)
+			c.Cut(other.Index, m.Index)
+		}
+		readsFail(t, replica, "k") // begins before the leader steps down
+		testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(within(t), "k", "unseen")) })
+		readsFail(t, replica, "k")
+		c.Heal()
+		testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(within(t), "k")) })
+		readsLatest(t, majority, replica, "k")
+	})
 }
 
 func TestReplica_removed(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
-	m := addLearner(t, c)
-	voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
-	readsLatest(t, voter, replica, "k")
-	c.Isolate(m.Index) // so that it does not learn of its removal
-	if _, err := voter.MemberRemove(within(t), m.Daemon.ID()); err != nil {
-		t.Fatal(err)
-	}
-	putThrough(t, voter, "k", "unseen")
-	readsFail(t, replica, "k")
-	c.Heal()
-	readsFail(t, replica, "k")
-	if err := m.AwaitEnd(); err != nil {
-		t.Errorf("the removed replica exited with %v", err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: serveAsLearner})
+		m := addLearner(t, c)
+		voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
+		readsLatest(t, voter, replica, "k")
+		c.Isolate(m.Index) // so that it does not learn of its removal
+		if _, err := voter.MemberRemove(within(t), m.Daemon.ID()); err != nil {
+			t.Fatal(err)
+		}
+		putThrough(t, voter, "k", "unseen")
+		readsFail(t, replica, "k")
+		c.Heal()
+		readsFail(t, replica, "k")
+		if err := m.AwaitEnd(); err != nil {
+			t.Errorf("the removed replica exited with %v", err)
+		}
+	})
 }
 
 // Replicas count toward --max-learners, and are not part of the quorum.
 func TestReplica_several(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ServeAsLearner, cfg.MaxLearners = true, 2 }})
-	voter := client(t, c.Members[0].ClientURL)
-	replicas := []*testcluster.Member{addLearner(t, c), addLearner(t, c)}
-	until(t, "add a third learner", func(ctx context.Context) error {
-		if _, err := voter.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:" + testcluster.FreePorts(t, 1)[0]}); !errors.Is(err, rpctypes.ErrTooManyLearners) {
-			return fmt.Errorf("want %w, got %w", rpctypes.ErrTooManyLearners, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ServeAsLearner, cfg.MaxLearners = true, 2 }})
+		voter := client(t, c.Members[0].ClientURL)
+		replicas := []*testcluster.Member{addLearner(t, c), addLearner(t, c)}
+		until(t, "add a third learner", func(ctx context.Context) error {
+			if _, err := voter.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); !errors.Is(err, rpctypes.ErrTooManyLearners) {
+				return fmt.Errorf("want %w, got %w", rpctypes.ErrTooManyLearners, err)
+			}
+			return nil
+		})
+		for _, m := range replicas {
+			readsLatest(t, voter, client(t, m.ClientURL), "k")
+			m.Stop()
 		}
-		return nil
+		readsLatest(t, voter, voter, "k")
 	})
-	for _, m := range replicas {
-		readsLatest(t, voter, client(t, m.ClientURL), "k")
-		m.Stop()
-	}
-	readsLatest(t, voter, voter, "k")
 }
 
 // A replica takes the place of a removed voter only with --replace-dead-after, like any learner.
 func TestReplica_promotion(t *testing.T) {
-	t.Parallel()
 	const electionTimeout = time.Second
 	for _, deadAfter := range []time.Duration{0, time.Hour} {
 		t.Run(fmt.Sprint("replace-dead-after=", deadAfter), func(t *testing.T) {
-			t.Parallel()
-			c := testcluster.Start(t, 2, testcluster.Options{ElectionTimeout: electionTimeout, Configure: func(_ int, cfg *daemon.Config) {
-				cfg.ServeAsLearner, cfg.ReplaceDeadAfter = true, deadAfter
-			}})
-			m := addLearner(t, c)
-			voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
-			removed := c.Members[1].Daemon.ID()
-			until(t, "remove a voter", func(ctx context.Context) error { return second(voter.MemberRemove(ctx, removed)) })
-			if deadAfter == 0 {
-				// The leader would promote it after one election timeout.
-				for end := time.Now().Add(3 * electionTimeout); time.Now().Before(end); time.Sleep(electionTimeout / 4) {
-					if _, err := replica.Put(within(t), "k", "v"); !refusedByLearner(err) {
-						t.Fatalf("put: got %v, want etcd's error for learners", err)
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 2, testcluster.Options{ElectionTimeout: electionTimeout, Configure: func(_ int, cfg *daemon.Config) {
+					cfg.ServeAsLearner, cfg.ReplaceDeadAfter = true, deadAfter
+				}})
+				m := addLearner(t, c)
+				voter, replica := client(t, c.Members[0].ClientURL), client(t, m.ClientURL)
+				removed := c.Members[1].Daemon.ID()
+				until(t, "remove a voter", func(ctx context.Context) error { return second(voter.MemberRemove(ctx, removed)) })
+				if deadAfter == 0 {
+					// The leader would promote it after one election timeout.
+					for end := time.Now().Add(3 * electionTimeout); time.Now().Before(end); time.Sleep(electionTimeout / 4) {
+						if _, err := replica.Put(within(t), "k", "v"); !refusedByLearner(err) {
+							t.Fatalf("put: got %v, want etcd's error for learners", err)
+						}
 					}
+					until(t, "promote", func(ctx context.Context) error { return second(voter.MemberPromote(ctx, m.Daemon.ID())) })
 				}
-				until(t, "promote", func(ctx context.Context) error { return second(voter.MemberPromote(ctx, m.Daemon.ID())) })
-			}
-			until(t, "write through the promoted replica", func(ctx context.Context) error { return second(replica.Put(ctx, "k", "v")) })
+				until(t, "write through the promoted replica", func(ctx context.Context) error { return second(replica.Put(ctx, "k", "v")) })
+			})
 		})
 	}
 }
 
 // A replica that outlives a restore prevents the restored voters from starting. They say what to stop.
 func TestReplica_leftRunningDuringRestore(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Configure: serveAsLearner})
-	voters, voter := slices.Clone(c.Members), client(t, c.Members[0].ClientURL)
-	replica := addLearner(t, c)
-	putThrough(t, voter, "k", "saved")
-	file := save(t, voter)
-	putThrough(t, voter, "k", "later")
-	for _, m := range voters {
-		m.Stop()
-		if err := os.RemoveAll(m.Dir); err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Configure: serveAsLearner})
+		voters, voter := slices.Clone(c.Members), client(t, c.Members[0].ClientURL)
+		replica := addLearner(t, c)
+		putThrough(t, voter, "k", "saved")
+		file := save(t, voter)
+		putThrough(t, voter, "k", "later")
+		for _, m := range voters {
+			m.Stop()
+			if err := os.RemoveAll(m.Dir); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	c.Members = voters // the restored cluster has no replica
-	t.Cleanup(replica.Stop)
-	for _, m := range voters {
-		restore(t, m, file, 0)
-	}
-	refusedStart(t, voters[0], "snapshot restore", "left from before the restore")
+		c.Members = voters // the restored cluster has no replica
+		t.Cleanup(replica.Stop)
+		for _, m := range voters {
+			restore(t, m, file, 0)
+		}
+		refusedStart(t, voters[0], "snapshot restore", "left from before the restore")
 
-	replica.Stop()
-	launchAll(voters...)
-	if got, err := client(t, c.Endpoints()...).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "saved" {
-		t.Errorf("got %v, %v", got, err)
-	}
+		replica.Stop()
+		launchAll(voters...)
+		if got, err := client(t, c.Endpoints()...).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "saved" {
+			t.Errorf("got %v, %v", got, err)
+		}
+	})
 }

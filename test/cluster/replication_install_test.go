@@ -21,7 +21,7 @@ import (
 // metricSum adds up the series of a metric that a member shows.
 func metricSum(t *testing.T, m *testcluster.Member, name string) float64 {
 	t.Helper()
-	return metricSumBy(t, http.DefaultClient, m, name)
+	return metricSumBy(t, testcluster.HTTPClient(t, nil), m, name)
 }
 
 // metricSumBy is metricSum by a client that a secure member knows.
@@ -93,6 +93,7 @@ func (l *putLoad) during(f func()) (rate float64, worst time.Duration) {
 // A member that was away for more than the log holds gets the leader's state
 // while writes go on, and is level with the others then.
 func TestCluster_installUnderLoad(t *testing.T) {
+	testcluster.RealTime(t, "compares rates of writes")
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "writes some 200 MiB on each member")
 	c := testcluster.Start(t, 3, testcluster.Options{})

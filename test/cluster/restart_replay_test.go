@@ -13,29 +13,30 @@ import (
 // entries that no later entry shows to be committed, and a read from its own state
 // must not return an older state than an earlier answer.
 func TestMember_readyIsLevel(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	m := c.Members[0]
-	for round := range 3 {
-		for i := range 3 {
-			putThrough(t, client(t, m.ClientURL), "k", fmt.Sprint(round, i))
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		m := c.Members[0]
+		for round := range 3 {
+			for i := range 3 {
+				putThrough(t, client(t, m.ClientURL), "k", fmt.Sprint(round, i))
+			}
+			before, _, err := m.Daemon.HashKV()
+			if err != nil {
+				t.Fatal(err)
+			}
+			m.Stop()
+			// The state file is behind after a crash; here as far as it can be.
+			if err := os.Remove(filepath.Join(m.Dir, "member", "snap", "db")); err != nil {
+				t.Fatal(err)
+			}
+			launchAll(m)
+			after, _, err := m.Daemon.HashKV()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if after < before {
+				t.Fatalf("clients are let in at revision %d, and saw %d before", after, before)
+			}
 		}
-		before, _, err := m.Daemon.HashKV()
-		if err != nil {
-			t.Fatal(err)
-		}
-		m.Stop()
-		// The state file is behind after a crash; here as far as it can be.
-		if err := os.Remove(filepath.Join(m.Dir, "member", "snap", "db")); err != nil {
-			t.Fatal(err)
-		}
-		launchAll(m)
-		after, _, err := m.Daemon.HashKV()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if after < before {
-			t.Fatalf("clients are let in at revision %d, and saw %d before", after, before)
-		}
-	}
+	})
 }

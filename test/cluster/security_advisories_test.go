@@ -53,7 +53,7 @@ func (a *attacked) cert(name string) *tls.Config {
 func (a *attacked) conn(name string) *grpc.ClientConn {
 	a.t.Helper()
 	if a.conns[name] == nil {
-		conn, err := grpc.NewClient(strings.TrimPrefix(a.url, "https://"), grpc.WithTransportCredentials(credentials.NewTLS(a.cert(name))))
+		conn, err := grpc.NewClient(strings.TrimPrefix(a.url, "https://"), testcluster.DialOption(a.t), grpc.WithTransportCredentials(credentials.NewTLS(a.cert(name))))
 		if err != nil {
 			a.t.Fatal(err)
 		}
@@ -172,8 +172,9 @@ func inside(r *pb.TxnRequest) *pb.RequestOp {
 
 // A nested transaction reached keys that its user had no right to.
 func TestCVE202633343_nestedTransaction(t *testing.T) {
-	t.Parallel()
-	nestedTransaction(newAttacked(t, "simple"))
+	testcluster.Run(t, func(t *testing.T) {
+		nestedTransaction(newAttacked(t, "simple"))
+	})
 }
 
 func nestedTransaction(a *attacked) {
@@ -192,8 +193,9 @@ func nestedTransaction(a *attacked) {
 
 // A user who may only write a key could read its previous value.
 func TestPR21681_prevKVInTransaction(t *testing.T) {
-	t.Parallel()
-	prevKVInTransaction(newAttacked(t, "simple"))
+	testcluster.Run(t, func(t *testing.T) {
+		prevKVInTransaction(newAttacked(t, "simple"))
+	})
 }
 
 func prevKVInTransaction(a *attacked) {
@@ -210,8 +212,9 @@ func prevKVInTransaction(a *attacked) {
 // A key could be attached, in a transaction, to a lease whose other keys the user
 // may not write, and the lease then revoked.
 func TestPR21685_leaseInTransaction(t *testing.T) {
-	t.Parallel()
-	leaseInTransaction(newAttacked(t, "simple"))
+	testcluster.Run(t, func(t *testing.T) {
+		leaseInTransaction(newAttacked(t, "simple"))
+	})
 }
 
 func leaseInTransaction(a *attacked) {
@@ -225,8 +228,9 @@ func leaseInTransaction(a *attacked) {
 
 // LeaseTimeToLive returned the names of keys to everybody.
 func TestCVE202332082_leaseTimeToLive(t *testing.T) {
-	t.Parallel()
-	leaseTimeToLive(newAttacked(t, "simple"))
+	testcluster.Run(t, func(t *testing.T) {
+		leaseTimeToLive(newAttacked(t, "simple"))
+	})
 }
 
 func leaseTimeToLive(a *attacked) {
@@ -244,8 +248,9 @@ func leaseTimeToLive(a *attacked) {
 // Leases, alarms, compactions and the list of members needed no authentication. The
 // first remedy then kept ordinary users from finding the members.
 func TestCVE202633413_callsWithoutAuthentication(t *testing.T) {
-	t.Parallel()
-	callsWithoutAuthentication(newAttacked(t, "simple"))
+	testcluster.Run(t, func(t *testing.T) {
+		callsWithoutAuthentication(newAttacked(t, "simple"))
+	})
 }
 
 func callsWithoutAuthentication(a *attacked) {
@@ -281,8 +286,9 @@ func callsWithoutAuthentication(a *attacked) {
 
 // A user who may read one key could watch all keys from that key on.
 func TestCVE202673499_openEndedWatch(t *testing.T) {
-	t.Parallel()
-	openEndedWatch(newAttacked(t, "simple"))
+	testcluster.Run(t, func(t *testing.T) {
+		openEndedWatch(newAttacked(t, "simple"))
+	})
 }
 
 func openEndedWatch(a *attacked) {
@@ -335,7 +341,7 @@ func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) strin
 	if token != "" {
 		req.Header.Set("Authorization", token)
 	}
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: a.cert(cert)}}
+	client := testcluster.HTTPClient(a.t, a.cert(cert))
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(req)
 	if err != nil {
@@ -351,74 +357,77 @@ func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) strin
 
 // The JSON gateway used the server's own certificate, and so had the rights of a user.
 func TestCVE201816886_gatewayHasNoIdentity(t *testing.T) {
-	t.Parallel()
-	a := newAttacked(t, "simple")
-	for header, value := range map[string]string{"Grpc-Metadata-Conclave-Caller": "1", "Conclave-Caller": "1", "Grpc-Metadata-Grpcgateway-Accept": "x", "X": "x"} {
-		req, err := http.NewRequestWithContext(within(t), http.MethodPost, a.url+"/v3/auth/user/list", strings.NewReader("{}"))
-		if err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		a := newAttacked(t, "simple")
+		for header, value := range map[string]string{"Grpc-Metadata-Conclave-Caller": "1", "Conclave-Caller": "1", "Grpc-Metadata-Grpcgateway-Accept": "x", "X": "x"} {
+			req, err := http.NewRequestWithContext(within(t), http.MethodPost, a.url+"/v3/auth/user/list", strings.NewReader("{}"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			req.Header.Set("Content-Type", "application/json")
+			req.Header.Set(header, value)
+			client := testcluster.HTTPClient(t, a.cert("poor"))
+			resp, err := client.Do(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = resp.Body.Close()
+			client.CloseIdleConnections()
+			if resp.StatusCode != http.StatusForbidden {
+				t.Errorf("%s: %s", header, resp.Status)
+			}
 		}
-		req.Header.Set("Content-Type", "application/json")
-		req.Header.Set(header, value)
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: a.cert("poor")}}
-		resp, err := client.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = resp.Body.Close()
-		client.CloseIdleConnections()
-		if resp.StatusCode != http.StatusForbidden {
-			t.Errorf("%s: %s", header, resp.Status)
-		}
-	}
+	})
 }
 
 // A page of another origin makes its visitor's browser write, with the visitor's certificate:
 // root's.
 func TestCVE20181098_pageOfAnotherOrigin(t *testing.T) {
-	t.Parallel()
-	a := newAttacked(t, "simple")
-	for _, headers := range []map[string]string{
-		{"Origin": "https://evil.example", "Content-Type": "text/plain"},
-		{"Origin": "https://evil.example", "Content-Type": "application/json"},
-		{"Sec-Fetch-Site": "cross-site", "Content-Type": "application/x-www-form-urlencoded"},
-		{"Origin": "null", "Content-Type": "application/json"},
-	} {
-		req, err := http.NewRequestWithContext(within(t), http.MethodPost, a.url+"/v3/kv/put", strings.NewReader(putA))
-		if err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		a := newAttacked(t, "simple")
+		for _, headers := range []map[string]string{
+			{"Origin": "https://evil.example", "Content-Type": "text/plain"},
+			{"Origin": "https://evil.example", "Content-Type": "application/json"},
+			{"Sec-Fetch-Site": "cross-site", "Content-Type": "application/x-www-form-urlencoded"},
+			{"Origin": "null", "Content-Type": "application/json"},
+		} {
+			req, err := http.NewRequestWithContext(within(t), http.MethodPost, a.url+"/v3/kv/put", strings.NewReader(putA))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for name, value := range headers {
+				req.Header.Set(name, value)
+			}
+			client := testcluster.HTTPClient(t, a.cert("root"))
+			resp, err := client.Do(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = resp.Body.Close()
+			client.CloseIdleConnections()
+			if resp.StatusCode != http.StatusForbidden {
+				t.Errorf("%v: %s", headers, resp.Status)
+			}
 		}
-		for name, value := range headers {
-			req.Header.Set(name, value)
+		if r, err := secureClient(t, a.c, "root").Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
+			t.Errorf("a page has written: %v, %v", r, err)
 		}
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: a.cert("root")}}
-		resp, err := client.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = resp.Body.Close()
-		client.CloseIdleConnections()
-		if resp.StatusCode != http.StatusForbidden {
-			t.Errorf("%v: %s", headers, resp.Status)
-		}
-	}
-	if r, err := secureClient(t, a.c, "root").Get(within(t), "a/1"); err != nil || len(r.Kvs) != 0 {
-		t.Errorf("a page has written: %v, %v", r, err)
-	}
+	})
 }
 
 // There was no least length of passwords.
 func TestCVE202015115_leastLengthOfPasswords(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthMinPasswordLength = 8 }})
-	cl := client(t, c.Members[0].ClientURL)
-	for password, want := range map[string]bool{"": false, "1234567": false, "12345678": true} {
-		_, err := cl.UserAdd(within(t), "u"+password, password)
-		if (err == nil) != want || err != nil && !strings.Contains(err.Error(), "--auth-min-password-length") {
-			t.Errorf("%q: %v", password, err)
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthMinPasswordLength = 8 }})
+		cl := client(t, c.Members[0].ClientURL)
+		for password, want := range map[string]bool{"": false, "1234567": false, "12345678": true} {
+			_, err := cl.UserAdd(within(t), "u"+password, password)
+			if (err == nil) != want || err != nil && !strings.Contains(err.Error(), "--auth-min-password-length") {
+				t.Errorf("%q: %v", password, err)
+			}
 		}
-	}
-	if _, err := cl.UserChangePassword(within(t), "u12345678", "short"); err == nil {
-		t.Error("a short password took the place of one that is long enough")
-	}
+		if _, err := cl.UserChangePassword(within(t), "u12345678", "short"); err == nil {
+			t.Error("a short password took the place of one that is long enough")
+		}
+	})
 }

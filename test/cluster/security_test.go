@@ -24,6 +24,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -123,9 +124,9 @@ func knock(t *testing.T, base string, cfg *tls.Config) (status int, reason error
 	t.Helper()
 	cfg = cfg.Clone()
 	cfg.InsecureSkipVerify = true
-	tr := &http.Transport{TLSClientConfig: cfg, DisableKeepAlives: true}
-	defer tr.CloseIdleConnections()
-	resp, err := (&http.Client{Transport: tr, Timeout: time.Minute}).Get(base + "/version")
+	client := testcluster.HTTPClient(t, cfg)
+	client.Timeout = time.Minute
+	resp, err := client.Get(base + "/version")
 	if err != nil {
 		var timeout net.Error
 		if errors.As(err, &timeout) && timeout.Timeout() {
@@ -155,113 +156,111 @@ func memberURI(domain string, id uint64) string {
 // The client port is for users: the handshake refuses every other certificate, wherever it came
 // from.
 func TestSecure_clientPortRefuses(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	peerCA, clientCA := c.Authorities()
-	domain, one := peerCA.TrustDomain(), c.Members[0]
-	user := c.ClientTLS("root")
-	if status, err := knock(t, one.ClientURL, user); status != http.StatusOK {
-		t.Fatalf("a user's certificate: %d, %v", status, err)
-	}
-	ending := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
-	time.Sleep(time.Until(ending.Leaf.NotAfter.Add(time.Second)))
-	admission := admissionForger(t, c.SecretFile)
-	rootURI := "conclave://" + domain + "/user/root"
-	for name, cfg := range map[string]*tls.Config{
-		"no certificate":       showing(),
-		"TLS 1.0":              upTo(user, tls.VersionTLS10),
-		"TLS 1.1":              upTo(user, tls.VersionTLS11),
-		"member":               showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
-		"server":               showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "root", Hosts: []string{"root"}})),
-		"user by the peer CA":  showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-		"member by client CA":  showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
-		"expired":              showing(ending),
-		"admission":            showing(admission.sign(t, "member", memberURI(domain, one.Daemon.ID()))),
-		"user by admission CA": showing(admission.sign(t, "root", rootURI)),
-		"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "root", rootURI)),
-		"a CA of that name":    showing(strangerForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
-	} {
-		t.Run(name, func(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		peerCA, clientCA := c.Authorities()
+		domain, one := peerCA.TrustDomain(), c.Members[0]
+		user := c.ClientTLS("root")
+		if status, err := knock(t, one.ClientURL, user); status != http.StatusOK {
+			t.Fatalf("a user's certificate: %d, %v", status, err)
+		}
+		ending := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
+		time.Sleep(time.Until(ending.Leaf.NotAfter.Add(time.Second)))
+		admission := admissionForger(t, c.SecretFile)
+		rootURI := "conclave://" + domain + "/user/root"
+		for name, cfg := range map[string]*tls.Config{
+			"no certificate":       showing(),
+			"TLS 1.0":              upTo(user, tls.VersionTLS10),
+			"TLS 1.1":              upTo(user, tls.VersionTLS11),
+			"member":               showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"server":               showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "root", Hosts: []string{"root"}})),
+			"user by the peer CA":  showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
+			"member by client CA":  showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: one.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"expired":              showing(ending),
+			"admission":            showing(admission.sign(t, "member", memberURI(domain, one.Daemon.ID()))),
+			"user by admission CA": showing(admission.sign(t, "root", rootURI)),
+			"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "root", rootURI)),
+			"a CA of that name":    showing(strangerForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
+		} {
 			if status, err := knock(t, one.ClientURL, cfg); err == nil {
-				t.Errorf("served with status %d", status)
+				t.Errorf("%s: served with status %d", name, status)
 			}
-		})
-	}
+		}
+	})
 }
 
 // The peer port is for members of the table, by the peer CA.
 func TestSecure_peerPortRefuses(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	peerCA, clientCA := c.Authorities()
-	domain, one, two := peerCA.TrustDomain(), c.Members[0], c.Members[1].Daemon.ID()
-	member := func(ca *certificate.Authority, id uint64) *tls.Config {
-		return showing(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
-	}
-	if status, err := knock(t, one.PeerURL, member(peerCA, two)); status != http.StatusOK {
-		t.Fatalf("a member's certificate: %d, %v", status, err)
-	}
-	admission := admissionForger(t, c.SecretFile)
-	grpc := member(peerCA, two)
-	grpc.NextProtos = []string{"h2"}
-	for name, cfg := range map[string]*tls.Config{
-		"no certificate":       showing(),
-		"TLS 1.2":              upTo(member(peerCA, two), tls.VersionTLS12),
-		"gRPC":                 grpc,
-		"user":                 c.ClientTLS("root"),
-		"member by client CA":  member(clientCA, two),
-		"user by the peer CA":  showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-		"server":               showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: two, Hosts: []string{"127.0.0.1"}})),
-		"user, admission":      showing(admission.sign(t, "root", "conclave://"+domain+"/user/root")),
-		"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, two))),
-		"a CA of that name":    showing(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, two))),
-		"two names in one":     showing(admission.sign(t, "member", memberURI(domain, two)+"?"+domain)),
-	} {
-		t.Run(name, func(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		peerCA, clientCA := c.Authorities()
+		domain, one, two := peerCA.TrustDomain(), c.Members[0], c.Members[1].Daemon.ID()
+		member := func(ca *certificate.Authority, id uint64) *tls.Config {
+			return showing(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
+		}
+		if status, err := knock(t, one.PeerURL, member(peerCA, two)); status != http.StatusOK {
+			t.Fatalf("a member's certificate: %d, %v", status, err)
+		}
+		time.Sleep(time.Second) // until the first member has applied the second one's certificate
+		admission := admissionForger(t, c.SecretFile)
+		grpc := member(peerCA, two)
+		grpc.NextProtos = []string{"h2"}
+		for name, cfg := range map[string]*tls.Config{
+			"no certificate":       showing(),
+			"TLS 1.2":              upTo(member(peerCA, two), tls.VersionTLS12),
+			"gRPC":                 grpc,
+			"user":                 c.ClientTLS("root"),
+			"member by client CA":  member(clientCA, two),
+			"user by the peer CA":  showing(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
+			"server":               showing(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: two, Hosts: []string{"127.0.0.1"}})),
+			"user, admission":      showing(admission.sign(t, "root", "conclave://"+domain+"/user/root")),
+			"another trust domain": showing(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, two))),
+			"a CA of that name":    showing(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, two))),
+			"two names in one":     showing(admission.sign(t, "member", memberURI(domain, two)+"?"+domain)),
+		} {
 			if status, err := knock(t, one.PeerURL, cfg); err == nil {
-				t.Errorf("served with status %d", status)
+				t.Errorf("%s: served with status %d", name, status)
 			}
-		})
-	}
-	// With the secret file alone, somebody can show an admission certificate of a
-	// member that is certified already, or of none. It passes the handshake only
-	// to get the reason why nothing is served.
-	for name, id := range map[string]uint64{"certified member, admission": two, "unknown, admission": 0xbad} {
-		t.Run(name, func(t *testing.T) {
+		}
+		// With the secret file alone, somebody can show an admission certificate of a
+		// member that is certified already, or of none. It passes the handshake only
+		// to get the reason why nothing is served.
+		for name, id := range map[string]uint64{"certified member, admission": two, "unknown, admission": 0xbad} {
 			status, err := knock(t, one.PeerURL, showing(admission.sign(t, "member", memberURI(domain, id))))
 			if status != http.StatusForbidden {
-				t.Errorf("status %d, %v", status, err)
+				t.Errorf("%s: status %d, %v", name, status, err)
 			}
-		})
-	}
-	if _, err := secureClient(t, c, "root").Put(within(t), "still", "here"); err != nil {
-		t.Error(err)
-	}
+		}
+		if _, err := secureClient(t, c, "root").Put(within(t), "still", "here"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // Only the user that a member runs as can read its files.
 func TestSecure_filesArePrivate(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-	// The log's files have the mode its library gives them; they are in a
-	// directory that is closed.
-	inLog := filepath.Join(c.Members[0].Dir, "member", "wal") + string(filepath.Separator)
-	err := filepath.WalkDir(c.Members[0].Dir, func(path string, d os.DirEntry, err error) error {
-		if err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
+		// The log's files have the mode its library gives them; they are in a
+		// directory that is closed.
+		inLog := filepath.Join(c.Members[0].Dir, "member", "wal") + string(filepath.Separator)
+		err := filepath.WalkDir(c.Members[0].Dir, func(path string, d os.DirEntry, err error) error {
+			if err != nil {
+				return err
+			}
+			info, err := d.Info()
+			if errors.Is(err, os.ErrNotExist) { // a temporary file of the running member
+				return nil
+			}
+			if err == nil && info.Mode().Perm()&0o077 != 0 && !strings.HasPrefix(path, inLog) {
+				t.Errorf("%s has mode %v", path, info.Mode())
+			}
 			return err
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
-		info, err := d.Info()
-		if errors.Is(err, os.ErrNotExist) { // a temporary file of the running member
-			return nil
-		}
-		if err == nil && info.Mode().Perm()&0o077 != 0 && !strings.HasPrefix(path, inLog) {
-			t.Errorf("%s has mode %v", path, info.Mode())
-		}
-		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // keyMaterial lists the base64 lines of every private key and seal key in a
@@ -291,38 +290,40 @@ func keyMaterial(t *testing.T, path string) []string {
 // Nothing secret is logged, at any level, through a whole life: formation,
 // refused strangers, an issued certificate, a stop and a start.
 func TestSecure_noSecretInLogs(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
-	one := c.Members[0]
-	if _, err := secureClient(t, c, "root").Put(within(t), "secret-key", "secret-value"); err != nil {
-		t.Fatal(err)
-	}
-	_, _ = knock(t, one.ClientURL, showing())
-	_, _ = knock(t, one.PeerURL, showing())
-	one.Stop()
-	launchAll(one)
-	secrets := []string{"secret-value"}
-	for _, path := range []string{c.SecretFile, filepath.Join(one.Dir, "pki", "peer.pem"), filepath.Join(one.Dir, "pki", "server.pem")} {
-		lines := keyMaterial(t, path)
-		if len(lines) == 0 {
-			t.Errorf("%s holds no key", path)
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
+		one := c.Members[0]
+		if _, err := secureClient(t, c, "root").Put(within(t), "secret-key", "secret-value"); err != nil {
+			t.Fatal(err)
 		}
-		secrets = append(secrets, lines...)
-	}
-	text := log.String()
-	if !strings.Contains(text, "issued this member's certificates") {
-		t.Fatal("the log is not what it should be")
-	}
-	for _, s := range secrets {
-		if strings.Contains(text, s) {
-			t.Errorf("the log holds %.8s...", s)
+		_, _ = knock(t, one.ClientURL, showing())
+		_, _ = knock(t, one.PeerURL, showing())
+		one.Stop()
+		launchAll(one)
+		secrets := []string{"secret-value"}
+		for _, path := range []string{c.SecretFile, filepath.Join(one.Dir, "pki", "peer.pem"), filepath.Join(one.Dir, "pki", "server.pem")} {
+			lines := keyMaterial(t, path)
+			if len(lines) == 0 {
+				t.Errorf("%s holds no key", path)
+			}
+			secrets = append(secrets, lines...)
 		}
-	}
+		text := log.String()
+		if !strings.Contains(text, "issued this member's certificates") {
+			t.Fatal("the log is not what it should be")
+		}
+		for _, s := range secrets {
+			if strings.Contains(text, s) {
+				t.Errorf("the log holds %.8s...", s)
+			}
+		}
+	})
 }
 
 // Connections that never send anything delay nobody, however many there are.
 func TestSecure_halfOpenConnections(t *testing.T) {
+	testcluster.RealTime(t, "uses up real descriptors")
 	t.Parallel()
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 	one := c.Members[0]

@@ -70,6 +70,7 @@ func inName(m *testcluster.Member) string {
 // A restored member that is started with the domain alone serves clients where DNS
 // says it does.
 func TestRestore_startedByDNS(t *testing.T) {
+	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
 	file := smallSnapshot(t)
 	var server string
@@ -154,38 +155,40 @@ func replace(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
 // One member that was restored as a cluster of its own does not begin beside the
 // others that its settings name. Its advice depends on whether these serve.
 func TestRestore_aloneAmongOthers(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	c := testcluster.Start(t, 3, testcluster.Options{})
-	lost := c.Members[2]
-	lost.Stop()
-	alone := func() {
-		t.Helper()
-		if err := os.RemoveAll(lost.Dir); err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		lost := c.Members[2]
+		lost.Stop()
+		alone := func() {
+			t.Helper()
+			if err := os.RemoveAll(lost.Dir); err != nil {
+				t.Fatal(err)
+			}
+			_, err := daemon.Restore(daemon.RestoreConfig{
+				Snapshot: file, DataDir: lost.Dir, Name: lost.Name, Token: "etcd-cluster",
+				PeerURLs: "http://localhost:2380", InitialCluster: lost.Name + "=http://localhost:2380",
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-		_, err := daemon.Restore(daemon.RestoreConfig{
-			Snapshot: file, DataDir: lost.Dir, Name: lost.Name, Token: "etcd-cluster",
-			PeerURLs: "http://localhost:2380", InitialCluster: lost.Name + "=http://localhost:2380",
-		})
-		if err != nil {
-			t.Fatal(err)
+		alone()
+		refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
+			"conclave member readmit m3")
+		others := c.Members[:2]
+		for _, m := range others {
+			m.Stop()
 		}
-	}
-	alone()
-	refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
-		"conclave member readmit m3")
-	others := c.Members[:2]
-	for _, m := range others {
-		m.Stop()
-	}
-	refusedStart(t, lost, "member readmit", "None of the other members is serving", "start it first", "--initial-cluster m1=")
-	launchAll(others...)
-	replace(t, c, lost)
+		refusedStart(t, lost, "member readmit", "None of the other members is serving", "start it first", "--initial-cluster m1=")
+		launchAll(others...)
+		replace(t, c, lost)
+	})
 }
 
 // The same by DNS, after a restore without URLs: what is advised has those of DNS.
 func TestRestore_aloneByDNS(t *testing.T) {
+	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
 	file := smallSnapshot(t)
 	var server string
@@ -212,111 +215,115 @@ func TestRestore_aloneByDNS(t *testing.T) {
 // Where the usual settings name a registry the others are not known, but that there
 // are some.
 func TestRestore_aloneBesideRegistry(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	registry := "http://127.0.0.1:1/token"
-	c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialCluster, cfg.Discovery = "", registry }})
-	m := c.Members[0]
-	_, err := daemon.Restore(daemon.RestoreConfig{
-		Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "etcd-cluster", PeerURLs: m.PeerURL, InitialCluster: m.Name + "=" + m.PeerURL,
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		registry := "http://127.0.0.1:1/token"
+		c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialCluster, cfg.Discovery = "", registry }})
+		m := c.Members[0]
+		_, err := daemon.Restore(daemon.RestoreConfig{
+			Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "etcd-cluster", PeerURLs: m.PeerURL, InitialCluster: m.Name + "=" + m.PeerURL,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		refusedStart(t, m, "member add", "was restored for a single-member cluster (m1="+m.PeerURL+")", "conclave member readmit m1", "remove --discovery")
+		registry = ""
+		launchAll(m)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	refusedStart(t, m, "member add", "was restored for a single-member cluster (m1="+m.PeerURL+")", "conclave member readmit m1", "remove --discovery")
-	registry = ""
-	launchAll(m)
 }
 
 // Members that were restored together and wait for each other hold nothing that one of
 // them could be given: where its settings name others, it has to be restored for these.
 func TestRestore_otherMembersNamed(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	wrong := ""
-	c := testcluster.New(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
-		if i == 1 && wrong != "" {
-			cfg.InitialCluster = wrong
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		wrong := ""
+		c := testcluster.New(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
+			if i == 1 && wrong != "" {
+				cfg.InitialCluster = wrong
+			}
+		}})
+		for _, m := range c.Members {
+			restore(t, m, file, 0)
 		}
-	}})
-	for _, m := range c.Members {
-		restore(t, m, file, 0)
-	}
-	first, second := c.Members[0], c.Members[1]
-	first.Launch()
-	testkit.Until(t, "the first member to tell of the others", func() bool {
-		resp, err := http.Get(first.PeerURL + "/members")
-		if err != nil {
-			return false
-		}
-		_ = resp.Body.Close()
-		return resp.StatusCode == http.StatusOK
+		first, second := c.Members[0], c.Members[1]
+		first.Launch()
+		testkit.Until(t, "the first member to tell of the others", func() bool {
+			resp, err := testcluster.HTTPClient(t, nil).Get(first.PeerURL + "/members")
+			if err != nil {
+				return false
+			}
+			_ = resp.Body.Close()
+			return resp.StatusCode == http.StatusOK
+		})
+		wrong = "m1=" + first.PeerURL + ",m2=" + second.PeerURL
+		refusedStart(t, second, "member add", "None of the other members is serving", "conclave snapshot restore")
+		wrong = ""
+		second.Launch()
+		first.AwaitReady()
+		second.AwaitReady()
 	})
-	wrong = "m1=" + first.PeerURL + ",m2=" + second.PeerURL
-	refusedStart(t, second, "member add", "None of the other members is serving", "conclave snapshot restore")
-	wrong = ""
-	second.Launch()
-	first.AwaitReady()
-	second.AwaitReady()
 }
 
 // A member of a cluster that was restored once, and runs, loses its disk: the way
 // back keeps what the others hold.
 func TestRestore_laterLossOfOneMember(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	c := testcluster.New(t, 3, testcluster.Options{})
-	for _, m := range c.Members {
-		restore(t, m, file, 0)
-	}
-	launchAll(c.Members...)
-	lost := c.Members[2]
-	lost.Stop()
-	for _, c := range []struct {
-		again func()
-		way   string // a pattern
-	}{
-		{func() {}, "conclave member readmit m3"},
-		// Either side may refuse the other first. m3 itself cannot know whether the others have served clients.
-		{func() { restore(t, lost, file, 1000) }, `"conclave member add m3 --peer-urls=` + lost.PeerURL + `", then run "conclave reset" on its host|` +
-			`if the others have already served clients, run "conclave member remove" and "conclave member add"`},
-		{func() { restore(t, lost, file, 0) }, `run "conclave member readmit `}, // the peers or the leader may refuse it first
-	} {
-		if err := os.RemoveAll(lost.Dir); err != nil {
-			t.Fatal(err)
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		c := testcluster.New(t, 3, testcluster.Options{})
+		for _, m := range c.Members {
+			restore(t, m, file, 0)
 		}
-		c.again()
-		lost.Launch()
-		said := fmt.Sprint(lost.AwaitEnd())
-		restoresAll := strings.Contains(strings.ReplaceAll(said, "if none has, run `conclave snapshot restore`", ""), "snapshot restore")
-		if restoresAll || !regexp.MustCompile(c.way).MatchString(said) {
-			t.Errorf("m3 says %q, want %q and no restore", said, c.way)
+		launchAll(c.Members...)
+		lost := c.Members[2]
+		lost.Stop()
+		for _, c := range []struct {
+			again func()
+			way   string // a pattern
+		}{
+			{func() {}, "conclave member readmit m3"},
+			// Either side may refuse the other first. m3 itself cannot know whether the others have served clients.
+			{func() { restore(t, lost, file, 1000) }, `"conclave member add m3 --peer-urls=` + lost.PeerURL + `", then run "conclave reset" on its host|` +
+				`if the others have already served clients, run "conclave member remove" and "conclave member add"`},
+			{func() { restore(t, lost, file, 0) }, `run "conclave member readmit `}, // the peers or the leader may refuse it first
+		} {
+			if err := os.RemoveAll(lost.Dir); err != nil {
+				t.Fatal(err)
+			}
+			c.again()
+			lost.Launch()
+			said := fmt.Sprint(lost.AwaitEnd())
+			restoresAll := strings.Contains(strings.ReplaceAll(said, "if none has, run `conclave snapshot restore`", ""), "snapshot restore")
+			if restoresAll || !regexp.MustCompile(c.way).MatchString(said) {
+				t.Errorf("m3 says %q, want %q and no restore", said, c.way)
+			}
 		}
-	}
-	replace(t, c, lost)
+		replace(t, c, lost)
+	})
 }
 
 // A cluster of one may be restored without a word about its URLs, as many guides do,
 // and be started with them.
 func TestRestore_oneMemberWithoutURLs(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	c := testcluster.New(t, 1, testcluster.Options{Secure: true})
-	m := c.Members[0]
-	_, err := daemon.Restore(daemon.RestoreConfig{
-		Snapshot: file, DataDir: m.Dir, Name: "default", Token: "etcd-cluster",
-		PeerURLs: "http://localhost:2380", InitialCluster: "default=http://localhost:2380",
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	launchAll(m)
-	cl := clientWith(t, c.ClientTLS("alice"), c.Endpoints()...)
-	testkit.Until(t, "the new peer URL", func() bool {
-		list, err := cl.MemberList(within(t))
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		c := testcluster.New(t, 1, testcluster.Options{Secure: true})
+		m := c.Members[0]
+		_, err := daemon.Restore(daemon.RestoreConfig{
+			Snapshot: file, DataDir: m.Dir, Name: "default", Token: "etcd-cluster",
+			PeerURLs: "http://localhost:2380", InitialCluster: "default=http://localhost:2380",
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return len(list.Members) == 1 && list.Members[0].PeerURLs[0] == m.PeerURL
+		launchAll(m)
+		cl := clientWith(t, c.ClientTLS("alice"), c.Endpoints()...)
+		testkit.Until(t, "the new peer URL", func() bool {
+			list, err := cl.MemberList(within(t))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return len(list.Members) == 1 && list.Members[0].PeerURLs[0] == m.PeerURL
+		})
 	})
 }

@@ -70,145 +70,149 @@ func smallSnapshot(t *testing.T) string {
 // A cluster that was restored works, keeps its state over a restart, and gives
 // it to a member that is added later: the restored keys are in no log.
 func TestRestore_laterMemberGetsEverything(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	c := testcluster.New(t, 3, testcluster.Options{})
-	for _, m := range c.Members {
-		r := restore(t, m, file, 0)
-		if r.Revision != 21 || r.Keys != 1 {
-			t.Errorf("restored %+v", r)
-		}
-	}
-	for range 2 {
-		launchAll(c.Members...)
-		got, err := client(t, c.Endpoints()...).Get(t.Context(), "k")
-		if err != nil || got.Header.Revision != 21 || len(got.Kvs) != 1 || got.Kvs[0].Version != 20 {
-			t.Fatalf("got %v, %v", got, err)
-		}
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		c := testcluster.New(t, 3, testcluster.Options{})
 		for _, m := range c.Members {
-			m.Stop()
+			r := restore(t, m, file, 0)
+			if r.Revision != 21 || r.Keys != 1 {
+				t.Errorf("restored %+v", r)
+			}
 		}
-	}
-	launchAll(c.Members...)
-	cl := client(t, c.Endpoints()...)
-	added := c.Extend()
-	until(t, "add a learner", func(ctx context.Context) error { return second(cl.MemberAddAsLearner(ctx, []string{added.PeerURL})) })
-	launchAll(added)
-	testkit.Until(t, "the added member to reach revision 21", func() bool {
-		revision, _, err := added.Daemon.HashKV()
-		return err == nil && revision == 21
+		for range 2 {
+			launchAll(c.Members...)
+			got, err := client(t, c.Endpoints()...).Get(t.Context(), "k")
+			if err != nil || got.Header.Revision != 21 || len(got.Kvs) != 1 || got.Kvs[0].Version != 20 {
+				t.Fatalf("got %v, %v", got, err)
+			}
+			for _, m := range c.Members {
+				m.Stop()
+			}
+		}
+		launchAll(c.Members...)
+		cl := client(t, c.Endpoints()...)
+		added := c.Extend()
+		until(t, "add a learner", func(ctx context.Context) error { return second(cl.MemberAddAsLearner(ctx, []string{added.PeerURL})) })
+		launchAll(added)
+		testkit.Until(t, "the added member to reach revision 21", func() bool {
+			revision, _, err := added.Daemon.HashKV()
+			return err == nil && revision == 21
+		})
+		if equal, state := c.Equal(); !equal {
+			t.Error(state)
+		}
+		// A learner gives snapshots too.
+		c2 := testcluster.New(t, 1, testcluster.Options{})
+		if r := restore(t, c2.Members[0], save(t, client(t, added.ClientURL)), 0); r.Revision != 21 {
+			t.Errorf("of the learner: %+v", r)
+		}
 	})
-	if equal, state := c.Equal(); !equal {
-		t.Error(state)
-	}
-	// A learner gives snapshots too.
-	c2 := testcluster.New(t, 1, testcluster.Options{})
-	if r := restore(t, c2.Members[0], save(t, client(t, added.ClientURL)), 0); r.Revision != 21 {
-		t.Errorf("of the learner: %+v", r)
-	}
 }
 
 // A restored cluster holds its first election at once, like a new one.
 func TestRestore_firstElectionDoesNotWait(t *testing.T) {
-	t.Parallel()
-	file, log := smallSnapshot(t), newLog(t)
-	c := testcluster.New(t, 3, testcluster.Options{Log: log, ElectionTimeout: 50 * time.Second})
-	for _, m := range c.Members {
-		restore(t, m, file, 0)
-	}
-	launchAll(c.Members...)
-	if log.count("heartbeat timeout reached") > 0 {
-		t.Error("the members waited for the election timeout")
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		file, log := smallSnapshot(t), new(testkit.Buffer)
+		c := testcluster.New(t, 3, testcluster.Options{Log: log, ElectionTimeout: 50 * time.Second})
+		for _, m := range c.Members {
+			restore(t, m, file, 0)
+		}
+		launchAll(c.Members...)
+		if log.Count("heartbeat timeout reached") > 0 {
+			t.Error("the members waited for the election timeout")
+		}
+	})
 }
 
 // A client that asks for a snapshot and does not read it holds up neither writes
 // nor the end of the member.
 func TestSnapshot_stalledReader(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	cl := client(t, c.Endpoints()...)
-	value := strings.Repeat("v", 64<<10)
-	for i := range 64 { // more than a connection buffers
-		if _, err := cl.Put(t.Context(), fmt.Sprint(i), value); err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		cl := client(t, c.Endpoints()...)
+		value := strings.Repeat("v", 64<<10)
+		for i := range 64 { // more than a connection buffers
+			if _, err := cl.Put(t.Context(), fmt.Sprint(i), value); err != nil {
+				t.Fatal(err)
+			}
+		}
+		stream, err := pb.NewMaintenanceClient(raw(t, c.Members[0].ClientURL, smallWindow())).Snapshot(t.Context(), &pb.SnapshotRequest{})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	stream, err := pb.NewMaintenanceClient(raw(t, c.Members[0].ClientURL, smallWindow())).Snapshot(t.Context(), &pb.SnapshotRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	first, err := stream.Recv()
-	if err != nil || first.RemainingBytes < 3<<20 {
-		t.Fatalf("%d bytes remain, %v", first.GetRemainingBytes(), err)
-	}
-	for i := range 200 { // 12 MiB, past what is mapped of a small file
-		if _, err := cl.Put(t.Context(), fmt.Sprint(i%64), value); err != nil {
-			t.Fatal(err)
+		first, err := stream.Recv()
+		if err != nil || first.RemainingBytes < 3<<20 {
+			t.Fatalf("%d bytes remain, %v", first.GetRemainingBytes(), err)
 		}
-	}
-	c.Members[0].Stop()
-	for err == nil {
-		_, err = stream.Recv()
-	}
-	if errors.Is(err, io.EOF) {
-		t.Error("the stream ended as if it were whole")
-	}
+		for i := range 200 { // 12 MiB, past what is mapped of a small file
+			if _, err := cl.Put(t.Context(), fmt.Sprint(i%64), value); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Members[0].Stop()
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if errors.Is(err, io.EOF) {
+			t.Error("the stream ended as if it were whole")
+		}
+	})
 }
 
 // A member does not start from the directory that a killed restore leaves, and the
 // next restore replaces it.
 func TestRestore_interrupted(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	c := testcluster.New(t, 1, testcluster.Options{})
-	m := c.Members[0]
-	left := filepath.Join(m.Dir, "member.restore", "snap")
-	if err := os.MkdirAll(left, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(left, "db"), []byte("half"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "interrupted `conclave snapshot restore`") {
-		t.Fatalf("a start on what is left: %v", err)
-	}
-	restore(t, m, file, 0)
-	launchAll(m)
-	if got, err := client(t, c.Endpoints()...).Get(t.Context(), "k"); err != nil || len(got.Kvs) != 1 {
-		t.Errorf("got %v, %v", got, err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		c := testcluster.New(t, 1, testcluster.Options{})
+		m := c.Members[0]
+		left := filepath.Join(m.Dir, "member.restore", "snap")
+		if err := os.MkdirAll(left, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(left, "db"), []byte("half"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "interrupted `conclave snapshot restore`") {
+			t.Fatalf("a start on what is left: %v", err)
+		}
+		restore(t, m, file, 0)
+		launchAll(m)
+		if got, err := client(t, c.Endpoints()...).Get(t.Context(), "k"); err != nil || len(got.Kvs) != 1 {
+			t.Errorf("got %v, %v", got, err)
+		}
+	})
 }
 
 // First members that begin with different states do not form a cluster, whether
 // one of them has another snapshot or none.
 func TestRestore_differentStatesRefuse(t *testing.T) {
-	t.Parallel()
-	file := smallSnapshot(t)
-	for name, prepare := range map[string]func(m *testcluster.Member){
-		"empty":  func(*testcluster.Member) {},
-		"bumped": func(m *testcluster.Member) { restore(t, m, file, 1000) },
-	} {
+	for _, name := range []string{"empty", "bumped"} {
 		t.Run(name, func(t *testing.T) {
-			c := testcluster.New(t, 2, testcluster.Options{})
-			restore(t, c.Members[0], file, 0)
-			prepare(c.Members[1])
-			for _, m := range c.Members {
-				m.Launch()
-			}
-			// Which one hears of the other first is chance; the other may then wait
-			// for a peer that is gone.
-			other, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
-			if err == nil || !strings.Contains(err.Error(), "not restored from the same snapshot") {
-				t.Errorf("the first to end said %v", err)
-			}
-			select {
-			case <-other.Daemon.Ready():
-				t.Errorf("%s serves", other.Name)
-			default:
-			}
-			_ = other.End() // it may have been told too
+			testcluster.Run(t, func(t *testing.T) {
+				file := smallSnapshot(t)
+				c := testcluster.New(t, 2, testcluster.Options{})
+				restore(t, c.Members[0], file, 0)
+				if name == "bumped" {
+					restore(t, c.Members[1], file, 1000)
+				}
+				for _, m := range c.Members {
+					m.Launch()
+				}
+				// Which one hears of the other first is chance; the other may then wait
+				// for a peer that is gone.
+				other, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
+				if err == nil || !strings.Contains(err.Error(), "not restored from the same snapshot") {
+					t.Errorf("the first to end said %v", err)
+				}
+				select {
+				case <-other.Daemon.Ready():
+					t.Errorf("%s serves", other.Name)
+				default:
+				}
+				_ = other.End() // it may have been told too
+			})
 		})
 	}
 }
@@ -217,22 +221,23 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 // of clients stay good; and the members get certificates anew, though their ids
 // had some.
 func TestRestore_clientCertificatesStayGood(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	settings := c.ClientTLS("alice")
-	cl := clientWith(t, settings, c.Endpoints()...)
-	if _, err := cl.Put(t.Context(), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
-	file := save(t, cl)
-	c.Stop()
-	for _, m := range c.Members {
-		m.Dir += "-restored"
-		restore(t, m, file, 0)
-	}
-	launchAll(c.Members...)
-	got, err := clientWith(t, settings, c.Endpoints()...).Get(t.Context(), "k")
-	if err != nil || len(got.Kvs) != 1 {
-		t.Errorf("got %v, %v", got, err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		settings := c.ClientTLS("alice")
+		cl := clientWith(t, settings, c.Endpoints()...)
+		if _, err := cl.Put(t.Context(), "k", "v"); err != nil {
+			t.Fatal(err)
+		}
+		file := save(t, cl)
+		c.Stop()
+		for _, m := range c.Members {
+			m.Dir += "-restored"
+			restore(t, m, file, 0)
+		}
+		launchAll(c.Members...)
+		got, err := clientWith(t, settings, c.Endpoints()...).Get(t.Context(), "k")
+		if err != nil || len(got.Kvs) != 1 {
+			t.Errorf("got %v, %v", got, err)
+		}
+	})
 }

@@ -12,34 +12,36 @@ import (
 
 // A member reports how long ago somebody last saved a snapshot of it.
 func TestSnapshot_lastOneIsKnown(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	client := dialer(t, c)(c.Members[0].ClientURL)
-	// The member names an age, at some moment between question and answer.
-	saved := func() (earliest, latest time.Time) {
-		t.Helper()
-		asked := time.Now()
-		r, err := conclavepb.NewDebugClient(client.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		client := dialer(t, c)(c.Members[0].ClientURL)
+		// The member names an age, at some moment between question and answer.
+		saved := func() (earliest, latest time.Time) {
+			t.Helper()
+			asked := time.Now()
+			r, err := conclavepb.NewDebugClient(client.ActiveConnection()).Raft(within(t), &conclavepb.RaftReportRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			age := time.Duration(r.UnsavedSeconds * float64(time.Second))
+			return asked.Add(-age), time.Now().Add(-age)
+		}
+		time.Sleep(time.Second) // without a snapshot, the age counts from the start
+		before := time.Now()
+		if earliest, _ := saved(); !earliest.Before(before) {
+			t.Errorf("nobody has saved a snapshot, and it was saved at %v", earliest)
+		}
+		snapshot, err := client.Snapshot(within(t))
 		if err != nil {
 			t.Fatal(err)
 		}
-		age := time.Duration(r.UnsavedSeconds * float64(time.Second))
-		return asked.Add(-age), time.Now().Add(-age)
-	}
-	before := time.Now()
-	if earliest, _ := saved(); !earliest.Before(before) {
-		t.Errorf("nobody has saved a snapshot, and it was saved at %v", earliest)
-	}
-	snapshot, err := client.Snapshot(within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.Copy(io.Discard, snapshot); err != nil {
-		t.Fatal(err)
-	}
-	_ = snapshot.Close()
-	testkit.Until(t, "the snapshot to count", func() bool {
-		_, latest := saved()
-		return !latest.Before(before)
+		if _, err := io.Copy(io.Discard, snapshot); err != nil {
+			t.Fatal(err)
+		}
+		_ = snapshot.Close()
+		testkit.Until(t, "the snapshot to count", func() bool {
+			_, latest := saved()
+			return !latest.Before(before)
+		})
 	})
 }

@@ -137,29 +137,29 @@ var dataMistakes = map[string]struct {
 }
 
 func TestInspect_startDoctorAndRecoverNameTheSameCause(t *testing.T) {
-	t.Parallel()
 	for name, tt := range dataMistakes {
 		t.Run(name, func(t *testing.T) {
-			h := newLoneHost(t)
-			tt.mistake(h)
-			diagnosed, _ := errors.AsType[startpkg.Problem](h.diagnose())
-			if !strings.Contains(diagnosed.Reason, tt.want) || len(diagnosed.Remedies) == 0 {
-				t.Fatalf("the doctor: %v", h.diagnose())
-			}
-			h.Launch()
-			started := h.AwaitEnd()
-			_, recovered := daemon.Recover(t.Context(), h.Config(), daemon.RecoverOptions{}, zerolog.Nop())
-			for who, err := range map[string]error{"the start": started, "recover": recovered, "the doctor afterwards": h.diagnose()} {
-				if p, _ := errors.AsType[startpkg.Problem](err); p.Error() != diagnosed.Error() {
-					t.Errorf("%s: %v\nthe doctor: %v", who, err, diagnosed)
+			testcluster.Run(t, func(t *testing.T) {
+				h := newLoneHost(t)
+				tt.mistake(h)
+				diagnosed, _ := errors.AsType[startpkg.Problem](h.diagnose())
+				if !strings.Contains(diagnosed.Reason, tt.want) || len(diagnosed.Remedies) == 0 {
+					t.Fatalf("the doctor: %v", h.diagnose())
 				}
-			}
+				h.Launch()
+				started := h.AwaitEnd()
+				_, recovered := daemon.Recover(t.Context(), h.Config(), daemon.RecoverOptions{}, zerolog.Nop())
+				for who, err := range map[string]error{"the start": started, "recover": recovered, "the doctor afterwards": h.diagnose()} {
+					if p, _ := errors.AsType[startpkg.Problem](err); p.Error() != diagnosed.Error() {
+						t.Errorf("%s: %v\nthe doctor: %v", who, err, diagnosed)
+					}
+				}
+			})
 		})
 	}
 }
 
 func TestInspect_legitimateWork(t *testing.T) {
-	t.Parallel()
 	for name, work := range map[string]func(*loneHost){
 		"a move":                   func(h *loneHost) { h.data = h.copyData() },
 		"a new disk at the path":   func(h *loneHost) { h.replace(h.data, h.copyData()) },
@@ -181,25 +181,28 @@ func TestInspect_legitimateWork(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newLoneHost(t)
-			work(h)
-			h.check(h.diagnose())
-			_, err := daemon.Examine(t.Context(), h.Config(), false).Membership(t.Context())
-			h.check(err)
-			h.runOnce()
-			h.check(h.diagnose())
+			testcluster.Run(t, func(t *testing.T) {
+				h := newLoneHost(t)
+				work(h)
+				h.check(h.diagnose())
+				_, err := daemon.Examine(t.Context(), h.Config(), false).Membership(t.Context())
+				h.check(err)
+				h.runOnce()
+				h.check(h.diagnose())
+			})
 		})
 	}
 }
 
 // A database that cannot be read is unknown, so that the start goes on to repair it.
 func TestInspect_unreadableDatabase(t *testing.T) {
-	t.Parallel()
-	h := newLoneHost(t)
-	h.Launch()
-	h.AwaitReady()
-	h.check(h.diagnose())
-	h.Stop()
-	h.check(os.Truncate(h.dir().StatePath(), 10_000))
-	h.check(h.diagnose())
+	testcluster.Run(t, func(t *testing.T) {
+		h := newLoneHost(t)
+		h.Launch()
+		h.AwaitReady()
+		h.check(h.diagnose())
+		h.Stop()
+		h.check(os.Truncate(h.dir().StatePath(), 10_000))
+		h.check(h.diagnose())
+	})
 }

@@ -3,7 +3,6 @@ package cluster_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -24,35 +23,37 @@ func awaitStatus(t *testing.T, m *testcluster.Member, text string) {
 
 // The name of a dead member leads to another one.
 func TestStatus_anotherMemberAtTheAddress(t *testing.T) {
-	t.Parallel()
-	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, `{"raft": {"member_id": "1", "cluster_id": "2", "ready": true}}`)
-	}))
-	defer other.Close()
-	c := testcluster.Start(t, 1, testcluster.Options{})
-	if _, err := client(t, c.Endpoints()...).MemberAddAsLearner(within(t), []string{other.URL}); err != nil {
-		t.Fatal(err)
-	}
-	awaitStatus(t, c.Members[0], "another member responds at its address")
+	testcluster.Run(t, func(t *testing.T) {
+		other := testcluster.Listen(t, "127.0.0.1:0")
+		go http.Serve(other, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprint(w, `{"raft": {"member_id": "1", "cluster_id": "2", "ready": true}}`)
+		}))
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		if _, err := client(t, c.Endpoints()...).MemberAddAsLearner(within(t), []string{"http://" + other.Addr().String()}); err != nil {
+			t.Fatal(err)
+		}
+		awaitStatus(t, c.Members[0], "another member responds at its address")
+	})
 }
 
 // A host starts once before its peers are configured, and then gets other client URLs too.
 func TestStatus_configuredAfterTheFirstStart(t *testing.T) {
-	t.Parallel()
-	configured, moved := false, "http://127.0.0.1:1"
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
-		if cfg.InitialCluster += ",other=" + moved; configured {
-			cfg.AdvertiseClientURLs = daemon.MustParseURLs(moved)
-		} else {
-			cfg.InitialCluster = ""
+	testcluster.Run(t, func(t *testing.T) {
+		configured, moved := false, "http://127.0.0.1:1"
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
+			if cfg.InitialCluster += ",other=" + moved; configured {
+				cfg.AdvertiseClientURLs = daemon.MustParseURLs(moved)
+			} else {
+				cfg.InitialCluster = ""
+			}
+		}})
+		m := c.Members[0]
+		m.Stop()
+		configured = true
+		launchAll(m)
+		awaitStatus(t, m, "formed a cluster of its own before --initial-cluster was set")
+		if urls, _ := local.ClientURLs(m.Dir); !slices.Equal(urls, []string{moved}) {
+			t.Errorf("commands on this host would use %q", urls)
 		}
-	}})
-	m := c.Members[0]
-	m.Stop()
-	configured = true
-	launchAll(m)
-	awaitStatus(t, m, "formed a cluster of its own before --initial-cluster was set")
-	if urls, _ := local.ClientURLs(m.Dir); !slices.Equal(urls, []string{moved}) {
-		t.Errorf("commands on this host would use %q", urls)
-	}
+	})
 }

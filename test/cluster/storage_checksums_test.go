@@ -15,70 +15,73 @@ import (
 
 // Members that replay their logs have checksums again, although a voter is down.
 func TestRebuild_keepsChecksums(t *testing.T) {
-	t.Parallel()
-	log := newLog(t)
-	c := testcluster.Start(t, 3, testcluster.Options{Log: log})
-	testkit.Until(t, "checksums", func() bool { return log.count("added checksums") == 3 })
-	putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
-	c.Stop()
-	if err := errors.Join(os.Truncate(databaseOf(c.Members[0]), 2*4096), os.Remove(databaseOf(c.Members[1]))); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range c.Members[:2] {
-		m.Launch()
-	}
-	for _, m := range c.Members[:2] {
-		m.AwaitReady()
-		cli := client(t, m.ClientURL)
-		if got, err := cli.Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || !integrityOf(t, cli).GetChecksums() {
-			t.Errorf("%s: %v, %v, %v", m.Name, got, err, integrityOf(t, cli))
+	testcluster.Run(t, func(t *testing.T) {
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 3, testcluster.Options{Log: log})
+		testkit.Until(t, "checksums", func() bool { return log.Count("added checksums") == 3 })
+		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
+		c.Stop()
+		if err := errors.Join(os.Truncate(databaseOf(c.Members[0]), 2*4096), os.Remove(databaseOf(c.Members[1]))); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if n := log.count("added checksums"); n != 3 {
-		t.Errorf("%d databases were rebuilt without checksums", n-3)
-	}
+		for _, m := range c.Members[:2] {
+			m.Launch()
+		}
+		for _, m := range c.Members[:2] {
+			m.AwaitReady()
+			cli := client(t, m.ClientURL)
+			if got, err := cli.Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || !integrityOf(t, cli).GetChecksums() {
+				t.Errorf("%s: %v, %v, %v", m.Name, got, err, integrityOf(t, cli))
+			}
+		}
+		if n := log.Count("added checksums"); n != 3 {
+			t.Errorf("%d databases were rebuilt without checksums", n-3)
+		}
+	})
 }
 
 // A cluster without checksums says what they wait for.
 func TestChecksums_pending(t *testing.T) {
-	t.Parallel()
-	c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialCorruptCheck = false }})
-	for _, m := range c.Members[:2] {
-		m.Launch()
-	}
-	c.Members[0].AwaitReady()
-	if r := integrityOf(t, client(t, c.Members[0].ClientURL)); r.GetChecksums() || !strings.HasPrefix(r.GetChecksumsPending(), "start member") {
-		t.Errorf("got %v", r)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialCorruptCheck = false }})
+		for _, m := range c.Members[:2] {
+			m.Launch()
+		}
+		c.Members[0].AwaitReady()
+		if r := integrityOf(t, client(t, c.Members[0].ClientURL)); r.GetChecksums() || !strings.HasPrefix(r.GetChecksumsPending(), "start member") {
+			t.Errorf("got %v", r)
+		}
+	})
 }
 
 // A member refuses a removed one even if its database is unreadable.
 func TestRebuild_refusesRemovedMembers(t *testing.T) {
-	t.Parallel()
-	log := newLog(t)
-	c := testcluster.Start(t, 3, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
-		shortLog(i, cfg)
-		cfg.StrictReconfigCheck = false
-	}})
-	m, removed := c.Members[0], c.Members[2]
-	cli, id := client(t, m.ClientURL), removed.Daemon.ID()
-	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
-	removed.Stop()
-	testkit.UntilNoError(t, time.Minute, "the removal", func() error {
-		_, err := cli.MemberRemove(within(t), id)
-		if raw, _ := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json")); !strings.Contains(string(raw), "former_members") {
-			return errors.Join(err, errors.New("it is not recorded"))
+	testcluster.Run(t, func(t *testing.T) {
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 3, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
+			shortLog(i, cfg)
+			cfg.StrictReconfigCheck = false
+		}})
+		m, removed := c.Members[0], c.Members[2]
+		cli, id := client(t, m.ClientURL), removed.Daemon.ID()
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		removed.Stop()
+		testkit.UntilNoError(t, time.Minute, "the removal", func() error {
+			_, err := cli.MemberRemove(within(t), id)
+			if raw, _ := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json")); !strings.Contains(string(raw), "former_members") {
+				return errors.Join(err, errors.New("it is not recorded"))
+			}
+			return nil
+		})
+		c.Stop()
+		if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		m.Launch()
+		testkit.Until(t, "the repair stage", func() bool { return log.Count("not serving clients until it is repaired") > 0 })
+		told := func() int { return log.Count(`"log-of":"`+removed.Name, "removed from the cluster") }
+		removed.Launch()
+		testkit.Until(t, "the refusal", func() bool { return told() > 0 })
+		_ = removed.End() // it may have stopped already
 	})
-	c.Stop()
-	if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
-		t.Fatal(err)
-	}
-	m.Launch()
-	testkit.Until(t, "the repair stage", func() bool { return log.count("not serving clients until it is repaired") > 0 })
-	told := func() int { return log.count(`"log-of":"`+removed.Name, "removed from the cluster") }
-	removed.Launch()
-	testkit.Until(t, "the refusal", func() bool { return told() > 0 })
-	_ = removed.End() // it may have stopped already
 }

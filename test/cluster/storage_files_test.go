@@ -19,36 +19,36 @@ import (
 // Every small file of a data directory is restored after a flipped bit. Package durable tests all
 // other forms of damage.
 func TestDamage_smallFiles(t *testing.T) {
-	t.Parallel()
 	for name, o := range map[string]testcluster.Options{"built-in CA": {Secure: true}, "self-signed": {AutoTLS: true}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			m := testcluster.Start(t, 1, o).Members[0]
-			// The member records this shortly after it is ready. If it did so after the repair, the file would differ.
-			testkit.UntilNoError(t, time.Minute, "the incarnation ID in the identity", func() error {
-				text, err := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json"))
-				if err == nil && !bytes.Contains(text, []byte(`"incarnation"`)) {
-					err = errors.New("not recorded")
+			testcluster.Run(t, func(t *testing.T) {
+				m := testcluster.Start(t, 1, o).Members[0]
+				// The member records this shortly after it is ready. If it did so after the repair, the file would differ.
+				testkit.UntilNoError(t, time.Minute, "the incarnation ID in the identity", func() error {
+					text, err := os.ReadFile(filepath.Join(m.Dir, "member", "identity.json"))
+					if err == nil && !bytes.Contains(text, []byte(`"incarnation"`)) {
+						err = errors.New("not recorded")
+					}
+					return err
+				})
+				m.Stop()
+				good := flipSmallFiles(t, m.Dir)
+				launchAll(m)
+				for path, want := range good {
+					got, err := os.ReadFile(path)
+					if filepath.Base(path) == "identity.json" { // each start adds its ID, and is counted
+						starts := regexp.MustCompile(`"starts": ".*"|\s*"start_count": \d+,`)
+						got, want = starts.ReplaceAll(got, nil), starts.ReplaceAll(want, nil)
+					}
+					if !bytes.Equal(got, want) && filepath.Base(path) != "mirror.pb" { // a running member updates that
+						t.Errorf("%s was not restored: %v", path, err)
+					}
 				}
-				return err
+				text, err := os.ReadFile(filepath.Join(m.Dir, "member", "repairs.json"))
+				if !bytes.Contains(text, fmt.Appendf(nil, `"totals":{"file":%d}`, len(good))) {
+					t.Errorf("want %d repairs, got %s, %v", len(good), text, err)
+				}
 			})
-			m.Stop()
-			good := flipSmallFiles(t, m.Dir)
-			launchAll(m)
-			for path, want := range good {
-				got, err := os.ReadFile(path)
-				if filepath.Base(path) == "identity.json" { // each start adds its ID, and is counted
-					starts := regexp.MustCompile(`"starts": ".*"|\s*"start_count": \d+,`)
-					got, want = starts.ReplaceAll(got, nil), starts.ReplaceAll(want, nil)
-				}
-				if !bytes.Equal(got, want) && filepath.Base(path) != "mirror.pb" { // a running member updates that
-					t.Errorf("%s was not restored: %v", path, err)
-				}
-			}
-			text, err := os.ReadFile(filepath.Join(m.Dir, "member", "repairs.json"))
-			if !bytes.Contains(text, fmt.Appendf(nil, `"totals":{"file":%d}`, len(good))) {
-				t.Errorf("want %d repairs, got %s, %v", len(good), text, err)
-			}
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/repair/rebuild"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/member/offline"
 )
@@ -23,7 +24,7 @@ import (
 // database is still from before that entry, as after a crash. intact is the same file with the value.
 func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 	t.Helper()
-	log, repair := newLog(t), false
+	log, repair := new(testkit.Buffer), false
 	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
 		if cfg.AutoRepair = repair; !repair { // afterwards the log must keep the transaction
 			shortLog(i, cfg)
@@ -51,35 +52,37 @@ func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 }
 
 func TestRecover_valueLostAtAnEntry(t *testing.T) {
-	t.Parallel()
-	m, _ := loseAtEntry(t)
-	to := t.TempDir()
-	r, err := offline.Recover(offline.RecoverOptions{
-		OldState: databaseOf(m), OldLog: filepath.Join(m.Dir, "member", "wal"), State: filepath.Join(to, "db"), Log: filepath.Join(to, "wal"),
-		Members: &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 9, PeerUrls: []string{m.PeerURL}}}},
+	testcluster.Run(t, func(t *testing.T) {
+		m, _ := loseAtEntry(t)
+		to := t.TempDir()
+		r, err := offline.Recover(offline.RecoverOptions{
+			OldState: databaseOf(m), OldLog: filepath.Join(m.Dir, "member", "wal"), State: filepath.Join(to, "db"), Log: filepath.Join(to, "wal"),
+			Members: &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 9, PeerUrls: []string{m.PeerURL}}}},
+		})
+		if err != nil || !strings.Contains(r.Warning, `"account"`) {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		if state, err := os.ReadFile(filepath.Join(to, "db")); err != nil || bytes.Contains(state, []byte("was equal")) {
+			t.Errorf("the failed transaction was applied: %v", err)
+		}
 	})
-	if err != nil || !strings.Contains(r.Warning, `"account"`) {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	if state, err := os.ReadFile(filepath.Join(to, "db")); err != nil || bytes.Contains(state, []byte("was equal")) {
-		t.Errorf("the failed transaction was applied: %v", err)
-	}
 }
 
 // A member has given up a value, and has not heard that the value is lost. Then a copy turns up on its disk.
 func TestRebuild_givenUpValueStaysAway(t *testing.T) {
-	t.Parallel()
-	m, intact := loseAtEntry(t)
-	note, err := durable.ReadChecked(databaseOf(m) + ".halt")
-	note = bytes.Replace(note, []byte(`"losses"`), []byte(`"unheard"`), 1)
-	if err := errors.Join(err, durable.WriteChecked(databaseOf(m)+".halt", note, 0o600), os.WriteFile(databaseOf(m)+".damaged", intact, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if n, err := rebuild.ReadNote(databaseOf(m)); err != nil || len(n.Losses) != 0 || len(n.GivenUp) != 1 {
-		t.Fatalf("the note is %+v, %v", n, err)
-	}
-	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
-		t.Errorf("the member did not stop at the transaction: %v", err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		m, intact := loseAtEntry(t)
+		note, err := durable.ReadChecked(databaseOf(m) + ".halt")
+		note = bytes.Replace(note, []byte(`"losses"`), []byte(`"unheard"`), 1)
+		if err := errors.Join(err, durable.WriteChecked(databaseOf(m)+".halt", note, 0o600), os.WriteFile(databaseOf(m)+".damaged", intact, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := rebuild.ReadNote(databaseOf(m)); err != nil || len(n.Losses) != 0 || len(n.GivenUp) != 1 {
+			t.Fatalf("the note is %+v, %v", n, err)
+		}
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
+			t.Errorf("the member did not stop at the transaction: %v", err)
+		}
+	})
 }

@@ -37,27 +37,27 @@ func flipInLog(t *testing.T, m *testcluster.Member, text string) {
 
 // A member repairs a damaged entry and a damaged vote when it starts, with peers or without.
 func TestLogRepair_atStart(t *testing.T) {
-	t.Parallel()
 	for name, size := range map[string]int{"alone": 1, "withPeers": 3} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			log := newLog(t)
-			c := testcluster.Start(t, size, testcluster.Options{Log: log})
-			m := c.Members[(c.AwaitLeader()+1)%size]
-			putThrough(t, client(t, m.ClientURL), "k", "amount=1000")
-			for _, damage := range []struct{ text, kind string }{{"amount=1000", "log"}, {"CurrentTerm", "vote"}} {
-				m.Stop()
-				flipInLog(t, m, damage.text)
-				launchAll(m)
-				got, err := client(t, m.ClientURL).Get(within(t), "k")
-				if err != nil || string(got.Kvs[0].Value) != "amount=1000" || log.count("repaired damaged data", `"kind":"`+damage.kind) != 1 {
-					t.Fatalf("%s: %v, %v", damage.kind, got, err)
+			testcluster.Run(t, func(t *testing.T) {
+				log := new(testkit.Buffer)
+				c := testcluster.Start(t, size, testcluster.Options{Log: log})
+				m := c.Members[(c.AwaitLeader()+1)%size]
+				putThrough(t, client(t, m.ClientURL), "k", "amount=1000")
+				for _, damage := range []struct{ text, kind string }{{"amount=1000", "log"}, {"CurrentTerm", "vote"}} {
+					m.Stop()
+					flipInLog(t, m, damage.text)
+					launchAll(m)
+					got, err := client(t, m.ClientURL).Get(within(t), "k")
+					if err != nil || string(got.Kvs[0].Value) != "amount=1000" || log.Count("repaired damaged data", `"kind":"`+damage.kind) != 1 {
+						t.Fatalf("%s: %v, %v", damage.kind, got, err)
+					}
 				}
-			}
-			if n := log.count("readmit"); n > 0 {
-				t.Errorf("%d lines advise replacing the member", n)
-			}
-			awaitEqualHistory(t, c)
+				if n := log.Count("readmit"); n > 0 {
+					t.Errorf("%d lines advise replacing the member", n)
+				}
+				awaitEqualHistory(t, c)
+			})
 		})
 	}
 }
@@ -65,26 +65,27 @@ func TestLogRepair_atStart(t *testing.T) {
 // The scrub of a running member repairs its vote and a recent entry from memory. For an entry that
 // is no longer in memory, it truncates the log.
 func TestLogRepair_whileRunning(t *testing.T) {
-	t.Parallel()
-	log := newLog(t)
-	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.ScrubInterval = 100 * time.Millisecond }})
-	m := c.Members[0]
-	put := func(value string) {
-		t.Helper()
-		putThrough(t, client(t, m.ClientURL), value, value)
-	}
-	put("before the restart")
-	m.Stop()
-	launchAll(m)
-	put("in memory")
-	for _, damage := range []struct{ text, repair string }{
-		{"in memory", "from its intact entries and from memory"}, {"before the restart", "truncated the log"}, {"CurrentTerm", "log-meta"},
-	} {
-		flipInLog(t, m, damage.text)
-		testkit.Until(t, "the repair of "+damage.text, func() bool { return log.count("repaired damaged data", damage.repair) == 1 })
-		put("after " + damage.repair)
-	}
-	if n := log.count("stopping this member for a repair"); n > 0 {
-		t.Errorf("the member stopped %d times", n)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.ScrubInterval = 100 * time.Millisecond }})
+		m := c.Members[0]
+		put := func(value string) {
+			t.Helper()
+			putThrough(t, client(t, m.ClientURL), value, value)
+		}
+		put("before the restart")
+		m.Stop()
+		launchAll(m)
+		put("in memory")
+		for _, damage := range []struct{ text, repair string }{
+			{"in memory", "from its intact entries and from memory"}, {"before the restart", "truncated the log"}, {"CurrentTerm", "log-meta"},
+		} {
+			flipInLog(t, m, damage.text)
+			testkit.Until(t, "the repair of "+damage.text, func() bool { return log.Count("repaired damaged data", damage.repair) == 1 })
+			put("after " + damage.repair)
+		}
+		if n := log.Count("stopping this member for a repair"); n > 0 {
+			t.Errorf("the member stopped %d times", n)
+		}
+	})
 }

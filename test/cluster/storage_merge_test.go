@@ -15,49 +15,50 @@ import (
 
 // All members have lost different records, and no log has them any more.
 func TestMerge_allMembersDamaged(t *testing.T) {
-	t.Parallel()
-	log := newLog(t)
-	c := testcluster.Start(t, 3, testcluster.Options{Configure: shortLog, Log: log})
-	testkit.Until(t, "checksums", func() bool { return log.count("added checksums to the database") == 3 })
-	cli := client(t, c.Members[0].ClientURL)
-	const keys = 30
-	value := func(i int) string { return strings.Repeat(fmt.Sprintf("%02d", i), 100) }
-	for i := range keys {
-		for range 4 {
-			putThrough(t, cli, fmt.Sprintf("merge/%02d", i), value(i))
-		}
-	}
-	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
-	c.Stop()
-	for i, m := range c.Members {
-		data, err := os.ReadFile(databaseOf(m))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for key, size := fmt.Appendf(nil, "merge/%02d", 10*i+2), os.Getpagesize(); bytes.Contains(data, key); {
-			clear(data[bytes.Index(data, key)/size*size:][:size])
-		}
-		if err := os.WriteFile(databaseOf(m), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-		got, err := client(t, m.ClientURL).Get(within(t), "merge/", clientv3.WithPrefix())
-		if err != nil || len(got.Kvs) != keys {
-			t.Fatalf("%s: %v, %v", m.Name, got, err)
-		}
-		for i, kv := range got.Kvs {
-			if string(kv.Value) != value(i) || kv.Version != 4 {
-				t.Errorf("%s has %v", m.Name, kv)
+	testcluster.Run(t, func(t *testing.T) {
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 3, testcluster.Options{Configure: shortLog, Log: log})
+		testkit.Until(t, "checksums", func() bool { return log.Count("added checksums to the database") == 3 })
+		cli := client(t, c.Members[0].ClientURL)
+		const keys = 30
+		value := func(i int) string { return strings.Repeat(fmt.Sprintf("%02d", i), 100) }
+		for i := range keys {
+			for range 4 {
+				putThrough(t, cli, fmt.Sprintf("merge/%02d", i), value(i))
 			}
 		}
-	}
-	awaitEqualHistory(t, c)
-	if log.count("repaired damaged data") != 3 || log.count("repaired damaged data", "intact parts") == 0 {
-		t.Error("expected three repairs, and a merge among them")
-	}
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		c.Stop()
+		for i, m := range c.Members {
+			data, err := os.ReadFile(databaseOf(m))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for key, size := fmt.Appendf(nil, "merge/%02d", 10*i+2), os.Getpagesize(); bytes.Contains(data, key); {
+				clear(data[bytes.Index(data, key)/size*size:][:size])
+			}
+			if err := os.WriteFile(databaseOf(m), data, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, m := range c.Members {
+			m.Launch()
+		}
+		for _, m := range c.Members {
+			m.AwaitReady()
+			got, err := client(t, m.ClientURL).Get(within(t), "merge/", clientv3.WithPrefix())
+			if err != nil || len(got.Kvs) != keys {
+				t.Fatalf("%s: %v, %v", m.Name, got, err)
+			}
+			for i, kv := range got.Kvs {
+				if string(kv.Value) != value(i) || kv.Version != 4 {
+					t.Errorf("%s has %v", m.Name, kv)
+				}
+			}
+		}
+		awaitEqualHistory(t, c)
+		if log.Count("repaired damaged data") != 3 || log.Count("repaired damaged data", "intact parts") == 0 {
+			t.Error("expected three repairs, and a merge among them")
+		}
+	})
 }

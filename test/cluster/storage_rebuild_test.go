@@ -35,24 +35,23 @@ func databaseOf(m *testcluster.Member) string { return filepath.Join(m.Dir, "mem
 func shortLog(_ int, cfg *daemon.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 5, 1 }
 
 // writeUntilTruncated writes until no member's log begins with the first entry.
-func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *lockedBuffer, put func(key string) error) {
+func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *testkit.Buffer, put func(key string) error) {
 	t.Helper()
-	testkit.Until(t, "checksums", func() bool { return log.count("added checksums to the database") >= len(c.Members) })
+	testkit.Until(t, "checksums", func() bool { return log.Count("added checksums to the database") >= len(c.Members) })
 	i := 0
 	for _, m := range c.Members {
 		testkit.Until(t, m.Name+" to truncate its log", func() bool {
 			if i++; put(fmt.Sprint("filler", i%20)) != nil {
 				return false
 			}
-			return log.count(`"log-of":"`+m.Name, "truncated the log") > 0
+			return log.Count(`"log-of":"`+m.Name, "truncated the log") > 0
 		})
 	}
 }
 
-func httpStatus(ctx context.Context, url string) (int, string) {
-	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+func httpStatus(t *testing.T, url string) (int, string) {
+	req, _ := http.NewRequestWithContext(within(t), http.MethodGet, url, nil)
+	resp, err := testcluster.HTTPClient(t, nil).Do(req)
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -63,116 +62,120 @@ func httpStatus(ctx context.Context, url string) (int, string) {
 
 // A member whose database is unusable takes another member's, and keeps its ID.
 func TestRebuild_fromAPeer(t *testing.T) {
-	t.Parallel()
-	log := newLog(t)
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: shortLog, Log: log})
-	m := c.Members[(c.AwaitLeader()+1)%3]
-	id, path := m.Daemon.ID(), databaseOf(m)
-	m.Stop()
-	stale, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	launchAll(m)
-	cli := secureClient(t, c, "root")
-	truncations := func() int { return log.count(`"log-of":"`+m.Name, "truncated the log") }
-	before := truncations()
-	testkit.Until(t, "the log to leave the copy behind", func() bool {
-		_, err := cli.Put(within(t), "k", "v")
-		return err == nil && truncations() >= before+2 // the first may end where the copy does
-	})
-	for i, damage := range []func() error{
-		func() error { return os.WriteFile(path, stale, 0o600) }, // as after a fallback to the older meta page
-		func() error { return os.Truncate(path, 2*4096) },
-		func() error { return os.Remove(path) },
-		func() error { return os.Truncate(path, 0) },
-	} {
+	testcluster.Run(t, func(t *testing.T) {
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: shortLog, Log: log})
+		m := c.Members[(c.AwaitLeader()+1)%3]
+		id, path := m.Daemon.ID(), databaseOf(m)
 		m.Stop()
-		if err := damage(); err != nil {
+		stale, err := os.ReadFile(path)
+		if err != nil {
 			t.Fatal(err)
 		}
 		launchAll(m)
-		awaitEqualHistory(t, c)
-		aside, err := os.Stat(path + ".damaged")
-		if n := log.count("repaired damaged data", `"source":"member `); n != i+1 || m.Daemon.ID() != id || err != nil || i > 0 && aside.Size() != 2*4096 {
-			t.Fatalf("damage %d: %d repairs, ID %x; the damaged file: %v, %v", i, n, m.Daemon.ID(), aside, err)
+		cli := secureClient(t, c, "root")
+		truncations := func() int { return log.Count(`"log-of":"`+m.Name, "truncated the log") }
+		before := truncations()
+		testkit.Until(t, "the log to leave the copy behind", func() bool {
+			_, err := cli.Put(within(t), "k", "v")
+			return err == nil && truncations() >= before+2 // the first may end where the copy does
+		})
+		for i, damage := range []func() error{
+			func() error { return os.WriteFile(path, stale, 0o600) }, // as after a fallback to the older meta page
+			func() error { return os.Truncate(path, 2*4096) },
+			func() error { return os.Remove(path) },
+			func() error { return os.Truncate(path, 0) },
+		} {
+			m.Stop()
+			if err := damage(); err != nil {
+				t.Fatal(err)
+			}
+			launchAll(m)
+			awaitEqualHistory(t, c)
+			aside, err := os.Stat(path + ".damaged")
+			if n := log.Count("repaired damaged data", `"source":"member `); n != i+1 || m.Daemon.ID() != id || err != nil || i > 0 && aside.Size() != 2*4096 {
+				t.Fatalf("damage %d: %d repairs, ID %x; the damaged file: %v, %v", i, n, m.Daemon.ID(), aside, err)
+			}
 		}
-	}
+	})
 }
 
 // Without a source the member stays up and unready, until one appears.
 func TestRebuild_waitsForAPeer(t *testing.T) {
-	t.Parallel()
-	log := newLog(t)
-	c := testcluster.Start(t, 2, testcluster.Options{Configure: shortLog, Log: log})
-	cli := client(t, c.Members[0].ClientURL)
-	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
-	c.Stop()
-	m := c.Members[0]
-	if err := os.Remove(databaseOf(m)); err != nil {
-		t.Fatal(err)
-	}
-	m.Launch()
-	testkit.Until(t, "/readyz to give the reason", func() bool {
-		code, body := httpStatus(within(t), m.ClientURL+"/readyz")
-		return code == http.StatusServiceUnavailable && strings.Contains(body, "repairing damaged data")
+	testcluster.Run(t, func(t *testing.T) {
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 2, testcluster.Options{Configure: shortLog, Log: log})
+		cli := client(t, c.Members[0].ClientURL)
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		c.Stop()
+		m := c.Members[0]
+		if err := os.Remove(databaseOf(m)); err != nil {
+			t.Fatal(err)
+		}
+		m.Launch()
+		testkit.Until(t, "/readyz to give the reason", func() bool {
+			code, body := httpStatus(t, m.ClientURL+"/readyz")
+			return code == http.StatusServiceUnavailable && strings.Contains(body, "repairing damaged data")
+		})
+		if code, body := httpStatus(t, m.ClientURL+"/livez"); code != http.StatusOK || !m.Daemon.Alive(t.Context()) {
+			t.Errorf("/livez: %d %s", code, body)
+		}
+		c.Members[1].Launch()
+		m.AwaitReady()
+		c.Members[1].AwaitReady()
+		awaitEqualHistory(t, c)
 	})
-	if code, body := httpStatus(within(t), m.ClientURL+"/livez"); code != http.StatusOK || !m.Daemon.Alive(t.Context()) {
-		t.Errorf("/livez: %d %s", code, body)
-	}
-	c.Members[1].Launch()
-	m.AwaitReady()
-	c.Members[1].AwaitReady()
-	awaitEqualHistory(t, c)
 }
 
 // A single member replays its log while that is complete. It keeps ports that the system assigned.
 func TestRebuild_fromTheLog(t *testing.T) {
-	t.Parallel()
-	log, repair := newLog(t), true
-	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
-		cfg.AutoRepair = repair
-		cfg.ListenClientURLs = append(daemon.MustParseURLs("http://127.0.0.1:0"), cfg.ListenClientURLs...)
-	}})
-	m := c.Members[0]
-	putThrough(t, client(t, m.ClientURL), "k", "v")
-	m.Stop()
-	if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
-		t.Fatal(err)
-	}
-	repair = false
-	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false. Restart it without that flag. Keep this data directory") {
-		t.Fatalf("without repairs: %v", err)
-	}
-	repair = true
-	launchAll(m)
-	if got, err := client(t, m.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || log.count("repaired damaged data", "the log of this member") != 1 {
-		t.Fatalf("got %v, %v", got, err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		log, repair := new(testkit.Buffer), true
+		c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
+			cfg.AutoRepair = repair
+			cfg.ListenClientURLs = append(daemon.MustParseURLs("http://127.0.0.1:0"), cfg.ListenClientURLs...)
+		}})
+		m := c.Members[0]
+		putThrough(t, client(t, m.ClientURL), "k", "v")
+		m.Stop()
+		if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
+			t.Fatal(err)
+		}
+		repair = false
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false. Restart it without that flag. Keep this data directory") {
+			t.Fatalf("without repairs: %v", err)
+		}
+		repair = true
+		launchAll(m)
+		if got, err := client(t, m.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || log.Count("repaired damaged data", "the log of this member") != 1 {
+			t.Fatalf("got %v, %v", got, err)
+		}
+	})
 }
 
 // A single member whose log cannot rebuild its database exits, and changes nothing.
 func TestRebuild_withoutASource(t *testing.T) {
-	t.Parallel()
-	log := newLog(t)
-	c := testcluster.Start(t, 1, testcluster.Options{Configure: shortLog, Log: log})
-	m := c.Members[0]
-	cli := client(t, m.ClientURL)
-	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
-	m.Stop()
-	// Only the meta pages stay. One more page can hold a complete earlier state, which a merge would find.
-	if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
-		t.Fatal(err)
-	}
-	m.Launch()
-	err := m.AwaitEnd()
-	if err == nil || !strings.Contains(err.Error(), "there is no other member") || !strings.Contains(err.Error(), "conclave snapshot restore") || strings.Contains(err.Error(), "readmit") {
-		t.Errorf("got %v", err)
-	}
-	if file, err := os.Stat(databaseOf(m)); err != nil || file.Size() != 2*4096 {
-		t.Errorf("the damaged file: %v, %v", file, err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		log := new(testkit.Buffer)
+		c := testcluster.Start(t, 1, testcluster.Options{Configure: shortLog, Log: log})
+		m := c.Members[0]
+		cli := client(t, m.ClientURL)
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		m.Stop()
+		// Only the meta pages stay. One more page can hold a complete earlier state, which a merge would find.
+		if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
+			t.Fatal(err)
+		}
+		m.Launch()
+		err := m.AwaitEnd()
+		if err == nil || !strings.Contains(err.Error(), "there is no other member") || !strings.Contains(err.Error(), "conclave snapshot restore") || strings.Contains(err.Error(), "readmit") {
+			t.Errorf("got %v", err)
+		}
+		if file, err := os.Stat(databaseOf(m)); err != nil || file.Size() != 2*4096 {
+			t.Errorf("the damaged file: %v, %v", file, err)
+		}
+	})
 }
 
 // awaitIdleFiles returns when all members have written their last commit. A commit would move the pages
@@ -223,88 +226,89 @@ func flipInPlace(t *testing.T, m *testcluster.Member, value string) {
 // A transaction compares a value that is damaged on the leader, or everywhere. Every member that lacks the
 // value halts, and all of them end with the same result.
 func TestRebuild_entryNeedsAValue(t *testing.T) {
-	t.Parallel()
 	for name, tt := range map[string]struct{ members, damaged int }{"leader": {3, 1}, "all": {3, 3}, "single": {1, 1}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			log := newLog(t)
-			c := testcluster.Start(t, tt.members, testcluster.Options{Configure: shortLog, Log: log})
-			value, all := strings.Repeat(rand.Text(), 400), client(t, c.Endpoints()...)
-			putThrough(t, all, "account", value)
-			writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(within(t), key, "v"); return err })
-			awaitIdleFiles(t, c, all)
-			first := -1
-			testkit.Until(t, "a leader", func() bool { first = c.Leader(); return first >= 0 })
-			for i := tt.damaged - 1; i >= 0; i-- { // the leader last, so that it cannot repair the value before
-				flipInPlace(t, c.Members[(first+i)%tt.members], value)
-			}
-			leader := c.Members[first]
-			resp, err := client(t, leader.ClientURL).Txn(within(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).
-				Then(clientv3.OpPut("result", "equal")).Else(clientv3.OpPut("result", "different")).Commit()
-			if code := rpctypes.Error(err); err == nil || !errors.Is(code, rpctypes.ErrStopped) && status.Code(err) != codes.Unavailable {
-				t.Fatalf("the halted leader responded with %v, %v", resp, err)
-			}
-			want := map[bool]string{true: "equal/1"}[tt.damaged < tt.members] // with a lost value, the transaction fails
-			for _, m := range c.Members {
-				cli := client(t, m.ClientURL)
-				var got *clientv3.GetResponse
-				testkit.UntilNoError(t, time.Minute, m.Name+" to serve again", func() (err error) {
-					ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-					defer cancel()
-					got, err = cli.Get(ctx, "result")
-					return err
-				})
-				result := ""
-				for _, kv := range got.Kvs {
-					result = fmt.Sprintf("%s/%d", kv.Value, kv.Version)
+			testcluster.Run(t, func(t *testing.T) {
+				log := new(testkit.Buffer)
+				c := testcluster.Start(t, tt.members, testcluster.Options{Configure: shortLog, Log: log})
+				value, all := strings.Repeat(rand.Text(), 400), client(t, c.Endpoints()...)
+				putThrough(t, all, "account", value)
+				writeUntilTruncated(t, c, log, func(key string) error { _, err := all.Put(within(t), key, "v"); return err })
+				awaitIdleFiles(t, c, all)
+				first := -1
+				testkit.Until(t, "a leader", func() bool { first = c.Leader(); return first >= 0 })
+				for i := tt.damaged - 1; i >= 0; i-- { // the leader last, so that it cannot repair the value before
+					flipInPlace(t, c.Members[(first+i)%tt.members], value)
 				}
-				account, err := cli.Get(within(t), "account")
-				if result != want || want == "" && status.Code(err) != codes.DataLoss || want != "" && (err != nil || string(account.Kvs[0].Value) != value) {
-					t.Errorf("%s has the result %q, want %q; reading the value: %v", m.Name, result, want, err)
+				leader := c.Members[first]
+				resp, err := client(t, leader.ClientURL).Txn(within(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).
+					Then(clientv3.OpPut("result", "equal")).Else(clientv3.OpPut("result", "different")).Commit()
+				if code := rpctypes.Error(err); err == nil || !errors.Is(code, rpctypes.ErrStopped) && status.Code(err) != codes.Unavailable {
+					t.Fatalf("the halted leader responded with %v, %v", resp, err)
 				}
-			}
-			if log.count(`"log-of":"`+leader.Name, "stopping this member for a repair") != 1 {
-				t.Error("the leader did not halt once")
-			}
+				want := map[bool]string{true: "equal/1"}[tt.damaged < tt.members] // with a lost value, the transaction fails
+				for _, m := range c.Members {
+					cli := client(t, m.ClientURL)
+					var got *clientv3.GetResponse
+					testkit.UntilNoError(t, time.Minute, m.Name+" to serve again", func() (err error) {
+						ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+						defer cancel()
+						got, err = cli.Get(ctx, "result")
+						return err
+					})
+					result := ""
+					for _, kv := range got.Kvs {
+						result = fmt.Sprintf("%s/%d", kv.Value, kv.Version)
+					}
+					account, err := cli.Get(within(t), "account")
+					if result != want || want == "" && status.Code(err) != codes.DataLoss || want != "" && (err != nil || string(account.Kvs[0].Value) != value) {
+						t.Errorf("%s has the result %q, want %q; reading the value: %v", m.Name, result, want, err)
+					}
+				}
+				if log.Count(`"log-of":"`+leader.Name, "stopping this member for a repair") != 1 {
+					t.Error("the leader did not halt once")
+				}
+			})
 		})
 	}
 }
 
 // A value counts as lost at an entry only if the member has a record that it never applied that entry.
 func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
-	t.Parallel()
-	log, repair := newLog(t), false
-	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
-		shortLog(i, cfg)
-		cfg.AutoRepair = repair
-	}})
-	m := c.Members[0]
-	value, cli := strings.Repeat(rand.Text(), 400), client(t, m.ClientURL)
-	putThrough(t, cli, "account", value)
-	writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
-	awaitIdleFiles(t, c, cli)
-	flipInPlace(t, m, value)
-	if _, err := cli.Txn(within(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpDelete("account")).Commit(); err == nil {
-		t.Fatal("the transaction has a result")
-	}
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false") {
-		t.Fatalf("without repairs: %v", err)
-	}
-	path := databaseOf(m) + ".halt"
-	note, err := durable.ReadChecked(path)
-	if err := errors.Join(err, durable.RemoveChecked(path)); err != nil {
-		t.Fatal(err)
-	}
-	repair = true
-	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
-		t.Fatalf("without the record: %v", err)
-	}
-	if err := durable.WriteChecked(path, note, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	launchAll(m)
-	if _, err := client(t, m.ClientURL).Get(within(t), "account"); status.Code(err) != codes.DataLoss {
-		t.Errorf("with the record: %v", err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		log, repair := new(testkit.Buffer), false
+		c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(i int, cfg *daemon.Config) {
+			shortLog(i, cfg)
+			cfg.AutoRepair = repair
+		}})
+		m := c.Members[0]
+		value, cli := strings.Repeat(rand.Text(), 400), client(t, m.ClientURL)
+		putThrough(t, cli, "account", value)
+		writeUntilTruncated(t, c, log, func(key string) error { _, err := cli.Put(within(t), key, "v"); return err })
+		awaitIdleFiles(t, c, cli)
+		flipInPlace(t, m, value)
+		if _, err := cli.Txn(within(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpDelete("account")).Commit(); err == nil {
+			t.Fatal("the transaction has a result")
+		}
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false") {
+			t.Fatalf("without repairs: %v", err)
+		}
+		path := databaseOf(m) + ".halt"
+		note, err := durable.ReadChecked(path)
+		if err := errors.Join(err, durable.RemoveChecked(path)); err != nil {
+			t.Fatal(err)
+		}
+		repair = true
+		m.Launch()
+		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
+			t.Fatalf("without the record: %v", err)
+		}
+		if err := durable.WriteChecked(path, note, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		launchAll(m)
+		if _, err := client(t, m.ClientURL).Get(within(t), "account"); status.Code(err) != codes.DataLoss {
+			t.Errorf("with the record: %v", err)
+		}
+	})
 }

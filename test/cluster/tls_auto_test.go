@@ -20,66 +20,65 @@ import (
 // Members with self-signed certificates find together, serve clients that do not
 // verify them, and come back. One of them has certificates of its own for clients.
 func TestAutoTLS_cluster(t *testing.T) {
-	t.Parallel()
-	files := ownCertificate(t)
-	c := testcluster.Start(t, 3, testcluster.Options{AutoTLS: true, Configure: func(i int, cfg *daemon.Config) {
-		cfg.SelfSignedCertValidity = uint(i + 2)
-		if i == 2 {
-			cfg.ClientTLS = daemon.TLSFiles{AutoTLS: true, CertFile: files("s.pem"), KeyFile: files("s-key.pem")}
+	testcluster.Run(t, func(t *testing.T) {
+		files := ownCertificate(t)
+		c := testcluster.Start(t, 3, testcluster.Options{AutoTLS: true, Configure: func(i int, cfg *daemon.Config) {
+			cfg.SelfSignedCertValidity = uint(i + 2)
+			if i == 2 {
+				cfg.ClientTLS = daemon.TLSFiles{AutoTLS: true, CertFile: files("s.pem"), KeyFile: files("s-key.pem")}
+			}
+		}})
+		unverified := &tls.Config{InsecureSkipVerify: true} // there is nothing to verify by
+		put := func(key string) {
+			t.Helper()
+			for _, m := range c.Members {
+				kv, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: unverified})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _, err := kv.Put(within(t), key, m.Name); err != nil {
+					t.Fatalf("%s: %v", m.Name, err)
+				}
+				_ = kv.Close()
+			}
 		}
-	}})
-	unverified := &tls.Config{InsecureSkipVerify: true} // there is nothing to verify by
-	put := func(key string) {
-		t.Helper()
+		put("a")
+		c.Stop()
 		for _, m := range c.Members {
-			kv, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: unverified})
+			m.Launch()
+		}
+		for _, m := range c.Members {
+			m.AwaitReady()
+			if _, err := os.Stat(filepath.Join(m.Dir, "pki")); err == nil {
+				t.Errorf("%s has a directory pki", m.Name)
+			}
+			pair, err := tls.LoadX509KeyPair(filepath.Join(m.Dir, "fixtures", "peer", "cert.pem"), filepath.Join(m.Dir, "fixtures", "peer", "key.pem"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := kv.Put(within(t), key, m.Name); err != nil {
-				t.Fatalf("%s: %v", m.Name, err)
+			if years := time.Until(pair.Leaf.NotAfter).Hours() / 24 / 365; int(years+0.5) != m.Index+2 {
+				t.Errorf("%s: the certificate is valid for %.1f years, not %d", m.Name, years, m.Index+2)
 			}
-			_ = kv.Close()
+			_, err = os.Stat(filepath.Join(m.Dir, "fixtures", "client", "key.pem"))
+			if os.IsNotExist(err) != (m.Index == 2) {
+				t.Errorf("%s: %v", m.Name, err)
+			}
 		}
-	}
-	put("a")
-	c.Stop()
-	for _, m := range c.Members {
-		m.Launch()
-	}
-	for _, m := range c.Members {
-		m.AwaitReady()
-		if _, err := os.Stat(filepath.Join(m.Dir, "pki")); err == nil {
-			t.Errorf("%s has a directory pki", m.Name)
-		}
-		pair, err := tls.LoadX509KeyPair(filepath.Join(m.Dir, "fixtures", "peer", "cert.pem"), filepath.Join(m.Dir, "fixtures", "peer", "key.pem"))
+		put("b")
+		m := c.Extend()
+		kv, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{c.Members[0].ClientURL}, TLS: unverified})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if years := time.Until(pair.Leaf.NotAfter).Hours() / 24 / 365; int(years+0.5) != m.Index+2 {
-			t.Errorf("%s: the certificate is valid for %.1f years, not %d", m.Name, years, m.Index+2)
-		}
-		_, err = os.Stat(filepath.Join(m.Dir, "fixtures", "client", "key.pem"))
-		if os.IsNotExist(err) != (m.Index == 2) {
-			t.Errorf("%s: %v", m.Name, err)
-		}
-	}
-	put("b")
-	m := c.Extend()
-	kv, err := clientv3.New(clientv3.Config{Endpoints: []string{c.Members[0].ClientURL}, TLS: unverified})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer kv.Close()
-	until(t, "add "+m.Name, func(ctx context.Context) error { return second(kv.MemberAdd(ctx, []string{m.PeerURL})) })
-	launchAll(m)
-	put("c")
+		until(t, "add "+m.Name, func(ctx context.Context) error { return second(kv.MemberAdd(ctx, []string{m.PeerURL})) })
+		launchAll(m)
+		put("c")
+	})
 }
 
 // As in etcd, --trusted-ca-file with --auto-tls requires no certificates. If --client-cert-auth
 // is set too, clients need a certificate; etcd ignores that flag here.
 func TestAutoTLS_clientCertificates(t *testing.T) {
-	t.Parallel()
 	files := ownCertificate(t)
 	for name, c := range map[string]struct {
 		tls  daemon.TLSFiles
@@ -89,19 +88,20 @@ func TestAutoTLS_clientCertificates(t *testing.T) {
 		"both":            {daemon.TLSFiles{AutoTLS: true, ClientCertAuth: true, TrustedCAFile: files("ca.pem")}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			cluster := testcluster.Start(t, 1, testcluster.Options{AutoTLS: true, Configure: func(_ int, cfg *daemon.Config) { cfg.ClientTLS = c.tls }})
-			url := cluster.Members[0].ClientURL
-			if status, err := knock(t, url, showing()); (status == http.StatusOK) != c.open {
-				t.Errorf("without a certificate: %d, %v", status, err)
-			}
-			pair, err := tls.LoadX509KeyPair(files("s.pem"), files("s-key.pem"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if status, err := knock(t, url, showing(pair)); status != http.StatusOK {
-				t.Errorf("with one: %d, %v", status, err)
-			}
+			testcluster.Run(t, func(t *testing.T) {
+				cluster := testcluster.Start(t, 1, testcluster.Options{AutoTLS: true, Configure: func(_ int, cfg *daemon.Config) { cfg.ClientTLS = c.tls }})
+				url := cluster.Members[0].ClientURL
+				if status, err := knock(t, url, showing()); (status == http.StatusOK) != c.open {
+					t.Errorf("without a certificate: %d, %v", status, err)
+				}
+				pair, err := tls.LoadX509KeyPair(files("s.pem"), files("s-key.pem"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if status, err := knock(t, url, showing(pair)); status != http.StatusOK {
+					t.Errorf("with one: %d, %v", status, err)
+				}
+			})
 		})
 	}
 }

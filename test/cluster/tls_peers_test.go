@@ -12,7 +12,7 @@ import (
 
 // toTLS starts three members that speak http to each other, and returns how one is
 // made to speak https at its next start.
-func toTLS(t *testing.T, log *lockedBuffer, more func(*daemon.Config)) (c *testcluster.Cluster, change func(*testcluster.Member)) {
+func toTLS(t *testing.T, log *testkit.Buffer, more func(*daemon.Config)) (c *testcluster.Cluster, change func(*testcluster.Member)) {
 	t.Helper()
 	file := ownCertificate(t)
 	c = testcluster.Start(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
@@ -32,79 +32,82 @@ const allSpeakTLS = "all members use https for peer traffic"
 // Members that speak http to each other change to https one by one while the cluster
 // serves, and never go back.
 func TestPeers_fromHTTPToHTTPS(t *testing.T) {
-	skipRaftAddressRace(t)
-	t.Parallel()
-	log := &lockedBuffer{}
-	c, change := toTLS(t, log, nil)
-	for i, m := range c.Members {
-		m.Stop()
-		change(m)
-		writeThrough(t, c.Members[(i+1)%3], m.Name) // by the two others
-		launchAll(m)
-		writeThrough(t, m, m.Name+" again")
-		if i == 1 { // in the middle of the change
+	testcluster.Run(t, func(t *testing.T) {
+		skipRaftAddressRace(t)
+		log := &testkit.Buffer{}
+		c, change := toTLS(t, log, nil)
+		for i, m := range c.Members {
 			m.Stop()
+			change(m)
+			writeThrough(t, c.Members[(i+1)%3], m.Name) // by the two others
 			launchAll(m)
+			writeThrough(t, m, m.Name+" again")
+			if i == 1 { // in the middle of the change
+				m.Stop()
+				launchAll(m)
+			}
 		}
-	}
-	awaitLog(t, log, allSpeakTLS, 3)
-	kv := client(t, c.Endpoints()...)
-	list, err := kv.MemberList(within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range list.Members {
-		if len(m.PeerURLs) != 1 || !strings.HasPrefix(m.PeerURLs[0], "https://") {
-			t.Errorf("%s has %v", m.Name, m.PeerURLs)
+		awaitLog(t, log, allSpeakTLS, 3)
+		kv := client(t, c.Endpoints()...)
+		list, err := kv.MemberList(within(t))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	// Somebody gives a member an http URL: nobody dials it.
-	if _, err := kv.MemberUpdate(within(t), list.Members[0].ID, []string{"http://127.0.0.1:1"}); err != nil {
-		t.Fatal(err)
-	}
-	awaitLog(t, log, "its peer URL uses http, but this member requires TLS for peers", 2)
-	one := c.Members[0]
-	one.Stop()
-	one.PeerURL = strings.Replace(one.PeerURL, "https://", "http://", 1)
-	one.Launch()
-	if err := one.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "keep the scheme") {
-		t.Fatal(err)
-	}
+		for _, m := range list.Members {
+			if len(m.PeerURLs) != 1 || !strings.HasPrefix(m.PeerURLs[0], "https://") {
+				t.Errorf("%s has %v", m.Name, m.PeerURLs)
+			}
+		}
+		// Somebody gives a member an http URL: nobody dials it.
+		if _, err := kv.MemberUpdate(within(t), list.Members[0].ID, []string{"http://127.0.0.1:1"}); err != nil {
+			t.Fatal(err)
+		}
+		awaitLog(t, log, "its peer URL uses http, but this member requires TLS for peers", 2)
+		one := c.Members[0]
+		one.Stop()
+		one.PeerURL = strings.Replace(one.PeerURL, "https://", "http://", 1)
+		one.Launch()
+		if err := one.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "keep the scheme") {
+			t.Fatal(err)
+		}
+	})
 }
 
 // All of them may be restarted at once, too.
 func TestPeers_fromHTTPToHTTPSTogether(t *testing.T) {
-	skipRaftAddressRace(t)
-	t.Parallel()
-	log := &lockedBuffer{}
-	c, change := toTLS(t, log, nil)
-	c.Stop()
-	for _, m := range c.Members {
-		change(m)
-	}
-	launchAll(c.Members...)
-	awaitLog(t, log, allSpeakTLS, 3)
+	testcluster.Run(t, func(t *testing.T) {
+		skipRaftAddressRace(t)
+		log := &testkit.Buffer{}
+		c, change := toTLS(t, log, nil)
+		c.Stop()
+		for _, m := range c.Members {
+			change(m)
+		}
+		launchAll(c.Members...)
+		awaitLog(t, log, allSpeakTLS, 3)
+	})
 }
 
 // With etcd the URL is changed first, by member update, and the flags of a restart that
 // tell it mean nothing.
 func TestPeers_fromHTTPToHTTPSAsWithEtcd(t *testing.T) {
-	skipRaftAddressRace(t)
-	t.Parallel()
-	log := &lockedBuffer{}
-	c, change := toTLS(t, log, func(cfg *daemon.Config) {
-		cfg.AdvertisePeerURLs = daemon.MustParseURLs(strings.Replace(cfg.ListenPeerURLs.String(), "https://", "http://", 1))
+	testcluster.Run(t, func(t *testing.T) {
+		skipRaftAddressRace(t)
+		log := &testkit.Buffer{}
+		c, change := toTLS(t, log, func(cfg *daemon.Config) {
+			cfg.AdvertisePeerURLs = daemon.MustParseURLs(strings.Replace(cfg.ListenPeerURLs.String(), "https://", "http://", 1))
+		})
+		for _, m := range c.Members {
+			kv := client(t, m.ClientURL)
+			id := idOf(t, kv, m)
+			change(m)
+			until(t, "update "+m.Name, func(ctx context.Context) error { return second(kv.MemberUpdate(ctx, id, []string{m.PeerURL})) })
+			m.Stop()
+			launchAll(m)
+			writeThrough(t, m, m.Name)
+		}
+		awaitLog(t, log, allSpeakTLS, 3)
 	})
-	for _, m := range c.Members {
-		kv := client(t, m.ClientURL)
-		id := idOf(t, kv, m)
-		change(m)
-		until(t, "update "+m.Name, func(ctx context.Context) error { return second(kv.MemberUpdate(ctx, id, []string{m.PeerURL})) })
-		m.Stop()
-		launchAll(m)
-		writeThrough(t, m, m.Name)
-	}
-	awaitLog(t, log, allSpeakTLS, 3)
 }
 
 func writeThrough(t *testing.T, m *testcluster.Member, key string) {
@@ -115,7 +118,7 @@ func writeThrough(t *testing.T, m *testcluster.Member, key string) {
 }
 
 // awaitLog waits until the members have logged a text a number of times.
-func awaitLog(t *testing.T, log *lockedBuffer, text string, times int) {
+func awaitLog(t *testing.T, log *testkit.Buffer, text string, times int) {
 	t.Helper()
 	testkit.Until(t, text, func() bool { return strings.Count(log.String(), text) >= times })
 }

@@ -73,7 +73,7 @@ func (w watchStream) canceled() *pb.WatchResponse {
 
 // explained checks that canceled watches are counted, and that the log has a line with
 // the fields.
-func explained(t *testing.T, by *http.Client, m *testcluster.Member, log *lockedBuffer, cause string, count float64, fields map[string]any) {
+func explained(t *testing.T, by *http.Client, m *testcluster.Member, log *testkit.Buffer, cause string, count float64, fields map[string]any) {
 	t.Helper()
 	testkit.Until(t, "the log says why: "+cause, func() bool {
 		for line := range strings.Lines(log.String()) {
@@ -101,130 +101,133 @@ func explained(t *testing.T, by *http.Client, m *testcluster.Member, log *locked
 // A client that does not read is listed with how far it is behind. When history is
 // compacted before it goes on its watch ends, and the log and the metrics say why.
 func TestWatches_slowClient(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
-	m := c.Members[0]
-	cl, conn := client(t, m.ClientURL), raw(t, m.ClientURL, smallWindow())
-	stream := openWatches(t.Context(), t, conn)
-	stream.create(&pb.WatchCreateRequest{Key: []byte("key-"), RangeEnd: []byte("key.")})
-	openWatches(t.Context(), t, raw(t, m.ClientURL)).create(&pb.WatchCreateRequest{Key: []byte("other")})
-	const revisions = 200
-	value := strings.Repeat("v", 10_000)
-	var last int64
-	for i := range revisions {
-		r, err := cl.Put(within(t), fmt.Sprintf("key-%03d", i), value)
-		if err != nil {
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
+		m := c.Members[0]
+		cl, conn := client(t, m.ClientURL), raw(t, m.ClientURL, smallWindow())
+		stream := openWatches(t.Context(), t, conn)
+		stream.create(&pb.WatchCreateRequest{Key: []byte("key-"), RangeEnd: []byte("key.")})
+		openWatches(t.Context(), t, raw(t, m.ClientURL)).create(&pb.WatchCreateRequest{Key: []byte("other")})
+		const revisions = 200
+		value := strings.Repeat("v", 10_000)
+		var last int64
+		for i := range revisions {
+			r, err := cl.Put(within(t), fmt.Sprintf("key-%03d", i), value)
+			if err != nil {
+				t.Fatal(err)
+			}
+			last = r.Header.Revision
+		}
+		var slow *conclavepb.WatchReport
+		testkit.Until(t, "the watch is listed as slow", func() bool {
+			r, err := conclavepb.NewDebugClient(conn).Watches(within(t), &conclavepb.WatchesReportRequest{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(r.Watches) != 1 || r.Watches[0].BlockedSeconds == 0 {
+				return false
+			}
+			if r.Total != 2 || r.Slow != 1 || r.MemberId != fmt.Sprintf("%x", m.Daemon.ID()) {
+				t.Fatalf("%v", r)
+			}
+			slow = r.Watches[0]
+			return true
+		})
+		if string(slow.Key) != "key-" || string(slow.RangeEnd) != "key." || slow.State != "behind" || !strings.HasPrefix(slow.RemoteAddr, "127.0.0.1:") ||
+			slow.Lag < revisions/4 || slow.Revision+slow.Lag != last || slow.WaitingBytes == 0 || slow.AgeSeconds <= 0 {
+			t.Errorf("%v", slow)
+		}
+		r, err := conclavepb.NewDebugClient(conn).Watches(within(t), &conclavepb.WatchesReportRequest{All: true})
+		if err != nil || len(r.Watches) != 2 || r.Watches[1].State != "live" || r.Watches[1].Lag != 0 {
+			t.Errorf("all: %v, %v", r, err)
+		}
+		if _, err := cl.Compact(within(t), last); err != nil {
 			t.Fatal(err)
 		}
-		last = r.Header.Revision
-	}
-	var slow *conclavepb.WatchReport
-	testkit.Until(t, "the watch is listed as slow", func() bool {
-		r, err := conclavepb.NewDebugClient(conn).Watches(within(t), &conclavepb.WatchesReportRequest{})
-		if err != nil {
-			t.Fatal(err)
+		if resp := stream.canceled(); resp.GetCompactRevision() != last {
+			t.Errorf("%v", resp)
 		}
-		if len(r.Watches) != 1 || r.Watches[0].BlockedSeconds == 0 {
-			return false
+		explained(t, testcluster.HTTPClient(t, nil), m, &log, "slow", 1, map[string]any{"key": "key-", "range-end": "key.", "compact-revision": last, "level": "info"})
+		stream.create(&pb.WatchCreateRequest{Key: []byte("a\x00\""), StartRevision: 1})
+		stream.canceled()
+		explained(t, testcluster.HTTPClient(t, nil), m, &log, "compacted", 1, map[string]any{"key": `a\x00\"`, "revision": 0, "compact-revision": last})
+		if !strings.Contains(log.String(), `"message":"a watch fell behind`) {
+			t.Error("the log does not tell that the watch fell behind")
 		}
-		if r.Total != 2 || r.Slow != 1 || r.MemberId != fmt.Sprintf("%x", m.Daemon.ID()) {
-			t.Fatalf("%v", r)
+		if strings.Contains(log.String(), value[:100]) {
+			t.Error("the log has values")
 		}
-		slow = r.Watches[0]
-		return true
+		if hidden := string(daemon.WithoutKeys([]byte(log.String()))); strings.Contains(hidden, "key-") || strings.Contains(hidden, `a\\x00`) {
+			t.Error("keys are left in a log that is to leave the host")
+		}
+		c.Stop()
+		if !strings.Contains(log.String(), `"key":"other","revision":`) || !strings.Contains(log.String(), `"cause":"stopped"`) {
+			t.Error("the log does not tell that the other watch ended with the member")
+		}
 	})
-	if string(slow.Key) != "key-" || string(slow.RangeEnd) != "key." || slow.State != "behind" || !strings.HasPrefix(slow.RemoteAddr, "127.0.0.1:") ||
-		slow.Lag < revisions/4 || slow.Revision+slow.Lag != last || slow.WaitingBytes == 0 || slow.AgeSeconds <= 0 {
-		t.Errorf("%v", slow)
-	}
-	r, err := conclavepb.NewDebugClient(conn).Watches(within(t), &conclavepb.WatchesReportRequest{All: true})
-	if err != nil || len(r.Watches) != 2 || r.Watches[1].State != "live" || r.Watches[1].Lag != 0 {
-		t.Errorf("all: %v, %v", r, err)
-	}
-	if _, err := cl.Compact(within(t), last); err != nil {
-		t.Fatal(err)
-	}
-	if resp := stream.canceled(); resp.GetCompactRevision() != last {
-		t.Errorf("%v", resp)
-	}
-	explained(t, http.DefaultClient, m, &log, "slow", 1, map[string]any{"key": "key-", "range-end": "key.", "compact-revision": last, "level": "info"})
-	stream.create(&pb.WatchCreateRequest{Key: []byte("a\x00\""), StartRevision: 1})
-	stream.canceled()
-	explained(t, http.DefaultClient, m, &log, "compacted", 1, map[string]any{"key": `a\x00\"`, "revision": 0, "compact-revision": last})
-	if !strings.Contains(log.String(), `"message":"a watch fell behind`) {
-		t.Error("the log does not tell that the watch fell behind")
-	}
-	if strings.Contains(log.String(), value[:100]) {
-		t.Error("the log has values")
-	}
-	if hidden := string(daemon.WithoutKeys([]byte(log.String()))); strings.Contains(hidden, "key-") || strings.Contains(hidden, `a\\x00`) {
-		t.Error("keys are left in a log that is to leave the host")
-	}
-	c.Stop()
-	if !strings.Contains(log.String(), `"key":"other","revision":`) || !strings.Contains(log.String(), `"cause":"stopped"`) {
-		t.Error("the log does not tell that the other watch ended with the member")
-	}
 }
 
 // A watch ends with the right to see its keys, and with the password that its user had.
 func TestWatches_lostRight(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
-	m := c.Members[0]
-	setUpUsers(t, client(t, m.ClientURL))
-	conn, root := raw(t, m.ClientURL), userClient(t, "root", m.ClientURL)
-	stream := openWatches(bearing(within(t), login(t, conn, "alice")), t, conn)
-	stream.create(&pb.WatchCreateRequest{Key: []byte("shared")})
-	stream.create(&pb.WatchCreateRequest{Key: []byte("a/1")})
-	if _, err := root.RoleRevokePermission(within(t), "a", "shared", ""); err != nil {
-		t.Fatal(err)
-	}
-	stream.canceled()
-	explained(t, http.DefaultClient, m, &log, "denied", 1, map[string]any{"key": "shared", "range-end": nil, "user": "alice"})
-	if _, err := root.UserChangePassword(within(t), "alice", "another"); err != nil {
-		t.Fatal(err)
-	}
-	stream.canceled()
-	explained(t, http.DefaultClient, m, &log, "credentials", 1, map[string]any{"key": "a/1", "user": "alice"})
-	for user, want := range map[string]codes.Code{"poor": codes.PermissionDenied, "root": codes.OK} {
-		_, err := conclavepb.NewDebugClient(conn).Watches(bearing(within(t), login(t, conn, user)), &conclavepb.WatchesReportRequest{})
-		if status.Code(err) != want {
-			t.Errorf("%s asks for the watches: %v", user, err)
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
+		m := c.Members[0]
+		setUpUsers(t, client(t, m.ClientURL))
+		conn, root := raw(t, m.ClientURL), userClient(t, "root", m.ClientURL)
+		stream := openWatches(bearing(within(t), login(t, conn, "alice")), t, conn)
+		stream.create(&pb.WatchCreateRequest{Key: []byte("shared")})
+		stream.create(&pb.WatchCreateRequest{Key: []byte("a/1")})
+		if _, err := root.RoleRevokePermission(within(t), "a", "shared", ""); err != nil {
+			t.Fatal(err)
 		}
-	}
+		stream.canceled()
+		explained(t, testcluster.HTTPClient(t, nil), m, &log, "denied", 1, map[string]any{"key": "shared", "range-end": nil, "user": "alice"})
+		if _, err := root.UserChangePassword(within(t), "alice", "another"); err != nil {
+			t.Fatal(err)
+		}
+		stream.canceled()
+		explained(t, testcluster.HTTPClient(t, nil), m, &log, "credentials", 1, map[string]any{"key": "a/1", "user": "alice"})
+		for user, want := range map[string]codes.Code{"poor": codes.PermissionDenied, "root": codes.OK} {
+			_, err := conclavepb.NewDebugClient(conn).Watches(bearing(within(t), login(t, conn, user)), &conclavepb.WatchesReportRequest{})
+			if status.Code(err) != want {
+				t.Errorf("%s asks for the watches: %v", user, err)
+			}
+		}
+	})
 }
 
 // When the certificate of a client is revoked, all of its watches end at once. They are
 // counted, and the log has some of them and the number of the others.
 func TestWatches_revokedCertificate(t *testing.T) {
-	t.Parallel()
-	var log lockedBuffer
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
-	awaitLevel(t, c)
-	alice, root := secureClient(t, c, "alice"), secureClient(t, c, "root")
-	stream := openWatches(within(t), t, alice.ActiveConnection())
-	const watches = 1000
-	for i := range watches { // a round trip for each would take a minute on a busy machine
-		stream.ask(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)})
-	}
-	for range watches {
-		stream.created()
-	}
-	if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), &conclavepb.RevokeRequest{User: "alice"}); err != nil {
-		t.Fatal(err)
-	}
-	if resp, err := stream.Recv(); err == nil {
-		t.Fatalf("%v", resp)
-	}
-	by := &http.Client{Transport: &http.Transport{TLSClientConfig: c.ClientTLS("root"), DisableKeepAlives: true}}
-	explained(t, by, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
-	c.Stop() // which ends the period of the log
-	if n := strings.Count(log.String(), `"canceled a watch"`); n != 20 {
-		t.Errorf("%d lines", n)
-	}
-	if !strings.Contains(log.String(), fmt.Sprintf(`"count":%d,"message":"canceled more watches"`, watches-20)) {
-		t.Error("the log does not tell how many there were")
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		var log testkit.Buffer
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
+		awaitLevel(t, c)
+		alice, root := secureClient(t, c, "alice"), secureClient(t, c, "root")
+		stream := openWatches(within(t), t, alice.ActiveConnection())
+		const watches = 1000
+		for i := range watches {
+			stream.ask(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)})
+		}
+		for range watches {
+			stream.created()
+		}
+		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(within(t), &conclavepb.RevokeRequest{User: "alice"}); err != nil {
+			t.Fatal(err)
+		}
+		if resp, err := stream.Recv(); err == nil {
+			t.Fatalf("%v", resp)
+		}
+		by := testcluster.HTTPClient(t, c.ClientTLS("root"))
+		explained(t, by, c.Members[0], &log, "certificate", watches, map[string]any{"user": "alice"})
+		c.Stop() // which ends the period of the log
+		if n := strings.Count(log.String(), `"canceled a watch"`); n != 20 {
+			t.Errorf("%d lines", n)
+		}
+		if !strings.Contains(log.String(), fmt.Sprintf(`"count":%d,"message":"canceled more watches"`, watches-20)) {
+			t.Error("the log does not tell how many there were")
+		}
+	})
 }

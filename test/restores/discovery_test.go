@@ -17,6 +17,7 @@ import (
 
 // A member that was restored by hand waits until the SRV records have the others.
 func TestRestore_incompleteSRV(t *testing.T) {
+	testcluster.RealTime(t, "needs a DNS server")
 	t.Parallel()
 	s := startSiteOf(t, 1, false)
 	old := s.client(s.Members[0], "")
@@ -29,7 +30,7 @@ func TestRestore_incompleteSRV(t *testing.T) {
 	must(t, err)
 	must(t, dns.Start("127.0.0.1:0"))
 	defer dns.Close()
-	m := testcluster.New(t, 2, testcluster.Options{Log: s, Configure: func(_ int, c *daemon.Config) {
+	m := testcluster.New(t, 2, testcluster.Options{Log: &s.log, Configure: func(_ int, c *daemon.Config) {
 		c.InitialCluster, c.AdvertisePeerURLs, c.Dial = "", nil, nil
 		c.DiscoverySRV, c.DiscoverySRVServer = "conclave.test", dns.Addr()
 	}}).Members

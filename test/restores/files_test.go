@@ -27,75 +27,77 @@ func (s *site) snapshot(c *clientv3.Client) []byte {
 
 // Hosts restore only the same content, whatever its name. The leftover flag then rewinds nothing.
 func TestRestoreFrom_snapshotFiles(t *testing.T) {
-	t.Parallel()
-	s := startSite(t, true)
-	m := s.Members
-	root := s.client(m[0], "root")
-	s.awaitBackup(s.put(root, "a")) // the cluster has its incarnation ID
-	old := s.snapshot(root)
-	seen := s.put(root, "b")
-	newest := s.snapshot(root)
-	s.destroy(m...)
+	testcluster.Run(t, func(t *testing.T) {
+		s := startSite(t, true)
+		m := s.Members
+		root := s.client(m[0], "root")
+		s.awaitBackup(s.put(root, "a")) // the cluster has its incarnation ID
+		old := s.snapshot(root)
+		seen := s.put(root, "b")
+		newest := s.snapshot(root)
+		s.destroy(m...)
 
-	volume, stale := t.TempDir(), t.TempDir()
-	daily := filepath.Join(volume, "daily.db")
-	must(t, os.WriteFile(daily, newest, 0o400))
-	must(t, os.WriteFile(filepath.Join(stale, "daily.db"), old, 0o400))
-	from := func(location string) {
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = location, "keep" }
-	}
-	s.store = "file://" + t.TempDir() + "?shared=true"
-	from(daily)
-	m[0].Launch()
-	m[1].Launch()
-	from(stale)
-	m[2].Launch()
-	s.awaitLog("but this host found a snapshot file")
-	must(t, os.Link(daily, filepath.Join(stale, "copy.db")))
-	for _, each := range m {
-		each.AwaitReady()
-	}
-	s.wantKeys(root, "ab", seen)
-	if !testkit.Long() {
-		return // each further disaster takes seconds
-	}
+		volume, stale := t.TempDir(), t.TempDir()
+		daily := filepath.Join(volume, "daily.db")
+		must(t, os.WriteFile(daily, newest, 0o400))
+		must(t, os.WriteFile(filepath.Join(stale, "daily.db"), old, 0o400))
+		from := func(location string) {
+			s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = location, "keep" }
+		}
+		s.store = "file://" + t.TempDir() + "?shared=true"
+		from(daily)
+		m[0].Launch()
+		m[1].Launch()
+		from(stale)
+		m[2].Launch()
+		s.awaitLog("but this host found a snapshot file")
+		must(t, os.Link(daily, filepath.Join(stale, "copy.db")))
+		for _, each := range m {
+			each.AwaitReady()
+		}
+		s.wantKeys(root, "ab", seen)
+		if !testkit.Long() {
+			return // each further disaster takes seconds
+		}
 
-	seen = s.put(root, "c")
-	s.awaitBackup(seen)
-	s.destroy(m...)
-	from(daily)
-	s.wantRefusal("may be out of date", m...)
-	from(volume)
-	start(m...)
-	s.wantKeys(root, "abc", seen)
+		seen = s.put(root, "c")
+		s.awaitBackup(seen)
+		s.destroy(m...)
+		from(daily)
+		s.wantRefusal("may be out of date", m...)
+		from(volume)
+		start(m...)
+		s.wantKeys(root, "abc", seen)
+	})
 }
 
 // The revision also rises if the restored cluster is saved and restored before any write.
 func TestRestoreFrom_snapshotOfEtcd(t *testing.T) {
-	t.Parallel()
-	packed, err := os.Open("../snapshots/testdata/etcd-3.5/snapshot.db.gz")
-	must(t, err)
-	defer packed.Close()
-	unpacked, err := gzip.NewReader(packed)
-	must(t, err)
-	content, err := io.ReadAll(unpacked)
-	must(t, err)
-	path := filepath.Join(t.TempDir(), "snapshot")
-	configure := func(_ int, c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = path, "new" }
-	var seen int64
-	for range 2 {
-		must(t, os.WriteFile(path, content, 0o600))
-		s := &site{t: t, Cluster: testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: configure})}
-		root := s.client(s.Members[0], "root")
-		resp, err := root.Get(t.Context(), "", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	testcluster.Run(t, func(t *testing.T) {
+		packed, err := os.Open("../snapshots/testdata/etcd-3.5/snapshot.db.gz")
 		must(t, err)
-		if resp.Count == 0 || resp.Header.Revision < seen+restore.Margin {
-			t.Fatalf("%d keys at revision %d, after revision %d", resp.Count, resp.Header.Revision, seen)
+		defer packed.Close()
+		unpacked, err := gzip.NewReader(packed)
+		must(t, err)
+		content, err := io.ReadAll(unpacked)
+		must(t, err)
+		path := filepath.Join(t.TempDir(), "snapshot")
+		configure := func(_ int, c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = path, "new" }
+		var seen int64
+		for range 2 {
+			must(t, os.WriteFile(path, content, 0o600))
+			s := &site{t: t, Cluster: testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: configure})}
+			root := s.client(s.Members[0], "root")
+			resp, err := root.Get(t.Context(), "", clientv3.WithPrefix(), clientv3.WithCountOnly())
+			must(t, err)
+			if resp.Count == 0 || resp.Header.Revision < seen+restore.Margin {
+				t.Fatalf("%d keys at revision %d, after revision %d", resp.Count, resp.Header.Revision, seen)
+			}
+			seen = resp.Header.Revision
+			_, err = root.Defragment(t.Context(), s.Members[0].ClientURL)
+			must(t, err)
+			content = s.snapshot(root)
+			s.Stop()
 		}
-		seen = resp.Header.Revision
-		_, err = root.Defragment(t.Context(), s.Members[0].ClientURL)
-		must(t, err)
-		content = s.snapshot(root)
-		s.Stop()
-	}
+	})
 }

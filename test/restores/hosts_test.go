@@ -1,17 +1,14 @@
 package restores_test
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/daemon"
@@ -24,7 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-func TestMain(m *testing.M) { testkit.RunParallel(m, 5) }
+func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -39,33 +36,14 @@ type site struct {
 	t     *testing.T
 	store string
 	flags func(*daemon.Config) // for the following starts
-
-	mu  sync.Mutex
-	log bytes.Buffer
-}
-
-func (s *site) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.log.Write(p)
-}
-
-func (s *site) logged() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.log.String()
+	log   testkit.Buffer
 }
 
 func startSite(t *testing.T, secure bool) *site { return startSiteOf(t, 3, secure) }
 
 func startSiteOf(t *testing.T, size int, secure bool) *site {
 	s := &site{t: t, store: "file://" + t.TempDir() + "?shared=true", flags: func(*daemon.Config) {}}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(s.logged())
-		}
-	})
-	s.Cluster = testcluster.Start(t, size, testcluster.Options{Secure: secure, Log: s, Configure: func(_ int, cfg *daemon.Config) {
+	s.Cluster = testcluster.Start(t, size, testcluster.Options{Secure: secure, Log: &s.log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.BackupTo, cfg.BackupContinuous, cfg.BackupMaxLoss = s.store, true, time.Second
 		s.flags(cfg)
 	}})
@@ -73,13 +51,12 @@ func startSiteOf(t *testing.T, size int, secure bool) *site {
 }
 
 func (s *site) client(m *testcluster.Member, user string) *clientv3.Client {
-	cfg := clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{testproc.ReconnectQuickly}}
+	cfg := clientv3.Config{Endpoints: []string{m.ClientURL}, DialOptions: []grpc.DialOption{testproc.ReconnectQuickly}}
 	if user != "" {
 		cfg.TLS = s.ClientTLS(user)
 	}
-	c, err := clientv3.New(cfg)
+	c, err := testcluster.NewClient(s.t, cfg)
 	must(s.t, err)
-	s.t.Cleanup(func() { c.Close() })
 	return c
 }
 
@@ -130,7 +107,7 @@ func start(members ...*testcluster.Member) {
 
 func (s *site) awaitLog(text string) {
 	s.t.Helper()
-	testkit.Until(s.t, text, func() bool { return strings.Contains(s.logged(), text) })
+	testkit.Until(s.t, text, func() bool { return strings.Contains(s.log.String(), text) })
 }
 
 func (s *site) wantKeys(c *clientv3.Client, want string, above int64) {
@@ -163,136 +140,141 @@ func (s *site) wantRefusal(text string, members ...*testcluster.Member) {
 // A restore to a time waits for all hosts, and keeps the CAs and a later revocation. The flags then
 // neither rewind the running cluster nor the next disaster.
 func TestRestoreFrom_allHosts(t *testing.T) {
-	t.Parallel()
-	s := startSite(t, true)
-	m := s.Members
-	root := s.client(m[0], "root")
-	s.awaitBackup(s.put(root, "a"))
-	pki := conclavepb.NewPKIClient(root.ActiveConnection())
-	alice := s.client(m[0], "alice")
-	target := time.Now().Truncate(time.Second).Add(time.Second)
-	testkit.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
-	s.put(alice, "b")
-	_, err := pki.Revoke(t.Context(), &conclavepb.RevokeRequest{User: "alice"})
-	must(t, err)
-	seen := s.put(root, "c")
-	s.awaitBackup(seen)
+	testcluster.Run(t, func(t *testing.T) {
+		s := startSite(t, true)
+		m := s.Members
+		root := s.client(m[0], "root")
+		s.awaitBackup(s.put(root, "a"))
+		pki := conclavepb.NewPKIClient(root.ActiveConnection())
+		alice := s.client(m[0], "alice")
+		target := time.Now().Truncate(time.Second).Add(time.Second)
+		testkit.Until(t, "a later second", func() bool { return time.Now().Unix() > target.Unix() })
+		s.put(alice, "b")
+		_, err := pki.Revoke(t.Context(), &conclavepb.RevokeRequest{User: "alice"})
+		must(t, err)
+		seen := s.put(root, "c")
+		s.awaitBackup(seen)
 
-	s.destroy(m...)
-	s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreTo = s.store, target.Format(time.RFC3339) }
-	facts, _, err := daemon.PreviewRestore(t.Context(), m[0].Config())
-	if text := strings.Join(facts, "\n"); err != nil || !strings.Contains(text, "Lost: 2 revisions") || !strings.Contains(text, "CAs are kept") {
-		t.Errorf("dry run: %s, %v", text, err)
-	}
-	m[0].Launch()
-	m[1].Launch()
-	s.awaitLog("not restoring, because hosts that may still have newer data do not respond")
-	start(m[2])
-	s.wantKeys(root, "a", seen)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	if _, err := alice.Get(ctx, "a"); err == nil {
-		t.Error("the revoked certificate works again")
-	}
-	if !testkit.Long() {
-		return // each further disaster takes seconds
-	}
-	seen = s.put(root, "d")
-	s.awaitBackup(seen)
+		s.destroy(m...)
+		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreTo = s.store, target.Format(time.RFC3339) }
+		facts, _, err := daemon.PreviewRestore(t.Context(), m[0].Config())
+		if text := strings.Join(facts, "\n"); err != nil || !strings.Contains(text, "Lost: 2 revisions") || !strings.Contains(text, "CAs are kept") {
+			t.Errorf("dry run: %s, %v", text, err)
+		}
+		m[0].Launch()
+		m[1].Launch()
+		s.awaitLog("not restoring, because hosts that may still have newer data do not respond")
+		start(m[2])
+		s.wantKeys(root, "a", seen)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := alice.Get(ctx, "a"); err == nil {
+			t.Error("the revoked certificate works again")
+		}
+		if !testkit.Long() {
+			return // each further disaster takes seconds
+		}
+		seen = s.put(root, "d")
+		s.awaitBackup(seen)
 
-	s.destroy(m[1], m[2])
-	s.wantRefusal("member readmit", m[1], m[2])
-	s.destroy(m[0])
-	s.wantRefusal("left over", m...)
-	s.flags = func(c *daemon.Config) { c.RestoreFrom = s.store }
-	start(m...)
-	s.wantKeys(root, "ad", seen)
+		s.destroy(m[1], m[2])
+		s.wantRefusal("member readmit", m[1], m[2])
+		s.destroy(m[0])
+		s.wantRefusal("left over", m...)
+		s.flags = func(c *daemon.Config) { c.RestoreFrom = s.store }
+		start(m...)
+		s.wantKeys(root, "ad", seen)
+	})
 }
 
 // A majority restores a named incarnation, and the late host joins. The name then rewinds nothing.
 func TestRestoreFrom_majority(t *testing.T) {
-	t.Parallel()
-	s := startSite(t, false)
-	m := s.Members
-	seen := s.put(s.client(m[0], ""), "a")
-	incarnation := s.awaitBackup(seen)
-	s.destroy(m...)
-	s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = s.store, incarnation }
-	start(m[0], m[1])
-	next := s.put(s.client(m[0], ""), "b")
-	s.awaitBackup(next) // the cluster has all features without the missing host
-	start(m[2])
-	s.wantKeys(s.client(m[2], ""), "ab", seen)
-	if !testkit.Long() {
-		return // each further disaster takes seconds
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		s := startSite(t, false)
+		m := s.Members
+		seen := s.put(s.client(m[0], ""), "a")
+		incarnation := s.awaitBackup(seen)
+		s.destroy(m...)
+		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = s.store, incarnation }
+		start(m[0], m[1])
+		next := s.put(s.client(m[0], ""), "b")
+		s.awaitBackup(next) // the cluster has all features without the missing host
+		start(m[2])
+		s.wantKeys(s.client(m[2], ""), "ab", seen)
+		if !testkit.Long() {
+			return // each further disaster takes seconds
+		}
 
-	s.destroy(m...)
-	s.wantRefusal("out of date", m[0], m[2])
-	s.flags = func(c *daemon.Config) { c.RestoreFrom = s.store }
-	start(m...)
-	s.wantKeys(s.client(m[1], ""), "ab", next)
+		s.destroy(m...)
+		s.wantRefusal("out of date", m[0], m[2])
+		s.flags = func(c *daemon.Config) { c.RestoreFrom = s.store }
+		start(m...)
+		s.wantKeys(s.client(m[1], ""), "ab", next)
+	})
 }
 
 // A host that has restored, but starts only after the others have formed the cluster, is let in.
 func TestRestoreFrom_lateStart(t *testing.T) {
-	t.Parallel()
-	s := startSite(t, false)
-	m := s.Members
-	seen := s.put(s.client(m[0], ""), "a")
-	incarnation := s.awaitBackup(seen)
-	s.destroy(m...)
-	absent := filepath.Join(t.TempDir(), "absent")
-	from := s.store
-	s.store = "file://" + absent + "?shared=true"
-	s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = from, incarnation }
-	m[1].Launch()
-	m[2].Launch()
-	testkit.Until(t, "both to have restored", func() bool { return daemon.IsDataDir(m[1].Dir) && daemon.IsDataDir(m[2].Dir) })
-	m[2].Stop()
-	m[0].Launch()
-	testkit.Until(t, "the third to have restored", func() bool { return daemon.IsDataDir(m[0].Dir) })
-	must(t, os.Mkdir(absent, 0o700))
-	m[0].AwaitReady()
-	s.awaitBackup(s.put(s.client(m[0], ""), "b"))
-	start(m[2])
-	s.wantKeys(s.client(m[2], ""), "ab", seen)
+	testcluster.Run(t, func(t *testing.T) {
+		s := startSite(t, false)
+		m := s.Members
+		seen := s.put(s.client(m[0], ""), "a")
+		incarnation := s.awaitBackup(seen)
+		s.destroy(m...)
+		absent := filepath.Join(t.TempDir(), "absent")
+		from := s.store
+		s.store = "file://" + absent + "?shared=true"
+		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreIncarnation = from, incarnation }
+		m[1].Launch()
+		m[2].Launch()
+		testkit.Until(t, "both to have restored", func() bool { return daemon.IsDataDir(m[1].Dir) && daemon.IsDataDir(m[2].Dir) })
+		m[2].Stop()
+		m[0].Launch()
+		testkit.Until(t, "the third to have restored", func() bool { return daemon.IsDataDir(m[0].Dir) })
+		must(t, os.Mkdir(absent, 0o700))
+		m[0].AwaitReady()
+		s.awaitBackup(s.put(s.client(m[0], ""), "b"))
+		start(m[2])
+		s.wantKeys(s.client(m[2], ""), "ab", seen)
+	})
 }
 
 // A secret that the cluster has withdrawn must not be trusted again.
 func TestRestoreFrom_withdrawnSecret(t *testing.T) {
-	t.Parallel()
-	s := startSite(t, true)
-	m := s.Members
-	root := s.client(m[0], "root")
-	s.awaitBackup(s.put(root, "a"))
-	_, err := conclavepb.NewPKIClient(root.ActiveConnection()).ForgetSecret(t.Context(), &conclavepb.ForgetSecretRequest{})
-	must(t, err)
-	s.awaitBackup(s.put(root, "b"))
-	s.destroy(m...)
-	for cas, want := range map[string]string{"": "cluster-secret new", "new": "may have been withdrawn"} {
-		s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = s.store, cas }
-		if _, _, err := daemon.PreviewRestore(t.Context(), m[0].Config()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("--restore-cas %q: %v", cas, err)
+	testcluster.Run(t, func(t *testing.T) {
+		s := startSite(t, true)
+		m := s.Members
+		root := s.client(m[0], "root")
+		s.awaitBackup(s.put(root, "a"))
+		_, err := conclavepb.NewPKIClient(root.ActiveConnection()).ForgetSecret(t.Context(), &conclavepb.ForgetSecretRequest{})
+		must(t, err)
+		s.awaitBackup(s.put(root, "b"))
+		s.destroy(m...)
+		for cas, want := range map[string]string{"": "cluster-secret new", "new": "may have been withdrawn"} {
+			s.flags = func(c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = s.store, cas }
+			if _, _, err := daemon.PreviewRestore(t.Context(), m[0].Config()); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("--restore-cas %q: %v", cas, err)
+			}
 		}
-	}
+	})
 }
 
 // Without continuous backup, or with another secret, the operator must decide about the CAs.
 func TestRestoreFrom_CAsNeedAChoice(t *testing.T) {
-	t.Parallel()
-	store, from, cas := t.TempDir(), "", ""
-	configure := func(_ int, c *daemon.Config) { c.BackupTo, c.RestoreFrom, c.RestoreCAs = store, from, cas }
-	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: configure})
-	s := &site{Cluster: c, t: t}
-	testkit.Until(t, "a backup", func() bool { found, _ := filepath.Glob(store + "/*.db"); return len(found) > 0 })
-	s.destroy(c.Members...)
-	from = store
-	s.wantRefusal("--restore-cas keep", c.Members...)
-	cas = "keep"
-	other := testcluster.New(t, 1, testcluster.Options{Secure: true, Configure: configure})
-	s.wantRefusal("cannot keep the built-in CAs", other.Members...)
-	s.wantRefusal("If you have a recovery key", other.Members...)
-	cas = "new"
-	start(other.Members...)
+	testcluster.Run(t, func(t *testing.T) {
+		store, from, cas := t.TempDir(), "", ""
+		configure := func(_ int, c *daemon.Config) { c.BackupTo, c.RestoreFrom, c.RestoreCAs = store, from, cas }
+		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: configure})
+		s := &site{Cluster: c, t: t}
+		testkit.Until(t, "a backup", func() bool { found, _ := filepath.Glob(store + "/*.db"); return len(found) > 0 })
+		s.destroy(c.Members...)
+		from = store
+		s.wantRefusal("--restore-cas keep", c.Members...)
+		cas = "keep"
+		other := testcluster.New(t, 1, testcluster.Options{Secure: true, Configure: configure})
+		s.wantRefusal("cannot keep the built-in CAs", other.Members...)
+		s.wantRefusal("If you have a recovery key", other.Members...)
+		cas = "new"
+		start(other.Members...)
+	})
 }

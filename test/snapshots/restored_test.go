@@ -15,7 +15,6 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -30,30 +29,31 @@ var minors = []string{"3.4", "3.5", "3.6", "3.7"}
 func TestRestore_ofRealEtcd(t *testing.T) {
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {
-			t.Parallel()
-			r, file := load(t, minor)
-			c := testcluster.New(t, 1, testcluster.Options{})
-			m := c.Members[0]
-			restored, err := daemon.Restore(daemon.RestoreConfig{
-				Snapshot: file, DataDir: m.Dir, Name: m.Name,
-				InitialCluster: m.Config().InitialCluster, Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL,
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if want := len(r.state(r.Revision)); restored.Revision != r.Revision || restored.Keys != want || restored.Auth {
-				t.Errorf("restored %+v, want revision %d and %d keys", restored, r.Revision, want)
-			}
-			sameUsers(t, r, file, m)
-			for range 2 {
+			testcluster.Run(t, func(t *testing.T) {
+				r, file := load(t, minor)
+				c := testcluster.New(t, 1, testcluster.Options{})
+				m := c.Members[0]
+				restored, err := daemon.Restore(daemon.RestoreConfig{
+					Snapshot: file, DataDir: m.Dir, Name: m.Name,
+					InitialCluster: m.Config().InitialCluster, Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL,
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if want := len(r.state(r.Revision)); restored.Revision != r.Revision || restored.Keys != want || restored.Auth {
+					t.Errorf("restored %+v, want revision %d and %d keys", restored, r.Revision, want)
+				}
+				sameUsers(t, r, file, m)
+				for range 2 {
+					m.Launch()
+					m.AwaitReady()
+					newAsker(t, m, r).compareAll()
+					m.Stop()
+				}
 				m.Launch()
 				m.AwaitReady()
-				newAsker(t, m, r).compareAll()
-				m.Stop()
-			}
-			m.Launch()
-			m.AwaitReady()
-			newAsker(t, m, r).goOn()
+				newAsker(t, m, r).goOn()
+			})
 		})
 	}
 }
@@ -92,11 +92,10 @@ func newAsker(t *testing.T, m *testcluster.Member, r recording) asker {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Context: ctx, Logger: zap.NewNop()})
+	client, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{m.ClientURL}, Context: ctx})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = client.Close() })
 	return asker{t, ctx, r, client}
 }
 

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -25,9 +24,9 @@ import (
 
 var trustPause = flag.Duration("trustpause", 50*time.Millisecond, "the pause of each writer between two writes")
 
-var trustTime = flag.Duration("trusttime", 0, "how long TestTrust_replacedUnderLoad takes; the default is 5s, or 1m with TEST_LONG")
+var trustTime = flag.Duration("trusttime", 0, "how long TestTrust_replacedUnderLoad takes in fake time; the default is 5s, or 1m with TEST_LONG")
 
-// minLifetime is the shortest lifetime of members' certificates that outlasts a stall of the machine.
+// minLifetime is the shortest lifetime of members' certificates in this test.
 const minLifetime = 20 * time.Second
 
 func duration() time.Duration {
@@ -74,11 +73,10 @@ func (h *holder) renew() {
 
 func (h *holder) connect(config *tls.Config) {
 	h.t.Helper()
-	client, err := clientv3.New(clientv3.Config{Endpoints: h.urls, DialTimeout: time.Minute, Logger: zap.NewNop(), TLS: config})
+	client, err := testcluster.NewClient(h.t, clientv3.Config{Endpoints: h.urls, DialTimeout: time.Minute, TLS: config})
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.t.Cleanup(func() { client.Close() })
 	h.client.Store(client)
 }
 
@@ -122,81 +120,83 @@ func (h *holder) awaitExpiryAfter(at time.Time) {
 // Certificates are renewed, both CAs replaced twice, the cluster secret once, and a host is
 // thrown out, while clients write. Nobody is restarted, and no request fails.
 func TestTrust_replacedUnderLoad(t *testing.T) {
-	lifetime := max(duration()/6, minLifetime)
-	c := testcluster.Start(t, 3, testcluster.Options{
-		Secure:    true,
-		Configure: func(_ int, cfg *daemon.Config) { cfg.CertificateLifetime = lifetime },
-	})
-	gone := (c.AwaitLeader() + 1) % 3
-	h := &holder{t: t}
-	for i, m := range c.Members {
-		if i != gone {
-			h.urls = append(h.urls, m.ClientURL)
+	testcluster.Run(t, func(t *testing.T) {
+		lifetime := max(duration()/6, minLifetime)
+		c := testcluster.Start(t, 3, testcluster.Options{
+			Secure:    true,
+			Configure: func(_ int, cfg *daemon.Config) { cfg.CertificateLifetime = lifetime },
+		})
+		gone := (c.AwaitLeader() + 1) % 3
+		h := &holder{t: t}
+		for i, m := range c.Members {
+			if i != gone {
+				h.urls = append(h.urls, m.ClientURL)
+			}
 		}
-	}
-	h.connect(c.ClientTLS("root"))
-	began := time.Now()
-	ctx, stop := context.WithCancel(t.Context())
-	var writers sync.WaitGroup
-	var writes atomic.Int64
-	for i := range 4 {
-		writers.Go(func() { h.write(ctx, fmt.Sprint("writer/", i), &writes) })
-	}
-	at := func(part float64) { // waits for a part of the time, and for the previous step
-		time.Sleep(time.Until(began.Add(time.Duration(part * float64(duration())))))
-		testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
-	}
-	ask := func(what string, do func(context.Context, conclavepb.PKIClient) error) {
-		t.Helper()
-		if err := do(within(t), conclavepb.NewPKIClient(h.client.Load().ActiveConnection())); err != nil {
-			t.Fatalf("%s: %v", what, err)
+		h.connect(c.ClientTLS("root"))
+		began := time.Now()
+		ctx, stop := context.WithCancel(t.Context())
+		var writers sync.WaitGroup
+		var writes atomic.Int64
+		for i := range 4 {
+			writers.Go(func() { h.write(ctx, fmt.Sprint("writer/", i), &writes) })
 		}
-		t.Logf("%v: %s, after %d writes", time.Since(began).Round(time.Second), what, writes.Load())
-	}
-	rotate := func(ctx context.Context, ca conclavepb.PKIClient) error {
-		_, err := ca.RotateCA(ctx, &conclavepb.RotateCARequest{})
-		return err
-	}
-	retire := func(ctx context.Context, ca conclavepb.PKIClient) error {
-		_, err := ca.RetireCA(ctx, &conclavepb.RetireCARequest{Confirmed: true})
-		return err
-	}
-	for round := range 2 {
-		at(0.1 + 0.25*float64(round))
-		ask("new CAs", rotate)
-		at(0.2 + 0.25*float64(round))
+		at := func(part float64) { // waits for a part of the time, and for the previous step
+			time.Sleep(time.Until(began.Add(time.Duration(part * float64(duration())))))
+			testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
+		}
+		ask := func(what string, do func(context.Context, conclavepb.PKIClient) error) {
+			t.Helper()
+			if err := do(within(t), conclavepb.NewPKIClient(h.client.Load().ActiveConnection())); err != nil {
+				t.Fatalf("%s: %v", what, err)
+			}
+			t.Logf("%v: %s, after %d writes", time.Since(began).Round(time.Second), what, writes.Load())
+		}
+		rotate := func(ctx context.Context, ca conclavepb.PKIClient) error {
+			_, err := ca.RotateCA(ctx, &conclavepb.RotateCARequest{})
+			return err
+		}
+		retire := func(ctx context.Context, ca conclavepb.PKIClient) error {
+			_, err := ca.RetireCA(ctx, &conclavepb.RetireCARequest{Confirmed: true})
+			return err
+		}
+		for round := range 2 {
+			at(0.1 + 0.25*float64(round))
+			ask("new CAs", rotate)
+			at(0.2 + 0.25*float64(round))
+			h.renew()
+			ask("the CAs before are retired", retire)
+		}
+		at(0.55)
+		ask("a new cluster secret", func(ctx context.Context, ca conclavepb.PKIClient) error {
+			_, err := ca.RotateSecret(ctx, &conclavepb.RotateSecretRequest{})
+			return err
+		})
+		at(0.65)
+		ask("a host is thrown out", func(ctx context.Context, ca conclavepb.PKIClient) error {
+			_, err := ca.Evict(ctx, &conclavepb.EvictRequest{Member: c.Members[gone].Daemon.ID(), Confirmed: true, Keep: []string{h.serial}})
+			return err
+		})
 		h.renew()
-		ask("the CAs before are retired", retire)
-	}
-	at(0.55)
-	ask("a new cluster secret", func(ctx context.Context, ca conclavepb.PKIClient) error {
-		_, err := ca.RotateSecret(ctx, &conclavepb.RotateSecretRequest{})
-		return err
+		at(0.8)
+		ask("the CAs of that host are retired", retire)
+		renewedAfter := time.Now().Add(lifetime / 4) // the last step issues certificates too
+		at(1)
+		if duration() > lifetime {
+			h.awaitExpiryAfter(renewedAfter.Add(lifetime))
+		}
+		stop()
+		writers.Wait()
+		list, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(within(t), &conclavepb.ListRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%d writes, %d certificates", writes.Load(), len(list.GetCertificates()))
+		// Two a member at the start, at each of three generations, and at each renewal.
+		if len(list.GetCertificates()) < 3*2+3*4+2*2 {
+			t.Error("the members' certificates were not renewed meanwhile")
+		}
 	})
-	at(0.65)
-	ask("a host is thrown out", func(ctx context.Context, ca conclavepb.PKIClient) error {
-		_, err := ca.Evict(ctx, &conclavepb.EvictRequest{Member: c.Members[gone].Daemon.ID(), Confirmed: true, Keep: []string{h.serial}})
-		return err
-	})
-	h.renew()
-	at(0.8)
-	ask("the CAs of that host are retired", retire)
-	renewedAfter := time.Now().Add(lifetime / 4) // the last step issues certificates too
-	at(1)
-	if duration() > lifetime {
-		h.awaitExpiryAfter(renewedAfter.Add(lifetime))
-	}
-	stop()
-	writers.Wait()
-	list, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(within(t), &conclavepb.ListRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("%d writes, %d certificates", writes.Load(), len(list.GetCertificates()))
-	// Two a member at the start, at each of three generations, and at each renewal.
-	if len(list.GetCertificates()) < 3*2+3*4+2*2 {
-		t.Error("the members' certificates were not renewed meanwhile")
-	}
 }
 
 func within(t *testing.T) context.Context {

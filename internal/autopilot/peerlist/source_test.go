@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func TestMain(m *testing.M) { testkit.RunParallel(m, 8) }
+func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
 const sharedName = "conclave.example.com"
 

@@ -4,11 +4,13 @@ package override
 
 import "time"
 
-// See SegmentBytes in wal.Options, HealthInterval in member.Config, candidatesTime in commands, and renewTimeout
-// in login.
+// See SegmentBytes in wal.Options, candidatesTime in commands, and renewTimeout in login.
 var (
 	LogSegmentBytes int
-	HealthInterval  time.Duration
 	CompletionTime  time.Duration
 	RenewTimeout    time.Duration
 )
+
+// BeforeLogSync is called with the directory of a Raft log, before the log writes and syncs entries, the
+// term or the vote. No mutex is held, so it can sleep in fake time to simulate a slow disk.
+var BeforeLogSync = func(string) {}

@@ -45,38 +45,42 @@ func TestCheckJSON_onlyBrokenObjectsAndArrays(t *testing.T) {
 }
 
 func TestKey_lostResponse(t *testing.T) {
-	lose := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		if err := invoke(ctx, method, req, reply, cc, opts...); err != nil || method != pb.KV_Txn_FullMethodName {
-			return err
+	testcluster.Run(t, func(t *testing.T) {
+		lose := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			if err := invoke(ctx, method, req, reply, cc, opts...); err != nil || method != pb.KV_Txn_FullMethodName {
+				return err
+			}
+			return rpctypes.ErrGRPCTimeout
 		}
-		return rpctypes.ErrGRPCTimeout
-	}
-	opts := &client.Options{
-		Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), CommandTimeout: time.Minute,
-		DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(lose)},
-	}
-	dir := t.TempDir()
-	t.Setenv("TMPDIR", dir)
-	t.Setenv("VISUAL", "echo mine >")
-	_, err := Key(t.Context(), opts, "k", Editor{})
-	files, _ := filepath.Glob(dir + "/*/value")
-	if err == nil || len(files) != 1 || !strings.Contains(err.Error(), "may or may not") || !strings.Contains(err.Error(), files[0]) {
-		t.Fatalf("got %v, and the files %q", err, files)
-	}
-	if text, _ := os.ReadFile(files[0]); string(text) != "mine\n" {
-		t.Errorf("the file contains %q", text)
-	}
+		opts := &client.Options{
+			Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), Dialer: testcluster.Dialer(t), CommandTimeout: time.Minute,
+			DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(lose)},
+		}
+		dir := t.TempDir()
+		t.Setenv("TMPDIR", dir)
+		t.Setenv("VISUAL", "echo mine >")
+		_, err := Key(t.Context(), opts, "k", Editor{})
+		files, _ := filepath.Glob(dir + "/*/value")
+		if err == nil || len(files) != 1 || !strings.Contains(err.Error(), "may or may not") || !strings.Contains(err.Error(), files[0]) {
+			t.Fatalf("got %v, and the files %q", err, files)
+		}
+		if text, _ := os.ReadFile(files[0]); string(text) != "mine\n" {
+			t.Errorf("the file contains %q", text)
+		}
+	})
 }
 
 // After a restore, the key can have another value at the revision that the editor opened.
 func TestKey_sameRevisionOtherValue(t *testing.T) {
-	opts := &client.Options{Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), CommandTimeout: time.Minute}
-	revision, err := write(t.Context(), opts, "k", nil, "theirs")
-	if err != nil {
-		t.Fatal(err)
-	}
-	opened := &mvccpb.KeyValue{ModRevision: revision, Value: []byte("before the restore")}
-	if _, err := write(t.Context(), opts, "k", opened, "mine"); !errors.Is(err, errChanged) {
-		t.Errorf("got %v", err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		opts := &client.Options{Endpoints: testcluster.Start(t, 1, testcluster.Options{}).Endpoints(), Dialer: testcluster.Dialer(t), CommandTimeout: time.Minute}
+		revision, err := write(t.Context(), opts, "k", nil, "theirs")
+		if err != nil {
+			t.Fatal(err)
+		}
+		opened := &mvccpb.KeyValue{ModRevision: revision, Value: []byte("before the restore")}
+		if _, err := write(t.Context(), opts, "k", opened, "mine"); !errors.Is(err, errChanged) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

@@ -33,7 +33,6 @@ type fixture struct {
 }
 
 func start(t *testing.T, configure func(int, *daemon.Config)) *fixture {
-	t.Parallel()
 	members := testcluster.Start(t, 1, testcluster.Options{Configure: configure})
 	f := &fixture{t: t, skipped: map[string]Reason{}}
 	hook := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
@@ -43,7 +42,7 @@ func start(t *testing.T, configure func(int, *daemon.Config)) *fixture {
 		}
 		return send()
 	}
-	opts := client.Options{Endpoints: members.Endpoints(), DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(hook)}}
+	opts := client.Options{Endpoints: members.Endpoints(), Dialer: testcluster.Dialer(t), DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(hook)}}
 	cl, err := opts.Connect()
 	f.check(err)
 	t.Cleanup(func() { cl.Close() })
@@ -137,75 +136,81 @@ func (f *fixture) apply(p *Plan) Result {
 }
 
 func TestRevert_isOneRevisionAndCanBeUndone(t *testing.T) {
-	f := start(t, nil)
-	target := f.set("p/deleted=1 p/changed=1 p/empty= p/rewritten=1 q=1")
-	preview := f.set("p/deleted p/changed=2 p/empty p/created=2 p/rewritten=1 q=2")
-	p := f.plan("p/", target, preview, SkipLeased)
-	if p.Created != 2 || p.Changed != 1 || p.Deleted != 1 || f.now() != preview {
-		t.Errorf("planned %+v, and the revision went from %d to %d", p.Counts, preview, f.now())
-	}
-	_, err := f.Client.Compact(t.Context(), preview) // the plan does not need the target any more
-	f.check(err)
-	if r := f.apply(p); r.Writes() != 4 || r.Revision != preview+1 {
-		t.Errorf("result %+v, want 4 writes in revision %d", r, preview+1)
-	}
-	f.expect("", "p/changed=1 p/deleted=1 p/empty= p/rewritten=1 q=2")
-	f.apply(f.plan("p/", preview, f.now(), SkipLeased))
-	f.expect("", "p/changed=2 p/created=2 p/rewritten=1 q=2")
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		target := f.set("p/deleted=1 p/changed=1 p/empty= p/rewritten=1 q=1")
+		preview := f.set("p/deleted p/changed=2 p/empty p/created=2 p/rewritten=1 q=2")
+		p := f.plan("p/", target, preview, SkipLeased)
+		if p.Created != 2 || p.Changed != 1 || p.Deleted != 1 || f.now() != preview {
+			t.Errorf("planned %+v, and the revision went from %d to %d", p.Counts, preview, f.now())
+		}
+		_, err := f.Client.Compact(t.Context(), preview) // the plan does not need the target any more
+		f.check(err)
+		if r := f.apply(p); r.Writes() != 4 || r.Revision != preview+1 {
+			t.Errorf("result %+v, want 4 writes in revision %d", r, preview+1)
+		}
+		f.expect("", "p/changed=1 p/deleted=1 p/empty= p/rewritten=1 q=2")
+		f.apply(f.plan("p/", preview, f.now(), SkipLeased))
+		f.expect("", "p/changed=2 p/created=2 p/rewritten=1 q=2")
 
-	// A target that cannot be read is not an empty one.
-	_, err = f.Plan(t.Context(), Options{Keys: Prefix(""), Target: f.Scan(t.Context(), Prefix(""), target), Preview: f.now(), Report: func(Change) error { return nil }})
-	if !errors.Is(err, rpctypes.ErrCompacted) {
-		t.Errorf("a plan for a compacted revision: %v", err)
-	}
+		// A target that cannot be read is not an empty one.
+		_, err = f.Plan(t.Context(), Options{Keys: Prefix(""), Target: f.Scan(t.Context(), Prefix(""), target), Preview: f.now(), Report: func(Change) error { return nil }})
+		if !errors.Is(err, rpctypes.ErrCompacted) {
+			t.Errorf("a plan for a compacted revision: %v", err)
+		}
+	})
 }
 
 func TestRevert_keepsChangesAfterThePreview(t *testing.T) {
-	f := start(t, nil)
-	target := f.set("a=1 b=1 c=1 e=1 f=1")
-	preview := f.set("a=2 b c=2 d=2 e=2 f=2")
-	p := f.plan("", target, preview, SkipLeased)
-	f.set("a=3 b=3 c d=3 e=2")
-	want := map[string]Reason{"a": Conflict, "b": Conflict, "c": Conflict, "d": Conflict, "e": Conflict}
-	if r := f.apply(p); r.Missed != 5 || r.Writes() != 1 {
-		t.Errorf("result %+v", r)
-	}
-	f.expectSkipped(want)
-	f.expect("", "a=3 b=3 d=3 e=2 f=1")
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		target := f.set("a=1 b=1 c=1 e=1 f=1")
+		preview := f.set("a=2 b c=2 d=2 e=2 f=2")
+		p := f.plan("", target, preview, SkipLeased)
+		f.set("a=3 b=3 c d=3 e=2")
+		want := map[string]Reason{"a": Conflict, "b": Conflict, "c": Conflict, "d": Conflict, "e": Conflict}
+		if r := f.apply(p); r.Missed != 5 || r.Writes() != 1 {
+			t.Errorf("result %+v", r)
+		}
+		f.expectSkipped(want)
+		f.expect("", "a=3 b=3 d=3 e=2 f=1")
 
-	if p = f.plan("", target, preview, SkipLeased); p.Writes() != 0 || p.Already != 1 {
-		t.Errorf("resuming plans %+v", p.Counts)
-	}
-	f.expectSkipped(want)
+		if p = f.plan("", target, preview, SkipLeased); p.Writes() != 0 || p.Already != 1 {
+			t.Errorf("resuming plans %+v", p.Counts)
+		}
+		f.expectSkipped(want)
+	})
 }
 
 func TestRevert_leasedKeys(t *testing.T) {
-	f := start(t, nil)
-	for policy, want := range map[LeasePolicy]struct {
-		keys    string
-		skipped map[string]Reason
-	}{
-		SkipLeased:    {"@new=2*", map[string]Reason{"@alive": Leased, "@expired": Leased, "@late": Leased, "@new": Leased}},
-		IncludeLeased: {"@alive=1*", map[string]Reason{"@expired": LeaseExpired, "@late": LeaseExpired}},
-		DetachLeased:  {"@alive=1* @expired=1 @late=1", nil},
-	} {
-		in := func(text string) string { return strings.ReplaceAll(text, "@", string(policy)+"/") }
-		alive, expired, late := f.lease(), f.lease(), f.lease()
-		f.set(in("@alive=1"), clientv3.WithLease(alive))
-		f.set(in("@expired=1"), clientv3.WithLease(expired))
-		target := f.set(in("@late=1"), clientv3.WithLease(late))
-		f.set(in("@new=2"), clientv3.WithLease(alive))
-		f.revoke(expired)
-		p := f.plan(in("@"), target, f.set(in("@alive @late")), policy)
-		f.revoke(late)
-		f.apply(p)
-		f.expect(in("@"), in(want.keys))
-		skipped := map[string]Reason{}
-		for key, reason := range want.skipped {
-			skipped[in(key)] = reason
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		for policy, want := range map[LeasePolicy]struct {
+			keys    string
+			skipped map[string]Reason
+		}{
+			SkipLeased:    {"@new=2*", map[string]Reason{"@alive": Leased, "@expired": Leased, "@late": Leased, "@new": Leased}},
+			IncludeLeased: {"@alive=1*", map[string]Reason{"@expired": LeaseExpired, "@late": LeaseExpired}},
+			DetachLeased:  {"@alive=1* @expired=1 @late=1", nil},
+		} {
+			in := func(text string) string { return strings.ReplaceAll(text, "@", string(policy)+"/") }
+			alive, expired, late := f.lease(), f.lease(), f.lease()
+			f.set(in("@alive=1"), clientv3.WithLease(alive))
+			f.set(in("@expired=1"), clientv3.WithLease(expired))
+			target := f.set(in("@late=1"), clientv3.WithLease(late))
+			f.set(in("@new=2"), clientv3.WithLease(alive))
+			f.revoke(expired)
+			p := f.plan(in("@"), target, f.set(in("@alive @late")), policy)
+			f.revoke(late)
+			f.apply(p)
+			f.expect(in("@"), in(want.keys))
+			skipped := map[string]Reason{}
+			for key, reason := range want.skipped {
+				skipped[in(key)] = reason
+			}
+			f.expectSkipped(skipped)
 		}
-		f.expectSkipped(skipped)
-	}
+	})
 }
 
 // fill writes n keys with the prefix k/.
@@ -222,113 +227,121 @@ func (f *fixture) fill(n, perTxn int, value string) int64 {
 }
 
 func TestRevert_resumes(t *testing.T) {
-	f, n := start(t, nil), int64(*manyKeys)
-	target := f.fill(*manyKeys, StepKeys, strings.Repeat("v", 100))
-	preview := f.set("k/", clientv3.WithPrefix())
-	began, sent := time.Now(), 0
-	f.around = func(send func() error) error {
-		switch sent++; sent {
-		case 2: // applied, but the response is lost
-			return errors.Join(send(), context.DeadlineExceeded)
-		case 5:
-			return rpctypes.ErrGRPCNoSpace
+	testcluster.Run(t, func(t *testing.T) {
+		f, n := start(t, nil), int64(*manyKeys)
+		target := f.fill(*manyKeys, StepKeys, strings.Repeat("v", 100))
+		preview := f.set("k/", clientv3.WithPrefix())
+		began, sent := time.Now(), 0
+		f.around = func(send func() error) error {
+			switch sent++; sent {
+			case 2: // applied, but the response is lost
+				return errors.Join(send(), context.DeadlineExceeded)
+			case 5:
+				return rpctypes.ErrGRPCNoSpace
+			}
+			return send()
 		}
-		return send()
-	}
-	r, err := f.plan("k/", target, preview, SkipLeased).Apply(t.Context(), func(int64) {})
-	if !errors.Is(err, rpctypes.ErrNoSpace) || r.Created != 3*StepKeys || r.Missed != 0 {
-		t.Fatalf("result %+v, error %v", r, err)
-	}
-	if r = f.apply(f.plan("k/", target, preview, SkipLeased)); r.Already != 3*StepKeys || r.Created != n-r.Already {
-		t.Errorf("resumed with the result %+v", r)
-	}
-	t.Logf("%d keys in %v", n, time.Since(began))
-	if p := f.plan("k/", target, f.now(), SkipLeased); p.Writes() != 0 || f.now()-preview != (n+StepKeys-1)/StepKeys {
-		t.Errorf("%+v is left after %d revisions", p.Counts, f.now()-preview)
-	}
+		r, err := f.plan("k/", target, preview, SkipLeased).Apply(t.Context(), func(int64) {})
+		if !errors.Is(err, rpctypes.ErrNoSpace) || r.Created != 3*StepKeys || r.Missed != 0 {
+			t.Fatalf("result %+v, error %v", r, err)
+		}
+		if r = f.apply(f.plan("k/", target, preview, SkipLeased)); r.Already != 3*StepKeys || r.Created != n-r.Already {
+			t.Errorf("resumed with the result %+v", r)
+		}
+		t.Logf("%d keys in %v", n, time.Since(began))
+		if p := f.plan("k/", target, f.now(), SkipLeased); p.Writes() != 0 || f.now()-preview != (n+StepKeys-1)/StepKeys {
+			t.Errorf("%+v is left after %d revisions", p.Counts, f.now()-preview)
+		}
+	})
 }
 
 func TestApply_knowsWhatToUndo(t *testing.T) {
-	f := start(t, nil)
-	target := f.set("a=1 b=1")
-	preview := f.set("a=2 b=2")
-	p := f.plan("", target, preview, SkipLeased)
-	for _, c := range []struct {
-		errs      []error // of successive attempts
-		uncertain bool
-	}{
-		{[]error{rpctypes.ErrGRPCPermissionDenied}, false},
-		{[]error{context.DeadlineExceeded, rpctypes.ErrGRPCPermissionDenied}, true},
-	} {
-		f.around = func(func() error) (err error) {
-			err, c.errs = c.errs[0], c.errs[1:]
-			return err
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		target := f.set("a=1 b=1")
+		preview := f.set("a=2 b=2")
+		p := f.plan("", target, preview, SkipLeased)
+		for _, c := range []struct {
+			errs      []error // of successive attempts
+			uncertain bool
+		}{
+			{[]error{rpctypes.ErrGRPCPermissionDenied}, false},
+			{[]error{context.DeadlineExceeded, rpctypes.ErrGRPCPermissionDenied}, true},
+		} {
+			f.around = func(func() error) (err error) {
+				err, c.errs = c.errs[0], c.errs[1:]
+				return err
+			}
+			if r, err := p.Apply(t.Context(), func(int64) {}); err == nil || r.Uncertain != c.uncertain || r.Base != preview {
+				t.Errorf("result %+v, error %v", r, err)
+			}
 		}
-		if r, err := p.Apply(t.Context(), func(int64) {}); err == nil || r.Uncertain != c.uncertain || r.Base != preview {
-			t.Errorf("result %+v, error %v", r, err)
+		f.around = nil
+		theirs := f.set("b=3")
+		if r := f.apply(p); r.Base != theirs || r.Uncertain {
+			t.Errorf("result %+v, want the base %d", r, theirs)
 		}
-	}
-	f.around = nil
-	theirs := f.set("b=3")
-	if r := f.apply(p); r.Base != theirs || r.Uncertain {
-		t.Errorf("result %+v, want the base %d", r, theirs)
-	}
-	f.set("a=4 b=2")
-	preview = f.now()
-	f.set("a=1") // as by an earlier attempt
-	if r := f.apply(f.plan("", target, preview, SkipLeased)); r.Base != preview {
-		t.Errorf("resumed with the result %+v, want the base %d", r, preview)
-	}
+		f.set("a=4 b=2")
+		preview = f.now()
+		f.set("a=1") // as by an earlier attempt
+		if r := f.apply(f.plan("", target, preview, SkipLeased)); r.Base != preview {
+			t.Errorf("resumed with the result %+v, want the base %d", r, preview)
+		}
+	})
 }
 
 func TestRevert_fitsTheServersLimits(t *testing.T) {
-	f := start(t, func(_ int, cfg *daemon.Config) { cfg.MaxTxnOps, cfg.MaxRequestBytes = 10, 8000 })
-	long := "k/" + strings.Repeat("x", 3000) // a transaction names it three times
-	f.set(long + "=1")
-	target := f.fill(40, 2, strings.Repeat("v", 2000))
-	if r := f.apply(f.plan("k/", target, f.set("k/", clientv3.WithPrefix()), SkipLeased)); r.Created != 40 {
-		t.Errorf("result %+v", r)
-	}
-	f.expectSkipped(map[string]Reason{long: TooLarge})
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, func(_ int, cfg *daemon.Config) { cfg.MaxTxnOps, cfg.MaxRequestBytes = 10, 8000 })
+		long := "k/" + strings.Repeat("x", 3000) // a transaction names it three times
+		f.set(long + "=1")
+		target := f.fill(40, 2, strings.Repeat("v", 2000))
+		if r := f.apply(f.plan("k/", target, f.set("k/", clientv3.WithPrefix()), SkipLeased)); r.Created != 40 {
+			t.Errorf("result %+v", r)
+		}
+		f.expectSkipped(map[string]Reason{long: TooLarge})
+	})
 }
 
 func TestHistory_endsAtTheLastRevision(t *testing.T) {
-	f := start(t, nil)
-	first := f.set("p/a=1")
-	second := f.set("p/a=2")
-	third := f.set("q=1 p/a")
-	last := f.set("p/b=1 q=2")
-	read := func(keys Keys, first, last int64) (text string, err error) {
-		err = f.History(t.Context(), keys, first, last, func(events []*mvccpb.Event) error {
-			for _, e := range events {
-				c := ChangeOf(e)
-				text += fmt.Sprintf("%s:%s>%s ", c.Key, c.Before.GetValue(), c.After.GetValue())
-			}
-			return nil
-		})
-		return text, err
-	}
-	for _, c := range []struct {
-		keys        Keys
-		first, last int64
-		want        string
-	}{
-		{Prefix("p/"), 1, last, "p/a:>1 p/a:1>2 p/a:2> p/b:>1 "},
-		{Prefix("p/"), second, third, "p/a:1>2 p/a:2> "},
-		{Keys{Key: "p/b"}, 1, last, "p/b:>1 "},
-		{Keys{Key: "none"}, 1, last, ""},
-		{Prefix(""), last + 1, last, ""},
-	} {
-		if got, err := read(c.keys, c.first, c.last); got != c.want || err != nil {
-			t.Errorf("%+v: got %q, %v", c, got, err)
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		first := f.set("p/a=1")
+		second := f.set("p/a=2")
+		third := f.set("q=1 p/a")
+		last := f.set("p/b=1 q=2")
+		read := func(keys Keys, first, last int64) (text string, err error) {
+			err = f.History(t.Context(), keys, first, last, func(events []*mvccpb.Event) error {
+				for _, e := range events {
+					c := ChangeOf(e)
+					text += fmt.Sprintf("%s:%s>%s ", c.Key, c.Before.GetValue(), c.After.GetValue())
+				}
+				return nil
+			})
+			return text, err
 		}
-	}
-	_, err := f.Client.Compact(t.Context(), third)
-	f.check(err)
-	_, err = read(Prefix("p/"), first, last)
-	if compacted, ok := errors.AsType[*CompactedError](err); !ok || compacted.Revision != third {
-		t.Errorf("after a compaction: %v", err)
-	}
+		for _, c := range []struct {
+			keys        Keys
+			first, last int64
+			want        string
+		}{
+			{Prefix("p/"), 1, last, "p/a:>1 p/a:1>2 p/a:2> p/b:>1 "},
+			{Prefix("p/"), second, third, "p/a:1>2 p/a:2> "},
+			{Keys{Key: "p/b"}, 1, last, "p/b:>1 "},
+			{Keys{Key: "none"}, 1, last, ""},
+			{Prefix(""), last + 1, last, ""},
+		} {
+			if got, err := read(c.keys, c.first, c.last); got != c.want || err != nil {
+				t.Errorf("%+v: got %q, %v", c, got, err)
+			}
+		}
+		_, err := f.Client.Compact(t.Context(), third)
+		f.check(err)
+		_, err = read(Prefix("p/"), first, last)
+		if compacted, ok := errors.AsType[*CompactedError](err); !ok || compacted.Revision != third {
+			t.Errorf("after a compaction: %v", err)
+		}
+	})
 }
 
 func TestDiff(t *testing.T) {

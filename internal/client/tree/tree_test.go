@@ -80,9 +80,8 @@ type fixture struct {
 }
 
 func start(t *testing.T) fixture {
-	t.Parallel()
 	members := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.MaxRequestBytes = 256 << 10 }})
-	cl, err := (&client.Options{Endpoints: members.Endpoints()}).Connect()
+	cl, err := (&client.Options{Endpoints: members.Endpoints(), Dialer: testcluster.Dialer(t)}).Connect()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,48 +123,54 @@ func (f fixture) expect(want string, step func(n int)) {
 }
 
 func TestMeasure_history(t *testing.T) {
-	f, idle := start(t), func(int) {}
-	f.expect(", history 0:0", idle)
-	f.do(clientv3.OpPut("a/x", "1"))
-	f.do(clientv3.OpPut("a/y", "1234567"))
-	second := f.do(clientv3.OpPut("a/x", "22"))
-	f.do(clientv3.OpPut("a/x", "333"))
-	f.do(clientv3.OpDelete("a/y"))
-	last := f.do(clientv3.OpPut("b", "elsewhere"))
-	f.expect("a/x:1:6, history 4:22", idle)
-	f.compact(second)
-	f.expect("a/x:1:6, history 3:18", idle)
-	f.compact(second + 1)
-	f.expect("a/x:1:6, history 2:13", idle)
-	f.compact(last - 1) // keeps the deletion at that revision
-	f.expect("a/x:1:6, history 1:3", idle)
-	f.compact(last)
-	f.expect("a/x:1:6, history 0:0", idle)
+	testcluster.Run(t, func(t *testing.T) {
+		f, idle := start(t), func(int) {}
+		f.expect(", history 0:0", idle)
+		f.do(clientv3.OpPut("a/x", "1"))
+		f.do(clientv3.OpPut("a/y", "1234567"))
+		second := f.do(clientv3.OpPut("a/x", "22"))
+		f.do(clientv3.OpPut("a/x", "333"))
+		f.do(clientv3.OpDelete("a/y"))
+		last := f.do(clientv3.OpPut("b", "elsewhere"))
+		f.expect("a/x:1:6, history 4:22", idle)
+		f.compact(second)
+		f.expect("a/x:1:6, history 3:18", idle)
+		f.compact(second + 1)
+		f.expect("a/x:1:6, history 2:13", idle)
+		f.compact(last - 1) // keeps the deletion at that revision
+		f.expect("a/x:1:6, history 1:3", idle)
+		f.compact(last)
+		f.expect("a/x:1:6, history 0:0", idle)
+	})
 }
 
 func TestMeasure_concurrentChanges(t *testing.T) {
-	f := start(t)
-	f.do(clientv3.OpPut("a/x", "1"))
-	f.expect("a/x:1:4, history 0:0", func(int) { f.do(clientv3.OpPut("a/x", "22")) })
-	for during := 1; during <= 4; during++ { // after a compaction, the first step only finds its revision
-		f.expect("a/x:1:6, history 0:0", func(n int) {
-			if n == during {
-				f.compact(f.do(clientv3.OpPut("a/x", "333")))
-			}
-		})
-	}
-	if _, err := f.measure(func(int) { f.compact(f.do(clientv3.OpPut("a/x", "1"))) }); !errors.Is(err, rpctypes.ErrCompacted) {
-		t.Errorf("with constant compactions: %v", err)
-	}
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t)
+		f.do(clientv3.OpPut("a/x", "1"))
+		f.expect("a/x:1:4, history 0:0", func(int) { f.do(clientv3.OpPut("a/x", "22")) })
+		for during := 1; during <= 4; during++ { // after a compaction, the first step only finds its revision
+			f.expect("a/x:1:6, history 0:0", func(n int) {
+				if n == during {
+					f.compact(f.do(clientv3.OpPut("a/x", "333")))
+				}
+			})
+		}
+		if _, err := f.measure(func(int) { f.compact(f.do(clientv3.OpPut("a/x", "1"))) }); !errors.Is(err, rpctypes.ErrCompacted) {
+			t.Errorf("with constant compactions: %v", err)
+		}
+	})
 }
 
 // The last revision arrives in several messages.
 func TestMeasure_largeRevision(t *testing.T) {
-	f := start(t)
-	const keys, size = 12, 100_000
-	for i := range keys {
-		f.do(clientv3.OpPut(fmt.Sprintf("a/%0*d", size-2, i), ""))
-	}
-	f.do(clientv3.OpDelete("a/", clientv3.WithPrefix()))
-	f.expect(fmt.Sprintf(", history %d:%d", 2*keys, 2*keys*size), func(int) {})
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t)
+		const keys, size = 12, 100_000
+		for i := range keys {
+			f.do(clientv3.OpPut(fmt.Sprintf("a/%0*d", size-2, i), ""))
+		}
+		f.do(clientv3.OpDelete("a/", clientv3.WithPrefix()))
+		f.expect(fmt.Sprintf(", history %d:%d", 2*keys, 2*keys*size), func(int) {})
+	})
 }

@@ -1,43 +1,37 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/memnet"
 )
 
 // startTimeout bounds how long a member may take to serve.
 const startTimeout = 2 * time.Minute
 
-func init() {
-	// Reserving, checking and freeing 64 MiB for each member would be a quarter of a test's work.
-	override.LogSegmentBytes = 4 << 20
-	// A new cluster would refuse membership changes for five seconds.
-	override.HealthInterval = 200 * time.Millisecond
-}
+// realElectionTimeout is the default in real time. A leader steps down after a stall of half its election
+// timeout, so a shorter one causes elections on a busy machine.
+const realElectionTimeout = 4 * time.Second
 
 // Options change how a cluster is made; the zero value is plaintext.
 type Options struct {
 	// Configure changes a member's configuration before each start.
 	Configure func(index int, cfg *daemon.Config)
-	// ElectionTimeout is 4 seconds by default. A leader steps down after a stall of half that
-	// time, so a shorter one causes elections on a busy machine. The first election, and the one
-	// after a leader stops, do not wait for it.
+	// ElectionTimeout is the product's default in fake time, and 4 seconds in real time. The first
+	// election, and the one after a leader stops, do not wait for it.
 	ElectionTimeout time.Duration
-	// Verbose logs what the members log.
-	Verbose bool
 	// Secure gives the members one cluster secret and https URLs.
 	Secure bool
 	// AutoTLS gives them self-signed certificates and https URLs.
@@ -54,7 +48,9 @@ type Cluster struct {
 
 	opts    Options
 	t       testing.TB
+	network *memnet.Network // nil in real time
 	links   *links
+	log     testkit.Buffer
 	dir     string
 	scheme  string
 	laidOut int // members so far, those dropped included
@@ -71,20 +67,26 @@ type Member struct {
 	Joins bool
 
 	cluster *Cluster
+	host    *memnet.Host   // nil in real time
 	Daemon  *daemon.Daemon // nil while stopped
 	cancel  context.CancelFunc
 	exited  chan struct{}
 	err     error // set before exited is closed
 }
 
-// New creates n members without starting them.
+// New creates n members without starting them. If the test fails, it prints their log.
 func New(t testing.TB, n int, opts Options) *Cluster {
 	t.Helper()
-	if opts.ElectionTimeout == 0 {
-		opts.ElectionTimeout = 4 * time.Second
+	network := networkOf(t)
+	if network == nil {
+		requireRealTime(t)
+		opts.ElectionTimeout = cmp.Or(opts.ElectionTimeout, realElectionTimeout)
 	}
-	c := &Cluster{opts: opts, t: t, links: newLinks()}
-	ports := FreePorts(t, 2*n)
+
+	c := &Cluster{opts: opts, t: t, network: network, links: newLinks()}
+	t.Cleanup(c.printLogIfFailed)
+
+	ports := testkit.Ports(t, 2*n)
 	dir := t.TempDir()
 	scheme := "http"
 	if opts.Secure {
@@ -111,6 +113,10 @@ func (c *Cluster) layOut(peer, client string) *Member {
 		PeerURL: c.scheme + "://127.0.0.1:" + peer, ClientURL: c.scheme + "://127.0.0.1:" + client,
 		cluster: c,
 	}
+	if c.network != nil {
+		m.host = c.network.NewHost(memnet.Loopback)
+	}
+
 	c.Members = append(c.Members, m)
 	c.links.name(i, "127.0.0.1:"+peer)
 	return m
@@ -119,7 +125,7 @@ func (c *Cluster) layOut(peer, client string) *Member {
 // Extend creates one more member. Launch it after it was added to the running cluster.
 func (c *Cluster) Extend() *Member {
 	c.t.Helper()
-	ports := FreePorts(c.t, 2)
+	ports := testkit.Ports(c.t, 2)
 	m := c.layOut(ports[0], ports[1])
 	m.Joins = true
 	return m
@@ -128,7 +134,7 @@ func (c *Cluster) Extend() *Member {
 // Relocate gives a stopped member another peer URL, for its next start.
 func (m *Member) Relocate() {
 	m.cluster.t.Helper()
-	addr := "127.0.0.1:" + FreePorts(m.cluster.t, 1)[0]
+	addr := "127.0.0.1:" + testkit.Ports(m.cluster.t, 1)[0]
 	m.PeerURL = m.cluster.scheme + "://" + addr
 	m.cluster.links.name(m.Index, addr)
 }
@@ -184,7 +190,26 @@ func (c *Cluster) Isolate(i int) {
 	}
 }
 
-// Heal restores all links.
+// SetLink sets the latency and bandwidth between two members. It needs fake time.
+func (c *Cluster) SetLink(a, b *Member, link memnet.Link) {
+	c.t.Helper()
+	if c.network == nil {
+		c.t.Fatal("links have a latency and a bandwidth only inside testcluster.Run")
+	}
+	c.network.SetLink(a.host, b.host, link)
+}
+
+// SetLinks is SetLink for all pairs of the current members.
+func (c *Cluster) SetLinks(link memnet.Link) {
+	c.t.Helper()
+	for i, a := range c.Members {
+		for _, b := range c.Members[:i] {
+			c.SetLink(a, b, link)
+		}
+	}
+}
+
+// Heal restores all links that were cut.
 func (c *Cluster) Heal() { c.links.heal() }
 
 // Endpoints are the client URLs of all members.
@@ -220,14 +245,25 @@ func (m *Member) Config() daemon.Config {
 	if m.Joins {
 		cfg.InitialClusterState = daemon.ClusterStateExisting
 	}
+
 	if cfg.ClusterSecretFile = m.cluster.SecretFile; cfg.ClusterSecretFile != "" {
 		cfg.HostKeyFile = m.HostKeyFile()
 	}
 	cfg.ClientTLS.AutoTLS, cfg.PeerTLS.AutoTLS = m.cluster.opts.AutoTLS, m.cluster.opts.AutoTLS
-	cfg.ElectionTimeout = m.cluster.opts.ElectionTimeout
-	cfg.HeartbeatInterval = cfg.ElectionTimeout / 10
 	cfg.BcryptCost = 4 // with etcd's 10 and the race detector passwords take seconds
-	cfg.Dial = m.cluster.links.dialer(m.Index)
+
+	if timeout := m.cluster.opts.ElectionTimeout; timeout != 0 {
+		cfg.ElectionTimeout = timeout
+		cfg.HeartbeatInterval = timeout / 10
+	}
+
+	dial := new(net.Dialer).DialContext
+	if m.host != nil {
+		dial = m.host.Dial
+		cfg.Listen = m.host.Listen
+	}
+	cfg.Dial = m.cluster.links.dialer(m.Index, dial)
+
 	if m.cluster.opts.Configure != nil {
 		m.cluster.opts.Configure(m.Index, &cfg)
 	}
@@ -237,14 +273,7 @@ func (m *Member) Config() daemon.Config {
 // Launch starts the member without waiting for it.
 func (m *Member) Launch() {
 	m.cluster.t.Helper()
-	log := zerolog.Nop()
-	if m.cluster.opts.Verbose {
-		log = zerolog.New(zerolog.NewTestWriter(m.cluster.t)).With().Timestamp().Str("log-of", m.Name).Logger()
-	}
-	if m.cluster.opts.Log != nil {
-		log = zerolog.New(m.cluster.opts.Log).With().Str("log-of", m.Name).Logger()
-	}
-	d, err := daemon.New(m.Config(), log)
+	d, err := daemon.New(m.Config(), m.logger())
 	if err != nil {
 		m.cluster.t.Fatalf("member %s: %v", m.Name, err)
 	}

@@ -35,7 +35,7 @@ func (l *links) name(index int, addr string) {
 }
 
 // dialer returns the function by which member from dials the others.
-func (l *links) dialer(from int) func(context.Context, string, string) (net.Conn, error) {
+func (l *links) dialer(from int, dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		l.mu.Lock()
 		to := l.owner[addr]
@@ -44,7 +44,7 @@ func (l *links) dialer(from int) func(context.Context, string, string) (net.Conn
 		if down {
 			return nil, errCut
 		}
-		conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}

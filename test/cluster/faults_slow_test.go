@@ -1,0 +1,92 @@
+package cluster_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/memnet"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+)
+
+// startIdle returns a cluster of three that has finished the writes of its first start.
+func startIdle(t *testing.T) *testcluster.Cluster {
+	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+	time.Sleep(5 * time.Second)
+	return c
+}
+
+// wantPutTime writes a value at the leader, and fails unless that takes between want and 10 % more.
+func wantPutTime(t *testing.T, c *testcluster.Cluster, value string, want time.Duration) {
+	t.Helper()
+	cl := dialer(t, c)(c.Members[c.AwaitLeader()].ClientURL)
+
+	start := time.Now()
+	putThrough(t, cl, "k", value)
+	if took := time.Since(start); took < want || took > want+want/10 {
+		t.Errorf("the put took %v, want %v", took, want)
+	}
+}
+
+func TestSlowLinks_putTakesOneRoundTripToTheNearestFollower(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := startIdle(t)
+		leader := c.AwaitLeader()
+		c.SetLinks(memnet.Link{Latency: 75 * time.Millisecond})
+		c.SetLink(c.Members[leader], c.Members[(leader+1)%3], memnet.Link{Latency: 20 * time.Millisecond})
+
+		wantPutTime(t, c, "v", 40*time.Millisecond)
+	})
+}
+
+func TestSlowLinks_largePutIsSentOnce(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := startIdle(t)
+		c.SetLinks(memnet.Link{BytesPerSecond: 10_000_000})
+
+		wantPutTime(t, c, strings.Repeat("x", 1_000_000), 100*time.Millisecond)
+	})
+}
+
+func TestSlowLinks_clusterFormsAndFailsOver(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.New(t, 3, testcluster.Options{Secure: true})
+		c.SetLinks(memnet.Link{Latency: 20 * time.Millisecond, BytesPerSecond: 1_250_000})
+		for _, m := range c.Members {
+			m.SlowSyncs(10 * time.Millisecond)
+		}
+		launchAll(c.Members...)
+		healthy(t, c.Members[0].Config(), false)
+
+		leader := c.AwaitLeader()
+		c.Isolate(leader)
+		testkit.Until(t, "a new leader", func() bool { return c.AwaitLeader() != leader })
+		putThrough(t, dialer(t, c)(c.Members[(leader+1)%3].ClientURL), "k", "v")
+
+		c.Heal()
+		awaitEqualHistory(t, c)
+	})
+}
+
+// The leader and the followers sync an entry at the same time.
+func TestSlowSyncs_putTakesOneSync(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := startIdle(t)
+		for _, m := range c.Members {
+			m.SlowSyncs(100 * time.Millisecond)
+		}
+
+		wantPutTime(t, c, "v", 100*time.Millisecond)
+	})
+}
+
+func TestSlowSyncs_oneFollowerDelaysNoPut(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := startIdle(t)
+		follower := c.Members[(c.AwaitLeader()+1)%3]
+		follower.SlowSyncs(400 * time.Millisecond)
+
+		wantPutTime(t, c, "v", 0)
+	})
+}
