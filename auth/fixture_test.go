@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // bed is a Store on a file of its own.
@@ -44,12 +46,7 @@ func (b *bed) commit() {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func hashed(password string) string { return base64.StdEncoding.EncodeToString([]byte(password)) }
 

@@ -20,13 +20,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func bounded(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -36,8 +29,8 @@ func bounded(t *testing.T) context.Context {
 func start(t *testing.T, cfg embed.Config) *embed.Cluster {
 	t.Helper()
 	c, err := embed.Start(bounded(t), cfg)
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, c.Close()) })
 	return c
 }
 
@@ -51,14 +44,14 @@ func TestStart_restart(t *testing.T) {
 			ctx, cfg := bounded(t), embed.Config{Members: n, Dir: t.TempDir(), Log: &log}
 			c := start(t, cfg)
 			_, err := c.Client().Put(ctx, "k", "v")
-			must(t, errors.Join(err, c.Close()))
+			testkit.Must(t, errors.Join(err, c.Close()))
 			if text := log.String(); !strings.Contains(text, fmt.Sprintf(`"log-of":"m%d"`, n)) || strings.Contains(text, `"level":"debug"`) {
 				t.Errorf("the log is %s", text)
 			}
 
 			c = start(t, cfg)
 			got, err := c.Client().Get(ctx, "k")
-			if must(t, err); len(got.Kvs) != 1 || len(c.Endpoints()) != n {
+			if testkit.Must(t, err); len(got.Kvs) != 1 || len(c.Endpoints()) != n {
 				t.Fatalf("%v from %q", got.Kvs, c.Endpoints())
 			}
 			testkit.UntilNoError(t, time.Minute, "the expected state", func() error {
@@ -83,7 +76,7 @@ func TestStart_restart(t *testing.T) {
 
 func TestStart_failureLeavesNothing(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	defer taken.Close()
 	last := func(edit func(*daemon.Config)) embed.Config {
 		return embed.Config{Members: 2, Configure: func(i int, m *daemon.Config) {
@@ -131,7 +124,7 @@ func TestCluster_close(t *testing.T) {
 	before := runtime.NumGoroutine()
 	c := start(t, embed.Config{})
 	_, err := c.Client().Put(bounded(t), "k", "v")
-	must(t, err)
+	testkit.Must(t, err)
 	if n := runtime.NumGoroutine() - before; n > 150 {
 		t.Errorf("an idle member and its client have %d goroutines", n)
 	} else {
@@ -142,7 +135,7 @@ func TestCluster_close(t *testing.T) {
 		t.Error("Done is closed while the member runs")
 	default:
 	}
-	must(t, c.Close())
+	testkit.Must(t, c.Close())
 	<-c.Done()
 	awaitGoroutines(t, before)
 }
@@ -153,13 +146,13 @@ func TestDocs_outsideModule(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "links a second program, which needs packages that were compiled without -race")
 	root, err := filepath.Abs("..")
-	must(t, err)
+	testkit.Must(t, err)
 	page, err := os.ReadFile(filepath.Join(root, "docs", "embed.md"))
-	must(t, err)
+	testkit.Must(t, err)
 	_, code, _ := strings.Cut(string(page), "```go\n")
 	code, _, _ = strings.Cut(code, "```")
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "store_test.go"), []byte(code), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "store_test.go"), []byte(code), 0o600))
 	run := func(dir string, args ...string) []byte {
 		cmd := exec.CommandContext(t.Context(), "go", args...)
 		cmd.Dir = dir

@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/embed"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A process cannot change its FIPS mode, so the test runs itself once in each.
@@ -31,8 +32,8 @@ func TestStart_fips(t *testing.T) {
 		}
 		return
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	defer cluster.Close()
 	_, err = cluster.Client().Put(bounded(t), "greeting", "hello")
-	must(t, err)
+	testkit.Must(t, err)
 }

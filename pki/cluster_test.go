@@ -12,17 +12,13 @@ import (
 	"go.etcd.io/bbolt"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // clock is a clock under the test's hand.
 type clock struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -44,20 +45,14 @@ func TestInspect_changesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			live, dir := t.TempDir(), t.TempDir()
 			w := smallLog(t, live)
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			conf := raft.EncodeConfiguration(encodeConfiguration(loneMember()))
-			must(w.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: conf}))
+			testkit.Must(t, w.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: conf}))
 			for i := 2; i <= entries; i++ {
-				must(w.StoreLog(&raft.Log{Index: uint64(i), Term: 3, Data: bytes.Repeat([]byte("x"), 100), Extensions: wal.RecordCommit(uint64(i - 1))}))
+				testkit.Must(t, w.StoreLog(&raft.Log{Index: uint64(i), Term: 3, Data: bytes.Repeat([]byte("x"), 100), Extensions: wal.RecordCommit(uint64(i - 1))}))
 			}
-			must(w.SetUint64(keyCurrentTerm, 4))
-			must(w.SetUint64(keyLastVoteTerm, 3))
-			must(w.Set(keyLastVoteCand, []byte(serverID(0xabc))))
+			testkit.Must(t, w.SetUint64(keyCurrentTerm, 4))
+			testkit.Must(t, w.SetUint64(keyLastVoteTerm, 3))
+			testkit.Must(t, w.Set(keyLastVoteCand, []byte(serverID(0xabc))))
 			copyTree(t, live, dir) // as a crash leaves it
 			before := contents(t, dir)
 			r, err := Inspect(dir)

@@ -37,6 +37,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/internal/client/transfer"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/acme"
@@ -113,9 +114,9 @@ func inputFiles(t *testing.T) []inputFile {
 
 func ageFiles(t *testing.T) []inputFile {
 	key, public, err := backup.NewKey(time.Now())
-	noError(t, err)
+	testkit.Must(t, err)
 	var encrypted bytes.Buffer
-	noError(t, must(backup.Encrypt(&encrypted, must(backup.ParseRecipients([]string{public}))(t)))(t).Close())
+	testkit.Must(t, must(backup.Encrypt(&encrypted, must(backup.ParseRecipients([]string{public}))(t)))(t).Close())
 	return []inputFile{
 		{name: "backup key", text: key, quotable: agePart, read: func(_ *testing.T, path string) (string, error) {
 			_, err := backup.Decrypt(bufio.NewReader(bytes.NewReader(encrypted.Bytes())), path)

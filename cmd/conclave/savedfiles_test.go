@@ -49,8 +49,8 @@ func TestSavedFiles(t *testing.T) {
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
 	_, err := w.Write(bytes.Repeat([]byte("text\n"), 100))
-	noError(t, err)
-	noError(t, w.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, w.Close())
 	wrongKinds := map[string]string{
 		"gzip-compressed":     zipped.String(),
 		"encrypted with age":  string(pem.EncodeToMemory(&pem.Block{Type: "AGE ENCRYPTED FILE", Bytes: []byte("age-encryption.org/v1\n")})),
@@ -116,7 +116,7 @@ func TestSavedFiles_hostKeyKeepsRecords(t *testing.T) {
 		for _, cut := range []int{0, 1} {
 			content := change(string(must(os.ReadFile(original))(t)) + "#distrusted")
 			path := saved(t, content[:len(content)-cut])
-			noError(t, must(vault.LoadHostKey(path))(t).Distrust("domain", 7))
+			testkit.Must(t, must(vault.LoadHostKey(path))(t).Distrust("domain", 7))
 			if n := must(vault.LoadHostKey(path))(t).Distrusted("domain"); n != 7 {
 				t.Errorf("%s, %d bytes cut: generation %d", form, cut, n)
 			}
@@ -127,22 +127,15 @@ func TestSavedFiles_hostKeyKeepsRecords(t *testing.T) {
 func saved(t *testing.T, content string) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "file")
-	noError(t, os.WriteFile(path, []byte(content), 0o600))
+	testkit.Must(t, os.WriteFile(path, []byte(content), 0o600))
 	return path
-}
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // must returns the result of a call that must succeed.
 func must[T any](value T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {
 		t.Helper()
-		noError(t, err)
+		testkit.Must(t, err)
 		return value
 	}
 }

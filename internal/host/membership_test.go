@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -21,23 +22,16 @@ func memberHost(t *testing.T) *Host {
 	dir, c := t.TempDir(), config.NewConfig()
 	c.DataDir, c.ClusterSecretFile, c.HostKeyFile = filepath.Join(dir, "data"), filepath.Join(dir, "secret"), filepath.Join(dir, "host.key")
 	h := &Host{Config: c, Given: c, Log: zerolog.Nop()}
-	must(t, h.Lock())
+	testkit.Must(t, h.Lock())
 	t.Cleanup(func() { _ = h.Dir.Close() })
 	h.SetIdentity(datadir.Identity{Format: datadir.Format, Instance: datadir.NewInstance(), ClusterID: 31, MemberID: 1, Incarnation: "i"})
 	return h
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func writeRecord(t *testing.T, path, content string) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(t, os.WriteFile(path, []byte(content), 0o600))
+	testkit.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	testkit.Must(t, os.WriteFile(path, []byte(content), 0o600))
 }
 
 func TestMembership_files(t *testing.T) {
@@ -69,7 +63,7 @@ func TestMembership_files(t *testing.T) {
 func TestMembership_renamedMember(t *testing.T) {
 	h := memberHost(t)
 	for _, name := range []string{"old", "new"} {
-		must(t, h.SaveMembership(h.MembershipPath(name), new(fsm.Members), true))
+		testkit.Must(t, h.SaveMembership(h.MembershipPath(name), new(fsm.Members), true))
 		if r, err := h.Membership("new"); err != nil || r == nil || r.ClusterID != 31 || r.Path != h.MembershipPath(name) {
 			t.Fatalf("saved as %s: got %+v, %v", name, r, err)
 		}
@@ -81,9 +75,9 @@ func TestMembership_renamedMember(t *testing.T) {
 
 func TestMembership_memberInAnotherDirectory(t *testing.T) {
 	h, other := memberHost(t), memberHost(t)
-	must(t, other.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
+	testkit.Must(t, other.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 	for _, tt := range []struct{ removed, want string }{{"", other.Dir.Path}, {"yesterday", ""}} {
-		must(t, other.Record(func(id *datadir.Identity) { id.Started, id.Removed = true, tt.removed }))
+		testkit.Must(t, other.Record(func(id *datadir.Identity) { id.Started, id.Removed = true, tt.removed }))
 		if r, err := h.Membership("a"); err != nil || r.Unused != tt.want {
 			t.Errorf("removed %q: got %+v, %v", tt.removed, r, err)
 		}
@@ -93,7 +87,7 @@ func TestMembership_memberInAnotherDirectory(t *testing.T) {
 func storedStarts(t *testing.T, h *Host) string {
 	t.Helper()
 	id, _, err := h.Dir.Load()
-	must(t, err)
+	testkit.Must(t, err)
 	return id.Starts
 }
 
@@ -127,8 +121,8 @@ func TestRecordStart_keepsDiscoveryIfTheFlagIsForgotten(t *testing.T) {
 func TestRecordRejection(t *testing.T) {
 	for rejected, want := range map[string]string{"aa": "aa", "bb": "aa,bb", "cc": "aa,bb,cc", "dd": "aa,bb,cc"} {
 		h := memberHost(t)
-		must(t, h.Record(func(id *datadir.Identity) { id.Starts = "aa,bb,cc" }))
-		must(t, h.RecordRejection(rejected, nil))
+		testkit.Must(t, h.Record(func(id *datadir.Identity) { id.Starts = "aa,bb,cc" }))
+		testkit.Must(t, h.RecordRejection(rejected, nil))
 		if got := storedStarts(t, h); got != want {
 			t.Errorf("after %s: got %s, want %s", rejected, got, want)
 		}
@@ -141,7 +135,7 @@ func TestInspect_samePath(t *testing.T) {
 		id := h.ID
 		id.Name, id.Started, id.StartCount = "a", true, 20
 		h.SetIdentity(id)
-		must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
+		testkit.Must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 		id.StartCount = starts
 		h.SetIdentity(id)
 		if got := h.Inspect().RolledBack(); got != want {
@@ -166,7 +160,7 @@ func TestSaveMembership_anotherDirectory(t *testing.T) {
 		id.Instance, id.Starts = tt.instance, tt.starts
 		h.SetIdentity(id)
 		writeRecord(t, path, `{"cluster_id":31,"data_dir":"/data","instance":"x","start_count":2}`)
-		must(t, h.SaveMembership(path, new(fsm.Members), tt.hadLeader))
+		testkit.Must(t, h.SaveMembership(path, new(fsm.Members), tt.hadLeader))
 		if m, err := readMembership(path); err != nil || (m.DataDir != "/data") != tt.replaces {
 			t.Errorf("%s: got %+v, %v", name, m, err)
 		}
@@ -182,7 +176,7 @@ func TestPrepareResume_oldCopyStaysOld(t *testing.T) {
 	h.SetIdentity(id)
 	writeRecord(t, h.Dir.StatePath(), "state")
 	moved, err := config.ParseURLs("https://127.0.0.1:3")
-	must(t, err)
+	testkit.Must(t, err)
 	h.Given.AdvertisePeerURLs = moved
 	writeRecord(t, h.MembershipPath("a"), `{"incarnation":"i","data_dir":"/data","instance":"x","start_count":2}`)
 	e, err := h.PrepareResume(t.Context(), func(string) {})
@@ -201,7 +195,7 @@ func TestInspect_afterRejoining(t *testing.T) {
 	}
 	for _, instance := range []string{"first", "second", "third", "third"} {
 		become(instance)
-		must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
+		testkit.Must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 	}
 	for instance, want := range map[string]bool{"first": true, "second": true, "third": false, "newer than the record": false} {
 		if become(instance); h.Inspect().RolledBack() != want {
@@ -216,14 +210,14 @@ func TestMembership_renamedAndMoved(t *testing.T) {
 	id.Started = true
 	old.SetIdentity(id)
 	path := old.MembershipPath("old")
-	must(t, old.SaveMembership(path, new(fsm.Members), true))
+	testkit.Must(t, old.SaveMembership(path, new(fsm.Members), true))
 	before, err := os.ReadFile(path)
-	must(t, err)
+	testkit.Must(t, err)
 
 	moved := &Host{Config: old.Config, Given: old.Given, Dir: datadir.At(t.TempDir(), "")}
 	id.StartCount++
 	moved.SetIdentity(id)
-	must(t, moved.SaveMembership(moved.MembershipPath("new"), new(fsm.Members), true))
+	testkit.Must(t, moved.SaveMembership(moved.MembershipPath("new"), new(fsm.Members), true))
 	for _, files := range []int{1, 2} {
 		if r, err := old.Membership("old"); err != nil || r == nil || r.DataDir != moved.Dir.Path {
 			t.Errorf("with %d files, the old copy finds %+v, %v", files, r, err)

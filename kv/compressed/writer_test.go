@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func open(t *testing.T) *bbolt.DB {
@@ -19,13 +21,6 @@ func open(t *testing.T) *bbolt.DB {
 	}
 	t.Cleanup(func() { _ = db.Close() })
 	return db
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // object returns a value of about 700 bytes that has much in common with the others of its kind.
@@ -41,9 +36,9 @@ func object(kind string, n int) []byte {
 func fill(t *testing.T, db *bbolt.DB, w *Writer, n int, kinds ...string) (frames [][]byte) {
 	t.Helper()
 	for i := range n {
-		must(t, db.Update(func(tx *bbolt.Tx) error {
+		testkit.Must(t, db.Update(func(tx *bbolt.Tx) error {
 			if i%10 == 0 {
-				must(t, w.Begin(tx, true))
+				testkit.Must(t, w.Begin(tx, true))
 			}
 			for _, kind := range kinds {
 				frame, ok := w.Append(nil, fmt.Append(nil, "/registry/", kind, "/", i), object(kind, i))
@@ -64,7 +59,7 @@ func TestWriter_learns(t *testing.T) {
 	db, w, r := open(t), NewWriter(Limits{Value: 256, Dictionary: 8 << 10}), &Reader{}
 	frames := fill(t, db, w, 400, "pods", "nodes")
 	frames = append(frames, fill(t, db, NewWriter(DefaultLimits), 1, "pods", "nodes")...)
-	must(t, db.View(func(tx *bbolt.Tx) error {
+	testkit.Must(t, db.View(func(tx *bbolt.Tx) error {
 		all, err := load(tx)
 		if err != nil || len(all) != 2 || all[0].group != "/registry/nodes/" || all[1].group != "/registry/pods/" {
 			t.Errorf("dictionaries %+v, %v", all, err)
@@ -72,7 +67,7 @@ func TestWriter_learns(t *testing.T) {
 		for i, frame := range frames {
 			want := object([]string{"pods", "nodes"}[i%2], i/2%400)
 			n, err := Length(frame)
-			must(t, err)
+			testkit.Must(t, err)
 			got, err := r.Append(tx, make([]byte, 0, n), frame)
 			if err != nil || !bytes.Equal(got, want) {
 				t.Fatalf("value %d: %q, %v", i, got, err)
@@ -94,7 +89,7 @@ func TestWriter_rolledBack(t *testing.T) {
 	fill(t, db, w, 181, "pods") // enough samples
 	stop := errors.New("stop")
 	err := db.Update(func(tx *bbolt.Tx) error {
-		must(t, w.Begin(tx, true))
+		testkit.Must(t, w.Begin(tx, true))
 		if w.known != 1 {
 			t.Error("no dictionary was made, so this test tests nothing")
 		}
@@ -103,8 +98,8 @@ func TestWriter_rolledBack(t *testing.T) {
 	if !errors.Is(err, stop) {
 		t.Fatal(err)
 	}
-	must(t, db.Update(func(tx *bbolt.Tx) error {
-		must(t, w.Begin(tx, false))
+	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error {
+		testkit.Must(t, w.Begin(tx, false))
 		frame, _ := w.Append(nil, []byte("/registry/pods/1"), object("pods", 1))
 		n, _ := Length(frame)
 		_, err := new(Reader).Append(tx, make([]byte, 0, n), frame)
@@ -129,7 +124,7 @@ func TestWriter_bounds(t *testing.T) {
 // Small values and those that do not shrink stay as they are.
 func TestWriter_leavesOut(t *testing.T) {
 	db, w := open(t), NewWriter(DefaultLimits)
-	must(t, db.Update(func(tx *bbolt.Tx) error { return w.Begin(tx, true) }))
+	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error { return w.Begin(tx, true) }))
 	random := make([]byte, 10_000)
 	_, _ = rand.Read(random)
 	for name, value := range map[string][]byte{"small": make([]byte, 255), "random": random, "empty": nil} {

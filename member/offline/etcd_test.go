@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/storage/etcdwal"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -37,7 +38,7 @@ func TestEtcd_replaysMembershipChanges(t *testing.T) {
 	} {
 		e := &Etcd{table: table{1: learner}, file: &fsm.EtcdFile{Members: table{3: {}}}}
 		for range 2 {
-			must(t, e.change(etcdwal.Change{Kind: tt.kind, Member: tt.member, Context: []byte(tt.context)}))
+			testkit.Must(t, e.change(etcdwal.Change{Kind: tt.kind, Member: tt.member, Context: []byte(tt.context)}))
 			if !reflect.DeepEqual(e.table, tt.want) {
 				t.Errorf("%s: members are %+v, want %+v", name, e.table, tt.want)
 			}
@@ -53,8 +54,8 @@ func TestOpenEtcd_membership(t *testing.T) {
 			t.Fatal(err, string(out))
 		}
 		e, err := OpenEtcd(filepath.Join(dir, "snap", "db"), filepath.Join(dir, "wal"))
-		must(t, err)
-		must(t, e.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, e.Close())
 		if len(e.Members) != voters || slices.ContainsFunc(e.Members, func(m fsm.Member) bool { return m.Learner || m.Name == "" || m.ClientURLs == nil || m.ID == 0 }) {
 			t.Errorf("%s: got %+v, want %d voters", name, e.Members, voters)
 		}

@@ -14,22 +14,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func read(t *testing.T, path string) []byte {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	must(t, err)
+	testkit.Must(t, err)
 	return data
 }
 
@@ -53,12 +47,12 @@ func newFiles(t *testing.T) files {
 func (f files) open(t *testing.T) *fsm.View {
 	t.Helper()
 	log, err := wal.Open(f.log, wal.Options{ReadOnly: true})
-	must(t, err)
+	testkit.Must(t, err)
 	start := log.Start()
-	must(t, log.Close())
+	testkit.Must(t, log.Close())
 	m, err := fsm.Open(fsm.Options{Path: f.state, Quota: 1 << 20})
-	must(t, err)
-	t.Cleanup(func() { must(t, m.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, m.Close()) })
 	if m.Applied() != fsm.ImportIndex || start != fsm.ImportIndex {
 		t.Errorf("the state is at index %d, and the log starts after %d", m.Applied(), start)
 	}
@@ -68,7 +62,7 @@ func (f files) open(t *testing.T) *fsm.View {
 func wantKeys(t *testing.T, view *fsm.View, revision int64, want string) {
 	t.Helper()
 	resp, err := view.KV.Range(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte{0}, Revision: revision})
-	must(t, err)
+	testkit.Must(t, err)
 	var keys []string
 	for _, kv := range resp.Kvs {
 		if keys = append(keys, string(kv.Key)); string(kv.Value) != "value of "+string(kv.Key) {
@@ -84,7 +78,7 @@ func putEntry(t *testing.T, index uint64, key string) []byte {
 	t.Helper()
 	put := &pb.PutRequest{Key: []byte(key), Value: []byte("value of " + key)}
 	entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, 1, index), fsm.KindPut, fsm.ByMember, put)
-	must(t, err)
+	testkit.Must(t, err)
 	return entry
 }
 
@@ -103,7 +97,7 @@ func stoppedMember(t *testing.T, applied, logged []string, committed uint64) fil
 func (f files) write(t *testing.T, applied, logged []string, committed uint64) files {
 	t.Helper()
 	m, err := fsm.Open(fsm.Options{Path: f.state, Quota: 1 << 20})
-	must(t, err)
+	testkit.Must(t, err)
 	index := uint64(1)
 	m.Configure(index, 1, members(1, 2, 3))
 	for _, key := range applied {
@@ -111,18 +105,18 @@ func (f files) write(t *testing.T, applied, logged []string, committed uint64) f
 		m.Command(index, 1, putEntry(t, index, key))
 	}
 	m.Publish()
-	must(t, m.Close())
-	must(t, raftstore.Seed(f.log, index, 1, zerolog.Nop()))
+	testkit.Must(t, m.Close())
+	testkit.Must(t, raftstore.Seed(f.log, index, 1, zerolog.Nop()))
 	log, err := wal.Open(f.log, wal.Options{})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, key := range logged {
 		index++
-		must(t, log.StoreLog(&raft.Log{
+		testkit.Must(t, log.StoreLog(&raft.Log{
 			Index: index, Term: 1, Type: raft.LogCommand, Data: putEntry(t, index, key),
 			Extensions: wal.RecordCommit(min(committed, index-1)), AppendedAt: writtenAt(index),
 		}))
 	}
-	must(t, log.Close())
+	testkit.Must(t, log.Close())
 	return f
 }
 
@@ -132,6 +126,6 @@ func snapshotOf(t *testing.T, keys ...string) string {
 	path := stoppedMember(t, keys, nil, 0).state
 	data := read(t, path)
 	sum := sha256.Sum256(data)
-	must(t, os.WriteFile(path, append(data, sum[:]...), 0o600))
+	testkit.Must(t, os.WriteFile(path, append(data, sum[:]...), 0o600))
 	return path
 }

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -22,7 +23,7 @@ func TestRecover_appliesUncommittedEntries(t *testing.T) {
 	old, to := stoppedMember(t, []string{"a"}, []string{"b", "c", "d"}, 3), newFiles(t)
 	before := read(t, old.state)
 	got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9), Bump: 10})
-	must(t, err)
+	testkit.Must(t, err)
 	if got.Agreed != 3 || !got.AgreedAt.Equal(writtenAt(3)) || got.Last != 5 || got.Revision != 15 {
 		t.Errorf("recovered %+v; want committed revision 3, last revision 5, bumped to 15", got)
 	}
@@ -39,7 +40,7 @@ func TestRecover_appliesUncommittedEntries(t *testing.T) {
 // Without the state file, a truncated log lacks data. Recover must not return the rest as complete.
 func TestRecover_rejectsGapBeforeLog(t *testing.T) {
 	old, to := stoppedMember(t, []string{"a"}, []string{"b"}, 2), newFiles(t)
-	must(t, os.Remove(old.state))
+	testkit.Must(t, os.Remove(old.state))
 	_, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9)})
 	if !errors.Is(err, raftstore.ErrLogAheadOfState) {
 		t.Errorf("recover: %v", err)
@@ -61,7 +62,7 @@ func TestLedgerFromSnapshot_verifiesChecksum(t *testing.T) {
 	snapshot := snapshotOf(t, "a")
 	data := read(t, snapshot)
 	data[len(data)-1] ^= 1
-	must(t, os.WriteFile(snapshot, data, 0o600))
+	testkit.Must(t, os.WriteFile(snapshot, data, 0o600))
 	if err := LedgerFromSnapshot(stoppedMember(t, nil, nil, 0).state, snapshot); !errors.Is(err, fsm.ErrNotSnapshot) {
 		t.Errorf("a damaged snapshot was accepted: %v", err)
 	}
@@ -71,11 +72,11 @@ func TestLedgerFromSnapshot_verifiesChecksum(t *testing.T) {
 func TestRecover_damagedSurvivor(t *testing.T) {
 	for damaged, recovers := range map[string]bool{"value of a": true, "consistent_index": false} {
 		old, to := newFiles(t), newFiles(t)
-		must(t, digest.NewFile(old.state))
+		testkit.Must(t, digest.NewFile(old.state))
 		old.write(t, []string{"a", "b"}, []string{"c"}, 3)
 		flipped := []byte(damaged)
 		flipped[0] ^= 1
-		must(t, os.WriteFile(old.state, bytes.ReplaceAll(read(t, old.state), []byte(damaged), flipped), 0o600))
+		testkit.Must(t, os.WriteFile(old.state, bytes.ReplaceAll(read(t, old.state), []byte(damaged), flipped), 0o600))
 		got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9), Bump: 10})
 		if (err == nil) != recovers || strings.Contains(got.Warning, `"a" at revision 2`) != recovers {
 			t.Fatalf("%s: %+v, %v", damaged, got, err)

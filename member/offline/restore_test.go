@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -103,7 +104,7 @@ func TestRestore_createsStateAndLog(t *testing.T) {
 		Snapshot: snapshot, State: to.state, Log: to.log, Members: members(7, 8),
 		Progress: func(d, all int64) { done, total = d, all },
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	if got.Revision != 4 || got.Keys != 2 {
 		t.Errorf("restored %+v, want 2 keys at revision 4", got)
 	}
@@ -124,7 +125,7 @@ func TestRestore_createsStateAndLog(t *testing.T) {
 func TestRestore_bumpCompactsHistory(t *testing.T) {
 	to := newFiles(t)
 	got, err := Restore(RestoreOptions{Snapshot: snapshotOf(t, "a", "b"), State: to.state, Log: to.log, Members: members(7), Bump: 100})
-	must(t, err)
+	testkit.Must(t, err)
 	if view := to.open(t); got.Revision != 103 || got.Keys != 2 || view.KV.CompactRev() != 103 {
 		t.Errorf("restored %+v, compacted at %d; want 2 keys, and both at revision 103", got, view.KV.CompactRev())
 	}
@@ -135,7 +136,7 @@ func TestRestore_originIdentifiesData(t *testing.T) {
 	origin := func(snapshot string) string {
 		to := newFiles(t)
 		got, err := Restore(RestoreOptions{Snapshot: snapshot, State: to.state, Log: to.log, Members: members(7, 8)})
-		must(t, err)
+		testkit.Must(t, err)
 		return got.Origin
 	}
 	snapshot := snapshotOf(t, "a")

@@ -21,6 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -39,12 +40,7 @@ func applyNext(m *Machine, entry []byte) {
 	m.Publish()
 }
 
-func succeeds(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var succeeds = testkit.Must
 
 // copied begins a conversion and copies everything. It calls between before each step.
 func copied(t *testing.T, m *Machine, between func()) *Defrag {

@@ -10,14 +10,11 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 const smallSegment = 4 << 10
 

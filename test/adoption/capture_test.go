@@ -68,7 +68,7 @@ func (p *capture) contains(part []byte) bool {
 // keyMaterial returns a host's keys, and whatever is replicated in the same log entries, by description.
 func (c *cluster) keyMaterial(h *host) map[string][][]byte {
 	var mirror pb.Mirror
-	c.must(proto.Unmarshal(c.read(h.mirrorFile()), &mirror))
+	testkit.Must(c.t, proto.Unmarshal(c.read(h.mirrorFile()), &mirror))
 	cas := mirror.GetGeneration()
 	sealed := [][]byte{cas.GetSealedPeerKey(), cas.GetSealedClientKey(), mirror.GetTrust().GetVault().GetSealed()}
 	sealed = slices.DeleteFunc(sealed, func(key []byte) bool { return len(key) == 0 })
@@ -94,7 +94,7 @@ func TestPeerTraffic_hasNoKeyMaterial(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	for _, h := range c.hosts {
-		c.must(peers.relay(ctx, h))
+		testkit.Must(c.t, peers.relay(ctx, h))
 	}
 	const before, after = "written-before-the-adoption", "written-after-the-adoption"
 	c.start(c.hosts...)

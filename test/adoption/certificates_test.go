@@ -9,6 +9,8 @@ import (
 	"encoding/pem"
 	"net"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 type oldCertificate struct {
@@ -31,7 +33,7 @@ func (c *cluster) issueOldCertificates(serverIPs ...net.IP) {
 // issueOld writes NAME.crt and NAME.key. Without an issuer, the certificate is self-signed.
 func (c *cluster) issueOld(name string, template x509.Certificate, issuer *oldCertificate) *oldCertificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	c.must(err)
+	testkit.Must(c.t, err)
 	template.Subject = pkix.Name{CommonName: name}
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
 	issued := &oldCertificate{cert: &template, key: key}
@@ -39,15 +41,15 @@ func (c *cluster) issueOld(name string, template x509.Certificate, issuer *oldCe
 		issuer = issued
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &template, issuer.cert, key.Public(), issuer.key)
-	c.must(err)
+	testkit.Must(c.t, err)
 	issued.cert, err = x509.ParseCertificate(der)
-	c.must(err)
+	testkit.Must(c.t, err)
 	chain := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), issuer.chain...)
 	if issuer != issued {
 		issued.chain = chain
 	}
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	c.must(err)
+	testkit.Must(c.t, err)
 	c.write(c.path("old/"+name+".crt"), chain)
 	c.write(c.path("old/"+name+".key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
 	return issued

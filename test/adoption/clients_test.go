@@ -61,10 +61,10 @@ func (c *cluster) connect(with credentials, hosts ...*host) *clientv3.Client {
 	c.t.Helper()
 	spec := clientv3.ConfigSpec{Endpoints: endpoints(with, hosts...), Secure: with}
 	config, err := clientv3.NewClientConfig(&spec, zap.NewNop())
-	c.must(err)
+	testkit.Must(c.t, err)
 	config.Logger, config.DialOptions = zap.NewNop(), []grpc.DialOption{testproc.ReconnectQuickly}
 	client, err := clientv3.New(*config)
-	c.must(err)
+	testkit.Must(c.t, err)
 	return client
 }
 

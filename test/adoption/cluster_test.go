@@ -115,15 +115,8 @@ func (c *cluster) newHost(number int) *host {
 		name: name, dir: c.path(name), ip: "127.0.0.1", advertised: "127.0.0.1",
 		peerPort: ports[0], relayPort: ports[0], clientPort: ports[1],
 	}
-	c.must(os.Mkdir(h.dir, 0o700))
+	testkit.Must(c.t, os.Mkdir(h.dir, 0o700))
 	return h
-}
-
-func (c *cluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
@@ -131,14 +124,14 @@ func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
 func (c *cluster) read(path string) []byte {
 	c.t.Helper()
 	content, err := os.ReadFile(path)
-	c.must(err)
+	testkit.Must(c.t, err)
 	return content
 }
 
 func (c *cluster) write(path string, content []byte) {
 	c.t.Helper()
-	c.must(os.MkdirAll(filepath.Dir(path), 0o700))
-	c.must(os.WriteFile(path, content, 0o600))
+	testkit.Must(c.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	testkit.Must(c.t, os.WriteFile(path, content, 0o600))
 }
 
 func (c *cluster) scheme(s stage) string {

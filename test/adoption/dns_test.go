@@ -73,7 +73,7 @@ func (s *nameServer) publish(services ...string) {
 		c.write(c.path("named.conf"), fmt.Appendf(nil, namedConf, c.domain))
 		s.process = testproc.Launch(c.t, "named", c.dir, "named", "-g", "-n", "1", "-c", c.path("named.conf"))
 	} else {
-		c.must(s.process.Signal(syscall.SIGHUP))
+		testkit.Must(c.t, s.process.Signal(syscall.SIGHUP))
 	}
 	s.process.AwaitOutput(timeout, "all zones loaded", fmt.Sprint("loaded serial ", s.serial))
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/conclave-kv/conclave/auth/wanted"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/oidc"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/test/testissuer"
 )
 
 func TestDocs_usersFile(t *testing.T) {
 	state, err := wanted.Parse([]byte(users + blocks(t, "login.md", "Rules")[0]))
-	check(t, err)
+	testkit.Must(t, err)
 	if len(state.LoginRules) != 1 || state.LoginRules[0].GetClaims()["email"] == "" {
 		t.Errorf("the example has the rules %v", state.LoginRules)
 	}
@@ -71,11 +72,11 @@ func TestDocs_limits(t *testing.T) {
 // addRules adds n rules to an empty ledger.
 func addRules(t *testing.T, n int) error {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
-	check(t, err)
+	testkit.Must(t, err)
 	defer db.Close()
 	return db.View(func(tx *bbolt.Tx) error {
 		l, err := ledger.Open(tx)
-		check(t, err)
+		testkit.Must(t, err)
 		for i := 0; i < n && err == nil; i++ {
 			err = l.ChangeLoginRule(&pb.LoginRuleChange{Set: &pb.LoginRule{Name: fmt.Sprint(i)}, Now: 1})
 		}

@@ -27,24 +27,17 @@ func needPrograms(t *testing.T) {
 	}
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func read(t *testing.T, path ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(path...))
-	check(t, err)
+	testkit.Must(t, err)
 	return string(text)
 }
 
 // write creates a file, and returns its path.
 func write(t *testing.T, dir, name, text string) string {
 	t.Helper()
-	check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	return filepath.Join(dir, name)
 }
 

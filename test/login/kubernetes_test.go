@@ -92,7 +92,7 @@ type projection struct {
 func (a *apiServer) create(manifest string) (p pod) {
 	a.t.Helper()
 	write(a.t, a.dir, "pod.yaml", manifest)
-	check(a.t, json.Unmarshal([]byte(a.run("kubectl create --validate=strict --warnings-as-errors -f pod.yaml -o json")), &p))
+	testkit.Must(a.t, json.Unmarshal([]byte(a.run("kubectl create --validate=strict --warnings-as-errors -f pod.yaml -o json")), &p))
 	return p
 }
 
@@ -103,7 +103,7 @@ func (a *apiServer) mount(p pod, c container, dir string) (paths []string) {
 	kubectl := "kubectl -n " + p.Metadata.Namespace
 	for _, m := range c.VolumeMounts {
 		at := filepath.Join(dir, m.Name)
-		check(a.t, os.MkdirAll(at, 0o700))
+		testkit.Must(a.t, os.MkdirAll(at, 0o700))
 		paths = append(paths, m.MountPath, at)
 		for _, v := range p.Spec.Volumes {
 			for _, source := range v.Projected.Sources {
@@ -117,7 +117,7 @@ func (a *apiServer) mount(p pod, c container, dir string) (paths []string) {
 					write(a.t, at, token.Path, a.run(request))
 				case source.ConfigMap != nil:
 					var config struct{ Data map[string]string }
-					check(a.t, json.Unmarshal([]byte(a.run(kubectl+" get -o json configmap "+source.ConfigMap.Name)), &config))
+					testkit.Must(a.t, json.Unmarshal([]byte(a.run(kubectl+" get -o json configmap "+source.ConfigMap.Name)), &config))
 					for name, text := range config.Data {
 						write(a.t, at, name, text)
 					}
@@ -132,7 +132,7 @@ func (a *apiServer) mount(p pod, c container, dir string) (paths []string) {
 func (a *apiServer) memberFlags() []string {
 	a.t.Helper()
 	chart, err := filepath.Abs(filepath.Join(root, "deploy", "kubernetes", "chart"))
-	check(a.t, err)
+	testkit.Must(a.t, err)
 	p := a.create(a.run("helm template conclave " + chart + ` --set serviceAccountLogin=true --show-only templates/statefulset.yaml |
 		kubectl create --dry-run=server --validate=strict -f - -o json |
 		jq '.spec.template | .apiVersion = "v1" | .kind = "Pod" | .metadata.name = "conclave-0" | .spec.volumes += [{name: "data", emptyDir: {}}]'`))

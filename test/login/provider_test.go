@@ -26,7 +26,7 @@ func newProvider(t *testing.T) *provider {
 	p := &provider{shell: newShell(t), url: "https://" + testkit.Addr(t)}
 	p.ca = filepath.Join(p.dir, "ca", "ca.pem")
 	p.run("conclave cert ca init --dir ca; conclave cert issue --ca-dir ca --profile server --cn server --hosts 127.0.0.1 --out server")
-	check(t, os.Symlink(*nodeModules, filepath.Join(p.dir, "node_modules")))
+	testkit.Must(t, os.Symlink(*nodeModules, filepath.Join(p.dir, "node_modules")))
 	for _, name := range []string{"provider.mjs", "token.mjs"} {
 		write(t, p.dir, name, read(t, "testdata", name))
 	}

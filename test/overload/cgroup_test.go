@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -43,7 +44,7 @@ func newCgroup(t *testing.T, dataDir string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		t.Cleanup(func() { must(t, testproc.Poll(10*time.Second, func() error { return os.Remove(dir) })) })
+		t.Cleanup(func() { testkit.Must(t, testproc.Poll(10*time.Second, func() error { return os.Remove(dir) })) })
 		_ = setControl(dir, h.swapFile, 0) // absent without swap accounting
 		if err := setControl(dir, h.limitFile, memoryLimit); err != nil {
 			return "", err

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -42,7 +43,7 @@ type member struct {
 
 func newMember(t *testing.T, name, outputDir string) *member {
 	urls, err := testproc.NewURLs("https")
-	must(t, err)
+	testkit.Must(t, err)
 	m := &member{
 		URLs: urls, t: t, name: name, dir: t.TempDir(), output: filepath.Join(outputDir, name),
 		nearing: make(chan struct{}, 1),

@@ -33,13 +33,6 @@ func TestMain(m *testing.M) {
 	os.Exit(testkit.RunOnDisk(m))
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestOverload(t *testing.T) {
 	if *system == "" {
 		testkit.SkipForSuite(t, "overload-short", "needs all processors for a minute")
@@ -80,7 +73,7 @@ func TestOverload(t *testing.T) {
 
 	table := formatTable(members, result)
 	t.Logf("\n%s", table)
-	must(t, os.WriteFile(filepath.Join(output, "result.md"), []byte(table), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(output, "result.md"), []byte(table), 0o600))
 	report := t.Errorf
 	if target.Etcd {
 		report = t.Logf // etcd does not make the promise
@@ -98,10 +91,10 @@ func TestOverload(t *testing.T) {
 // newOutputDir replaces the directory of the system's previous run.
 func newOutputDir(t *testing.T) string {
 	top, err := testproc.Repository()
-	must(t, err)
+	testkit.Must(t, err)
 	dir := filepath.Join(top, "bin", "overload", *system)
-	must(t, os.RemoveAll(dir))
-	must(t, os.MkdirAll(dir, 0o755))
+	testkit.Must(t, os.RemoveAll(dir))
+	testkit.Must(t, os.MkdirAll(dir, 0o755))
 	t.Logf("logs and heap profiles are in %s", dir)
 	return dir
 }

@@ -16,6 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 	"github.com/conclave-kv/conclave/test/overload"
@@ -68,9 +69,9 @@ func startConclave(ctx context.Context, t *testing.T, members []*member) overloa
 
 func loadTLS(t *testing.T, files *clientv3.SecureConfig) *tls.Config {
 	cert, err := tls.LoadX509KeyPair(files.Cert, files.Key)
-	must(t, err)
+	testkit.Must(t, err)
 	ca, err := os.ReadFile(files.Cacert)
-	must(t, err)
+	testkit.Must(t, err)
 	return clientTLS(ca, cert)
 }
 
@@ -87,7 +88,7 @@ func startEtcd(ctx context.Context, t *testing.T, members []*member) overload.Ta
 	caPEM := certificate.EncodeCertificates(ca.Certificate())
 	server := issueForEtcd(t, ca, "")
 	keyPEM, err := certificate.EncodeKey(server.PrivateKey.(crypto.Signer))
-	must(t, err)
+	testkit.Must(t, err)
 	caFile := pkitest.WriteFile(t, "ca.pem", caPEM)
 	certFile := pkitest.WriteFile(t, "etcd.pem", certificate.EncodeCertificates(server.Leaf))
 	keyFile := pkitest.WriteFile(t, "etcd-key.pem", keyPEM)
@@ -111,8 +112,8 @@ func issueForEtcd(t *testing.T, ca *certificate.Authority, name string) tls.Cert
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Certificate(), key.Public(), pkitest.KeyOf(t, ca))
-	must(t, err)
+	testkit.Must(t, err)
 	leaf, err := x509.ParseCertificate(der)
-	must(t, err)
+	testkit.Must(t, err)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }

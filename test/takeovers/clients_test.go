@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -124,7 +125,7 @@ func (c *cluster) verifyHistory(m *member, writes testproc.Writes, revision int6
 	defer cancel()
 	keyAt := map[int64]string{}
 	for resp := range m.client.Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(1)) {
-		must(c.t, resp.Err())
+		testkit.Must(c.t, resp.Err())
 		for _, event := range resp.Events {
 			keyAt[event.Kv.ModRevision] = string(event.Kv.Key)
 		}

@@ -52,10 +52,10 @@ func newCluster(t *testing.T, s scenario) *cluster {
 	}
 	for i := range s.Members {
 		urls, err := testproc.NewURLs(scheme)
-		must(t, err)
+		testkit.Must(t, err)
 		config.Endpoints = []string{urls.ClientURL}
 		client, err := clientv3.New(config)
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(func() { client.Close() })
 		c.members = append(c.members, &member{URLs: urls, name: fmt.Sprint("m", i), home: t.TempDir(), client: client})
 	}
@@ -91,7 +91,7 @@ func (c *cluster) startEtcd() {
 func (c *cluster) stopEtcd(signal syscall.Signal) {
 	for _, i := range c.StopOrder {
 		proc := c.members[i].proc
-		must(c.t, proc.Signal(signal))
+		testkit.Must(c.t, proc.Signal(signal))
 		if c.StopInTurn {
 			proc.AwaitExit(stepTimeout)
 			time.Sleep(c.StopGap)
@@ -142,7 +142,7 @@ func (c *cluster) interruptConversion() {
 		victims = c.members
 	}
 	for _, m := range victims {
-		must(c.t, m.proc.Signal(syscall.SIGKILL))
+		testkit.Must(c.t, m.proc.Signal(syscall.SIGKILL))
 	}
 	for _, m := range victims {
 		m.proc.AwaitExit(stepTimeout)

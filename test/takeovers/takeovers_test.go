@@ -156,10 +156,3 @@ func same(t *testing.T, what, got, want string) {
 		t.Errorf("%s have changed to:\n%s\nfrom:\n%s", what, got, want)
 	}
 }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

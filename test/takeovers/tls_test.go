@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A tlsMode applies to both ports of a member.
@@ -42,7 +44,7 @@ func (mode tlsMode) flags(t *testing.T) []string {
 // writeCertificate creates a self-signed certificate for all members.
 func writeCertificate(t *testing.T) (certFile, keyFile string) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
+	testkit.Must(t, err)
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "etcd"},
 		IPAddresses:           []net.IP{net.IPv4(127, 0, 0, 1)},
@@ -54,14 +56,14 @@ func writeCertificate(t *testing.T) (certFile, keyFile string) {
 		BasicConstraintsValid: true,
 	}
 	certDER, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	must(t, err)
+	testkit.Must(t, err)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	must(t, err)
+	testkit.Must(t, err)
 	return writePEM(t, "CERTIFICATE", certDER), writePEM(t, "PRIVATE KEY", keyDER)
 }
 
 func writePEM(t *testing.T, kind string, der []byte) string {
 	path := filepath.Join(t.TempDir(), "etcd.pem")
-	must(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+	testkit.Must(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 	return path
 }

@@ -277,9 +277,7 @@ func (c *Cluster) ClientConfig(members ...*Member) clientv3.Config {
 		spec.Endpoints = append(spec.Endpoints, m.ClientURL())
 	}
 	config, err := clientv3.NewClientConfig(&spec, zap.NewNop())
-	if err != nil {
-		c.T.Fatal(err)
-	}
+	testkit.Must(c.T, err)
 	config.Logger, config.DialOptions = zap.NewNop(), []grpc.DialOption{ReconnectQuickly}
 	return *config
 }
@@ -288,9 +286,7 @@ func (c *Cluster) ClientConfig(members ...*Member) clientv3.Config {
 func (c *Cluster) Client(members ...*Member) *clientv3.Client {
 	c.T.Helper()
 	client, err := clientv3.New(c.ClientConfig(members...))
-	if err != nil {
-		c.T.Fatal(err)
-	}
+	testkit.Must(c.T, err)
 	c.T.Cleanup(func() { client.Close() })
 	return client
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Versions up to 0.3.0 stored no records, so their branches are inferred from names and claims.
@@ -71,11 +72,11 @@ func TestChoose_withoutRecords(t *testing.T) {
 			for _, item := range tc.store {
 				switch item {
 				case 'r':
-					must(t, claim.Put(t.Context(), from))
+					testkit.Must(t, claim.Put(t.Context(), from))
 				case 'd':
-					must(t, claim.Put(t.Context(), to))
+					testkit.Must(t, claim.Put(t.Context(), to))
 				case 'e': // an earlier restore, to another time
-					must(t, Claim{Predecessor: a, Revision: claim.Revision - 1, To: "10:30"}.Put(t.Context(), from))
+					testkit.Must(t, Claim{Predecessor: a, Revision: claim.Revision - 1, To: "10:30"}.Put(t.Context(), from))
 				case 'x':
 					m.objects[claimName(a)] = nil
 				case 'S':
@@ -87,7 +88,7 @@ func TestChoose_withoutRecords(t *testing.T) {
 				}
 			}
 			tree, err := Read(t.Context(), from, to)
-			must(t, err)
+			testkit.Must(t, err)
 			source := &Branch{}
 			choice, err := tree.Choose(tc.request)
 			if err == nil {
@@ -183,7 +184,7 @@ func TestClaim_lockedBucket(t *testing.T) {
 	m, s := newStore("/locked")
 	m.locked = true
 	for revision := range int64(2) {
-		must(t, Claim{Predecessor: "a", Revision: revision}.Put(t.Context(), s))
+		testkit.Must(t, Claim{Predecessor: "a", Revision: revision}.Put(t.Context(), s))
 	}
 	if len(m.objects) != 1 {
 		t.Errorf("%d objects", len(m.objects))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func hour(n int) time.Time { return at(n * 3600) }
@@ -19,7 +20,7 @@ func combined(t *testing.T, snapshots string, listedAt int) Listing {
 	for text := range strings.FieldsSeq(snapshots) {
 		name, dated := backup.Name{Cluster: 1, Incarnation: strings.Repeat("a", 32)}, 0
 		_, err := fmt.Sscanf(text, "m%d@%d=r%d", &name.Member, &dated, &name.Revision)
-		must(t, err)
+		testkit.Must(t, err)
 		name.Time = hour(dated)
 		l.Snapshots = append(l.Snapshots, backup.Stored{Name: name})
 	}
@@ -33,7 +34,7 @@ func restoredRevision(t *testing.T, l Listing) int64 {
 		return 0
 	}
 	_, w, err := choice.Window(segment.Target{})
-	must(t, err)
+	testkit.Must(t, err)
 	return w.Last.Revision
 }
 
@@ -78,7 +79,7 @@ func TestChoose_wrongClockBeforeRestore(t *testing.T) {
 		l := combined(t, tc.snapshots, tc.now)
 		l.Store.perMember = tc.joined
 		choice, err := New(l).Choose(Request{Selector: l.Snapshots[0].Incarnation, Manual: true})
-		must(t, err)
+		testkit.Must(t, err)
 		record := choice.Record(choice.Head, segment.Point{}, Margin, l.At)
 		record.ID = strings.Repeat("b", 32)
 
@@ -94,7 +95,7 @@ func TestChoose_wrongClockBeforeRestore(t *testing.T) {
 func TestStoreOf_perMember(t *testing.T) {
 	for location, want := range map[string]bool{"all": true, "/all": true, "file:///all": true, "file:///all?shared=true": false} {
 		found, _, err := backup.Find(location, "")
-		must(t, err)
+		testkit.Must(t, err)
 		if s, err := StoreOf(found, location); err != nil || s.perMember != want {
 			t.Errorf("%s: %+v, %v", location, s, err)
 		}

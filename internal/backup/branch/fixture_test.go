@@ -8,16 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // at returns a time of the fixtures.
 func at(second int) time.Time { return time.Unix(1_700_000_000+int64(second), 0).UTC() }

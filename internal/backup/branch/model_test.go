@@ -182,7 +182,7 @@ func (s *sequence) disaster() {
 	if s.r.IntN(6) == 0 { // the next one is lost before its first backup
 		_, claim, err := s.restored(s.read(to, to), Request{})
 		if err == nil {
-			must(s.t, claim.Put(s.t.Context(), s.stores[to]))
+			testkit.Must(s.t, claim.Put(s.t.Context(), s.stores[to]))
 			s.logf("restore that never stores a backup")
 			s.ordinary, s.from = false, to
 			s.production = s.restoreAs(to, to, &s.flags)
@@ -195,7 +195,7 @@ func (s *sequence) stored(stores ...int) (has, waived facts, latest disks) {
 	var at segment.Point
 	for _, i := range stores {
 		c, err := segment.List(s.t.Context(), s.stores[i])
-		must(s.t, err)
+		testkit.Must(s.t, err)
 		for name := range s.memory[i].objects {
 			has, waived = has|s.content[name].has, waived|s.content[name].waived
 		}
@@ -253,7 +253,7 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 		s.logf("parent has the time")
 	}
 	if !r.Copy {
-		must(s.t, claim.Put(s.t.Context(), s.stores[to]))
+		testkit.Must(s.t, claim.Put(s.t.Context(), s.stores[to]))
 	}
 	s.logf("new cluster %s from %s with %+v", d.ID, claim.Predecessor, *r)
 	c := s.start(d, to)

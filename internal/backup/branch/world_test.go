@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // facts is a set of writes and revocations, one bit for each.
@@ -98,21 +99,21 @@ func (c *cluster) examine() (due bool, err error) {
 func (c *cluster) minute() {
 	c.tracker.aliveAt, c.tracker.foreignAt = time.Time{}, time.Time{}
 	due, err := c.examine()
-	if must(c.t, err); due {
+	if testkit.Must(c.t, err); due {
 		c.snapshot()
 	}
 }
 
 func (c *cluster) snapshot() {
 	_, err := c.examine()
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	c.last = backup.Name{Cluster: c.cluster, Member: 1, Time: c.now(), Revision: c.Revision, Incarnation: c.ID}
 	if c.shipped = c.Index; c.continuous {
 		c.last.Index = c.Index
 	}
 	c.store(c.last.String())
 	_, err = c.examine()
-	must(c.t, err)
+	testkit.Must(c.t, err)
 }
 
 func (c *cluster) store(name string) {
@@ -146,7 +147,7 @@ func (w *world) recovered(d disks) disks {
 
 func (w *world) read(from, to int) *Tree {
 	tree, err := Read(w.t.Context(), w.stores[from], w.stores[to])
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	return tree
 }
 
@@ -190,8 +191,8 @@ func (w *world) restored(tree *Tree, r Request) (disks, Claim, error) {
 func (w *world) restore(from, to int, r Request) *cluster {
 	w.t.Helper()
 	d, claim, err := w.restored(w.read(from, to), r)
-	if must(w.t, err); !r.Copy {
-		must(w.t, claim.Put(w.t.Context(), w.stores[to]))
+	if testkit.Must(w.t, err); !r.Copy {
+		testkit.Must(w.t, claim.Put(w.t.Context(), w.stores[to]))
 	}
 	c := w.start(d, to)
 	c.snapshot()

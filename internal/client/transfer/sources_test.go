@@ -30,7 +30,7 @@ const (
 func readJSON(t *testing.T, text string, opts Options) *Set {
 	t.Helper()
 	s, err := Location{Stream, "json"}.Read(strings.NewReader(text), opts)
-	check(t, err)
+	testkit.Must(t, err)
 	return s
 }
 
@@ -106,7 +106,7 @@ func TestYAML_boundsAliases(t *testing.T) {
 func TestYAML_reportsDroppedTags(t *testing.T) {
 	const text = "a: !!python/name:x\nb: !!str 1\nc: !Thing {d: 2001-01-01}\n!!python/str e: 1.5\nf: ~"
 	s, err := Location{Stream, "yaml"}.Read(strings.NewReader(text), Options{})
-	check(t, err)
+	testkit.Must(t, err)
 	if !maps.Equal(s.Values, values{"a": "", "b": "1", "c/d": "2001-01-01", "e": "1.5", "f": "~"}) {
 		t.Errorf("got the values %q", s.Values)
 	}
@@ -149,7 +149,7 @@ func TestJSON_streams(t *testing.T) {
 	}
 	var file bytes.Buffer
 	var largest largestWrite
-	check(t, Location{Stream, "json"}.Write(set, io.MultiWriter(&file, &largest)))
+	testkit.Must(t, Location{Stream, "json"}.Write(set, io.MultiWriter(&file, &largest)))
 	text := file.String()
 	if int(largest) > len(text)/10 {
 		t.Errorf("wrote %d of %d bytes at once", largest, len(text))
@@ -168,7 +168,7 @@ func TestIgnored_asksGit(t *testing.T) {
 		testkit.SkipHost(t, "needs git")
 	}
 	tree(t, ".gitignore=.* .outside=1 d/a=1 d/s/.env=1 d/.gitkeep= d/.tracked=1 d/nested/.gitignore=key d/nested/key=1 d/nested/b=1")
-	check(t, exec.CommandContext(t.Context(), "sh", "-c", "git init && git add -f d/.tracked && git init d/nested").Run())
+	testkit.Must(t, exec.CommandContext(t.Context(), "sh", "-c", "git init && git add -f d/.tracked && git init d/nested").Run())
 	t.Setenv("GIT_DIR", "../.git") // as in a hook
 	l := Location{"d", directory}
 	if got, err := l.Ignored(t.Context()); err != nil || !slices.Equal(got, []string{"nested/key", "s/.env"}) {
@@ -185,18 +185,18 @@ func TestDocs_copyKeysIntoGit(t *testing.T) {
 		testkit.SkipHost(t, "needs git")
 	}
 	page, err := os.ReadFile("../../../docs/import-export.md")
-	check(t, err)
+	testkit.Must(t, err)
 	recipe := regexp.MustCompile("```sh\n([^`]*git rm[^`]*)```").FindSubmatch(page)
 	if recipe == nil {
 		t.Fatal("the page has no commands with git rm")
 	}
 	tree(t, "config/.gitignore=*.key config/.gitattributes= config/.gitmodules= config/db/.gitkeep= config/.gitlab-ci.yml=1 config/tls.key=2 config/host=3")
 	s, err := Location{"config", directory}.Read(nil, Options{})
-	check(t, err)
+	testkit.Must(t, err)
 	s.Values["host"], s.Values["port"] = "changed", "new"
 	delete(s.Values, ".gitlab-ci.yml")
 	export := t.TempDir()
-	check(t, Location{export, directory}.Write(s, nil))
+	testkit.Must(t, Location{export, directory}.Write(s, nil))
 
 	const setup = `conclave() { cp -R "$EXPORT/." "$3"; }
 git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm first

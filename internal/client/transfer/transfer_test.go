@@ -18,17 +18,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/conclave-kv/conclave/internal/base/textfile"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
 type values = map[string]string
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func expectError(t *testing.T, err error, want string) {
 	t.Helper()
@@ -74,12 +68,12 @@ func TestRoundTrip_randomKeysAndValues(t *testing.T) {
 			}
 			parent := t.TempDir()
 			l := Location{filepath.Join(parent, "out"), format}
-			check(t, l.Write(&Set{Values: want}, nil))
+			testkit.Must(t, l.Write(&Set{Values: want}, nil))
 			got, err := l.Read(nil, Options{})
 			if err != nil || !maps.Equal(got.Values, want) {
 				t.Fatalf("%s, seed %d: %v\n got %q\nwant %q", format, seed, err, got.Values, want)
 			}
-			check(t, filepath.Walk(parent, func(path string, info fs.FileInfo, err error) error {
+			testkit.Must(t, filepath.Walk(parent, func(path string, info fs.FileInfo, err error) error {
 				if path != parent && (!strings.HasPrefix(path, l.Path) || info.Mode().Perm()&0o077 != 0) {
 					t.Errorf("%s, seed %d: created %q with mode %v", format, seed, path, info.Mode())
 				}
@@ -122,8 +116,8 @@ func TestWrite_otherProgramsReadText(t *testing.T) {
 	for format, unmarshal := range map[string]func([]byte, any) error{"json": json.Unmarshal, "yaml": yaml.Unmarshal} {
 		var out bytes.Buffer
 		var got map[string]any
-		check(t, Location{Stream, format}.Write(&Set{Values: want}, &out))
-		check(t, unmarshal(out.Bytes(), &got))
+		testkit.Must(t, Location{Stream, format}.Write(&Set{Values: want}, &out))
+		testkit.Must(t, unmarshal(out.Bytes(), &got))
 		if !maps.EqualFunc(got, want, func(a any, b string) bool { return a == b }) || strings.Contains(out.String(), " no") {
 			t.Errorf("%s reads as %v", &out, got)
 		}
@@ -235,7 +229,7 @@ func FuzzRead(tf *testing.F) {
 			}
 			for _, to := range []string{"json", "yaml"} {
 				var out bytes.Buffer
-				check(t, Location{Stream, to}.Write(&Set{Values: want}, &out))
+				testkit.Must(t, Location{Stream, to}.Write(&Set{Values: want}, &out))
 				if got, err := parse(to, out.String()); err != nil || !maps.Equal(got, want) {
 					t.Errorf("%q became %q in %s: %v", want, got, to, err)
 				}
@@ -249,13 +243,13 @@ func tree(t *testing.T, words string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	for word := range strings.FieldsSeq(words) {
-		check(t, os.MkdirAll(filepath.Dir(strings.Split(word, ">")[0]), 0o700))
+		testkit.Must(t, os.MkdirAll(filepath.Dir(strings.Split(word, ">")[0]), 0o700))
 		if name, value, ok := strings.Cut(word, "="); ok {
-			check(t, os.WriteFile(name, []byte(value), 0o600))
+			testkit.Must(t, os.WriteFile(name, []byte(value), 0o600))
 		} else if name, target, ok := strings.Cut(word, ">"); ok {
-			check(t, os.Symlink(target, name))
+			testkit.Must(t, os.Symlink(target, name))
 		} else {
-			check(t, syscall.Mkfifo(word, 0o600))
+			testkit.Must(t, syscall.Mkfifo(word, 0o600))
 		}
 	}
 }
@@ -291,7 +285,7 @@ func TestRead_directories(t *testing.T) {
 		expectError(t, err, want)
 	}
 	tree(t, "d/a=1 d/large=")
-	check(t, os.Truncate("d/large", maxSize+1))
+	testkit.Must(t, os.Truncate("d/large", maxSize+1))
 	_, err := Location{"d", directory}.Read(nil, Options{})
 	expectError(t, err, "exceeds 256 MiB")
 }
@@ -299,7 +293,7 @@ func TestRead_directories(t *testing.T) {
 func TestWrite_replacesNothing(t *testing.T) {
 	tree(t, "used/old=1 linked/a>../old.json old.json=1 link.json>missing dangling>missing repo/.git/config=1")
 	list := func() (paths string) {
-		check(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		testkit.Must(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 			paths += path + " "
 			return err
 		}))
@@ -315,7 +309,7 @@ func TestWrite_replacesNothing(t *testing.T) {
 	if after := list(); after != before {
 		t.Errorf("the files were %s, and are %s", before, after)
 	}
-	check(t, Location{"repo", directory}.Write(&Set{Values: values{"a": "", "a/": "", "../x": "", ".git/config": ""}}, nil))
+	testkit.Must(t, Location{"repo", directory}.Write(&Set{Values: values{"a": "", "a/": "", "../x": "", ".git/config": ""}}, nil))
 	t.Chdir("repo")
 	if got, want := list(), ". %%.. %%../x %%.git %%.git/config %%a% .git .git/config a a/%% "; got != want {
 		t.Errorf("got %s, want %s", got, want)

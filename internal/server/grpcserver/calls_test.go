@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Messages of all sizes go both ways, below and above each window and each frame.
@@ -263,13 +265,7 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 		return &message{Value: make([]byte, size)}, nil
 	}}, func(o *Options) { o.CloseTimeout = time.Hour })
 	w := dial(t, f)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(errors.Join(w.Conn.(*net.TCPConn).SetReadBuffer(32<<10), w.SetReadDeadline(time.Now().Add(time.Minute)),
+	testkit.Must(t, errors.Join(w.Conn.(*net.TCPConn).SetReadBuffer(32<<10), w.SetReadDeadline(time.Now().Add(time.Minute)),
 		w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 2 * size}), w.WriteWindowUpdate(0, 2*size),
 		w.begin(1, callMethod), w.WriteData(1, true, make([]byte, prefix))))
 	<-entered
@@ -285,17 +281,17 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 		}
 		switch frame := frame.(type) {
 		case *http2.PingFrame:
-			must(w.WritePing(true, frame.Data))
+			testkit.Must(t, w.WritePing(true, frame.Data))
 		case *http2.GoAwayFrame:
 			if frame.LastStreamID == 1 {
 				close(leave)
 			}
 		case *http2.DataFrame:
 			got += len(frame.Data())
-			must(w.WriteWindowUpdate(0, frame.Length))
+			testkit.Must(t, w.WriteWindowUpdate(0, frame.Length))
 		}
 	}
-	must(w.Close())
+	testkit.Must(t, w.Close())
 	<-stopped
 }
 

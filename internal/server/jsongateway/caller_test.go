@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestIdentify_withoutTicket(t *testing.T) {
@@ -24,7 +26,7 @@ func TestIdentify_withoutTicket(t *testing.T) {
 		}
 	}
 	ctx, err := Identify(metadata.NewIncomingContext(peer.NewContext(t.Context(), link), ok))
-	must(t, err)
+	testkit.Must(t, err)
 	if p, _ := peer.FromContext(ctx); p.Addr.String() != "10.0.0.1:1" {
 		t.Errorf("the caller is %v", p)
 	}

@@ -180,11 +180,11 @@ func TestRequests_idleStreamHoldsNone(t *testing.T) {
 			fmt.Fprintf(&body, `{"create_request":{"watch_id":%d,"key":"%s"}}`, id, strings.Repeat("A", id%4*6000))
 		}
 		r, err := c.open(t, "/v3/watch", &body)
-		must(t, err)
+		testkit.Must(t, err)
 		responses := json.NewDecoder(r)
 		for id := 1; id <= messages; id++ {
 			var got json.RawMessage
-			must(t, responses.Decode(&got))
+			testkit.Must(t, responses.Decode(&got))
 			if want := fmt.Sprintf(`{"result":{"watch_id":"%d","created":true}}`, id); string(got) != want {
 				t.Fatalf("got %s, want %s", got, want)
 			}
@@ -210,7 +210,7 @@ func TestRequests_halfSentOneEndsWhenOthersWait(t *testing.T) {
 func TestResponses_unreadOneEndsWhenOthersWait(t *testing.T) {
 	eachProtocol(t, stallSoon, func(t *testing.T, c client) {
 		_, err := c.open(t, "/v3/maintenance/snapshot", strings.NewReader("{}"))
-		must(t, err)
+		testkit.Must(t, err)
 		c.contendUntilReleased(t, budget.Responses)
 	})
 }
@@ -244,7 +244,7 @@ func TestMarshaler_watchResponsesAsJSONPb(t *testing.T) {
 	} {
 		chunk := map[string]any{"result": r}
 		want, err := m.JSONPb.Marshal(chunk)
-		must(t, err)
+		testkit.Must(t, err)
 		if got, err := m.Marshal(chunk); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}

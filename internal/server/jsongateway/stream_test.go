@@ -29,13 +29,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 const maxMessage = 512 << 10
 
 // echo answers each watch request with its ID, until the stream ends. With flood set, it
@@ -107,7 +100,7 @@ func startGateway(t *testing.T, register func(*grpc.Server), h2 bool, o Options,
 	}
 	o.MaxHeaderBytes, o.MaxMessageBytes = 1<<20, maxMessage
 	g, err := New(o)
-	must(t, err)
+	testkit.Must(t, err)
 	server := grpc.NewServer(grpc.Creds(creds), grpc.StreamInterceptor(InterceptStream))
 	register(server)
 	served := make(chan error, 1)
@@ -178,7 +171,7 @@ func TestGateway_streamLasts(t *testing.T) {
 		defer cancel()
 		ask, body := io.Pipe()
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, ask)
-		must(t, err)
+		testkit.Must(t, err)
 		wrote := make(chan error, 1)
 		go func() {
 			for id := 1; id < 4; id++ {
@@ -191,7 +184,7 @@ func TestGateway_streamLasts(t *testing.T) {
 			wrote <- body.Close()
 		}()
 		resp, err := c.Do(req)
-		must(t, err)
+		testkit.Must(t, err)
 		defer func() { _ = resp.Body.Close() }()
 		lines := bufio.NewReader(resp.Body)
 		for _, id := range []int{1, 2, 3, 99} {
@@ -200,7 +193,7 @@ func TestGateway_streamLasts(t *testing.T) {
 				t.Fatalf("got %q, %v, want %q", line, err, want)
 			}
 		}
-		must(t, <-wrote)
+		testkit.Must(t, <-wrote)
 		cancel()
 		e.over(t)
 	})
@@ -225,7 +218,7 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 		}
 		write(ok + ok + ok)
 		resp, err := c.Post(url, "", ask)
-		must(t, err)
+		testkit.Must(t, err)
 		defer func() { _ = resp.Body.Close() }()
 		lines := bufio.NewScanner(resp.Body)
 		for range 3 {
@@ -233,10 +226,10 @@ func TestGateway_streamMessageTooLarge(t *testing.T) {
 				t.Fatalf("%q, %v", lines.Text(), lines.Err())
 			}
 		}
-		must(t, <-wrote)
+		testkit.Must(t, <-wrote)
 		write(tooLarge) // only now: it ends the call, and with it answers that are not sent yet
 		<-wrote
-		must(t, body.Close())
+		testkit.Must(t, body.Close())
 		e.over(t)
 		if !lines.Scan() || !strings.HasPrefix(lines.Text(), `{"error":{"code":8,"message":"received message larger than max`) {
 			t.Errorf("%q, %v", lines.Text(), lines.Err())
@@ -250,7 +243,7 @@ func TestGateway_stalledReaders(t *testing.T) {
 		e := &echo{flood: true}
 		c, url := startEcho(t, e, h2, Options{BodyTimeout: time.Minute, ResponseTimeout: 200 * time.Millisecond})
 		resp, err := c.Post(url, "", strings.NewReader(`{"create_request":{}}`))
-		must(t, err)
+		testkit.Must(t, err)
 		defer func() { _ = resp.Body.Close() }()
 		e.over(t)
 	})
@@ -290,6 +283,6 @@ func TestPacedWriter_slowReader(t *testing.T) {
 		if got != size {
 			t.Errorf("read %d bytes: %v", got, err)
 		}
-		must(t, <-done)
+		testkit.Must(t, <-done)
 	})
 }

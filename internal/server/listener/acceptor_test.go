@@ -15,12 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // parseURLs parses URLs that are known to be valid.
 func parseURLs(t testing.TB, raw ...string) []url.URL {

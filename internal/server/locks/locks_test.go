@@ -20,13 +20,6 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // store is a member with a real key-value store.
 type store struct {
 	*kv.Store
@@ -39,10 +32,10 @@ type store struct {
 func newQueue(t *testing.T) (*store, *queue) {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	s := &store{}
-	must(t, db.View(func(tx *bbolt.Tx) (err error) {
+	testkit.Must(t, db.View(func(tx *bbolt.Tx) (err error) {
 		s.Store, err = kv.Open(db, tx, kv.Options{})
 		return err
 	}))
@@ -103,7 +96,7 @@ func TestQueue_renewsItsOwnLease(t *testing.T) {
 	keys, q := newQueue(t)
 	s := &lockService{queue: q}
 	_, err := s.Lock(t.Context(), &lockpb.LockRequest{Name: []byte("a")})
-	must(t, err)
+	testkit.Must(t, err)
 	if n := keys.renewed.Load(); n != 0 {
 		t.Errorf("%d renewals of a lock that is held", n)
 	}
@@ -121,7 +114,7 @@ func TestQueue_renewsItsOwnLease(t *testing.T) {
 
 	keys.renewed.Store(0)
 	_, err = keys.LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: 5, TTL: 60})
-	must(t, err)
+	testkit.Must(t, err)
 	short, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	if _, err := s.Lock(short, &lockpb.LockRequest{Name: []byte("a"), Lease: 5}); err == nil || keys.renewed.Load() != 0 {
@@ -155,12 +148,12 @@ func (l lagging) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 func TestQueue_expiredOnALaggingMember(t *testing.T) {
 	keys, q := newQueue(t)
 	p, err := q.enqueue(t.Context(), []byte("a"), 0, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	q.KV = lagging{keys, keys.View()}
 	_, err = q.awaitTurn(t.Context(), p)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = keys.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: p.lease})
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := q.awaitTurn(t.Context(), p); !errors.Is(err, errKeyDeleted) {
 		t.Errorf("got %v, want %v", err, errKeyDeleted)
 	}
@@ -171,15 +164,15 @@ func TestElection_resign(t *testing.T) {
 	_, q := newQueue(t)
 	s, name := &electionService{queue: q}, []byte("a")
 	first, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: name, Value: []byte("first")})
-	must(t, err)
+	testkit.Must(t, err)
 	elected := make(chan error, 1)
 	go func() {
 		_, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: name, Value: []byte("second")})
 		elected <- err
 	}()
 	_, err = s.Resign(t.Context(), &lockpb.ResignRequest{Leader: first.Leader})
-	must(t, err)
-	must(t, <-elected)
+	testkit.Must(t, err)
+	testkit.Must(t, <-elected)
 	if resp, err := s.Leader(t.Context(), &lockpb.LeaderRequest{Name: name}); err != nil || string(resp.Kv.Value) != "second" {
 		t.Errorf("leader: %v, %v", resp, err)
 	}
@@ -193,14 +186,14 @@ func TestObserver_compacted(t *testing.T) {
 	keys, q := newQueue(t)
 	s := &electionService{queue: q}
 	won, err := s.Campaign(t.Context(), &lockpb.CampaignRequest{Name: []byte("a")})
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = s.Proclaim(t.Context(), &lockpb.ProclaimRequest{Leader: won.Leader, Value: []byte("second")})
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = apply(keys, func(b *kv.Batch) (*pb.CompactionResponse, error) {
 		return b.Compact(&pb.CompactionRequest{Revision: b.Rev()}, kv.Full)
 	})
-	must(t, err)
-	must(t, newObserver(q, nil, idleStream{ctx: t.Context()}).follow(won.Leader.Key, won.Leader.Rev))
+	testkit.Must(t, err)
+	testkit.Must(t, newObserver(q, nil, idleStream{ctx: t.Context()}).follow(won.Leader.Key, won.Leader.Rev))
 }
 
 type idleStream struct {

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -39,13 +40,6 @@ var start = time.Date(2030, 5, 1, 12, 0, 0, 0, time.UTC)
 
 // object is a JSON object.
 type object = map[string]any
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 var rsaKey = sync.OnceValue(func() *rsa.PrivateKey {
 	key, _ := rsa.GenerateKey(rand.Reader, 2048)
@@ -74,7 +68,7 @@ func sign(t testing.TB, method jwt.SigningMethod, key any, header, claims object
 	token := jwt.NewWithClaims(method, jwt.MapClaims(claims))
 	maps.Copy(token.Header, header)
 	text, err := token.SignedString(key)
-	must(t, err)
+	testkit.Must(t, err)
 	return text
 }
 
@@ -156,7 +150,7 @@ func newBed(t *testing.T) *bed {
 	b := &bed{t: t, issuer: newIssuer(t)}
 	view(t, func(tx *bbolt.Tx) (err error) { b.ledger, err = ledger.Open(tx); return err })
 	x := []byte("x")
-	must(t, b.apply(ledger.Create(&pb.Generation{Number: 1, TrustDomain: "td", PeerCa: x, PeerCaCross: x, ClientCa: x, SealedPeerKey: x, SealedClientKey: x})))
+	testkit.Must(t, b.apply(ledger.Create(&pb.Generation{Number: 1, TrustDomain: "td", PeerCa: x, PeerCaCross: x, ClientCa: x, SealedPeerKey: x, SealedClientKey: x})))
 	b.Service = New(Options{Cluster: b, Issue: b.issue, Now: b.now})
 	b.setRule("app", func(*pb.LoginRule) {})
 	return b
@@ -165,9 +159,9 @@ func newBed(t *testing.T) *bed {
 // view calls read with an empty state file.
 func view(t *testing.T, read func(*bbolt.Tx) error) {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
-	must(t, err)
+	testkit.Must(t, err)
 	defer db.Close()
-	must(t, db.View(read))
+	testkit.Must(t, db.View(read))
 }
 
 func (b *bed) now() time.Time          { return start.Add(time.Duration(b.elapsed.Load())) }
@@ -182,7 +176,7 @@ func (b *bed) ChangeLoginRule(_ context.Context, c *pb.LoginRuleChange) error {
 }
 
 func (b *bed) apply(cmd []byte, err error) error {
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	defer b.ledger.Freeze()
 	_, err = b.ledger.Apply(cmd)
 	return err
@@ -209,7 +203,7 @@ func (b *bed) setRule(name string, change func(*pb.LoginRule)) uint32 {
 	}
 	change(rule)
 	resp, err := b.SetLoginRule(b.t.Context(), &pb.SetLoginRuleRequest{Rule: rule})
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return resp.GetRevokedCertificates()
 }
 

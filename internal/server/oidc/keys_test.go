@@ -164,7 +164,7 @@ func TestKeys_changedRuleForgetsThem(t *testing.T) {
 	b.wantUser(next.sign(t, b.claims(nil)), "app")
 
 	_, err := b.RemoveLoginRule(t.Context(), &pb.RemoveLoginRuleRequest{Name: "app"})
-	must(t, err)
+	testkit.Must(t, err)
 	b.setRule("other", func(*pb.LoginRule) {})
 	b.wantUser(b.token(nil), "other")
 	if len(b.sets) != 1 {
@@ -225,13 +225,13 @@ func TestFetch_memberCredentials(t *testing.T) {
 		}
 		return err
 	}
-	must(t, fetch(own.URL, foreign))
-	must(t, os.WriteFile(own.TokenFile, []byte(secret+"-2"), 0o600))
-	must(t, fetch(own.URL, ""))
+	testkit.Must(t, fetch(own.URL, foreign))
+	testkit.Must(t, os.WriteFile(own.TokenFile, []byte(secret+"-2"), 0o600))
+	testkit.Must(t, fetch(own.URL, ""))
 	i.wantRequests(t, "/keys Bearer "+secret, "/keys Bearer "+secret+"-2")
 
 	// Only the exact URL gets the token, and not through discovery or a redirect.
-	must(t, errors.Join(fetch(own.URL+"?x", i.ca), fetch("", i.ca), fetch(other.url+"/keys", other.ca)))
+	testkit.Must(t, errors.Join(fetch(own.URL+"?x", i.ca), fetch("", i.ca), fetch(other.url+"/keys", other.ca)))
 	pkitest.WantError(t, fetch(own.URL+"/below", i.ca), nil, "status 404")
 	i.wantRequests(t, "/keys?x", discoveryPath, "/keys", "/keys/below")
 	other.wantRequests(t, "/keys")
@@ -242,12 +242,12 @@ func TestFetch_memberCredentials(t *testing.T) {
 
 	// The rule's CA cannot replace the member's, and a bad file causes no request.
 	for ca, reason := range map[string]string{foreign: "unknown authority", "not PEM": "unknown authority", "": "is empty"} {
-		must(t, os.WriteFile(own.CAFile, []byte(ca), 0o600))
+		testkit.Must(t, os.WriteFile(own.CAFile, []byte(ca), 0o600))
 		pkitest.WantError(t, fetch(own.URL, i.ca), nil, reason)
 	}
-	must(t, errors.Join(os.WriteFile(own.CAFile, []byte(i.ca), 0o600), os.WriteFile(own.TokenFile, []byte(secret+"\nline"), 0o600)))
+	testkit.Must(t, errors.Join(os.WriteFile(own.CAFile, []byte(i.ca), 0o600), os.WriteFile(own.TokenFile, []byte(secret+"\nline"), 0o600)))
 	pkitest.WantError(t, fetch(own.URL, i.ca), nil, "Authorization")
-	must(t, os.Remove(own.TokenFile))
+	testkit.Must(t, os.Remove(own.TokenFile))
 	pkitest.WantError(t, fetch(own.URL, i.ca), os.ErrNotExist)
 	i.wantRequests(t)
 }

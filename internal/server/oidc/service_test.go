@@ -15,6 +15,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -101,9 +102,9 @@ func TestSetLoginRule_countsRevoked(t *testing.T) {
 	narrowed := b.setRule("app", func(*pb.LoginRule) {})
 	b.wantUser(b.token(nil), "app")
 	list, err := b.ListLoginRules(t.Context(), nil)
-	must(t, err)
+	testkit.Must(t, err)
 	removed, err := b.RemoveLoginRule(t.Context(), &pb.RemoveLoginRuleRequest{Name: "app"})
-	must(t, err)
+	testkit.Must(t, err)
 	got := []uint32{widened, narrowed, list.GetLoginRules()[0].GetCertificates(), removed.GetRevokedCertificates()}
 	if want := []uint32{0, 2, 1, 1}; !slices.Equal(got, want) {
 		t.Errorf("counts %v, want %v", got, want)
@@ -132,16 +133,16 @@ func TestCheckUser_rootAndAuthentication(t *testing.T) {
 	check := func(user string, allowRoot bool) error {
 		return CheckUser(users.Current(), &pb.LoginRule{User: user, AllowRoot: allowRoot})
 	}
-	must(t, users.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: auth.Root}))
-	must(t, users.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: "app"}))
-	must(t, users.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))
+	testkit.Must(t, users.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: auth.Root}))
+	testkit.Must(t, users.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: "app"}))
+	testkit.Must(t, users.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}))
 	pkitest.WantError(t, check("app", true), nil, "authentication is disabled")
-	must(t, users.Enable(nil))
-	must(t, check("app", false))
+	testkit.Must(t, users.Enable(nil))
+	testkit.Must(t, check("app", false))
 	pkitest.WantError(t, check("nobody", true), nil, "does not exist")
-	must(t, users.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: "app", Role: auth.Root}))
+	testkit.Must(t, users.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: "app", Role: auth.Root}))
 	pkitest.WantError(t, check("app", false), nil, "allow-root")
-	must(t, check("app", true))
+	testkit.Must(t, check("app", true))
 }
 
 func TestLogin_storedRuleWithoutOwner(t *testing.T) {
@@ -156,6 +157,6 @@ func TestLogin_storedRuleWithoutOwner(t *testing.T) {
 	if _, err := b.SetLoginRule(t.Context(), &pb.SetLoginRuleRequest{Rule: old}); !errors.Is(err, ledger.ErrRejected) {
 		t.Errorf("setting the rule: %v", err)
 	}
-	must(t, b.ChangeLoginRule(t.Context(), &pb.LoginRuleChange{Set: old, Now: start.Unix()})) // an old entry of the log
+	testkit.Must(t, b.ChangeLoginRule(t.Context(), &pb.LoginRuleChange{Set: old, Now: start.Unix()})) // an old entry of the log
 	b.wantRefused(token, "no claim names an owner")
 }

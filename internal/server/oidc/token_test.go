@@ -21,6 +21,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -90,9 +91,9 @@ func TestLogin_badSignatures(t *testing.T) {
 	b.issuer.publish(b.issuer.public())
 	claims, header := b.claims(nil), object{"kid": "rsa"}
 	der, err := x509.MarshalPKIXPublicKey(rsaKey().Public())
-	must(t, err)
+	testkit.Must(t, err)
 	jwk, err := json.Marshal(b.issuer.public())
-	must(t, err)
+	testkit.Must(t, err)
 	for _, secret := range [][]byte{der, jwk, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})} {
 		b.wantRefused(sign(t, jwt.SigningMethodHS256, secret, header, claims), symmetric)
 	}
@@ -142,7 +143,7 @@ func TestLogin_ignoresKeysInToken(t *testing.T) {
 func TestLogin_keyTypes(t *testing.T) {
 	b := newBed(t)
 	p384, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
-	must(t, err)
+	testkit.Must(t, err)
 	signers := []signer{
 		b.issuer.signer, {"rs", jwt.SigningMethodRS256, rsaKey()}, {"ps", jwt.SigningMethodPS512, rsaKey()},
 		{"p384", jwt.SigningMethodES384, p384}, {"ed", jwt.SigningMethodEdDSA, ed25519.NewKeyFromSeed(bytes.Repeat([]byte{1}, ed25519.SeedSize))},
@@ -161,7 +162,7 @@ func TestLogin_keyTypes(t *testing.T) {
 func TestLogin_unusableKeys(t *testing.T) {
 	b := newBed(t)
 	weak, err := rsa.GenerateKey(rand.Reader, 1024)
-	must(t, err)
+	testkit.Must(t, err)
 	claims, own, secret := b.claims(nil), b.issuer.key, []byte("a secret that the issuer publishes")
 	for _, c := range []struct {
 		key           jose.JSONWebKey
@@ -189,8 +190,8 @@ func TestLogin_sloppyKeys(t *testing.T) {
 	b := newBed(t)
 	for _, extra := range []object{{"x5c": []string{"-----BEGIN CERTIFICATE-----"}}, {"x5t": "0a1b="}, {"use": "jwt-svid"}, {}} {
 		text, err := b.issuer.public().MarshalJSON()
-		must(t, err)
-		must(t, json.Unmarshal(text, &extra))
+		testkit.Must(t, err)
+		testkit.Must(t, json.Unmarshal(text, &extra))
 		extra["x"] = fmt.Sprint(extra["x"], "=")
 		b.advance(keyLifetime)
 		b.issuer.publish(extra)
@@ -225,7 +226,7 @@ func FuzzParse(tf *testing.F) {
 	encode := base64.RawURLEncoding.EncodeToString
 	signed := encode([]byte(header)) + "." + encode([]byte(claims))
 	signature, err := s.method.Sign(signed, s.key)
-	must(tf, err)
+	testkit.Must(tf, err)
 	f.Add(header, claims, encode(signature))
 	f.Add(header, `{"aud":"conclave","sub":"web","email":"a@example.com","exp":1e300,"kubernetes.io":[]}`, encode(signature))
 	f.Add(`{"alg":"RS256","kid":{},"crit":null}`, "null", "")

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 var bucketA, bucketB = []byte("a"), []byte("b")
@@ -20,25 +22,18 @@ func inFile(t *testing.T, fn func(tx *bbolt.Tx)) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	must(t, db.Update(func(tx *bbolt.Tx) error {
-		must(t, Enable(tx))
-		must(t, create(tx, bucketA))
+	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error {
+		testkit.Must(t, Enable(tx))
+		testkit.Must(t, create(tx, bucketA))
 		return errors.Join(Put(tx, bucketA, []byte("k1"), []byte("v1")), Put(tx, bucketA, []byte("k2"), nil))
 	}))
-	must(t, db.View(Verify))
-	must(t, db.Update(func(tx *bbolt.Tx) error { fn(tx); return nil }))
+	testkit.Must(t, db.View(Verify))
+	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error { fn(tx); return nil }))
 }
 
 func create(tx *bbolt.Tx, bucket []byte) error {
 	_, err := Create(tx, bucket)
 	return err
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // Existing files depend on these values.
@@ -56,18 +51,18 @@ func TestVerify_afterRandomWrites(t *testing.T) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		for range 2000 {
 			bucket, key := [][]byte{bucketA, bucketB}[rng.IntN(2)], fmt.Append(nil, rng.IntN(10))
-			must(t, create(tx, bucket))
+			testkit.Must(t, create(tx, bucket))
 			switch n := rng.IntN(50); {
 			case n == 0:
-				must(t, Drop(tx, bucket))
+				testkit.Must(t, Drop(tx, bucket))
 			case n < 15:
-				must(t, Delete(tx, bucket, key))
+				testkit.Must(t, Delete(tx, bucket, key))
 			default:
-				must(t, Put(tx, bucket, key, make([]byte, rng.IntN(3))))
+				testkit.Must(t, Put(tx, bucket, key, make([]byte, rng.IntN(3))))
 			}
-			must(t, Verify(tx))
+			testkit.Must(t, Verify(tx))
 		}
-		must(t, errors.Join(Drop(tx, bucketA), Drop(tx, bucketB)))
+		testkit.Must(t, errors.Join(Drop(tx, bucketA), Drop(tx, bucketB)))
 		if total, err := Total(tx); err != nil || total != (Sum{}) {
 			t.Errorf("the total of an empty file is %v, %v", total, err)
 		}
@@ -89,7 +84,7 @@ func TestVerify_findsDamage(t *testing.T) {
 		},
 	} {
 		inFile(t, func(tx *bbolt.Tx) {
-			must(t, damage(tx))
+			testkit.Must(t, damage(tx))
 			if err := Verify(tx); !errors.Is(err, ErrMismatch) {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -106,8 +101,8 @@ func TestVerify_findsDamage(t *testing.T) {
 
 func TestEnable_onlyForEmptyFiles(t *testing.T) {
 	inFile(t, func(tx *bbolt.Tx) {
-		must(t, errors.Join(tx.DeleteBucket(bucketRows), tx.DeleteBucket(bucketTotal)))
-		must(t, Put(tx, bucketA, []byte("k"), nil))
+		testkit.Must(t, errors.Join(tx.DeleteBucket(bucketRows), tx.DeleteBucket(bucketTotal)))
+		testkit.Must(t, Put(tx, bucketA, []byte("k"), nil))
 		if Enable(tx) == nil || Enabled(tx) {
 			t.Error("existing records got digests")
 		}

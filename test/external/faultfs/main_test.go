@@ -65,13 +65,7 @@ func do(t *testing.T, d *faultdisk.Disk, command string, args ...any) {
 	}
 }
 
-// must fails the test if there is an error.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // open opens a file of the disk until the test ends, or until it is closed.
 func open(t *testing.T, d *faultdisk.Disk, name string, flag int) *os.File {
