@@ -101,7 +101,7 @@ type fixture struct {
 	*Server
 	backend *fakeBackend
 	pki     *testPKI // nil without https
-	log     *lockedBuffer
+	log     *testkit.Buffer
 	urls    []url.URL // client URLs as bound
 	metrics []url.URL
 }
@@ -122,7 +122,7 @@ var grpcGo = flag.Bool("grpc-go", false, "serve clients with grpc-go's server, a
 func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	t.Helper()
 	awaitGoroutines := trackGoroutines(t)
-	f := &fixture{backend: newFakeBackend(), log: &lockedBuffer{}}
+	f := &fixture{backend: newFakeBackend(), log: &testkit.Buffer{}}
 	cfg := ListenConfig{MetricsURLs: parseURLs(t, "http://127.0.0.1:0")}
 	addr := testkit.Addr(t) // tests bind it again after Close
 	for _, s := range strings.Fields(schemes) {

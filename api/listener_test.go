@@ -101,14 +101,14 @@ func TestListener_wrongProtocolOnlyFails(t *testing.T) {
 		t.Errorf("a TLS client got an answer from a plaintext port: %s", out)
 	}
 	testkit.Until(t, "the warning", func() bool {
-		return plain.log.has(`"level":"warn"`, "rejected connection on client endpoint", "remote-addr", "its URL is http")
+		return plain.log.Has(`"level":"warn"`, "rejected connection on client endpoint", "remote-addr", "its URL is http")
 	})
 	secure := start(t, "https", nil)
 	if _, code, out, err := secure.curl(t, "http://"+secure.addr()+"/version"); err == nil {
 		t.Errorf("a plaintext client got %s from a TLS port: %s", code, out)
 	}
 	testkit.Until(t, "the warning", func() bool {
-		return secure.log.has(`"level":"warn"`, "rejected connection on client endpoint", "does not look like a TLS handshake")
+		return secure.log.Has(`"level":"warn"`, "rejected connection on client endpoint", "does not look like a TLS handshake")
 	})
 }
 
@@ -125,7 +125,7 @@ func TestListener_clientWithoutCertificate(t *testing.T) {
 		t.Error("a client without a certificate was let in")
 	}
 	testkit.Until(t, "the warning", func() bool {
-		return f.log.has("rejected connection on client endpoint", `"server-name":"localhost"`, "certificate")
+		return f.log.Has("rejected connection on client endpoint", `"server-name":"localhost"`, "certificate")
 	})
 }
 
@@ -138,7 +138,7 @@ func TestListener_tellsWhyBesideTalk(t *testing.T) {
 	c, err := tls.Dial("tcp", f.addr(), cfg)
 	must(t, err)
 	defer c.Close()
-	testkit.Until(t, "the refusal", func() bool { return f.log.has("rejected connection on client endpoint", "certificate") })
+	testkit.Until(t, "the refusal", func() bool { return f.log.Has("rejected connection on client endpoint", "certificate") })
 	for range 8 {
 		if _, err := c.Write(make([]byte, 1<<10)); err != nil {
 			t.Fatalf("a write before the refusal was read: %v", err)

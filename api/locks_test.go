@@ -211,8 +211,8 @@ func TestQueue_notLoggedAsSlow(t *testing.T) {
 	must(t, soon(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	_, err := l.locks.Unlock(t.Context(), &lockpb.UnlockRequest{Key: []byte("a/1")})
 	must(t, err)
-	testkit.Until(t, "the log", func() bool { return l.log.has("/v3lockpb.Lock/Unlock") })
-	if l.log.has("/v3lockpb.Lock/Lock") {
+	testkit.Until(t, "the log", func() bool { return l.log.Has("/v3lockpb.Lock/Unlock") })
+	if l.log.Has("/v3lockpb.Lock/Lock") {
 		t.Error("a call of Lock is logged as slow")
 	}
 }

@@ -45,7 +45,7 @@ func TestRefusals_reachMetricLogAndUsage(t *testing.T) {
 		var total dto.Metric
 		must(t, f.meter.refusals.total.WithLabelValues(string(resource)).Write(&total))
 		counted := total.GetCounter().GetValue() == 1
-		logged := f.log.has("refused a client", "alice", "127.0.0.1:", string(resource))
+		logged := f.log.Has("refused a client", "alice", "127.0.0.1:", string(resource))
 		if want := resource != "none"; counted != want || logged != want {
 			t.Errorf("%s: counted %t, logged %t", resource, counted, logged)
 		}

@@ -292,9 +292,9 @@ func TestPR20941AndPR21993_contentInLogs(t *testing.T) {
 	_, err := c.Put(call(t), &pb.PutRequest{Key: []byte("topsecretkey"), Value: bytes.Repeat([]byte("topsecretvalue"), 10)})
 	want(t, "put", err, codes.Unavailable, "request timed out")
 	testkit.Until(t, "the log line", func() bool {
-		return f.log.has(`"level":"warn"`, "request stats", "/etcdserverpb.KV/Put", `"request size":157`, "request timed out", "127.0.0.1")
+		return f.log.Has(`"level":"warn"`, "request stats", "/etcdserverpb.KV/Put", `"request size":157`, "request timed out", "127.0.0.1")
 	})
-	if f.log.has("topsecret") {
+	if f.log.Has("topsecret") {
 		t.Error("content of a request is in the log")
 	}
 }

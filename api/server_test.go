@@ -41,14 +41,14 @@ func TestServer_clientsWaitUntilReady(t *testing.T) {
 	cc := f.dialPlain(t)
 	_, err := pb.NewKVClient(cc).Put(short, &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	want(t, "put before ready", err, codes.DeadlineExceeded, "")
-	if f.log.has("ready to serve client requests") {
+	if f.log.Has("ready to serve client requests") {
 		t.Error("said to be ready before it is")
 	}
 	close(ready)
 	_, err = pb.NewKVClient(cc).Put(call(t), &pb.PutRequest{Key: []byte("k")}, grpc.WaitForReady(true))
 	must(t, err)
 	testkit.Until(t, "it to say so", func() bool {
-		return f.log.has("ready to serve client requests", f.addr()) && f.log.has("serving client traffic insecurely", f.addr())
+		return f.log.Has("ready to serve client requests", f.addr()) && f.log.Has("serving client traffic insecurely", f.addr())
 	})
 }
 

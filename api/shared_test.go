@@ -158,12 +158,12 @@ func TestCloseLog_namesTheReason(t *testing.T) {
 		for range 4 {
 			must(t, h.WritePing(false, [8]byte{}))
 		}
-		testkit.Until(t, "a line about pings", func() bool { return f.log.has(message, pinging.LocalAddr().String(), "pings", "ENHANCE_YOUR_CALM") })
+		testkit.Until(t, "a line about pings", func() bool { return f.log.Has(message, pinging.LocalAddr().String(), "pings", "ENHANCE_YOUR_CALM") })
 		broken, h := framer(t, f)
 		must(t, h.WritePing(false, [8]byte{}))
 		must(t, h.WriteRawFrame(http2.FrameData, 0, 0, nil))
-		testkit.Until(t, "a line about a frame", func() bool { return f.log.has(message, broken.LocalAddr().String(), `"warn"`) })
-		if f.log.has(message, polite.LocalAddr().String()) {
+		testkit.Until(t, "a line about a frame", func() bool { return f.log.Has(message, broken.LocalAddr().String(), `"warn"`) })
+		if f.log.Has(message, polite.LocalAddr().String()) {
 			t.Error("a connection that its client closed was logged")
 		}
 	})

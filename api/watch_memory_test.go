@@ -235,7 +235,7 @@ func TestWatchMemory_resumedWatchesOutlastRefusals(t *testing.T) {
 	release := m.exhaust(budget.Streams)
 	must(t, (<-conns).Close())
 	testkit.Until(t, "a stream and a watch to be refused", func() bool {
-		return m.log.has("refused a client", `"streams"`) && (m.log.has("refused a client", `"memory"`) || m.opts.GRPCServer)
+		return m.log.Has("refused a client", `"streams"`) && (m.log.Has("refused a client", `"memory"`) || m.opts.GRPCServer)
 	})
 	release()
 	m.fill(1, 1)

@@ -32,7 +32,7 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
 	var free atomic.Int64
-	var log lines
+	var log testkit.Buffer
 	full := all[2]
 	full.diskFree, full.cfg.Log = func(string) (int64, error) { return free.Load(), nil }, zerolog.New(&log)
 	for _, f := range all {
@@ -66,7 +66,7 @@ func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
 // The comparison covers the state besides keys. Without a majority the alarm names no member.
 func TestConvert_mismatchWithoutMajority(t *testing.T) {
 	all := newFixtures(t, 2)
-	var log lines
+	var log testkit.Buffer
 	for i, f := range all {
 		f.cfg.Log = zerolog.New(&log)
 		editFile(t, f, func(tx *bbolt.Tx) error {

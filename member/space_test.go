@@ -1,7 +1,6 @@
 package member
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestCost_asEtcdReckons(t *testing.T) {
@@ -119,7 +120,7 @@ func TestSpace_fullAndBack(t *testing.T) {
 
 // The log message says which setting refuses writes, and what to do.
 func TestSpace_logNamesTheSetting(t *testing.T) {
-	var log lines
+	var log testkit.Buffer
 	f := newFixtures(t, 1)[0]
 	f.space.quota = 1 << 20
 	f.cfg.Log = zerolog.New(&log)
@@ -130,24 +131,6 @@ func TestSpace_logNamesTheSetting(t *testing.T) {
 	if want := "has reached --quota-backend-bytes; delete unneeded keys"; !strings.Contains(log.String(), want) {
 		t.Errorf("the log does not say %q: %s", want, log.String())
 	}
-}
-
-// lines is a log that may be read while it is written.
-type lines struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
 }
 
 // Puts in nested transactions count against the quota.

@@ -38,3 +38,6 @@ func (b *Buffer) Count(parts ...string) int {
 	}
 	return n
 }
+
+// Has reports whether one line contains all of parts.
+func (b *Buffer) Has(parts ...string) bool { return b.Count(parts...) > 0 }

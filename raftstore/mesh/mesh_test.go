@@ -1,7 +1,6 @@
 package mesh
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -241,7 +240,7 @@ func TestMesh_closeLeavesNothing(t *testing.T) {
 }
 
 func TestMesh_logsOncePerChange(t *testing.T) {
-	var out lockedBuffer
+	var out testkit.Buffer
 	a, _ := tcpMesh(t, 1, func(c *Config) {
 		c.Log = zerolog.New(&out)
 		c.Times = Times{Backoff: time.Millisecond}
@@ -273,22 +272,4 @@ func BenchmarkMesh_call(b *testing.B) {
 			}
 		}
 	})
-}
-
-// lockedBuffer is a log that may be read while it is written.
-type lockedBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.String()
 }
