@@ -1,13 +1,13 @@
 package main
 
 import (
-	"compress/gzip"
 	"encoding/json"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // For snapshots of etcd 3.4 to 3.7, the output equals that of etcdutl 3.7.3, byte
@@ -31,19 +31,7 @@ func TestSnapshotStatus_ofRealEtcd(t *testing.T) {
 // unpacked is a file of the test's own of what another holds, packed by gzip.
 func unpacked(t *testing.T, path string) string {
 	t.Helper()
-	packed, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer packed.Close()
-	r, err := gzip.NewReader(packed)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := io.ReadAll(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := testkit.Gunzip(t, path)
 	file := filepath.Join(t.TempDir(), "snapshot.db")
 	if err := os.WriteFile(file, data, 0o600); err != nil {
 		t.Fatal(err)

@@ -2,12 +2,10 @@ package fsm
 
 import (
 	"bytes"
-	"compress/gzip"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -325,19 +323,7 @@ func TestImport_refuses(t *testing.T) {
 // realSnapshot returns a snapshot of a real etcd server, without its checksum.
 func realSnapshot(t testing.TB, minor string) []byte {
 	t.Helper()
-	packed, err := os.Open(filepath.Join("..", "..", "test", "snapshots", "testdata", "etcd-"+minor, "snapshot.db.gz"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer packed.Close()
-	r, err := gzip.NewReader(packed)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := io.ReadAll(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := testkit.Gunzip(t, filepath.Join("..", "..", "test", "snapshots", "testdata", "etcd-"+minor, "snapshot.db.gz"))
 	return data[:len(data)-sha256.Size]
 }
 

@@ -2,9 +2,7 @@ package logging
 
 import (
 	"bytes"
-	"compress/gzip"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // small is a rotated file that holds ten bytes, at a time of the test's own.
@@ -109,16 +109,8 @@ func TestRotated_compresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	packed := filepath.Join(filepath.Dir(f.name), "conclave-2026-01-02T03-04-05.000.log.gz")
-	raw, err := os.ReadFile(packed)
-	if err != nil {
-		t.Fatalf("%v; there is %q", err, names(t, f))
-	}
-	zip, err := gzip.NewReader(bytes.NewReader(raw))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if text, err := io.ReadAll(zip); err != nil || string(text) != "old line\n" {
-		t.Errorf("unpacked %q, %v", text, err)
+	if text := testkit.Gunzip(t, packed); string(text) != "old line\n" {
+		t.Errorf("unpacked %q", text)
 	}
 	if got := names(t, f); len(got) != 2 {
 		t.Errorf("there is %q", got)

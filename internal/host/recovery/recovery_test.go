@@ -1,11 +1,8 @@
 package recovery
 
 import (
-	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -227,16 +224,6 @@ func allOf(t *testing.T, user uint32, dirs ...string) {
 // unpackSnapshot writes the database of a stopped etcd.
 func unpackSnapshot(t *testing.T, path string) {
 	t.Helper()
-	packed, err := os.ReadFile(filepath.Join("..", "datadir", "testdata", "etcd.db.gz"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := io.ReadAll(r)
-	if err := errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	data := testkit.Gunzip(t, filepath.Join("..", "datadir", "testdata", "etcd.db.gz"))
+	testkit.Must(t, os.WriteFile(path, data, 0o600))
 }
