@@ -147,10 +147,7 @@ func TestDocs_outsideModule(t *testing.T) {
 	testkit.SkipIfShort(t, "links a second program, which needs packages that were compiled without -race")
 	root, err := filepath.Abs("..")
 	testkit.Must(t, err)
-	page, err := os.ReadFile(filepath.Join(root, "docs", "embed.md"))
-	testkit.Must(t, err)
-	_, code, _ := strings.Cut(string(page), "```go\n")
-	code, _, _ = strings.Cut(code, "```")
+	code := testkit.ReadPage(t, root, "docs", "embed.md").Blocks("go")[0]
 	dir := t.TempDir()
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "store_test.go"), []byte(code), 0o600))
 	run := func(dir string, args ...string) []byte {

@@ -2,9 +2,10 @@ package wanted
 
 import (
 	"errors"
-	"os"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // hash is bcrypt's of "secret", with cost 4.
@@ -109,15 +110,7 @@ roles:
 
 // The example in the documentation is one that works.
 func TestParse_documentation(t *testing.T) {
-	text, err := os.ReadFile("../../docs/auth.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, example, found := strings.Cut(string(text), "```yaml\n")
-	example, _, ends := strings.Cut(example, "```")
-	if !found || !ends {
-		t.Fatal("docs/auth.md has no example in YAML")
-	}
+	example := testkit.ReadPage(t, "../../docs/auth.md").Blocks("yaml")[0]
 	s, err := Parse([]byte(example))
 	if err != nil {
 		t.Fatal(err)

@@ -26,21 +26,15 @@ const (
 	stepRestore = "Backups"
 )
 
-var codeBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n```")
-
 // commands returns the commands below a heading, for the first host.
 func (c *cluster) commands(heading string) []string { return c.commandsOn(c.hosts[0], heading) }
 
 func (c *cluster) commandsOn(h *host, heading string) (lines []string) {
-	_, text, found := strings.Cut(string(c.read("../../docs/secure.md")), "\n## "+heading+"\n")
-	if !found {
-		c.t.Fatalf("the page has no heading %q", heading)
-	}
-	text, _, _ = strings.Cut(text, "\n## ")
+	section := testkit.ReadPage(c.t, "../../docs/secure.md").Section(heading)
 	adapt := strings.NewReplacer("\\\n", "", " ...", "", "/etc/conclave", h.dir, "/var/lib/conclave", h.dataDir(),
 		"https://m1.example.com:2379", h.clientURL("https"))
-	for _, block := range codeBlock.FindAllStringSubmatch(text, -1) {
-		code := adapt.Replace(block[1])
+	for _, block := range section.Blocks("sh") {
+		code := adapt.Replace(strings.TrimSuffix(block, "\n"))
 		if strings.Contains(code, "example.com") {
 			c.t.Fatalf("the command has an address that is not the test's: %s", code)
 		}

@@ -53,7 +53,8 @@ func TestDocs_limits(t *testing.T) {
 		"lifetime of a certificate":          rule(func(r *pb.LoginRule, days int) { r.LifetimeSeconds = int64(days) * 24 * 60 * 60 }),
 		"certificates from logins":           rule(func(r *pb.LoginRule, n int) { r.MaxCertificates = uint32(n) }),
 	}
-	rows := regexp.MustCompile(`(?m)^\| (.+) \| ([0-9,]+)`).FindAllStringSubmatch(section(t, "limits.md", "Logins"), -1)
+	section := testkit.ReadPage(t, root, "docs", "limits.md").Section("Logins")
+	rows := regexp.MustCompile(`(?m)^\| (.+) \| ([0-9,]+)`).FindAllStringSubmatch(section.Text, -1)
 	if len(rows) != len(tests) {
 		t.Errorf("%d rows, but %d tests", len(rows), len(tests))
 	}

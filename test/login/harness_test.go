@@ -4,7 +4,6 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -41,24 +40,10 @@ func write(t *testing.T, dir, name, text string) string {
 	return filepath.Join(dir, name)
 }
 
-// section returns the text below a heading of a page in docs.
-func section(t *testing.T, page, heading string) string {
+// blocks returns the code in a section of a page in docs.
+func blocks(t *testing.T, page, heading string) []string {
 	t.Helper()
-	_, text, found := strings.Cut(read(t, root, "docs", page), "\n## "+heading+"\n")
-	if !found {
-		t.Fatalf("%s has no heading %q", page, heading)
-	}
-	text, _, _ = strings.Cut(text, "\n## ")
-	return text
-}
-
-// blocks returns the code in a section.
-func blocks(t *testing.T, page, heading string) (code []string) {
-	t.Helper()
-	for _, found := range regexp.MustCompile("(?s)```[a-z]+\n(.*?)```").FindAllStringSubmatch(section(t, page, heading), -1) {
-		code = append(code, found[1])
-	}
-	return code
+	return testkit.ReadPage(t, root, "docs", page).Section(heading).Blocks("")
 }
 
 // adapt replaces pairs of texts. Each must occur, so that a changed page cannot send a test to an address in its examples.

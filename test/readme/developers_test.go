@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -46,7 +47,7 @@ func TestDevelopers_examples(t *testing.T) {
 func saveExample(t *testing.T, language, name string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(blocks(t, "docs/developers.md", language)[0]), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(testkit.ReadPage(t, root, "docs/developers.md").Blocks(language)[0]), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -65,7 +66,7 @@ func runExample(t *testing.T, argv ...string) (*testproc.Member, *testproc.Progr
 		"env", "CONCLAVE_ENDPOINTS=" + m.ClientURL(), "CONCLAVE_CACERT=" + filepath.Join(files, "ca.pem"),
 		"CONCLAVE_CERT=" + filepath.Join(files, "admin.pem"), "CONCLAVE_KEY=" + filepath.Join(files, "admin-key.pem"),
 	}, argv...)...)
-	shown := blocks(t, "docs/developers.md", "text")[0]
+	shown := testkit.ReadPage(t, root, "docs/developers.md").Blocks("text")[0]
 	program.AwaitOutput(testproc.RunTimeout, shown)
 	m.Run(testproc.Binary(t), "put", "/app/color", "red")
 	program.AwaitOutput(testproc.RunTimeout, shown+"changed red\n")

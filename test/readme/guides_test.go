@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -65,7 +66,7 @@ func TestGuide_teamAccess(t *testing.T) {
 // replaces an unedited file, and must not change what its member does.
 func TestGuide_oneRecipe(t *testing.T) {
 	readme, packaged := readFile(t, "README.md"), readFile(t, "deploy/systemd/conclave.yaml")
-	for _, block := range blocks(t, production, "yaml") {
+	for _, block := range testkit.ReadPage(t, root, production).Blocks("yaml") {
 		for line := range strings.Lines(strings.TrimSpace(block)) {
 			setting := strings.TrimSpace(line)
 			if strings.HasPrefix(setting, "backup-") {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -20,19 +21,6 @@ func readFile(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	return string(text)
-}
-
-// blocks returns the code of a page that is in a language.
-func blocks(t *testing.T, name, language string) []string {
-	t.Helper()
-	var found []string
-	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(readFile(t, name), -1) {
-		found = append(found, block[1])
-	}
-	if len(found) == 0 {
-		t.Fatalf("%s has no %s block", name, language)
-	}
-	return found
 }
 
 // shownTime is a time as a terminal shows it. A pipe gets another format.
@@ -121,7 +109,7 @@ func (ts terminals) run(steps ...step) {
 // blockWith returns the first sh block of a page that contains text.
 func blockWith(t *testing.T, name, text string) string {
 	t.Helper()
-	all := blocks(t, name, "sh")
+	all := testkit.ReadPage(t, root, name).Blocks("sh")
 	i := slices.IndexFunc(all, func(block string) bool { return strings.Contains(block, text) })
 	if i < 0 {
 		t.Fatalf("%s has no block with %q", name, text)

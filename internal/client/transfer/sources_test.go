@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -184,12 +183,7 @@ func TestDocs_copyKeysIntoGit(t *testing.T) {
 	if _, err := exec.LookPath("git"); err != nil {
 		testkit.SkipHost(t, "needs git")
 	}
-	page, err := os.ReadFile("../../../docs/import-export.md")
-	testkit.Must(t, err)
-	recipe := regexp.MustCompile("```sh\n([^`]*git rm[^`]*)```").FindSubmatch(page)
-	if recipe == nil {
-		t.Fatal("the page has no commands with git rm")
-	}
+	recipe := testkit.ReadPage(t, "../../../docs/import-export.md").BlockWith("git rm")
 	tree(t, "config/.gitignore=*.key config/.gitattributes= config/.gitmodules= config/db/.gitkeep= config/.gitlab-ci.yml=1 config/tls.key=2 config/host=3")
 	s, err := Location{"config", directory}.Read(nil, Options{})
 	testkit.Must(t, err)
@@ -201,7 +195,7 @@ func TestDocs_copyKeysIntoGit(t *testing.T) {
 	const setup = `conclave() { cp -R "$EXPORT/." "$3"; }
 git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm first
 `
-	sh := exec.CommandContext(t.Context(), "sh", "-c", setup+string(recipe[1])+"git status --porcelain --ignored")
+	sh := exec.CommandContext(t.Context(), "sh", "-c", setup+recipe+"git status --porcelain --ignored")
 	sh.Env = []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1", "TMPDIR=" + t.TempDir(), "EXPORT=" + export}
 	sh.Stderr = t.Output()
 	const want = "D  config/.gitlab-ci.yml\nM  config/host\nA  config/port\n!! config/tls.key\n"
