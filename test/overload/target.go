@@ -9,7 +9,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/test/testproc"
@@ -76,12 +75,8 @@ func (c *cluster) must(_ any, err error) {
 
 // connect returns etcd's client, once the member has responded to it.
 func (c *cluster) connect(user string, member int) *clientv3.Client {
-	client, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{c.Members[member].ClientURL}, TLS: c.users[user], Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{testproc.ReconnectQuickly, grpc.WithNoProxy()},
-	})
-	c.must(client, err)
-	c.t.Cleanup(func() { client.Close() })
+	config := clientv3.Config{Endpoints: []string{c.Members[member].ClientURL}, TLS: c.users[user]}
+	client := testproc.NewClient(c.t, config, grpc.WithNoProxy())
 	c.must(nil, c.retry(func(ctx context.Context) error {
 		_, err := client.Get(ctx, testproc.KeyPrefix)
 		return err

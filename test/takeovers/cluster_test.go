@@ -14,8 +14,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
@@ -45,7 +43,7 @@ type member struct {
 func newCluster(t *testing.T, s scenario) *cluster {
 	c := &cluster{scenario: s, t: t, tlsFlags: s.TLS.flags(t)}
 	scheme := "http"
-	config := clientv3.Config{Logger: zap.NewNop(), DialOptions: []grpc.DialOption{testproc.ReconnectQuickly}}
+	var config clientv3.Config
 	if s.TLS != noTLS {
 		scheme = "https"
 		config.TLS = &tls.Config{InsecureSkipVerify: true} // the certificates are self-signed
@@ -54,9 +52,7 @@ func newCluster(t *testing.T, s scenario) *cluster {
 		urls, err := testproc.NewURLs(scheme)
 		testkit.Must(t, err)
 		config.Endpoints = []string{urls.ClientURL}
-		client, err := clientv3.New(config)
-		testkit.Must(t, err)
-		t.Cleanup(func() { client.Close() })
+		client := testproc.NewClient(t, config)
 		c.members = append(c.members, &member{URLs: urls, name: fmt.Sprint("m", i), home: t.TempDir(), client: client})
 	}
 	return c

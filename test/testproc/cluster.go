@@ -285,9 +285,18 @@ func (c *Cluster) ClientConfig(members ...*Member) clientv3.Config {
 // Client returns a new client with ClientConfig. It is closed when the test ends.
 func (c *Cluster) Client(members ...*Member) *clientv3.Client {
 	c.T.Helper()
-	client, err := clientv3.New(c.ClientConfig(members...))
-	testkit.Must(c.T, err)
-	c.T.Cleanup(func() { client.Close() })
+	return NewClient(c.T, c.ClientConfig(members...))
+}
+
+// NewClient returns a client that does not log, and reconnects quickly. It is closed when the test ends.
+func NewClient(t testing.TB, config clientv3.Config, options ...grpc.DialOption) *clientv3.Client {
+	t.Helper()
+	config.Logger = zap.NewNop()
+	config.DialOptions = slices.Concat([]grpc.DialOption{ReconnectQuickly}, config.DialOptions, options)
+
+	client, err := clientv3.New(config)
+	testkit.Must(t, err)
+	t.Cleanup(func() { client.Close() })
 	return client
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -42,14 +41,7 @@ func (c *Cluster) Client(t testing.TB, user string, member int) *clientv3.Client
 		}
 		return c.dial(ctx, c.members()[slot], id)
 	}
-	client, err := clientv3.New(clientv3.Config{
-		Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial), testproc.ReconnectQuickly},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { client.Close() })
-	return client
+	return testproc.NewClient(t, clientv3.Config{Endpoints: endpoints}, grpc.WithContextDialer(dial))
 }
 
 const redialEvery = 50 * time.Millisecond
