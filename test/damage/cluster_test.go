@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -46,69 +45,65 @@ func catch(f func()) (err error) {
 
 // member is a process with its addresses and files.
 type member struct {
-	testproc.URLs
-	name, dir string
-	command   []string
-	id        uint64
-	conn      *grpc.ClientConn // as root
-	process   *testproc.Process
+	*testproc.Host
+	id   uint64
+	conn *grpc.ClientConn // as root
 }
 
 func newMembers(v variant, binary, dir string) (members []*member) {
 	scheme := map[bool]string{false: "https", true: "http"}[v.etcd]
 	for i := range v.size {
-		name := fmt.Sprint("m", i+1)
-		members = append(members, &member{URLs: got(testproc.NewURLs(scheme)), name: name, dir: filepath.Join(dir, name)})
+		host := got(testproc.NewHost(fmt.Sprint("m", i+1), dir, scheme))
+		host.Program = binary
+		host.Home = "" // -etcd may be a relative path
+		host.DataDir = filepath.Join(dir, host.Name)
+		// Dozens of processes share the processors, and idle threads of each would spin.
+		host.Env = []string{"GOMAXPROCS=1", "GOGC=400", "GORACE=" + os.Getenv("GORACE")}
+		members = append(members, &member{Host: host})
 	}
-	peers := testproc.InitialCluster(members, func(m *member) (string, string) { return m.name, m.PeerURL })
+
+	peers := testproc.InitialCluster(members, (*member).Peer)
 	for _, m := range members {
-		m.command = append([]string{binary, "--initial-cluster", peers, "--bcrypt-cost", "4"}, m.Flags(m.name, m.dir)...)
+		m.Args = []string{"--initial-cluster", peers, "--bcrypt-cost", "4"}
 		if v.etcd {
 			continue
 		}
-		m.command = append(m.command, "--cluster-secret-file", filepath.Join(dir, "secret"), "--host-key-file", m.dir+".key",
+		m.Args = append(m.Args, "--cluster-secret-file", filepath.Join(dir, "secret"), "--host-key-file", m.DataDir+".key",
 			"--election-timeout", "500", "--scrub-interval", "400ms", fmt.Sprint("--compress-values=", v.compressed))
 		if !v.wholeLog {
-			m.command = append(m.command, "--snapshot-count", "50", "--snapshot-catchup-entries", "40")
+			m.Args = append(m.Args, "--snapshot-count", "50", "--snapshot-catchup-entries", "40")
 		}
 	}
 	return members
 }
 
-func (m *member) start() {
-	cmd := exec.Command(m.command[0], m.command[1:]...)
-	// Dozens of processes share the processors, and idle threads of each would spin.
-	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=400", "GORACE=" + os.Getenv("GORACE")}
-	m.process = got(testproc.Start(cmd, m.dir+".log"))
-}
-
-func (m *member) hasExited() bool { return !m.process.Running() }
+func (m *member) hasExited() bool { return !m.Process.Running() }
 
 // halt signals the members and waits until they have exited.
 func halt(sig syscall.Signal, members ...*member) {
 	for _, m := range members {
 		if !m.hasExited() {
-			m.process.Signal(sig)
+			m.Process.Signal(sig)
 		}
 	}
 	for _, m := range members {
-		if !m.process.ExitsWithin(*timeout) {
-			m.process.Signal(syscall.SIGQUIT) // for the stacks in its log
-			<-m.process.Exited()
-			must(fmt.Errorf("%s does not exit after the signal %q", m.name, sig))
+		if !m.Process.ExitsWithin(*timeout) {
+			m.Process.Signal(syscall.SIGQUIT) // for the stacks in its log
+			<-m.Process.Exited()
+			must(fmt.Errorf("%s does not exit after the signal %q", m.Name, sig))
 		}
 	}
 }
 
 // frozen calls f while no thread of the member runs.
 func (m *member) frozen(f func()) {
-	defer m.process.Signal(syscall.SIGCONT)
-	must(m.process.Pause())
+	defer m.Process.Signal(syscall.SIGCONT)
+	must(m.Process.Pause())
 	f()
 }
 
 func (m *member) log() string {
-	log, _ := os.ReadFile(m.dir + ".log")
+	log, _ := os.ReadFile(m.Log)
 	return string(log)
 }
 
@@ -127,7 +122,7 @@ func (m *member) maintenance() pb.MaintenanceClient { return pb.NewMaintenanceCl
 func (m *member) get(path string) (string, error) {
 	body, _, err := m.Get(path, requestTimeout)
 	if err != nil {
-		err = fmt.Errorf("%s: %w", m.name, err)
+		err = fmt.Errorf("%s: %w", m.Name, err)
 	}
 	return body, err
 }
@@ -156,7 +151,7 @@ func (m *member) health() (h health, err error) {
 		} else if match := repairMetric.FindStringSubmatch(line); match != nil {
 			h.repairs = append(h.repairs, match[1])
 		} else if line == "conclave_disk_failing 1\n" {
-			return h, fmt.Errorf("%s reports a failing disk after one fault", m.name)
+			return h, fmt.Errorf("%s reports a failing disk after one fault", m.Name)
 		}
 	}
 	return h, err

@@ -55,7 +55,7 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	secret := got(vault.NewSecret(time.Now()))
 	must(secret.Write(filepath.Join(dir, "secret")))
 	for _, m := range t.members {
-		m.start()
+		must(m.Start())
 	}
 	for _, m := range t.members {
 		must(testproc.Poll(*timeout, func() error { _, err := m.get("/readyz"); return err }))
@@ -63,7 +63,7 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	if !v.etcd {
 		t.awaitLog("added checksums")
 		var ca *certificate.Authority
-		must(testproc.Poll(*timeout, func() (err error) { ca, err = pki.OpenClientAuthority(t.members[0].dir, secret); return err }))
+		must(testproc.Poll(*timeout, func() (err error) { ca, err = pki.OpenClientAuthority(t.members[0].DataDir, secret); return err }))
 		t.root = clientTLS(ca, func(csr []byte) []byte {
 			return got(ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: csr, Now: time.Now()})).Raw
 		})
@@ -112,14 +112,14 @@ func (t *template) shutDown() {
 func (t *template) reset() {
 	must(t.records.Write(filepath.Join(t.dir, "membership")))
 	for _, m := range t.members {
-		must(t.images[m][len(t.images[m])-1].Write(m.dir))
-		must(os.RemoveAll(m.dir + ".log"))
+		must(t.images[m][len(t.images[m])-1].Write(m.DataDir))
+		must(os.RemoveAll(m.Log))
 	}
 }
 
 func (t *template) takeImages() {
 	for _, m := range t.members {
-		t.images[m] = append(t.images[m], got(diskdamage.ReadImage(m.dir)))
+		t.images[m] = append(t.images[m], got(diskdamage.ReadImage(m.DataDir)))
 	}
 }
 
@@ -127,7 +127,7 @@ func (t *template) awaitLog(text string) {
 	for _, m := range t.members {
 		must(testproc.Poll(*timeout, func() error {
 			if log := m.log(); !strings.Contains(log, text) {
-				return fmt.Errorf("%s has not logged %q:\n%s", m.name, text, log)
+				return fmt.Errorf("%s has not logged %q:\n%s", m.Name, text, log)
 			}
 			return nil
 		}))

@@ -81,7 +81,7 @@ func (t *template) run(ctx context.Context, p plan) result {
 	for i, f := range p.faults {
 		own := outcome
 		if i < len(c.victims) {
-			r.detail += fmt.Sprintf("\n  %s: %v", c.victims[i].name, f)
+			r.detail += fmt.Sprintf("\n  %s: %v", c.victims[i].Name, f)
 			if kinds := c.repairs[c.victims[i]]; own == harmless && len(kinds) > 0 {
 				own = "repaired: " + strings.Join(kinds, "+")
 			}
@@ -136,7 +136,7 @@ func (c *trial) play(ctx context.Context) error {
 
 func (c *trial) start(members []*member) {
 	for _, m := range members {
-		m.start()
+		must(m.Start())
 	}
 }
 
@@ -162,7 +162,7 @@ func (c *trial) damage() {
 	}
 	for i, m := range c.victims {
 		f := &c.plan.faults[i]
-		if inject := func() { must(f.Inject(m.dir, c.images[m])) }; state == running {
+		if inject := func() { must(f.Inject(m.DataDir, c.images[m])) }; state == running {
 			m.frozen(inject)
 		} else {
 			inject()
@@ -208,7 +208,7 @@ func (c *trial) try(ctx context.Context, m *member, name string, p probe) error 
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("%s: %s: %w", m.name, name, err)
+	err = fmt.Errorf("%s: %s: %w", m.Name, name, err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if errors.Is(err, errWrong) && c.wrong == nil {
@@ -262,7 +262,7 @@ func (c *trial) await(try func() error) error {
 	err := testproc.Poll(*timeout, func() error {
 		final = c.each(func(m *member) error {
 			if m.hasExited() {
-				return fmt.Errorf("%s exited: %s", m.name, lastLine(m.log()))
+				return fmt.Errorf("%s exited: %s", m.Name, lastLine(m.log()))
 			}
 			if mayStop && time.Since(start) > stopTimeout {
 				if err := m.reportsDamage(); err != nil {
@@ -303,7 +303,7 @@ func (c *trial) scrubbedTwice() func() error {
 				seen[m] = append(seen[m], h.scrubbed)
 			}
 			if len(seen[m]) < 3 {
-				err = errors.Join(failed, fmt.Errorf("%s does not complete a scrub", m.name))
+				err = errors.Join(failed, fmt.Errorf("%s does not complete a scrub", m.Name))
 			}
 		}
 		return err
@@ -334,11 +334,11 @@ func (c *trial) recovered(ctx context.Context) error {
 		defer cancel()
 		hash, err := m.maintenance().HashKV(ctx, &pb.HashKVRequest{Revision: slices.Max(slices.Collect(maps.Keys(c.load.known())))})
 		if hashes[fmt.Sprint(hash.GetHash(), hash.GetCompactRevision())] = true; err != nil {
-			return fmt.Errorf("%s: HashKV: %w", m.name, err)
+			return fmt.Errorf("%s: HashKV: %w", m.Name, err)
 		}
 		alarms, err := m.maintenance().Alarm(ctx, &pb.AlarmRequest{})
 		if len(hashes) > 1 || len(alarms.GetAlarms()) > 0 {
-			return fmt.Errorf("%s: hashes %v, alarms %v", m.name, hashes, alarms.GetAlarms())
+			return fmt.Errorf("%s: hashes %v, alarms %v", m.Name, hashes, alarms.GetAlarms())
 		}
 		return err
 	})
@@ -396,7 +396,7 @@ func (c *trial) verdict(testErr, unrecovered error) (string, error) {
 	}
 	for _, m := range c.members {
 		if line := crashed.FindString(m.log()); line != "" {
-			return crash, fmt.Errorf("%s: %s", m.name, line)
+			return crash, fmt.Errorf("%s: %s", m.Name, line)
 		}
 	}
 	if testErr != nil {
@@ -410,7 +410,7 @@ func (c *trial) verdict(testErr, unrecovered error) (string, error) {
 			c.readRepairs(m)
 		}
 		if !slices.Contains(c.victims, m) && (m.hasExited() || len(c.repairs[m]) > 0) {
-			return spread, fmt.Errorf("%s was not damaged; repairs %v; %s", m.name, c.repairs[m], lastLine(m.log()))
+			return spread, fmt.Errorf("%s was not damaged; repairs %v; %s", m.Name, c.repairs[m], lastLine(m.log()))
 		}
 	}
 	switch {

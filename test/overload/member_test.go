@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -28,10 +27,8 @@ const (
 
 // member is a process with limits, which is restarted when it exits.
 type member struct {
-	testproc.URLs
+	*testproc.Host
 	t       *testing.T
-	name    string
-	dir     string
 	output  string // the beginning of the paths of its log and its profiles
 	cgroup  string // empty if the memory limit is not enforced
 	nearing chan struct{}
@@ -42,14 +39,12 @@ type member struct {
 }
 
 func newMember(t *testing.T, name, outputDir string) *member {
-	urls, err := testproc.NewURLs("https")
+	host, err := testproc.NewHost(name, t.TempDir(), "https")
 	testkit.Must(t, err)
-	m := &member{
-		URLs: urls, t: t, name: name, dir: t.TempDir(), output: filepath.Join(outputDir, name),
-		nearing: make(chan struct{}, 1),
-	}
+	m := &member{Host: host, t: t, output: filepath.Join(outputDir, name), nearing: make(chan struct{}, 1)}
+	m.Log = m.output + ".log"
 	if *enforce {
-		if m.cgroup, err = newCgroup(t, m.dir); err != nil {
+		if m.cgroup, err = newCgroup(t, m.Home); err != nil {
 			m.logf("gets GOMEMLIMIT instead of a cgroup: %v", err)
 		}
 	}
@@ -57,36 +52,32 @@ func newMember(t *testing.T, name, outputDir string) *member {
 	return m
 }
 
-func (m *member) dataDir() string { return filepath.Join(m.dir, "data") }
-
 func (m *member) logf(format string, args ...any) {
-	m.t.Logf("%s %s: %s", time.Now().Format(time.TimeOnly), m.name, fmt.Sprintf(format, args...))
+	m.t.Logf("%s %s: %s", time.Now().Format(time.TimeOnly), m.Name, fmt.Sprintf(format, args...))
 }
 
-// command sets the limits before the program starts, because it reads them only then.
-func (m *member) command(argv []string) *exec.Cmd {
+// setCommand wraps argv in a shell that sets the limits, because the program reads them only at its start.
+func (m *member) setCommand(argv []string) {
 	limitMemory := `echo $$ >"$CGROUP/cgroup.procs" && unset GOMEMLIMIT`
 	if m.cgroup == "" {
 		// Go's limit is soft, so it must be below the one that the test enforces. A member chooses the same for a cgroup.
 		limitMemory = fmt.Sprint("export GOMEMLIMIT=", memoryLimit/8*7)
 	}
 	script := fmt.Sprintf(`%s && ulimit -n %d && exec "$@"`, limitMemory, descriptorLimit)
-	cmd := exec.Command("sh", append([]string{"-c", script, m.name}, argv...)...)
-	cmd.Dir = m.dir
-	cmd.Env = append(testproc.Environ(), "CGROUP="+m.cgroup)
-	return cmd
+	m.Program = "sh"
+	m.Args = append([]string{"-c", script, m.Name}, argv...)
+	m.Env = append(m.Env, "CGROUP="+m.cgroup)
 }
 
 // supervise keeps the program running until ctx is done.
-func (m *member) supervise(ctx context.Context, argv []string) {
+func (m *member) supervise(ctx context.Context) {
 	for ctx.Err() == nil {
-		p, err := testproc.Start(m.command(argv), m.output+".log")
-		if err != nil {
+		if err := m.Start(); err != nil {
 			m.t.Error(err)
 			return
 		}
-		err = m.monitor(ctx, p)
-		p.Kill()
+		err := m.monitor(ctx, m.Process)
+		m.Process.Kill()
 		if err != nil {
 			m.exits++
 			m.logf("%v", err)

@@ -80,7 +80,7 @@ func TestOverload(t *testing.T) {
 	}
 	for _, m := range members {
 		if m.exits > 0 {
-			report("%s exited or passed its memory limit %d times", m.name, m.exits)
+			report("%s exited or passed its memory limit %d times", m.Name, m.exits)
 		}
 	}
 	for _, problem := range result.Problems() {

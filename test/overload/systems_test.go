@@ -30,10 +30,10 @@ var systems = map[string]func(context.Context, *testing.T, []*member) overload.T
 }
 
 func launch(ctx context.Context, members []*member, command ...string) (urls []testproc.URLs) {
-	initial := testproc.InitialCluster(members, func(m *member) (string, string) { return m.name, m.PeerURL })
+	initial := testproc.InitialCluster(members, (*member).Peer)
 	for _, m := range members {
-		argv := slices.Concat(command, m.Flags(m.name, m.dataDir()), []string{"--initial-cluster", initial, "--enable-pprof"})
-		m.running.Go(func() { m.supervise(ctx, argv) })
+		m.setCommand(slices.Concat(command, []string{"--initial-cluster", initial, "--enable-pprof"}))
+		m.running.Go(func() { m.supervise(ctx) })
 		urls = append(urls, m.URLs)
 	}
 	return urls
@@ -52,7 +52,7 @@ func startConclave(ctx context.Context, t *testing.T, members []*member) overloa
 	issue := func(user string) *tls.Config {
 		out := t.TempDir()
 		testproc.Retry(t, dir, "", conclave, "cert", "issue", "--profile", "client", "--cn", user,
-			"--cluster-secret-file", secret, "--data-dir", members[0].dataDir(), "--out", out)
+			"--cluster-secret-file", secret, "--data-dir", members[0].DataDir, "--out", out)
 		files := &clientv3.SecureConfig{
 			Cacert: filepath.Join(out, "ca.pem"), Cert: filepath.Join(out, user+".pem"), Key: filepath.Join(out, user+"-key.pem"),
 		}

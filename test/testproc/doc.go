@@ -17,9 +17,10 @@
 // Launch, Run and Retry start any other program for a test.
 //
 // Some suites cannot end a test when something fails, because they inject faults from other goroutines,
-// or shrink a failed sequence. They use the parts of a Cluster, which return errors:
+// or shrink a failed sequence. They use the core of the package, which returns errors:
 //
 //	FindBinary  the conclave binary, linked once for all test processes; CONCLAVE_BINARY overrides it
+//	Host        a member's addresses, files and command, which can be started repeatedly
 //	URLs        a member's addresses, and the flags for them
 //	Process     a running program, which can be killed, stopped and paused
 //	Load        writers that record which writes were acknowledged

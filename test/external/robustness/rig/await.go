@@ -49,7 +49,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 // awaitEach waits until try has succeeded for each member. They must keep running.
 func awaitEach(ctx context.Context, what string, members []*member, try func(context.Context, *member) error) error {
 	for _, m := range members {
-		err := await(ctx, m.name+" "+what, func(ctx context.Context) error {
+		err := await(ctx, m.Name+" "+what, func(ctx context.Context) error {
 			if err := m.exited(); err != nil {
 				return err
 			}
@@ -77,4 +77,4 @@ func awaitOutput(ctx context.Context, text string, members ...*member) error {
 	})
 }
 
-func (m *member) logged(text string) bool { return strings.Contains(m.process.Output(), text) }
+func (m *member) logged(text string) bool { return strings.Contains(m.Process.Output(), text) }

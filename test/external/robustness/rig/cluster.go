@@ -106,7 +106,7 @@ func (c *Cluster) start(ctx context.Context) error {
 		c.slots = append(c.slots, m)
 	}
 	for i, m := range c.slots {
-		m.flags = append(m.flags, "--initial-cluster", initialCluster(c.slots))
+		m.Args = append(m.Args, "--initial-cluster", initialCluster(c.slots))
 		endpoint, err := c.forward(i)
 		if err != nil {
 			return err
@@ -234,10 +234,10 @@ func (c *Cluster) Stop() {
 	kill(c.all...)
 	c.relays.close()
 	for _, m := range c.all {
-		if m.process == nil {
+		if m.Process == nil {
 			continue
 		}
-		text, err := os.ReadFile(m.output)
+		text, err := os.ReadFile(m.Log)
 		if err == nil && c.o.Etcd == "" {
 			err = c.keepLog(m)
 		}
@@ -245,7 +245,7 @@ func (c *Cluster) Stop() {
 			c.t.Error(err)
 		}
 		if line := crashed.Find(text); line != nil {
-			c.t.Errorf("%s has crashed: %s", m.name, line)
+			c.t.Errorf("%s has crashed: %s", m.Name, line)
 		}
 	}
 }
@@ -275,8 +275,8 @@ func (c *Cluster) cleanUp() {
 				c.t.Error(err)
 			}
 		}
-		if text, err := os.ReadFile(m.output); err == nil && c.t.Failed() && c.o.Dir == "" {
-			c.t.Logf("the end of %s's output:\n%s", m.name, testproc.Tail(string(text), 25))
+		if text, err := os.ReadFile(m.Log); err == nil && c.t.Failed() && c.o.Dir == "" {
+			c.t.Logf("the end of %s's output:\n%s", m.Name, testproc.Tail(string(text), 25))
 		}
 	}
 }

@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-func (m *member) clockFile() string { return filepath.Join(m.home, "clock") }
+func (m *member) clockFile() string { return filepath.Join(m.Home, "clock") }
 
 // addClock creates the file from which the process reads the offset of its wall clock.
 func (m *member) addClock() error {
-	m.env = append(m.env, "RIG_CLOCK_FILE="+m.clockFile())
+	m.Env = append(m.Env, "RIG_CLOCK_FILE="+m.clockFile())
 	return os.WriteFile(m.clockFile(), make([]byte, 8), 0o600)
 }
 

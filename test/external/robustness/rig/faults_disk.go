@@ -25,8 +25,8 @@ func (m *member) mount() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	backing := filepath.Join(m.home, "backing")
-	if m.disk, err = faultdisk.Start(binary, backing, filepath.Join(m.home, "disk"), "-forget", "-strict-names"); err != nil {
+	backing := filepath.Join(m.Home, "backing")
+	if m.disk, err = faultdisk.Start(binary, backing, filepath.Join(m.Home, "disk"), "-forget", "-strict-names"); err != nil {
 		return "", err
 	}
 	m.files = filepath.Join(backing, "tree", "data")
@@ -136,7 +136,7 @@ func slowDisk(ctx context.Context, c *Cluster) error {
 			return err
 		}
 		if took := time.Since(start); took < delay {
-			return fmt.Errorf("a write through %s took %v, and a sync should take %v", m.name, took, delay)
+			return fmt.Errorf("a write through %s took %v, and a sync should take %v", m.Name, took, delay)
 		}
 		return nil
 	})
@@ -202,7 +202,7 @@ func failingDisk(ctx context.Context, c *Cluster) error {
 		return err
 	}
 	if !m.logged(errno.Error()) {
-		return fmt.Errorf("%s has exited without reporting %q", m.name, errno.Error())
+		return fmt.Errorf("%s has exited without reporting %q", m.Name, errno.Error())
 	}
 	// The kernel may drop the data of a failed sync.
 	if err := c.forget(m); err != nil {
@@ -230,7 +230,7 @@ func damage(class string) func(context.Context, *Cluster) error {
 		if err := f.Inject(m.files, nil); err != nil {
 			return err
 		}
-		m.flags = append(m.flags, "--scrub-interval", "500ms")
+		m.Args = append(m.Args, "--scrub-interval", "500ms")
 		if err := c.restartLater(ctx, m); err != nil {
 			return err
 		}
@@ -266,7 +266,7 @@ func (m *member) awaitRepair(ctx context.Context) error {
 		return err
 	})
 	if err == nil && !m.logged(repaired) {
-		err = fmt.Errorf("%w: %s has not repaired anything", errMissed, m.name)
+		err = fmt.Errorf("%w: %s has not repaired anything", errMissed, m.Name)
 	}
 	return err
 }

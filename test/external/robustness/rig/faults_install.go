@@ -40,7 +40,7 @@ func (c *Cluster) leaveBehind(ctx context.Context) (*member, error) {
 	}
 	err = awaitEach(ctx, "to truncate its log", c.others(m), func(ctx context.Context, other *member) error {
 		var first uint64
-		for _, match := range truncation.FindAllStringSubmatch(other.process.Output(), -1) {
+		for _, match := range truncation.FindAllStringSubmatch(other.Process.Output(), -1) {
 			first, _ = strconv.ParseUint(match[1], 10, 64) // only digits match
 		}
 		if first > log.Last+1 {
@@ -48,7 +48,7 @@ func (c *Cluster) leaveBehind(ctx context.Context) (*member, error) {
 		}
 		other.nudge(ctx)
 		other.nudge(ctx)
-		return fmt.Errorf("it begins at %d, and that of %s ends at %d", first, m.name, log.Last)
+		return fmt.Errorf("it begins at %d, and that of %s ends at %d", first, m.Name, log.Last)
 	})
 	return m, err
 }

@@ -145,7 +145,7 @@ func upgrade(ctx context.Context, c *Cluster) error {
 		if err := m.stop(); err != nil {
 			return err
 		}
-		m.binary = current
+		m.Program = current
 		if err := errors.Join(launch(m), serve(ctx, m)); err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ func (c *Cluster) MoveLeader(ctx context.Context) error {
 }
 
 func (c *Cluster) moveLeaderTo(ctx context.Context, target *member) error {
-	return await(ctx, target.name+" to lead", func(ctx context.Context) error {
+	return await(ctx, target.Name+" to lead", func(ctx context.Context) error {
 		leader, err := c.leader(ctx)
 		if err != nil || leader == target {
 			return err
@@ -35,7 +35,7 @@ func (c *Cluster) moveLeaderTo(ctx context.Context, target *member) error {
 		if err == nil {
 			_, err = leader.maintenance().MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: status.GetHeader().GetMemberId()})
 		}
-		return errors.Join(fmt.Errorf("%s led", leader.name), err)
+		return errors.Join(fmt.Errorf("%s led", leader.Name), err)
 	})
 }
 
@@ -115,7 +115,7 @@ func (c *Cluster) add(ctx context.Context, members []*member, learner bool) (*me
 	if err != nil {
 		return nil, err
 	}
-	m.flags = append(m.flags, "--initial-cluster", initialCluster(append(members, m)), "--initial-cluster-state", "existing")
+	m.Args = append(m.Args, "--initial-cluster", initialCluster(append(members, m)), "--initial-cluster-state", "existing")
 	return m, launch(m)
 }
 
@@ -138,7 +138,7 @@ func changeMember(ctx context.Context, via, m *member, result string, done func(
 	request func(context.Context, pb.ClusterClient, *pb.Member) error,
 ) error {
 	cluster := pb.NewClusterClient(via.conn)
-	return await(ctx, m.name+" to be "+result, func(ctx context.Context) error {
+	return await(ctx, m.Name+" to be "+result, func(ctx context.Context) error {
 		list, err := cluster.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
 		if err != nil {
 			return errors.Join(err, via.exited())

@@ -40,9 +40,9 @@ func pause(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(m.process.Pause(), m.exited())
+	err = errors.Join(m.Process.Pause(), m.exited())
 	if err == nil {
 		err = c.continueWithout(ctx, m)
 	}
-	return errors.Join(err, m.process.Signal(syscall.SIGCONT))
+	return errors.Join(err, m.Process.Signal(syscall.SIGCONT))
 }

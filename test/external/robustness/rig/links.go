@@ -112,7 +112,7 @@ func (l *links) cut(members []*member, cuts []direction) {
 		l.cuts[d] = true
 	}
 	for _, m := range members {
-		l.pids[m] = m.process.Pid()
+		l.pids[m] = m.Process.Pid()
 	}
 }
 

@@ -26,7 +26,7 @@ func (c *Cluster) keepLog(m *member) error {
 			segments[name] = content
 		}
 	}
-	dir := filepath.Join(c.dir, fmt.Sprintf("%s-log-%d", m.name, len(c.logs)))
+	dir := filepath.Join(c.dir, fmt.Sprintf("%s-log-%d", m.Name, len(c.logs)))
 	c.logs = append(c.logs, dir)
 	return errors.Join(segments.Write(dir), os.MkdirAll(dir, 0o700)) // an install leaves no segment
 }

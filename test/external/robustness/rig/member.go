@@ -7,8 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,34 +22,30 @@ import (
 
 // member is a host with its addresses and files.
 type member struct {
-	testproc.URLs
-	name, home, output string
-	files              string // the data directory, bypassing the faults of the disk
-	binary             string
-	flags, env         []string
-	disk               *faultdisk.Disk  // nil unless the fault needs one
-	conn               *grpc.ClientConn // as root
-	process            *testproc.Process
-	down               bool // the rig has stopped the process
+	*testproc.Host
+	files string           // the data directory, bypassing the faults of the disk
+	disk  *faultdisk.Disk  // nil unless the fault needs one
+	conn  *grpc.ClientConn // as root
+	down  bool             // the rig has stopped the process
 }
 
 // newMember prepares a host. Its flags lack the list of members.
 func (c *Cluster) newMember() (*member, error) {
-	urls, err := testproc.NewURLs("https")
+	name := fmt.Sprint("m", len(c.all)+1)
+	host, err := testproc.NewHost(name, filepath.Join(c.dir, name), "https")
 	if err != nil {
 		return nil, err
 	}
-	m := &member{name: fmt.Sprint("m", len(c.all)+1), binary: c.binary, URLs: urls}
-	m.home, m.output = filepath.Join(c.dir, m.name), filepath.Join(cmp.Or(c.o.Dir, c.dir), m.name+".log")
-	m.files = filepath.Join(m.home, "data")
+
+	m := &member{Host: host, files: host.DataDir}
+	m.Program = c.binary
+	m.Env = append(m.Env, "GOGC=400")
+	m.Log = filepath.Join(cmp.Or(c.o.Dir, c.dir), name+".log")
 	c.all = append(c.all, m)
-	if err := os.Mkdir(m.home, 0o700); err != nil {
-		return nil, err
-	}
-	data := m.files
+
 	switch f := c.o.Fault; {
 	case f.NeedsRoot:
-		data, err = m.mount()
+		m.DataDir, err = m.mount()
 	case f.links:
 		var relay string
 		relay, err = c.link(m, strings.TrimPrefix(m.PeerURL, "https://"))
@@ -62,51 +56,48 @@ func (c *Cluster) newMember() (*member, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.flags = append(m.Flags(m.name, data), "--bcrypt-cost", "4", "--client-cert-auth",
+	m.Args = append(m.Args, "--bcrypt-cost", "4", "--client-cert-auth",
 		"--election-timeout", fmt.Sprint(ElectionTimeout.Milliseconds()), "--heartbeat-interval", fmt.Sprint(ElectionTimeout.Milliseconds()/10))
 	if c.o.Etcd == "" {
-		m.flags = append(m.flags, "--cluster-secret-file", c.secretFile(), "--host-key-file", filepath.Join(m.home, "host.key"),
+		m.Args = append(m.Args, "--cluster-secret-file", c.secretFile(), "--host-key-file", filepath.Join(m.Home, "host.key"),
 			"--snapshot-count", "100000000", // keeps the whole log
 			fmt.Sprint("--compress-values=", len(c.all) == 1 || c.random.IntN(2) == 0))
 	} else if err := c.certifyEtcd(m); err != nil {
 		return nil, err
 	}
-	m.flags = slices.Concat(m.flags, c.o.Fault.flags, c.o.Flags)
+	m.Args = slices.Concat(m.Args, c.o.Fault.flags, c.o.Flags)
 	m.conn, err = c.connect(m, &c.root)
 	return m, err
 }
 
 func initialCluster(members []*member) string {
-	return testproc.InitialCluster(members, func(m *member) (string, string) { return m.name, m.PeerURL })
+	return testproc.InitialCluster(members, (*member).Peer)
 }
 
 // launch starts the members' processes, and does not wait for them.
 func launch(members ...*member) error {
 	for _, m := range members {
-		cmd := exec.Command(m.binary, m.flags...)
-		cmd.Dir, cmd.Env = m.home, slices.Concat([]string{"GOGC=400"}, testproc.Environ(), m.env)
-		process, err := testproc.Start(cmd, m.output)
-		if err != nil {
-			return fmt.Errorf("start %s: %w", m.name, err)
+		if err := m.Start(); err != nil {
+			return err
 		}
-		m.process, m.down = process, false
+		m.down = false
 	}
 	return nil
 }
 
 // exited returns errExited if the process has exited although the rig has not stopped it.
 func (m *member) exited() error {
-	if m.down || m.process == nil || m.process.Running() {
+	if m.down || m.Process == nil || m.Process.Running() {
 		return nil
 	}
-	return fmt.Errorf("%s %w (%s):\n%s", m.name, errExited, m.process.Cmd.ProcessState, testproc.Tail(m.process.Output(), 5))
+	return fmt.Errorf("%s %w (%s):\n%s", m.Name, errExited, m.Process.Cmd.ProcessState, testproc.Tail(m.Process.Output(), 5))
 }
 
 // kill kills the members at the same time.
 func kill(members ...*member) {
 	var all []*testproc.Process
 	for _, m := range members {
-		all, m.down = append(all, m.process), true
+		all, m.down = append(all, m.Process), true
 	}
 	testproc.KillAll(all...)
 }
@@ -115,7 +106,7 @@ func kill(members ...*member) {
 func mustKill(members ...*member) error {
 	kill(members...)
 	for _, m := range members {
-		if status, ok := m.process.Cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGKILL {
+		if status, ok := m.Process.Cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGKILL {
 			m.down = false
 			return m.exited()
 		}
@@ -129,8 +120,8 @@ func (m *member) stop() error {
 		return err
 	}
 	m.down = true
-	if err := m.process.Stop(awaitTimeout); err != nil {
-		return fmt.Errorf("stop %s: %w", m.name, err)
+	if err := m.Process.Stop(awaitTimeout); err != nil {
+		return fmt.Errorf("stop %s: %w", m.Name, err)
 	}
 	return nil
 }
@@ -138,8 +129,8 @@ func (m *member) stop() error {
 // awaitExit waits until the process exits by itself. It calls meanwhile between the checks.
 func (m *member) awaitExit(ctx context.Context, meanwhile func(context.Context)) error {
 	m.down = true
-	return await(ctx, m.name+" to exit", func(ctx context.Context) error {
-		if !m.process.Running() {
+	return await(ctx, m.Name+" to exit", func(ctx context.Context) error {
+		if !m.Process.Running() {
 			return nil
 		}
 		meanwhile(ctx)

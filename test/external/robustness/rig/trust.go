@@ -62,7 +62,7 @@ func (c *Cluster) createTrust() (err error) {
 func (c *Cluster) loadCA(m *member) error {
 	ca, err := pki.OpenClientAuthority(m.files, c.trust.secret)
 	if err == nil && !c.trust.use(ca) {
-		err = fmt.Errorf("%s has no new CA", m.name)
+		err = fmt.Errorf("%s has no new CA", m.Name)
 	}
 	return err
 }
@@ -126,7 +126,7 @@ func issue(ca *certificate.Authority, req certificate.Request) (tls.Certificate,
 
 // certifyEtcd gives an etcd member one certificate for both of its ports.
 func (c *Cluster) certifyEtcd(m *member) error {
-	cert, err := issue(c.trust.ca, certificate.Request{Profile: certificate.ProfilePeer, CN: m.name, Hosts: []string{"127.0.0.1"}})
+	cert, err := issue(c.trust.ca, certificate.Request{Profile: certificate.ProfilePeer, CN: m.Name, Hosts: []string{"127.0.0.1"}})
 	if err != nil {
 		return err
 	}
@@ -138,13 +138,13 @@ func (c *Cluster) certifyEtcd(m *member) error {
 		"cert-file": certificate.EncodeCertificates(cert.Leaf), "key-file": key,
 		"trusted-ca-file": certificate.EncodeCertificates(c.trust.ca.Certificate()),
 	} {
-		path := filepath.Join(m.home, flag)
+		path := filepath.Join(m.Home, flag)
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			return err
 		}
-		m.flags = append(m.flags, "--"+flag, path, "--peer-"+flag, path)
+		m.Args = append(m.Args, "--"+flag, path, "--peer-"+flag, path)
 	}
-	m.flags = append(m.flags, "--peer-client-cert-auth", "--enable-grpc-gateway=false")
+	m.Args = append(m.Args, "--peer-client-cert-auth", "--enable-grpc-gateway=false")
 	return nil
 }
 
