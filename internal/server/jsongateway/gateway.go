@@ -127,7 +127,7 @@ func maxJSON(maxMessageBytes int) int64 { return 2 * int64(maxMessageBytes) }
 // metadataOf returns the metadata name for an HTTP header, as in etcd. It refuses the name that
 // identifies the caller.
 func metadataOf(header string) (string, bool) {
-	key, ok := runtime.DefaultHeaderMatcher(header)
+	key, ok := runtime.LegacyHeaderMatcher(header) // the default drops Grpc-Metadata-Hasleader
 	return key, ok && !strings.EqualFold(key, ticketKey)
 }
 
