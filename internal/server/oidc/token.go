@@ -36,6 +36,8 @@ func Parse(text string) (*Token, error) {
 	if len(text) > MaxToken {
 		return nil, fmt.Errorf("the token is longer than %d bytes", MaxToken)
 	}
+	text = strings.TrimRight(text, "\r\n") // a client may send the contents of a file
+
 	t := &Token{claims: jwt.MapClaims{}}
 	var err error
 	switch t.jwt, _, err = jwt.NewParser().ParseUnverified(text, t.claims); {

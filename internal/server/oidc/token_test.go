@@ -37,7 +37,7 @@ func TestLogin_badClaims(t *testing.T) {
 		{object{"exp": now - 1}, "expired at 2030-05-01T11:59:59Z, and it is 2030-05-01T12:00:00Z"},
 		{object{"exp": now}, "expired at"},
 		{object{"exp": nil}, "has no exp"},
-		{object{"exp": 0}, "has no exp"},
+		{object{"exp": 0}, "expired at 1970"},
 		{object{"exp": "4000000000"}, "not a number"},
 		{object{"nbf": "0"}, "not a number"},
 		{object{"nbf": now + 61}, "not valid before 2030-05-01T12:01:01Z"},
@@ -256,4 +256,13 @@ func FuzzParse(tf *testing.F) {
 			t.Error("two rules share a caller")
 		}
 	})
+}
+
+func TestParse_finalNewline(t *testing.T) {
+	const token = "eyJhbGciOiJSUzI1NiJ9.e30.c2ln" // RS256, no claims
+	for _, newline := range []string{"\n", "\r\n"} {
+		if _, err := Parse(token + newline); err != nil {
+			t.Errorf("%q: %v", newline, err)
+		}
+	}
 }
