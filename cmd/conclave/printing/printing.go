@@ -3,6 +3,7 @@ package printing
 import (
 	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -180,4 +181,12 @@ func unusedPercent(r *pb.StatusResponse) int64 {
 // BytesText writes a size with decimal units and, below ten, one digit after the point: 20 kB,
 // 2.1 GB. A negative size means no quota, and is printed as an unsigned number, as etcdctl
 // does.
-func BytesText(n int64) string { return humanize.Bytes(uint64(n)) }
+func BytesText(n int64) string {
+	value, prefix := humanize.ComputeSI(float64(uint64(n)))
+	if value < 10 {
+		return humanize.Bytes(uint64(n))
+	}
+
+	// etcdctl has go-humanize 1.0, which rounds twice: 45.46 becomes 45.5, and then 46.
+	return fmt.Sprintf("%.0f %sB", math.Floor(value*10+0.5)/10, prefix)
+}

@@ -80,3 +80,11 @@ func TestJSONPrinter_nestedTxn(t *testing.T) {
 		t.Errorf("got %s, want %s", out.String(), want)
 	}
 }
+
+func TestBytesText_roundsAsEtcdctl(t *testing.T) {
+	for size, want := range map[int64]string{0: "0 B", 999: "999 B", 9_960: "10 kB", 45_460: "46 kB", 20_520: "20 kB", -1: "18 EB"} {
+		if got := BytesText(size); got != want {
+			t.Errorf("%d: %q, want %q", size, got, want)
+		}
+	}
+}
