@@ -105,6 +105,11 @@ linters:
       - path: raftstore/transport
         linters: [staticcheck]
         text: SA1019
+      # age deprecates X25519 in favor of post-quantum keys. Existing host, recovery
+      # and backup keys are X25519, and released members accept no other host keys.
+      - path: ^(backup|pki/vault)/
+        linters: [staticcheck]
+        text: 'SA1019: .*age\.(GenerateX25519Identity|ParseX25519Recipient|ParseRecipients) '
 
 issues:
   max-issues-per-linter: 0
