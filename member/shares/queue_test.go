@@ -111,21 +111,49 @@ func TestQueue_forgetsCallers(t *testing.T) {
 	}
 }
 
-// The cost of a turn does not grow with the callers: thirty thousand that come at once are served in
-// a moment, and leave no memory behind.
+// fastestTurns returns the time of 50 turns in a queue of so many callers. It is the shortest of
+// many measurements of microseconds each, so that a busy machine does not affect it.
+func fastestTurns(callers int) time.Duration {
+	var q Queue[int]
+	var times []time.Duration
+	next := 0
+	for range 100 {
+		for q.Len() < callers {
+			q.Push(flowOf(next), 1, next)
+			next++
+		}
+
+		began := time.Now()
+		for range 50 {
+			q.Pop()
+		}
+		times = append(times, time.Since(began))
+	}
+	return slices.Min(times)
+}
+
+// With 300 times as many callers, a turn that visits each of them takes about 300 times as long.
+func TestQueue_turnDoesNotScanCallers(t *testing.T) {
+	few := fastestTurns(100)
+	many := fastestTurns(30_000)
+
+	t.Logf("50 turns take %v with 100 callers, and %v with 30,000", few, many)
+	if many > 20*few {
+		t.Errorf("a turn takes %d times as long with many callers, want at most 20", many/few)
+	}
+}
+
+// Thirty thousand callers that come at once leave no memory behind.
 func TestQueue_manyCallersAtOnce(t *testing.T) {
 	var q Queue[int]
 	const callers = 30_000
 	for n := range callers {
 		q.Push(flowOf(n), 1, n)
 	}
-	began := time.Now()
 	for range callers {
 		q.Pop()
 	}
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("serving all took %v", took)
-	}
+
 	if q.Len() > 0 || q.callers.all != nil || q.callers.waiting != nil {
 		t.Error("an empty queue takes memory")
 	}
