@@ -81,20 +81,30 @@ func TestCandidates_withoutCluster(t *testing.T) {
 	}
 }
 
-// A cluster that says nothing holds nobody up, and nobody is asked for a password.
+// If the cluster does not respond, completion times out quickly, and does not prompt for a password.
 func TestCandidates_silentCluster(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close() //nolint:errcheck // nothing was written
+
+	const limit = 600 * time.Millisecond // the timeout is 400 ms
 	for _, flags := range []string{"", " --user alice", " --user alice:secret", " --command-timeout 1h --dial-timeout 1h"} {
-		start := time.Now()
-		if got, files := complete(t, "bash", "conclave --endpoints "+l.Addr().String()+flags+" get a"); got != "" || files {
-			t.Errorf("%s: %q, files %v", flags, got, files)
+		// A busy machine delays some attempts, but a wrong timeout delays all of them.
+		fastest := time.Hour
+		for attempt := 0; attempt < 10 && fastest > limit; attempt++ {
+			start := time.Now()
+			got, files := complete(t, "bash", "conclave --endpoints "+l.Addr().String()+flags+" get a")
+			fastest = min(fastest, time.Since(start))
+
+			if got != "" || files {
+				t.Fatalf("%q: %q, files %v", flags, got, files)
+			}
 		}
-		if took := time.Since(start); took > 30*time.Second {
-			t.Errorf("%s: it took %s", flags, took)
+
+		if fastest > limit {
+			t.Fatalf("%q: the fastest attempt took %v, want at most %v", flags, fastest, limit)
 		}
 	}
 }
