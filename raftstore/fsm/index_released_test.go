@@ -60,6 +60,7 @@ func TestWriteOn(t *testing.T) {
 // version detects the stale index and reads the whole state, also after it has saved a new index.
 func TestSaveIndex_released(t *testing.T) {
 	testkit.SkipUnlessLong(t)
+	released.First.SkipUnlessSelected(t)
 	t.Parallel()
 	program := released.First.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": releasedDriver})
 	x := newIndexed(t)
@@ -118,6 +119,7 @@ func TestSaveIndex_sharedWithReleases(t *testing.T) {
 }
 
 func sharesIndex(t *testing.T, r released.Release) {
+	r.SkipUnlessSelected(t)
 	program := r.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": indexDriver})
 	x := newIndexed(t)
 	if n := x.loadsAfter(program, ""); n > fewRecords {

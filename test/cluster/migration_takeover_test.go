@@ -160,11 +160,16 @@ func TestTakeOver_differentStates(t *testing.T) {
 	for _, version := range []string{"current", "released"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
+			release := released.Below(8) // the last one that reports no position
+			if version == "released" {
+				release.SkipUnlessSelected(t)
+			}
+
 			g := laggingEtcd(t)
 			older, newest, late := g.Members[0], g.Members[1], g.Members[2]
 			current := g.Program
 			if version == "released" {
-				g.Program = released.Below(8).Binary(t) // the last one that reports no position
+				g.Program = release.Binary(t)
 			}
 			newest.Launch()
 			g.Program = current

@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// A released member cannot preview a change, so the command computes the effect from what the member lists.
+// Before 0.5.0, a member cannot preview a change, so the command computes the effect from what the member lists.
 func TestReleased_commandsComputeEffects(t *testing.T) {
 	t.Parallel()
 	released.Each(t, func(t *testing.T, r released.Release) {

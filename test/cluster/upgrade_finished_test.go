@@ -101,6 +101,8 @@ func rollbackScript(t *testing.T, m *member, r released.Release) string {
 func TestReleased_autopilotChecksLevel(t *testing.T) {
 	t.Parallel()
 	r := released.Below(fsm.NewestLevel)
+	r.SkipUnlessSelected(t)
+
 	g := newGroup(t, 1, true)
 	launch := func(m *member, program string, flags ...string) *testproc.Program {
 		g.Program = program

@@ -104,10 +104,16 @@ func newSetup(t *testing.T) setup {
 	t.Helper()
 	s := setup{binary: testproc.Binary(t), timeout: *timeout, issuer: testissuer.New(t)}
 	if *sequences > 0 || *replayText != "" || testkit.Long() || testing.Short() { // plainRegressions do not need it
+		// The latest release may have the newest level, and then finish-upgrade changes nothing.
+		// Only the fixed seeds accept that, to save the build of a second release.
+		previousLevel := released.Below(fsm.NewestLevel)
+		if *sequences == 0 && *replayText == "" && !slices.Contains(released.Selected(), previousLevel) {
+			previousLevel = released.Latest
+		}
+
 		s.releases = map[string]string{
-			"previous": released.Latest.Binary(t),
-			// The latest release may have the newest level, and then finish-upgrade changes nothing.
-			"previous-level": released.Below(fsm.NewestLevel).Binary(t),
+			"previous":       released.Latest.Binary(t),
+			"previous-level": previousLevel.Binary(t),
 		}
 	}
 	return s

@@ -29,6 +29,8 @@ func (s *shell) prints(want, script string) {
 func TestOwner_storedRule(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	old := released.All[slices.IndexFunc(released.All, func(r released.Release) bool { return r.Version == "0.4.0" })]
+	old.SkipUnlessSelected(t)
+
 	issuer, members := testissuer.New(t), testproc.NewCluster(t, 1)
 	members.Program = old.Binary(t)
 	c, m := launchCluster(t, members), members.Members[0]

@@ -26,6 +26,7 @@ var (
 		{Version: "0.2.0", Commit: "16bd07f", Level: 4},
 		{Version: "0.3.0", Commit: "95359ce", Level: 6},
 		{Version: "0.4.0", Commit: "e61e0356", Level: 7},
+		{Version: "0.5.0", Commit: "2297e398", Level: 8},
 	}
 	// First is the oldest release.
 	First = All[0]
@@ -44,10 +45,28 @@ func Below(level int) Release {
 	return newest
 }
 
-// Each runs test as a parallel subtest for every release.
+// Selected returns the releases that this run tests, oldest first. Each one takes up to a minute to
+// compile, so that is only the latest, unless TEST_SLOW is set, as in the release check.
+func Selected() []Release {
+	if os.Getenv("TEST_SLOW") == "" {
+		return []Release{Latest}
+	}
+	return All
+}
+
+// SkipUnlessSelected leaves a test of an older release to the release check.
+func (r Release) SkipUnlessSelected(t testing.TB) {
+	t.Helper()
+	if r != Latest {
+		testkit.SkipSlow(t, "builds the older release "+r.Version)
+	}
+}
+
+// Each runs test as a parallel subtest for every selected release, and skips the others.
 func Each(t *testing.T, test func(*testing.T, Release)) {
 	for _, r := range All {
 		t.Run(r.Version, func(t *testing.T) {
+			r.SkipUnlessSelected(t)
 			t.Parallel()
 			test(t, r)
 		})
@@ -96,7 +115,8 @@ func (r Release) require(t testing.TB) {
 	}
 }
 
-// Unoptimized saves a third of the time to compile a release. Its dependencies are shared with the current build.
+// Unoptimized saves a third of the time to compile a release. It does not apply to dependencies,
+// so that builds with the same versions of them share the build cache.
 const Unoptimized = "-gcflags=github.com/conclave-kv/conclave/...=-N -l -dwarf=false"
 
 // building makes parallel tests wait for one build instead of starting their own.
