@@ -15,6 +15,10 @@
 // Tests run with -v, so that their skips are in the output. In check, full and stage, a skip is a failure
 // unless its category allows it (see testkit.SkipCategory). So is a package in which no test ran.
 //
+// stage also reports two times for each package. The build time is the CPU time of the compiler and the linker
+// for the package and its tests, including builds that tests start, such as those of releases. What the build
+// cache has counts as zero. The run time is the elapsed time that go test prints, so those of packages overlap.
+//
 // It owns one goroutine for each lane or stage, and one that waits for signals. Each script is a process
 // group, which is killed when the script exits.
 package main

@@ -9,19 +9,21 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 var (
 	testHeader    = regexp.MustCompile(`^=== (?:RUN|PAUSE|CONT|NAME) +(\S*)`)
 	testMessage   = regexp.MustCompile(`^    \S+\.go:\d+: (.*)`)
 	testResult    = regexp.MustCompile(`^ *--- (PASS|FAIL|SKIP): (\S+) \(`)
-	packageResult = regexp.MustCompile(`^(?:ok|FAIL) *\t(\S+)`)
+	packageResult = regexp.MustCompile(`^(?:ok|FAIL) *\t(\S+)(?:\t([\d.]+s))?`)
 )
 
 // A tally is what the tests in an output did.
 type tally struct {
 	passed, failed, skipped int // without subtests
 	skips                   []skip
+	runTimes                map[string]time.Duration // by package
 }
 
 // An outputReader follows the output of go test -v, which may be mixed with that of other programs.
@@ -36,6 +38,8 @@ type outputReader struct {
 // readOutput reads an output to its end. It copies it to brief, without the tests that need no attention.
 func readOutput(output io.Reader, brief io.Writer) (tally, error) {
 	r := outputReader{brief: brief, logs: map[string][]string{}}
+	r.runTimes = map[string]time.Duration{}
+
 	lines := bufio.NewReader(output)
 	for {
 		line, err := lines.ReadString('\n')
@@ -54,6 +58,8 @@ func (r *outputReader) read(line string) {
 	} else if m := testResult.FindStringSubmatch(line); m != nil {
 		r.endTest(m[2], m[1], line)
 	} else if m := packageResult.FindStringSubmatch(line); m != nil {
+		took, _ := time.ParseDuration(m[2]) // none if the build failed
+		r.runTimes[m[1]] += took
 		r.endPackage(m[1], line)
 	} else if r.current != "" && strings.HasPrefix(line, "    ") {
 		r.logs[r.current] = append(r.logs[r.current], line)

@@ -31,6 +31,7 @@ var testFlags = []string{
 type script struct {
 	dir, text   string
 	env         []string // the last value of a variable counts
+	goFlags     []string // in addition to testFlags
 	lowPriority bool
 }
 
@@ -43,7 +44,7 @@ func (s script) run(ctx context.Context, out io.Writer) error {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, out, out
 	// MAKEFLAGS would pass T and -i to a make in the script.
-	cmd.Env = slices.Concat(s.env, []string{"MAKEFLAGS=", "MAKELEVEL=", "TEST_LONG=1", "GOFLAGS=" + goFlags()})
+	cmd.Env = slices.Concat(s.env, []string{"MAKEFLAGS=", "MAKELEVEL=", "TEST_LONG=1", "GOFLAGS=" + goFlags(s.goFlags)})
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = killAfter
@@ -59,9 +60,9 @@ func (s script) run(ctx context.Context, out io.Writer) error {
 	return err
 }
 
-func goFlags() string {
+func goFlags(more []string) string {
 	flags := strings.Fields(os.Getenv("GOFLAGS"))
-	for _, flag := range testFlags {
+	for _, flag := range slices.Concat(testFlags, more) {
 		if !slices.Contains(flags, flag) {
 			flags = append(flags, flag)
 		}
@@ -97,6 +98,7 @@ func runDirectly(ctx context.Context, o options, names []string) error {
 }
 
 // runStage runs a stage of CI. It writes the complete output to bin/ci/NAME.log, and prints a brief form.
+// The times of its packages are in bin/ci/NAME.times.
 func runStage(ctx context.Context, o options, stage suite) error {
 	dir := filepath.Join(o.root, "bin", "ci")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -108,11 +110,21 @@ func runStage(ctx context.Context, o options, stage suite) error {
 	}
 	defer log.Close()
 
+	s := script{dir: o.root, text: stage.Run, env: os.Environ()}
+	builds := filepath.Join(dir, stage.Name+".builds")
+	if err := s.recordBuilds(builds); err != nil {
+		return err
+	}
+	defer os.Remove(builds)
+
 	output, pipe := io.Pipe()
 	go func() { // readOutput returns the script's error after its output
-		pipe.CloseWithError(script{dir: o.root, text: stage.Run, env: os.Environ()}.run(ctx, io.MultiWriter(log, pipe)))
+		pipe.CloseWithError(s.run(ctx, io.MultiWriter(log, pipe)))
 	}()
 	tests, err := readOutput(output, o.out)
+
+	reportErr := reportTimes(o.out, filepath.Join(dir, stage.Name+".times"), builds, tests.runTimes)
+	err = errors.Join(err, reportErr)
 
 	notes, expected := o.table.reviewSkips(stage.Name, tests.skips)
 	for _, note := range notes {
