@@ -12,10 +12,12 @@ PACKAGES_AT_ONCE ?= 3
 
 # test/kubernetes takes minutes to compile, so only the suite lint-kubernetes lints it.
 MODULES ?= . deploy/release test/external
+LINT ?= ./...
 
 .DEFAULT_GOAL := build
 .PHONY: build help check test grpc-go grpc-go-all race race-all race-interop race-build interop-build dev-smoke clean \
-	lint vet fmt-check tidy-check generate-check apidiff vulncheck generate reference manifests site site-serve \
+	lint vet fmt-check tidy-check source-check manifests-check generate-check \
+	apidiff vulncheck generate reference manifests site site-serve \
 	interop-programs soak interop bench record release-check full runner
 
 ##@ Build and test
@@ -23,7 +25,7 @@ MODULES ?= . deploy/release test/external
 build: ## Build bin/conclave
 	go build -o bin/conclave ./cmd/conclave
 
-check: ## Check a change before you submit it (under three minutes)
+check: ## Check a change before you submit it (about three minutes)
 	.ci/check
 
 test: ## Run the tests that need only Go; TEST_LONG=1 adds the long cases
@@ -65,9 +67,9 @@ help: runner ## Show this list
 
 # The linter's cache holds absolute paths, so it must not be shared between checkouts.
 lint: export GOLANGCI_LINT_CACHE ?= $(CURDIR)/bin/lint-cache
-lint: ## Run golangci-lint, which includes go vet, in each of MODULES
+lint: ## Run golangci-lint, which includes go vet, in each of MODULES; LINT=./kv selects packages
 	linter=$$(.ci/tool golangci-lint)/golangci-lint && \
-	for module in $(MODULES); do (cd $$module && GOMEMLIMIT=8GiB "$$linter" run --allow-parallel-runners ./...) || exit; done
+	for module in $(MODULES); do (cd $$module && GOMEMLIMIT=8GiB "$$linter" run --allow-parallel-runners $(LINT)) || exit; done
 
 vet: ## Run only go vet in each of MODULES
 	for module in $(MODULES); do go vet -C $$module -tags interop ./... || exit; done
@@ -79,10 +81,17 @@ fmt-check: ## Check that all files are formatted with gofmt
 tidy-check: ## Check that go.mod is tidy, in the nested modules too
 	for file in $$(git ls-files go.mod '*/go.mod' ':!test/stepca'); do go mod tidy -C $$(dirname $$file) -diff || exit; done
 
+source-check: ## Check the rules of the architecture, the suite table and the mutation patches
+	go test ./test/floorplan
+	go test ./test/releasecheck ./test/mutations -run '^(TestTable_|TestPatches_)'
+
+manifests-check: ## Check that deploy/kubernetes/manifests are up to date
+	helm=$$(.ci/tool helm) && KUBERNETES=$$helm go test -C test/external/deploy -count=1 -run '^TestManifests_current$$' .
+
 generate-check: ## Check that *.pb.go are up to date
 	.ci/generate --check
 
-apidiff: ## Check that exported Go names are compatible with each release
+apidiff: ## Check that exported Go names are compatible with the latest release; TEST_SLOW=1 with all
 	go run ./test/apidiff
 
 # The URL of the vulnerability database; a local copy is file:///DIRECTORY.

@@ -16,8 +16,13 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  test:
+  stage:
+    name: ${{ matrix.stage }}
     if: github.event_name != 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [verify, test, race, interop]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # .ci/run needs Debian 12 and root. The tests create network namespaces, mount FUSE file
@@ -39,7 +44,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.stage }}
 
   vulncheck:
     runs-on: ubuntu-24.04
