@@ -91,7 +91,7 @@ manifests-check: ## Check that deploy/kubernetes/manifests are up to date
 generate-check: ## Check that *.pb.go are up to date
 	.ci/generate --check
 
-apidiff: ## Check that exported Go names are compatible with the latest release; TEST_SLOW=1 with all
+apidiff: ## Check that exported Go names are compatible with each release
 	go run ./test/apidiff
 
 # The URL of the vulnerability database; a local copy is file:///DIRECTORY.

@@ -6,7 +6,7 @@
 // It extracts each release of internal/testkit/released from the history of the repository in
 // the current directory, compiles it and the work tree, and compares their packages by
 // the compiler's export data. Commands and what is below internal/ do not count,
-// because nobody else can import them. Without TEST_SLOW=1, it compares only the latest release.
+// because nobody else can import them.
 //
 // golang.org/x/exp/apidiff does the same for one package at a time. There a type
 // that moved to another package and left an alias counts as another type, in

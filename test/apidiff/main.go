@@ -20,7 +20,7 @@ func main() {
 		os.Exit(2)
 	}
 	var errs []error
-	for _, r := range released.Selected() {
+	for _, r := range released.All {
 		errs = append(errs, run(r, filepath.Join(*accepted, r.Version+".txt")))
 	}
 	if err := errors.Join(errs...); err != nil {
