@@ -9,7 +9,8 @@ import (
 var errFalse = errors.New("the condition is false")
 
 // Until waits until condition returns true, and fails the test after a minute. The condition
-// should be cheap. The timeout is long so that a busy machine does not fail the test.
+// should be cheap. The timeout is long so that a busy machine does not fail the test. In fake time,
+// a long wait ends up to 2 % late.
 func Until(t testing.TB, what string, condition func() bool) {
 	t.Helper()
 	poll(t, time.Minute, 2*time.Millisecond, what, func() error {

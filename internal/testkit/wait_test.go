@@ -17,8 +17,8 @@ func TestUntil_returnsWhenTrue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		Until(t, "a second", func() bool { return time.Since(start) >= time.Second })
-		if got := time.Since(start); got != time.Second {
-			t.Errorf("returned after %v, want 1s", got)
+		if got := time.Since(start); got < time.Second || got > 1020*time.Millisecond {
+			t.Errorf("returned after %v, want 1s, or up to 2 %% more", got)
 		}
 	})
 }

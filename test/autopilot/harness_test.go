@@ -62,12 +62,7 @@ func notShort(t *testing.T) {
 	testkit.SkipIfShort(t, "the remaining tests run the same goroutines")
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // group is a set of hosts that find each other by one DNS name. They are named m1, m2 and so on.
 type group struct {

@@ -1,13 +1,12 @@
 package cluster_test
 
 import (
-	"compress/gzip"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -19,18 +18,9 @@ func TestTakeOver_beforeTheLearnerStarts(t *testing.T) {
 		for from, to := range map[string]string{
 			"etcd.db.gz": "snap/db", "etcd.wal.gz": "wal/0000000000000000-0000000000000000.wal",
 		} {
-			packed, err := os.Open(filepath.Join("..", "..", "internal", "host", "datadir", "testdata", from))
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer packed.Close()
-			r, err := gzip.NewReader(packed)
-			if err != nil {
-				t.Fatal(err)
-			}
+			data := testkit.Gunzip(t, filepath.Join("..", "..", "internal", "host", "datadir", "testdata", from))
 			path := filepath.Join(m.Dir, "member", to)
-			data, err := io.ReadAll(r)
-			if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600)); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -54,12 +54,7 @@ type repository struct {
 	root string
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func newRepository(t *testing.T) repository {
 	for _, program := range []string{"bash", "git"} {

@@ -1,7 +1,6 @@
 package restores_test
 
 import (
-	"compress/gzip"
 	"io"
 	"os"
 	"path/filepath"
@@ -74,13 +73,7 @@ func TestRestoreFrom_snapshotFiles(t *testing.T) {
 // The revision also rises if the restored cluster is saved and restored before any write.
 func TestRestoreFrom_snapshotOfEtcd(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		packed, err := os.Open("../snapshots/testdata/etcd-3.5/snapshot.db.gz")
-		must(t, err)
-		defer packed.Close()
-		unpacked, err := gzip.NewReader(packed)
-		must(t, err)
-		content, err := io.ReadAll(unpacked)
-		must(t, err)
+		content := testkit.Gunzip(t, "../snapshots/testdata/etcd-3.5/snapshot.db.gz")
 		path := filepath.Join(t.TempDir(), "snapshot")
 		configure := func(_ int, c *daemon.Config) { c.RestoreFrom, c.RestoreCAs = path, "new" }
 		var seen int64

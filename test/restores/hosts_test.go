@@ -23,12 +23,7 @@ import (
 
 func TestMain(m *testing.M) { testkit.RunParallel(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // site is some hosts with continuous backup to a shared directory.
 type site struct {

@@ -2,10 +2,8 @@ package snapshots
 
 import (
 	"cmp"
-	"compress/gzip"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +12,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // A recording has a server's answers about the state in its snapshot.
@@ -120,19 +120,7 @@ func load(t *testing.T, minor string) (r recording, file string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	packed, err := os.Open(filepath.Join(place(minor), "snapshot.db.gz"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer packed.Close()
-	unpacked, err := gzip.NewReader(packed)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data, err := io.ReadAll(unpacked)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := testkit.Gunzip(t, filepath.Join(place(minor), "snapshot.db.gz"))
 	file = filepath.Join(t.TempDir(), fmt.Sprintf("etcd-%s.db", minor))
 	if err := os.WriteFile(file, data, 0o600); err != nil {
 		t.Fatal(err)
