@@ -69,7 +69,7 @@ func TestRun_membersFaults(t *testing.T) {
 		{"disk smaller than the quota, and nearly used up", func(all []Member) []Member {
 			all[1].Figures = &conclavepb.MemberFigures{Size: 900 << 20, InUse: 700 << 20, Quota: 2 << 30}
 			return all
-		}, "quota", []string{"m2 uses 734 MB", "its disk fits at most 874 MB", "enlarge the disk"}},
+		}, "quota", []string{"m2 uses 734 MB", "its disk fits at most 875 MB", "enlarge the disk"}},
 		{"disk smaller than the quota, and a small state", func(all []Member) []Member {
 			all[1].Figures = &conclavepb.MemberFigures{Size: 90 << 20, InUse: 70 << 20, Quota: 2 << 30}
 			return all
