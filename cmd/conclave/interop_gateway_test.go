@@ -120,6 +120,7 @@ func gatewayRequests() []posted {
 		{path: rng, body: `{"key":"Zm9v"}`, header: "Content-Type: text/plain"},
 		{path: rng, body: `{"key":"Zm9v"}`, header: "Content-Type: application/x-protobuf\nAccept: application/x-protobuf"},
 		{path: rng, body: `{"key":"Zm9v"}`, header: "Grpc-Timeout: 5S"},
+		{path: rng, body: `{"key":"Zm9v"}`, header: "Grpc-Timeout: 0S"},
 		{path: rng, body: `{"key":"Zm9v"}`, header: "Grpc-Timeout: soon"},
 		{path: rng, body: `{"key":"Zm9v"}`, header: "Grpc-Metadata-Hasleader: true"},
 		{path: rng, body: `{"key":"Zm9v"}`, header: "Grpc-Metadata-X-Bin: %%%"},

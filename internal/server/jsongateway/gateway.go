@@ -131,6 +131,17 @@ func metadataOf(header string) (string, bool) {
 	return key, ok && !strings.EqualFold(key, ticketKey)
 }
 
+// dropZeroTimeout makes a timeout such as "0S" mean no deadline, as in etcd. grpc-gateway would fail the call.
+func dropZeroTimeout(header http.Header) {
+	const name, units = "Grpc-Timeout", "HMSmun"
+
+	timeout := header.Get(name)
+	unit := strings.TrimLeft(timeout, "0")
+	if unit != timeout && len(unit) == 1 && strings.Contains(units, unit) {
+		header.Del(name)
+	}
+}
+
 // ServeHTTP serves one request below /v3/.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !g.startRequest() {
@@ -138,6 +149,8 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer g.running.Done()
+
+	dropZeroTimeout(r.Header)
 	if isWebSocket(r) {
 		g.serveWebSocket(w, r)
 		return
