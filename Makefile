@@ -5,9 +5,9 @@
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 
 # The slowest packages start first, so that none of them runs alone at the end.
-PACKAGES := ./test/trust ./test/lifecycle ./test/cluster ./raftstore ./cmd/conclave ./...
+PACKAGES := ./test/cluster ./cmd/conclave ./test/lifecycle ./test/autopilot ./member ./raftstore ./...
 RACE ?= $(PACKAGES)
-# Cluster tests mostly wait: it takes three packages to keep two CPUs busy.
+# Tests in real time mostly wait: it takes three packages to keep two CPUs busy.
 PACKAGES_AT_ONCE ?= 3
 
 # test/kubernetes takes minutes to compile, so only the suite lint-kubernetes lints it.

@@ -184,7 +184,8 @@ func TestFirstState_laterStarts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		file := writeFirstState(t, "")
 		log := new(testkit.Buffer)
-		c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
+		c := testcluster.New(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
+		launchAll(c.Members...)
 		m := c.Members[0]
 		checkFirstState(t, m)
 		if _, err := userClient(t, "root", m.ClientURL).UserDelete(within(t), "alice"); err != nil {

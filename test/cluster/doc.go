@@ -14,7 +14,7 @@
 //	deploy        packages, systemd units and the commands in the docs
 //	disk          disks that fail, hang, fill up or lose unsynced writes
 //	doctor        conclave doctor
-//	faults        killed members, and network partitions
+//	faults        killed members, network partitions, and slow links and syncs
 //	gateway       the JSON gateway and WebSockets
 //	kube          the contract with kube-apiserver
 //	kv            ranges, transactions and hashes
@@ -41,9 +41,10 @@
 // # Harnesses
 //
 // The harness files have the shared helpers. Tests without a build tag run members in the test
-// process, with internal/testkit/testcluster, and need only Go. Tests with the tag interop run processes
-// of conclave and of other projects, with test/testproc; `make interop` runs them. A test written for a
-// `system` runs on either, and on etcd, which shows that it expects the right behavior.
+// process, with internal/testkit/testcluster, and need only Go. Most of them run in fake time.
+// Tests with the tag interop run processes of conclave and of other projects, with test/testproc;
+// `make interop` runs them. A test written for a `system` runs on either, and on etcd, which shows
+// that it expects the right behavior.
 //
 // Without the tag, data directories are in /dev/shm if it has room and TMPDIR is not set.
 //

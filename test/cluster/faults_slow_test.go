@@ -10,13 +10,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// startIdle returns a cluster of three that has finished the writes of its first start.
-func startIdle(t *testing.T) *testcluster.Cluster {
-	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	time.Sleep(5 * time.Second)
-	return c
-}
-
 // wantPutTime writes a value at the leader, and fails unless that takes between want and 10 % more.
 func wantPutTime(t *testing.T, c *testcluster.Cluster, value string, want time.Duration) {
 	t.Helper()
@@ -31,7 +24,7 @@ func wantPutTime(t *testing.T, c *testcluster.Cluster, value string, want time.D
 
 func TestSlowLinks_putTakesOneRoundTripToTheNearestFollower(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c := startIdle(t)
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		leader := c.AwaitLeader()
 		c.SetLinks(memnet.Link{Latency: 75 * time.Millisecond})
 		c.SetLink(c.Members[leader], c.Members[(leader+1)%3], memnet.Link{Latency: 20 * time.Millisecond})
@@ -42,7 +35,7 @@ func TestSlowLinks_putTakesOneRoundTripToTheNearestFollower(t *testing.T) {
 
 func TestSlowLinks_largePutIsSentOnce(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c := startIdle(t)
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		c.SetLinks(memnet.Link{BytesPerSecond: 10_000_000})
 
 		wantPutTime(t, c, strings.Repeat("x", 1_000_000), 100*time.Millisecond)
@@ -72,7 +65,7 @@ func TestSlowLinks_clusterFormsAndFailsOver(t *testing.T) {
 // The leader and the followers sync an entry at the same time.
 func TestSlowSyncs_putTakesOneSync(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c := startIdle(t)
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		for _, m := range c.Members {
 			m.SlowSyncs(100 * time.Millisecond)
 		}
@@ -83,7 +76,7 @@ func TestSlowSyncs_putTakesOneSync(t *testing.T) {
 
 func TestSlowSyncs_oneFollowerDelaysNoPut(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		c := startIdle(t)
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		follower := c.Members[(c.AwaitLeader()+1)%3]
 		follower.SlowSyncs(400 * time.Millisecond)
 

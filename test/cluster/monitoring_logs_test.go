@@ -56,7 +56,10 @@ func TestLogs_peerOff(t *testing.T) {
 		if _, err := client.Compact(within(t), 2); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Until(t, "50 failed attempts to reach the peer", func() bool { return failures() >= failed+50 })
+		testkit.Until(t, "50 failed attempts to reach the peer", func() bool {
+			time.Sleep(time.Second) // reading the metrics is expensive
+			return failures() >= failed+50
+		})
 		text, named := log.String()[began:], false
 		type message struct {
 			Level, Message string

@@ -201,7 +201,6 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 		if status, err := knock(t, one.PeerURL, member(peerCA, two)); status != http.StatusOK {
 			t.Fatalf("a member's certificate: %d, %v", status, err)
 		}
-		time.Sleep(time.Second) // until the first member has applied the second one's certificate
 		admission := admissionForger(t, c.SecretFile)
 		grpc := member(peerCA, two)
 		grpc.NextProtos = []string{"h2"}

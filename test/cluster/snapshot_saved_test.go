@@ -26,7 +26,6 @@ func TestSnapshot_lastOneIsKnown(t *testing.T) {
 			age := time.Duration(r.UnsavedSeconds * float64(time.Second))
 			return asked.Add(-age), time.Now().Add(-age)
 		}
-		time.Sleep(time.Second) // without a snapshot, the age counts from the start
 		before := time.Now()
 		if earliest, _ := saved(); !earliest.Before(before) {
 			t.Errorf("nobody has saved a snapshot, and it was saved at %v", earliest)

@@ -219,7 +219,7 @@
 - name: recoveries
   group: soak
   about: Recovery after two of three disks are destroyed under load
-  run: go test ./test/cluster -timeout 0 -parallel 2 -run '^TestRecover_twoOfThreeDisks$' -recoveries $RECOVERIES
+  run: go test ./test/cluster -timeout 0 -run '^TestRecover_twoOfThreeDisks$' -recoveries $RECOVERIES
   sizes: {RECOVERIES: 50}
   check: {lane: main, limit: 10m, sizes: {RECOVERIES: 15}}
 
@@ -270,10 +270,10 @@
 
 - name: trust
   group: soak
-  about: Certificates, CAs, the secret and a host are replaced under load (an hour)
+  about: Certificates, CAs, the secret and a host are replaced under load (an hour of fake time)
   run: go test ./test/trust -timeout 0 -trusttime $TRUST_TIME -trustpause 10ms
   sizes: {TRUST_TIME: 1h}
-  check: {lane: waits, limit: 10m, sizes: {TRUST_TIME: 2m}}
+  check: {lane: main, limit: 10m, sizes: {TRUST_TIME: 2m}}
 
 - name: adoption
   group: soak

@@ -21,6 +21,10 @@ import (
 // startTimeout bounds how long a member may take to serve.
 const startTimeout = 2 * time.Minute
 
+// settleTime is enough for a new cluster to raise its feature level, and to record its incarnation ID
+// and host keys. It does that while it already serves.
+const settleTime = 2 * time.Second
+
 // realElectionTimeout is the default in real time. A leader steps down after a stall of half its election
 // timeout, so a shorter one causes elections on a busy machine.
 const realElectionTimeout = 4 * time.Second
@@ -155,7 +159,8 @@ func (c *Cluster) Drop(m *Member) {
 	m.Stop()
 }
 
-// Start makes a cluster of n members and waits until all of them serve.
+// Start makes a cluster of n members and waits until all of them serve. In fake time, it also lets the
+// cluster settle. To test its first moments, use New, Launch and AwaitReady.
 func Start(t testing.TB, n int, opts Options) *Cluster {
 	t.Helper()
 	c := New(t, n, opts)
@@ -164,6 +169,10 @@ func Start(t testing.TB, n int, opts Options) *Cluster {
 	}
 	for _, m := range c.Members {
 		m.AwaitReady()
+	}
+
+	if c.network != nil {
+		time.Sleep(settleTime)
 	}
 	return c
 }
