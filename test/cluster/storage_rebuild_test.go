@@ -129,29 +129,29 @@ func TestRebuild_waitsForAPeer(t *testing.T) {
 
 // A single member replays its log while that is complete. It keeps ports that the system assigned.
 func TestRebuild_fromTheLog(t *testing.T) {
-	testcluster.Run(t, func(t *testing.T) {
-		log, repair := new(testkit.Buffer), true
-		c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
-			cfg.AutoRepair = repair
-			cfg.ListenClientURLs = append(daemon.MustParseURLs("http://127.0.0.1:0"), cfg.ListenClientURLs...)
-		}})
-		m := c.Members[0]
-		putThrough(t, client(t, m.ClientURL), "k", "v")
-		m.Stop()
-		if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
-			t.Fatal(err)
-		}
-		repair = false
-		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false. Restart it without that flag. Keep this data directory") {
-			t.Fatalf("without repairs: %v", err)
-		}
-		repair = true
-		launchAll(m)
-		if got, err := client(t, m.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || log.Count("repaired damaged data", "the log of this member") != 1 {
-			t.Fatalf("got %v, %v", got, err)
-		}
-	})
+	testcluster.RealTime(t, "checks that the member keeps a port that the kernel has assigned")
+	t.Parallel()
+	log, repair := new(testkit.Buffer), true
+	c := testcluster.Start(t, 1, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
+		cfg.AutoRepair = repair
+		cfg.ListenClientURLs = append(daemon.MustParseURLs("http://127.0.0.1:0"), cfg.ListenClientURLs...)
+	}})
+	m := c.Members[0]
+	putThrough(t, client(t, m.ClientURL), "k", "v")
+	m.Stop()
+	if err := os.Truncate(databaseOf(m), 2*4096); err != nil {
+		t.Fatal(err)
+	}
+	repair = false
+	m.Launch()
+	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false. Restart it without that flag. Keep this data directory") {
+		t.Fatalf("without repairs: %v", err)
+	}
+	repair = true
+	launchAll(m)
+	if got, err := client(t, m.ClientURL).Get(within(t), "k"); err != nil || len(got.Kvs) != 1 || log.Count("repaired damaged data", "the log of this member") != 1 {
+		t.Fatalf("got %v, %v", got, err)
+	}
 }
 
 // A single member whose log cannot rebuild its database exits, and changes nothing.

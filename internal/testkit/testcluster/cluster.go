@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -282,16 +283,29 @@ func (m *Member) Config() daemon.Config {
 // Launch starts the member without waiting for it.
 func (m *Member) Launch() {
 	m.cluster.t.Helper()
-	d, err := daemon.New(m.Config(), m.logger())
+	cfg := m.Config()
+	if m.host != nil && opensRealSocket(cfg) {
+		m.cluster.t.Fatalf("member %s: port 0 and --listen-dns need testcluster.RealTime", m.Name)
+	}
+
+	d, err := daemon.New(cfg, m.logger())
 	if err != nil {
 		m.cluster.t.Fatalf("member %s: %v", m.Name, err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	m.Daemon, m.cancel, m.exited = d, cancel, make(chan struct{})
 	go func() {
 		defer close(m.exited)
 		m.err = d.Run(ctx)
 	}()
+}
+
+// opensRealSocket reports whether a member would bypass Config.Listen, which would stop the fake clock.
+func opensRealSocket(cfg daemon.Config) bool {
+	urls := slices.Concat(cfg.ListenPeerURLs, cfg.ListenClientURLs)
+	portZero := slices.ContainsFunc(urls, func(u url.URL) bool { return u.Port() == "0" })
+	return portZero || cfg.ListenDNS != ""
 }
 
 // AwaitReady waits until the member serves clients.
