@@ -12,7 +12,7 @@ PACKAGES_AT_ONCE ?= 3
 
 # test/kubernetes takes minutes to compile, so only the suite lint-kubernetes lints it.
 MODULES ?= . deploy/release test/external
-LINT ?= ./...
+LINT_PACKAGES ?= ./...
 
 .DEFAULT_GOAL := build
 .PHONY: build help check test grpc-go grpc-go-all race race-all race-interop race-build interop-build dev-smoke clean \
@@ -67,9 +67,9 @@ help: runner ## Show this list
 
 # The linter's cache holds absolute paths, so it must not be shared between checkouts.
 lint: export GOLANGCI_LINT_CACHE ?= $(CURDIR)/bin/lint-cache
-lint: ## Run golangci-lint, which includes go vet, in each of MODULES; LINT=./kv selects packages
+lint: ## Run golangci-lint, which includes go vet, in each of MODULES; LINT_PACKAGES=./kv selects packages
 	linter=$$(.ci/tool golangci-lint)/golangci-lint && \
-	for module in $(MODULES); do (cd $$module && GOMEMLIMIT=8GiB "$$linter" run --allow-parallel-runners $(LINT)) || exit; done
+	for module in $(MODULES); do (cd $$module && GOMEMLIMIT=8GiB "$$linter" run --allow-parallel-runners $(LINT_PACKAGES)) || exit; done
 
 vet: ## Run only go vet in each of MODULES
 	for module in $(MODULES); do go vet -C $$module -tags interop ./... || exit; done
