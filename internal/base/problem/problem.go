@@ -17,8 +17,11 @@ type Problem struct {
 	Code Code
 	// Message says what has failed, and why. It contains no command.
 	Message string
-	// Remedies are in order of preference, the safest first.
+	// Remedies are in order of preference, the safest first. One whose text begins with "then" is
+	// the next step of the one before it.
 	Remedies []Remedy
+	// Err is the cause, for errors.Is and errors.As. It may be nil, and is not printed.
+	Err error
 }
 
 // A Remedy is something that the user can do about a Problem.
@@ -49,6 +52,30 @@ func (p Problem) Error() string {
 		parts = append(parts, r.String())
 	}
 	return strings.Join(parts, "; ")
+}
+
+// Wrap returns the problem with a cause.
+func (p Problem) Wrap(err error) Problem {
+	p.Err = err
+	return p
+}
+
+// Unwrap returns the cause.
+func (p Problem) Unwrap() error { return p.Err }
+
+// From returns the Problem that err wraps. Its message includes the text that the wrappers have added.
+func From(err error) (Problem, bool) {
+	p, ok := errors.AsType[Problem](err)
+	if !ok {
+		return Problem{}, false
+	}
+
+	before, after, quoted := strings.Cut(err.Error(), p.Error())
+	if !quoted { // a wrapper has replaced the explanation, so the remedies may not apply
+		return Problem{}, false
+	}
+	p.Message = before + p.Message + after
+	return p, true
 }
 
 // Is reports whether err wraps a Problem with a code.
@@ -87,6 +114,9 @@ func (r Remedy) CommandLine(connection []string) string {
 func (r Remedy) String() string {
 	if len(r.Command) == 0 {
 		return r.Text
+	}
+	if r.Text == "" {
+		return `run "` + r.CommandLine(nil) + `"`
 	}
 	return r.Text + `: run "` + r.CommandLine(nil) + `"`
 }

@@ -75,11 +75,11 @@ var (
 // Advice adds the connection flags of an application's last session to the commands that a message recommends,
 // so that they reach the same cluster when they are pasted into the same shell.
 func Advice(app *cli.App, message string) string {
-	s, ok := app.Metadata[sessionKey].(*Session)
-	if !ok {
+	connection := Connection(app)
+	if len(connection) == 0 {
 		return message
 	}
-	program := term.ShellJoin(append([]string{cmdline.Conclave}, s.ConnectionFlags(false)...))
+	program := term.ShellJoin(append([]string{cmdline.Conclave}, connection...))
 	return mention.ReplaceAllStringFunc(message, func(text string) string {
 		command := &cli.Command{Subcommands: app.Commands}
 		for _, word := range strings.Fields(strings.TrimSuffix(text, `"`))[1:] {
@@ -106,6 +106,10 @@ var pasted = regexp.MustCompile(`(?m)^\s+conclave .*|\bconclave .*?(?:[;,.:)"] |
 
 // PrintMessage prints an error, a hint or a warning. On a terminal it wraps the text, but never inside a command.
 func PrintMessage(w io.Writer, label, text string) {
+	fmt.Fprintln(w, fit(w, label, text))
+}
+
+func fit(w io.Writer, label, text string) string {
 	text = label + text
 	if term.IsScreen(w) {
 		const glue = "\x00" // takes the place of the spaces at which no line may end
@@ -114,5 +118,5 @@ func PrintMessage(w io.Writer, label, text string) {
 		})
 		text = strings.ReplaceAll(term.Fit(text, term.Columns(w), len(label)), glue, " ")
 	}
-	fmt.Fprintln(w, text)
+	return text
 }
