@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // Limit is how long all checks together may take.
@@ -62,6 +65,21 @@ type Finding struct {
 	Skipped string
 	// Unknown is the reason why the check, or a part of it, applies but could not run.
 	Unknown string
+	// Conditions has the problems, warnings and notes as data.
+	Conditions []health.Condition
+}
+
+// Add adds a condition, and its line to the field for its severity.
+func (f *Finding) Add(c health.Condition) {
+	f.Conditions = append(f.Conditions, c)
+	switch {
+	case c.Severity.FailsCheck():
+		f.Problems = append(f.Problems, c.Error())
+	case c.Severity == health.Unknown:
+		f.Unknown = strings.TrimPrefix(f.Unknown+"\n"+c.Error(), "\n")
+	default:
+		f.addNote(c.Error())
+	}
 }
 
 func (f *Finding) add(format string, args ...any) {

@@ -443,7 +443,9 @@ type Notice struct {
 	// The reason and the remedy.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// It degrades the cluster. Otherwise it is a note, which changes neither health nor exit codes.
-	Fault         bool `protobuf:"varint,3,opt,name=fault,proto3" json:"fault,omitempty"`
+	Fault bool `protobuf:"varint,3,opt,name=fault,proto3" json:"fault,omitempty"`
+	// The same as data. Versions up to 0.5.0 leave it out.
+	Condition     *Condition `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -499,6 +501,85 @@ func (x *Notice) GetFault() bool {
 	return false
 }
 
+func (x *Notice) GetCondition() *Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
+}
+
+// Condition is something that is wrong, with its remedies. docs/reference/conditions.md lists all of them.
+type Condition struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A stable name for programs.
+	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	// note, warning, failure, unknown, degraded or unavailable.
+	Severity string `protobuf:"bytes,2,opt,name=severity,proto3" json:"severity,omitempty"`
+	Message  string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// The safest first.
+	Remedies      []*Condition_Remedy `protobuf:"bytes,4,rep,name=remedies,proto3" json:"remedies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Condition) Reset() {
+	*x = Condition{}
+	mi := &file_debug_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Condition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Condition) ProtoMessage() {}
+
+func (x *Condition) ProtoReflect() protoreflect.Message {
+	mi := &file_debug_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Condition.ProtoReflect.Descriptor instead.
+func (*Condition) Descriptor() ([]byte, []int) {
+	return file_debug_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Condition) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Condition) GetSeverity() string {
+	if x != nil {
+		return x.Severity
+	}
+	return ""
+}
+
+func (x *Condition) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Condition) GetRemedies() []*Condition_Remedy {
+	if x != nil {
+		return x.Remedies
+	}
+	return nil
+}
+
 // Conflict is a fault in the choice of hosts, such as another cluster in discovery, beside which a member
 // keeps running.
 type Conflict struct {
@@ -506,14 +587,16 @@ type Conflict struct {
 	// Its kind, such as other-cluster, unlisted-voter, superseded or copy.
 	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The reason and the remedy.
-	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// The same as data. Versions up to 0.5.0 leave it out.
+	Condition     *Condition `protobuf:"bytes,3,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Conflict) Reset() {
 	*x = Conflict{}
-	mi := &file_debug_proto_msgTypes[3]
+	mi := &file_debug_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -525,7 +608,7 @@ func (x *Conflict) String() string {
 func (*Conflict) ProtoMessage() {}
 
 func (x *Conflict) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[3]
+	mi := &file_debug_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -538,7 +621,7 @@ func (x *Conflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
 func (*Conflict) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{3}
+	return file_debug_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Conflict) GetCause() string {
@@ -553,6 +636,13 @@ func (x *Conflict) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *Conflict) GetCondition() *Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
 }
 
 // AutopilotReport describes a member's autopilot. Only the leader's acts.
@@ -575,7 +665,7 @@ type AutopilotReport struct {
 
 func (x *AutopilotReport) Reset() {
 	*x = AutopilotReport{}
-	mi := &file_debug_proto_msgTypes[4]
+	mi := &file_debug_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +677,7 @@ func (x *AutopilotReport) String() string {
 func (*AutopilotReport) ProtoMessage() {}
 
 func (x *AutopilotReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[4]
+	mi := &file_debug_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +690,7 @@ func (x *AutopilotReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutopilotReport.ProtoReflect.Descriptor instead.
 func (*AutopilotReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{4}
+	return file_debug_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AutopilotReport) GetSize() uint32 {
@@ -682,7 +772,7 @@ type IntegrityReport struct {
 
 func (x *IntegrityReport) Reset() {
 	*x = IntegrityReport{}
-	mi := &file_debug_proto_msgTypes[5]
+	mi := &file_debug_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +784,7 @@ func (x *IntegrityReport) String() string {
 func (*IntegrityReport) ProtoMessage() {}
 
 func (x *IntegrityReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[5]
+	mi := &file_debug_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +797,7 @@ func (x *IntegrityReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntegrityReport.ProtoReflect.Descriptor instead.
 func (*IntegrityReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{5}
+	return file_debug_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *IntegrityReport) GetChecksums() bool {
@@ -821,7 +911,7 @@ type CAReport struct {
 
 func (x *CAReport) Reset() {
 	*x = CAReport{}
-	mi := &file_debug_proto_msgTypes[6]
+	mi := &file_debug_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +923,7 @@ func (x *CAReport) String() string {
 func (*CAReport) ProtoMessage() {}
 
 func (x *CAReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[6]
+	mi := &file_debug_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +936,7 @@ func (x *CAReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAReport.ProtoReflect.Descriptor instead.
 func (*CAReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{6}
+	return file_debug_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CAReport) GetEvictedGeneration() uint64 {
@@ -877,7 +967,7 @@ type RaftMemory struct {
 
 func (x *RaftMemory) Reset() {
 	*x = RaftMemory{}
-	mi := &file_debug_proto_msgTypes[7]
+	mi := &file_debug_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +979,7 @@ func (x *RaftMemory) String() string {
 func (*RaftMemory) ProtoMessage() {}
 
 func (x *RaftMemory) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[7]
+	mi := &file_debug_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +992,7 @@ func (x *RaftMemory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMemory.ProtoReflect.Descriptor instead.
 func (*RaftMemory) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{7}
+	return file_debug_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RaftMemory) GetKeys() int64 {
@@ -965,7 +1055,7 @@ type BackupReport struct {
 
 func (x *BackupReport) Reset() {
 	*x = BackupReport{}
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1067,7 @@ func (x *BackupReport) String() string {
 func (*BackupReport) ProtoMessage() {}
 
 func (x *BackupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1080,7 @@ func (x *BackupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReport.ProtoReflect.Descriptor instead.
 func (*BackupReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{8}
+	return file_debug_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BackupReport) GetEverySeconds() float64 {
@@ -1110,7 +1200,7 @@ type StoredBackup struct {
 
 func (x *StoredBackup) Reset() {
 	*x = StoredBackup{}
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1122,7 +1212,7 @@ func (x *StoredBackup) String() string {
 func (*StoredBackup) ProtoMessage() {}
 
 func (x *StoredBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1135,7 +1225,7 @@ func (x *StoredBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredBackup.ProtoReflect.Descriptor instead.
 func (*StoredBackup) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{9}
+	return file_debug_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StoredBackup) GetName() string {
@@ -1207,7 +1297,7 @@ type ContinuousReport struct {
 
 func (x *ContinuousReport) Reset() {
 	*x = ContinuousReport{}
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1309,7 @@ func (x *ContinuousReport) String() string {
 func (*ContinuousReport) ProtoMessage() {}
 
 func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1322,7 @@ func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContinuousReport.ProtoReflect.Descriptor instead.
 func (*ContinuousReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{10}
+	return file_debug_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ContinuousReport) GetMaxLossSeconds() float64 {
@@ -1316,7 +1406,7 @@ type RaftLog struct {
 
 func (x *RaftLog) Reset() {
 	*x = RaftLog{}
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1418,7 @@ func (x *RaftLog) String() string {
 func (*RaftLog) ProtoMessage() {}
 
 func (x *RaftLog) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1431,7 @@ func (x *RaftLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftLog.ProtoReflect.Descriptor instead.
 func (*RaftLog) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{11}
+	return file_debug_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RaftLog) GetFirstIndex() uint64 {
@@ -1403,7 +1493,7 @@ type RaftMembership struct {
 
 func (x *RaftMembership) Reset() {
 	*x = RaftMembership{}
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1505,7 @@ func (x *RaftMembership) String() string {
 func (*RaftMembership) ProtoMessage() {}
 
 func (x *RaftMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1518,7 @@ func (x *RaftMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMembership.ProtoReflect.Descriptor instead.
 func (*RaftMembership) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{12}
+	return file_debug_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RaftMembership) GetIndex() uint64 {
@@ -1458,7 +1548,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1560,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1573,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{13}
+	return file_debug_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RaftServer) GetId() string {
@@ -1534,7 +1624,7 @@ type RaftPeer struct {
 
 func (x *RaftPeer) Reset() {
 	*x = RaftPeer{}
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1636,7 @@ func (x *RaftPeer) String() string {
 func (*RaftPeer) ProtoMessage() {}
 
 func (x *RaftPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1649,7 @@ func (x *RaftPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeer.ProtoReflect.Descriptor instead.
 func (*RaftPeer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{14}
+	return file_debug_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RaftPeer) GetId() string {
@@ -1628,7 +1718,7 @@ type WatchesReportRequest struct {
 
 func (x *WatchesReportRequest) Reset() {
 	*x = WatchesReportRequest{}
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1730,7 @@ func (x *WatchesReportRequest) String() string {
 func (*WatchesReportRequest) ProtoMessage() {}
 
 func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1743,7 @@ func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReportRequest.ProtoReflect.Descriptor instead.
 func (*WatchesReportRequest) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{15}
+	return file_debug_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchesReportRequest) GetAll() bool {
@@ -1679,7 +1769,7 @@ type WatchesReport struct {
 
 func (x *WatchesReport) Reset() {
 	*x = WatchesReport{}
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1781,7 @@ func (x *WatchesReport) String() string {
 func (*WatchesReport) ProtoMessage() {}
 
 func (x *WatchesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1794,7 @@ func (x *WatchesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReport.ProtoReflect.Descriptor instead.
 func (*WatchesReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{16}
+	return file_debug_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchesReport) GetMemberId() string {
@@ -1768,7 +1858,7 @@ type WatchReport struct {
 
 func (x *WatchReport) Reset() {
 	*x = WatchReport{}
-	mi := &file_debug_proto_msgTypes[17]
+	mi := &file_debug_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1870,7 @@ func (x *WatchReport) String() string {
 func (*WatchReport) ProtoMessage() {}
 
 func (x *WatchReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[17]
+	mi := &file_debug_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1883,7 @@ func (x *WatchReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReport.ProtoReflect.Descriptor instead.
 func (*WatchReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{17}
+	return file_debug_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchReport) GetId() string {
@@ -1888,7 +1978,7 @@ type RaftInstall struct {
 
 func (x *RaftInstall) Reset() {
 	*x = RaftInstall{}
-	mi := &file_debug_proto_msgTypes[18]
+	mi := &file_debug_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +1990,7 @@ func (x *RaftInstall) String() string {
 func (*RaftInstall) ProtoMessage() {}
 
 func (x *RaftInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[18]
+	mi := &file_debug_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2003,7 @@ func (x *RaftInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstall.ProtoReflect.Descriptor instead.
 func (*RaftInstall) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{18}
+	return file_debug_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RaftInstall) GetReceivingFrom() string {
@@ -1966,7 +2056,7 @@ type RaftDisk struct {
 
 func (x *RaftDisk) Reset() {
 	*x = RaftDisk{}
-	mi := &file_debug_proto_msgTypes[19]
+	mi := &file_debug_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2068,7 @@ func (x *RaftDisk) String() string {
 func (*RaftDisk) ProtoMessage() {}
 
 func (x *RaftDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[19]
+	mi := &file_debug_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2081,7 @@ func (x *RaftDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftDisk.ProtoReflect.Descriptor instead.
 func (*RaftDisk) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{19}
+	return file_debug_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RaftDisk) GetSyncP50Seconds() float64 {
@@ -2020,6 +2110,69 @@ func (x *RaftDisk) GetFreeBytes() int64 {
 		return x.FreeBytes
 	}
 	return 0
+}
+
+// Remedy is something that the user can do.
+type Condition_Remedy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Text  string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	// The program and its arguments, unquoted and without connection flags. It may be empty.
+	Command []string `protobuf:"bytes,2,rep,name=command,proto3" json:"command,omitempty"`
+	// The command works on a host's own files or settings, and takes no connection flags.
+	OnHost        bool `protobuf:"varint,3,opt,name=on_host,json=onHost,proto3" json:"on_host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Condition_Remedy) Reset() {
+	*x = Condition_Remedy{}
+	mi := &file_debug_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Condition_Remedy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Condition_Remedy) ProtoMessage() {}
+
+func (x *Condition_Remedy) ProtoReflect() protoreflect.Message {
+	mi := &file_debug_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Condition_Remedy.ProtoReflect.Descriptor instead.
+func (*Condition_Remedy) Descriptor() ([]byte, []int) {
+	return file_debug_proto_rawDescGZIP(), []int{3, 0}
+}
+
+func (x *Condition_Remedy) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Condition_Remedy) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *Condition_Remedy) GetOnHost() bool {
+	if x != nil {
+		return x.OnHost
+	}
+	return false
 }
 
 var File_debug_proto protoreflect.FileDescriptor
@@ -2077,14 +2230,25 @@ const file_debug_proto_rawDesc = "" +
 	"\vincarnation\x18h \x01(\tR\vincarnation\x127\n" +
 	"\x15ownerless_login_rules\x18i \x01(\rH\x00R\x13ownerlessLoginRules\x88\x01\x01\x123\n" +
 	"\anotices\x18j \x03(\v2\x19.conclave.debug.v1.NoticeR\anoticesB\x18\n" +
-	"\x16_ownerless_login_rules\"L\n" +
+	"\x16_ownerless_login_rules\"\x88\x01\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
-	"\x05fault\x18\x03 \x01(\bR\x05fault\":\n" +
+	"\x05fault\x18\x03 \x01(\bR\x05fault\x12:\n" +
+	"\tcondition\x18\x04 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"\xe7\x01\n" +
+	"\tCondition\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x1a\n" +
+	"\bseverity\x18\x02 \x01(\tR\bseverity\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12?\n" +
+	"\bremedies\x18\x04 \x03(\v2#.conclave.debug.v1.Condition.RemedyR\bremedies\x1aO\n" +
+	"\x06Remedy\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12\x18\n" +
+	"\acommand\x18\x02 \x03(\tR\acommand\x12\x17\n" +
+	"\aon_host\x18\x03 \x01(\bR\x06onHost\"v\n" +
 	"\bConflict\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xc9\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12:\n" +
+	"\tcondition\x18\x03 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"\xc9\x01\n" +
 	"\x0fAutopilotReport\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\tR\awaiting\x12\x1f\n" +
@@ -2245,56 +2409,61 @@ func file_debug_proto_rawDescGZIP() []byte {
 	return file_debug_proto_rawDescData
 }
 
-var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_debug_proto_goTypes = []any{
 	(*RaftReportRequest)(nil),    // 0: conclave.debug.v1.RaftReportRequest
 	(*RaftReport)(nil),           // 1: conclave.debug.v1.RaftReport
 	(*Notice)(nil),               // 2: conclave.debug.v1.Notice
-	(*Conflict)(nil),             // 3: conclave.debug.v1.Conflict
-	(*AutopilotReport)(nil),      // 4: conclave.debug.v1.AutopilotReport
-	(*IntegrityReport)(nil),      // 5: conclave.debug.v1.IntegrityReport
-	(*CAReport)(nil),             // 6: conclave.debug.v1.CAReport
-	(*RaftMemory)(nil),           // 7: conclave.debug.v1.RaftMemory
-	(*BackupReport)(nil),         // 8: conclave.debug.v1.BackupReport
-	(*StoredBackup)(nil),         // 9: conclave.debug.v1.StoredBackup
-	(*ContinuousReport)(nil),     // 10: conclave.debug.v1.ContinuousReport
-	(*RaftLog)(nil),              // 11: conclave.debug.v1.RaftLog
-	(*RaftMembership)(nil),       // 12: conclave.debug.v1.RaftMembership
-	(*RaftServer)(nil),           // 13: conclave.debug.v1.RaftServer
-	(*RaftPeer)(nil),             // 14: conclave.debug.v1.RaftPeer
-	(*WatchesReportRequest)(nil), // 15: conclave.debug.v1.WatchesReportRequest
-	(*WatchesReport)(nil),        // 16: conclave.debug.v1.WatchesReport
-	(*WatchReport)(nil),          // 17: conclave.debug.v1.WatchReport
-	(*RaftInstall)(nil),          // 18: conclave.debug.v1.RaftInstall
-	(*RaftDisk)(nil),             // 19: conclave.debug.v1.RaftDisk
+	(*Condition)(nil),            // 3: conclave.debug.v1.Condition
+	(*Conflict)(nil),             // 4: conclave.debug.v1.Conflict
+	(*AutopilotReport)(nil),      // 5: conclave.debug.v1.AutopilotReport
+	(*IntegrityReport)(nil),      // 6: conclave.debug.v1.IntegrityReport
+	(*CAReport)(nil),             // 7: conclave.debug.v1.CAReport
+	(*RaftMemory)(nil),           // 8: conclave.debug.v1.RaftMemory
+	(*BackupReport)(nil),         // 9: conclave.debug.v1.BackupReport
+	(*StoredBackup)(nil),         // 10: conclave.debug.v1.StoredBackup
+	(*ContinuousReport)(nil),     // 11: conclave.debug.v1.ContinuousReport
+	(*RaftLog)(nil),              // 12: conclave.debug.v1.RaftLog
+	(*RaftMembership)(nil),       // 13: conclave.debug.v1.RaftMembership
+	(*RaftServer)(nil),           // 14: conclave.debug.v1.RaftServer
+	(*RaftPeer)(nil),             // 15: conclave.debug.v1.RaftPeer
+	(*WatchesReportRequest)(nil), // 16: conclave.debug.v1.WatchesReportRequest
+	(*WatchesReport)(nil),        // 17: conclave.debug.v1.WatchesReport
+	(*WatchReport)(nil),          // 18: conclave.debug.v1.WatchReport
+	(*RaftInstall)(nil),          // 19: conclave.debug.v1.RaftInstall
+	(*RaftDisk)(nil),             // 20: conclave.debug.v1.RaftDisk
+	(*Condition_Remedy)(nil),     // 21: conclave.debug.v1.Condition.Remedy
 }
 var file_debug_proto_depIdxs = []int32{
-	11, // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
-	12, // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
-	12, // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
-	14, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
-	18, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
-	19, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
-	8,  // 6: conclave.debug.v1.RaftReport.backup:type_name -> conclave.debug.v1.BackupReport
-	7,  // 7: conclave.debug.v1.RaftReport.memory:type_name -> conclave.debug.v1.RaftMemory
-	6,  // 8: conclave.debug.v1.RaftReport.cas:type_name -> conclave.debug.v1.CAReport
-	5,  // 9: conclave.debug.v1.RaftReport.integrity:type_name -> conclave.debug.v1.IntegrityReport
-	4,  // 10: conclave.debug.v1.RaftReport.autopilot:type_name -> conclave.debug.v1.AutopilotReport
-	3,  // 11: conclave.debug.v1.RaftReport.conflicts:type_name -> conclave.debug.v1.Conflict
+	12, // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
+	13, // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
+	13, // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
+	15, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
+	19, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
+	20, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
+	9,  // 6: conclave.debug.v1.RaftReport.backup:type_name -> conclave.debug.v1.BackupReport
+	8,  // 7: conclave.debug.v1.RaftReport.memory:type_name -> conclave.debug.v1.RaftMemory
+	7,  // 8: conclave.debug.v1.RaftReport.cas:type_name -> conclave.debug.v1.CAReport
+	6,  // 9: conclave.debug.v1.RaftReport.integrity:type_name -> conclave.debug.v1.IntegrityReport
+	5,  // 10: conclave.debug.v1.RaftReport.autopilot:type_name -> conclave.debug.v1.AutopilotReport
+	4,  // 11: conclave.debug.v1.RaftReport.conflicts:type_name -> conclave.debug.v1.Conflict
 	2,  // 12: conclave.debug.v1.RaftReport.notices:type_name -> conclave.debug.v1.Notice
-	10, // 13: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
-	9,  // 14: conclave.debug.v1.BackupReport.stored:type_name -> conclave.debug.v1.StoredBackup
-	13, // 15: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
-	17, // 16: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
-	0,  // 17: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
-	15, // 18: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
-	1,  // 19: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
-	16, // 20: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	3,  // 13: conclave.debug.v1.Notice.condition:type_name -> conclave.debug.v1.Condition
+	21, // 14: conclave.debug.v1.Condition.remedies:type_name -> conclave.debug.v1.Condition.Remedy
+	3,  // 15: conclave.debug.v1.Conflict.condition:type_name -> conclave.debug.v1.Condition
+	11, // 16: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
+	10, // 17: conclave.debug.v1.BackupReport.stored:type_name -> conclave.debug.v1.StoredBackup
+	14, // 18: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
+	18, // 19: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
+	0,  // 20: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
+	16, // 21: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
+	1,  // 22: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
+	17, // 23: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
+	22, // [22:24] is the sub-list for method output_type
+	20, // [20:22] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_debug_proto_init() }
@@ -2303,15 +2472,15 @@ func file_debug_proto_init() {
 		return
 	}
 	file_debug_proto_msgTypes[1].OneofWrappers = []any{}
-	file_debug_proto_msgTypes[5].OneofWrappers = []any{}
-	file_debug_proto_msgTypes[9].OneofWrappers = []any{}
+	file_debug_proto_msgTypes[6].OneofWrappers = []any{}
+	file_debug_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debug_proto_rawDesc), len(file_debug_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

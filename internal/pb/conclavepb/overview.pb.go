@@ -316,7 +316,9 @@ type StatusReason struct {
 	// The health that follows from it: degraded, unavailable or unknown.
 	Health string `protobuf:"bytes,2,opt,name=health,proto3" json:"health,omitempty"`
 	// What is wrong, and what to do.
-	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	// The same as data. Versions up to 0.5.0 leave it out.
+	Condition     *Condition `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -370,6 +372,13 @@ func (x *StatusReason) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *StatusReason) GetCondition() *Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
 }
 
 // MemberStatus summarizes one member.
@@ -547,7 +556,9 @@ type StatusDetail struct {
 	// ok, warning, none (not set up) or unknown.
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// The time that text refers to, if any.
-	Time          string `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	Time string `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	// The condition that text describes, if any. Versions up to 0.5.0 leave it out.
+	Condition     *Condition `protobuf:"bytes,6,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -615,6 +626,13 @@ func (x *StatusDetail) GetTime() string {
 		return x.Time
 	}
 	return ""
+}
+
+func (x *StatusDetail) GetCondition() *Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
 }
 
 // History is the load of the last 15 minutes. Each member keeps its own in memory, so it lacks the
@@ -985,8 +1003,10 @@ type OverviewFinding struct {
 	// ok, failed or skipped.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// A line each that ends with what to do.
-	Problems      []string `protobuf:"bytes,4,rep,name=problems,proto3" json:"problems,omitempty"`
-	Note          string   `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	Problems []string `protobuf:"bytes,4,rep,name=problems,proto3" json:"problems,omitempty"`
+	Note     string   `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
+	// The problems, warnings and notes as data. Versions up to 0.5.0 leave them out.
+	Conditions    []*Condition `protobuf:"bytes,6,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1056,6 +1076,13 @@ func (x *OverviewFinding) GetNote() string {
 	return ""
 }
 
+func (x *OverviewFinding) GetConditions() []*Condition {
+	if x != nil {
+		return x.Conditions
+	}
+	return nil
+}
+
 var File_overview_proto protoreflect.FileDescriptor
 
 const file_overview_proto_rawDesc = "" +
@@ -1088,11 +1115,12 @@ const file_overview_proto_rawDesc = "" +
 	"\vincarnation\x18\r \x01(\tR\vincarnationB\x15\n" +
 	"\x13_failures_toleratedB\a\n" +
 	"\x05_keysB\v\n" +
-	"\t_revision\"T\n" +
+	"\t_revision\"\x90\x01\n" +
 	"\fStatusReason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06health\x18\x02 \x01(\tR\x06health\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"\x84\x04\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12:\n" +
+	"\tcondition\x18\x04 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"\x84\x04\n" +
 	"\fMemberStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1116,13 +1144,14 @@ const file_overview_proto_rawDesc = "" +
 	"\b_db_sizeB\x11\n" +
 	"\x0f_db_size_in_useB\v\n" +
 	"\t_db_quotaB\x12\n" +
-	"\x10_leader_priority\"v\n" +
+	"\x10_leader_priority\"\xb2\x01\n" +
 	"\fStatusDetail\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x12\n" +
-	"\x04time\x18\x05 \x01(\tR\x04time\"h\n" +
+	"\x04time\x18\x05 \x01(\tR\x04time\x12:\n" +
+	"\tcondition\x18\x06 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"h\n" +
 	"\aHistory\x12!\n" +
 	"\fstep_seconds\x18\x01 \x01(\x05R\vstepSeconds\x12:\n" +
 	"\x06points\x18\x02 \x03(\v2\".conclave.overview.v1.HistoryPointR\x06points\"\xab\x02\n" +
@@ -1154,13 +1183,16 @@ const file_overview_proto_rawDesc = "" +
 	"\x10certificate_ends\x18\x06 \x01(\x03R\x0fcertificateEnds\x12\x16\n" +
 	"\x06writes\x18\a \x01(\x04R\x06writes\x12#\n" +
 	"\rwrite_seconds\x18\b \x01(\x01R\fwriteSeconds\x12!\n" +
-	"\fconsole_urls\x18\t \x03(\tR\vconsoleUrls\"\x83\x01\n" +
+	"\fconsole_urls\x18\t \x03(\tR\vconsoleUrls\"\xc1\x01\n" +
 	"\x0fOverviewFinding\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x1a\n" +
 	"\bproblems\x18\x04 \x03(\tR\bproblems\x12\x12\n" +
-	"\x04note\x18\x05 \x01(\tR\x04note2\x88\x01\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\x12<\n" +
+	"\n" +
+	"conditions\x18\x06 \x03(\v2\x1c.conclave.debug.v1.ConditionR\n" +
+	"conditions2\x88\x01\n" +
 	"\bOverview\x12|\n" +
 	"\x04Show\x12%.conclave.overview.v1.OverviewRequest\x1a&.conclave.overview.v1.OverviewResponse\"%\x82\xd3\xe4\x93\x02\x1f:\x01*\"\x1a/v3/conclave/overview/showB8Z6github.com/conclave-kv/conclave/internal/pb/conclavepbb\x06proto3"
 
@@ -1189,7 +1221,8 @@ var file_overview_proto_goTypes = []any{
 	(*OverviewMember)(nil),   // 8: conclave.overview.v1.OverviewMember
 	(*MemberFigures)(nil),    // 9: conclave.overview.v1.MemberFigures
 	(*OverviewFinding)(nil),  // 10: conclave.overview.v1.OverviewFinding
-	(*RaftReport)(nil),       // 11: conclave.debug.v1.RaftReport
+	(*Condition)(nil),        // 11: conclave.debug.v1.Condition
+	(*RaftReport)(nil),       // 12: conclave.debug.v1.RaftReport
 }
 var file_overview_proto_depIdxs = []int32{
 	8,  // 0: conclave.overview.v1.OverviewResponse.members:type_name -> conclave.overview.v1.OverviewMember
@@ -1199,16 +1232,19 @@ var file_overview_proto_depIdxs = []int32{
 	3,  // 4: conclave.overview.v1.ClusterStatus.reasons:type_name -> conclave.overview.v1.StatusReason
 	4,  // 5: conclave.overview.v1.ClusterStatus.members:type_name -> conclave.overview.v1.MemberStatus
 	5,  // 6: conclave.overview.v1.ClusterStatus.details:type_name -> conclave.overview.v1.StatusDetail
-	7,  // 7: conclave.overview.v1.History.points:type_name -> conclave.overview.v1.HistoryPoint
-	11, // 8: conclave.overview.v1.OverviewMember.raft:type_name -> conclave.debug.v1.RaftReport
-	9,  // 9: conclave.overview.v1.OverviewMember.figures:type_name -> conclave.overview.v1.MemberFigures
-	0,  // 10: conclave.overview.v1.Overview.Show:input_type -> conclave.overview.v1.OverviewRequest
-	1,  // 11: conclave.overview.v1.Overview.Show:output_type -> conclave.overview.v1.OverviewResponse
-	11, // [11:12] is the sub-list for method output_type
-	10, // [10:11] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	11, // 7: conclave.overview.v1.StatusReason.condition:type_name -> conclave.debug.v1.Condition
+	11, // 8: conclave.overview.v1.StatusDetail.condition:type_name -> conclave.debug.v1.Condition
+	7,  // 9: conclave.overview.v1.History.points:type_name -> conclave.overview.v1.HistoryPoint
+	12, // 10: conclave.overview.v1.OverviewMember.raft:type_name -> conclave.debug.v1.RaftReport
+	9,  // 11: conclave.overview.v1.OverviewMember.figures:type_name -> conclave.overview.v1.MemberFigures
+	11, // 12: conclave.overview.v1.OverviewFinding.conditions:type_name -> conclave.debug.v1.Condition
+	0,  // 13: conclave.overview.v1.Overview.Show:input_type -> conclave.overview.v1.OverviewRequest
+	1,  // 14: conclave.overview.v1.Overview.Show:output_type -> conclave.overview.v1.OverviewResponse
+	14, // [14:15] is the sub-list for method output_type
+	13, // [13:14] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_overview_proto_init() }
