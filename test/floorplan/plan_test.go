@@ -49,7 +49,7 @@ var doors = []door{
 	{"github.com/cloudflare/cfssl", []string{"pki/certificate"}, "certificates are signed in one place, where the names are decided"},
 	{"github.com/youmark/pkcs8", []string{"pki/certificate"}, "encrypted keys are decrypted where keys are read"},
 	{"github.com/urfave/cli/v2", []string{"cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/globals", "cmd/conclave/internal/..."}, "only cmd parses the command line"},
-	{"google.golang.org/grpc", []string{"api", "internal/server/admission", "internal/server/jsongateway", "internal/server/listener", "internal/server/locks", "internal/server/outbox", "internal/server/relay", "embed", "internal/server/grpcserver", "cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "internal/pb/conclavepb", "internal/pb/lockpb", "bootstrap/discovery", "bench/...", "internal/client", "cmd/conclave/internal/...", "internal/client/follow", "internal/client/proxy", "internal/client/source", "internal/client/revert", "test/testproc", "test/overload"},
+	{"google.golang.org/grpc", []string{"api", "internal/server/admission", "internal/server/jsongateway", "internal/server/listener", "internal/server/locks", "internal/server/outbox", "internal/server/relay", "embed", "internal/server/grpcserver", "cmd/conclave", "cmd/conclave/cmdline", "cmd/conclave/commands", "internal/pb/conclavepb", "internal/pb/lockpb", "bootstrap/discovery", "bench/...", "internal/client", "cmd/conclave/internal/...", "internal/client/follow", "internal/client/proxy", "internal/client/source", "internal/client/revert", "internal/testkit/testcluster", "test/testproc", "test/overload"},
 		"clients come in through api; members call each other over raftstore's sessions only; discovery asks a registry through etcd's client"},
 	{"google.golang.org/genproto", []string{"internal/pb/conclavepb", "internal/pb/lockpb"}, "messages that generated code imports"},
 	{"github.com/grpc-ecosystem/grpc-gateway", []string{"internal/server/jsongateway", "internal/pb/conclavepb", "internal/pb/lockpb"}, "the JSON gateway carries the verified identity, so it lives beside it"},
@@ -59,7 +59,7 @@ var doors = []door{
 	{"github.com/rs/zerolog", []string{anyone}, "the logger is passed in"},
 	{"github.com/rs/zerolog/log", nil, "a global logger has no owner; take a zerolog.Logger as an argument"},
 	{"go.etcd.io/etcd/api/v3", []string{anyone}, "etcd's messages are the shared vocabulary"},
-	{"go.etcd.io/etcd/client/v3", []string{"embed", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/printing", "bootstrap/discovery", "bench/...", "cmd/conclave/internal/...", "internal/client/...", "test/testproc", "test/overload"},
+	{"go.etcd.io/etcd/client/v3", []string{"embed", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/printing", "bootstrap/discovery", "bench/...", "cmd/conclave/internal/...", "internal/client/...", "internal/testkit/testcluster", "test/testproc", "test/overload"},
 		"the server never calls itself through a client"},
 	{"go.etcd.io/etcd/client/pkg/v3", []string{"bootstrap/discovery", "bench/..."},
 		"the server never calls itself through a client"},
@@ -82,7 +82,7 @@ var doors = []door{
 	{"golang.org/x/net/http/httpproxy", []string{"backup"}, "advice about proxy variables follows the rules of net/http"},
 	{"golang.org/x/text/unicode/norm", []string{"cmd/conclave/internal/keys"}, "a diff quotes lines that differ only in their Unicode normalization"},
 	{"golang.org/x/text/unicode/rangetable", []string{"pki"}, "the checksum of a join token must not depend on Go's version of Unicode"},
-	{"go.uber.org/zap", []string{"embed", "cmd/conclave/dev", "bootstrap/discovery", "bench/...", "internal/client", "test/testproc", "test/overload"}, "only etcd's client wants zap"},
+	{"go.uber.org/zap", []string{"embed", "cmd/conclave/dev", "bootstrap/discovery", "bench/...", "internal/client", "internal/testkit/testcluster", "test/testproc", "test/overload"}, "only etcd's client wants zap"},
 }
 
 // fenced packages apply committed entries. Every member must get the same result, so they use no
