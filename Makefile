@@ -105,7 +105,7 @@ generate: ## Generate *.pb.go from the .proto files
 	.ci/generate
 
 reference: ## Generate docs/reference/ and the architecture diagram
-	go test ./cmd/conclave ./daemon ./test/floorplan -count=1 -run '^TestReference_' -reference
+	go test ./cmd/conclave ./daemon ./internal/health ./test/floorplan -count=1 -run '^TestReference_' -reference
 
 manifests: ## Generate deploy/kubernetes/manifests from the Helm chart
 	helm=$$(.ci/tool helm) && KUBERNETES=$$helm go test -C test/external/deploy -count=1 -run '^TestManifests_current$$' . -write

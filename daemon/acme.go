@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/notice"
 	"github.com/conclave-kv/conclave/pki/acme"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -51,7 +51,6 @@ func (sec *security) orderCertificate() error {
 
 // checkChallengePort only stops a founding member, because another may have a certificate already.
 func (sec *security) checkChallengePort(address string) error {
-	const warning = "cannot listen for ACME challenges, so orders and renewals that need one will fail; set --listen-acme"
 	err := tryListen(sec.ctx, address)
 	if err == nil {
 		return nil
@@ -61,8 +60,9 @@ func (sec *security) checkChallengePort(address string) error {
 		return fmt.Errorf("--listen-acme %s: %w; specify an address and port that this process can listen on", address, err)
 	}
 	// It is only a note, because an ACME server that has authorized the names in advance needs no port.
-	sec.board.Post(notice.Note(notice.CodeACME, "%s (%v)", warning, err))
-	sec.log.Warn().Err(err).Msg(warning)
+	n := health.ACMEPortClosed.New(health.Args{"error": err}).Notice()
+	sec.board.Post(n)
+	sec.log.Warn().Err(err).Msg(n.Message)
 	return nil
 }
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"github.com/conclave-kv/conclave/api"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/notice"
 )
 
 // bind opens all ports. It precedes the first write of a new member, so a port in use leaves no files behind.
@@ -74,7 +74,7 @@ func (a *attempt) doWithoutPort(err error) error {
 	if a.host.Founds() {
 		return err
 	}
-	a.post(notice.Fault(notice.CodePort, "%v. The member serves without this port until it is restarted", err))
+	a.post(health.PortClosed.New(health.Args{"error": err}).Notice())
 	return nil
 }
 

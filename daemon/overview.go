@@ -86,7 +86,7 @@ func (rep *reporter) overview(ctx context.Context) *conclavepb.OverviewResponse 
 			Error: reports[i].Err, Raft: reports[i].Raft, Figures: reports[i].Figures,
 		})
 		if reports[i].Err != "" {
-			reports[i].Err, reports[i].Advised = reports[i].Err+"; check its host and its log, and restart it", true
+			reports[i].Err, reports[i].Advised = reports[i].Err+"; check this host's network, and start that member if it is stopped", true
 		}
 	}
 	resp.Findings = doctor.Findings(ctx, reports)

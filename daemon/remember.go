@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
@@ -87,15 +88,17 @@ func (a *attempt) rememberName(members *fsm.Members) {
 // reportRecord reports the result of writing the host record.
 func (a *attempt) reportRecord(path string, err error) {
 	if err == nil {
-		a.board.Withdraw(notice.CodeHostRecord)
+		a.board.Withdraw(health.HostRecordUnwritable)
 		return
 	}
-	n := notice.NoRecord(path, err)
-	if c := a.host.Config; c.InitialClusterState != ClusterStateNew || config.UsesConsent(c) {
+
+	c := a.host.Config
+	mayFormAgain := c.InitialClusterState == ClusterStateNew && !config.UsesConsent(c)
+	n := notice.NoRecord(path, err, mayFormAgain)
+	if !mayFormAgain {
 		a.post(n)
 		return
 	}
-	n.Message += ". Until then, set --initial-cluster-state auto, so that hosts that lose their data cannot form a second cluster"
 	if a.board.Post(n) {
 		a.log.Warn().Err(err).Msg(n.Message)
 	}

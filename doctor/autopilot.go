@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -41,28 +42,15 @@ func newestAutopilot(reports []*conclavepb.RaftReport) (out *conclavepb.RaftRepo
 	return out
 }
 
-// belowTarget returns the problem of a cluster with fewer voters than its target size, or "".
-func belowTarget(r *conclavepb.RaftReport) string {
-	voters, size := len(votersOf(r)), int(r.GetAutopilot().GetSize())
-	if voters == 0 || voters >= size {
-		return ""
-	}
-	return fmt.Sprintf("the cluster has %s, but its target size is %d: start more hosts, or check what autopilot is waiting for in \"conclave status\" (docs/autopilot.md)", count(voters, "voter"), size)
-}
-
-// withoutAutopilot returns the problem of a cluster in which only some members have --autopilot, or "".
-func withoutAutopilot(reports []*conclavepb.RaftReport) string {
-	var names []string
+// withoutAutopilot returns the names of the members that lack --autopilot.
+func withoutAutopilot(reports []*conclavepb.RaftReport) (names []string) {
 	for _, r := range reports {
 		if r.GetAutopilot() == nil && r.GetReady() { // a member that is starting does not report it
 			names = append(names, cmp.Or(r.GetName(), r.GetMemberId()))
 		}
 	}
-	if len(names) == 0 {
-		return ""
-	}
 	slices.Sort(names)
-	return "--autopilot is not set on " + strings.Join(slices.Compact(names), ", ") + ", so it stops while such a member leads: set it, and the same discovery flag, on all members"
+	return slices.Compact(names)
 }
 
 // autopilot checks the target size, and that all members have the flag.
@@ -72,14 +60,21 @@ func autopilot(all []Member) (f Finding) {
 	if r == nil {
 		return Finding{Skipped: "no member reports --autopilot"}
 	}
-	for _, problem := range []string{belowTarget(r), withoutAutopilot(reports)} {
-		if problem != "" {
-			f.add("%s", problem)
-		}
-	}
+
+	size := int(r.GetAutopilot().GetSize())
 	f.Note = targetSize(r)
-	if r.GetAutopilot().GetSize() == 0 {
+	if size == 0 {
 		f.Unknown = f.Note
+	}
+
+	if voters := len(votersOf(r)); 0 < voters && voters < size {
+		f.Add(health.BelowTargetSize.New(health.Args{"voters": count(voters, "voter"), "size": size}))
+	}
+	if names := withoutAutopilot(reports); len(names) > 0 {
+		f.Add(health.AutopilotPartial.New(health.Args{"members": strings.Join(names, ", ")}))
+	}
+	if r.GetAutopilot().GetNoSecret() {
+		f.Add(health.NoAdmission.New(nil))
 	}
 	return f
 }
@@ -113,7 +108,7 @@ func zones(all []Member) (f Finding) {
 	}
 	for _, zone := range slices.Sorted(maps.Keys(inZone)) {
 		if len(voters)-inZone[zone] <= len(voters)/2 {
-			f.add("the loss of zone %s would cost the quorum, because it has %d of %s: spread the voters evenly over at least three zones", zone, inZone[zone], count(len(voters), "voter"))
+			f.Add(health.ZoneCritical.New(health.Args{"zone": zone, "number": inZone[zone], "voters": count(len(voters), "voter")}))
 		}
 	}
 	slices.Sort(unknown)
@@ -132,18 +127,15 @@ func zones(all []Member) (f Finding) {
 // a site can offer.
 func (s *summary) zones() {
 	const label = "Zones"
-	var all []Member
-	for _, r := range s.reports {
-		all = append(all, Member{Raft: r})
+	if len(s.reports) == 0 {
+		return
 	}
-	switch f := zones(all); {
-	case f.Skipped != "":
-	case len(f.Problems) > 0:
-		s.detail(label, Warning, f.Problems[0])
-	case f.Unknown != "":
-		s.detail(label, Unknown, f.Unknown)
-	default:
-		s.detail(label, OK, f.Note)
+
+	switch r := s.results["zones"]; r.State {
+	case Failed:
+		s.conditionDetail(label, r.Conditions[0])
+	case OK, Unknown:
+		s.detail(label, r.State, r.Note)
 	}
 }
 
@@ -154,22 +146,20 @@ func (s *summary) autopilot() {
 	if r == nil {
 		return
 	}
-	if problem := belowTarget(r); problem != "" {
-		s.reason(Degraded, "below-target-size", "%s", problem)
-	}
+
 	var leader *conclavepb.RaftReport
 	if i := slices.IndexFunc(s.reports, func(r *conclavepb.RaftReport) bool { return r.GetMemberId() == s.status.GetLeaderId() }); i >= 0 {
 		leader = s.reports[i]
 	}
 	state, text := s.activity(leader)
-	if problem := withoutAutopilot(s.reports); problem != "" {
-		state, text = Warning, text+"; "+problem
+	for _, c := range s.withCode(health.AutopilotPartial) {
+		state = Warning
+		text += "; " + c.Error()
 	}
 	s.detail("Autopilot", state, targetSize(r)+"; "+text)
 	s.standbys(cmp.Or(leader.GetAutopilot(), r.GetAutopilot()))
-	if r.GetAutopilot().GetNoSecret() {
-		s.detail("Admission", Warning, `no cluster secret is valid, as after an eviction. For new hosts, create one with "conclave cluster-secret rotate", `+
-			`or a token for each with "conclave join-token create --member NAME --peer-urls URL"`)
+	for _, c := range s.withCode(health.NoAdmission) {
+		s.conditionDetail("Admission", c)
 	}
 }
 

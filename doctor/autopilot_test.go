@@ -83,7 +83,7 @@ func TestAutopilotAndZones(t *testing.T) {
 			if r.State != state {
 				t.Errorf("got %+v, want %s", r, state)
 			}
-			o.find(name, r.State, r.Problems...)
+			o.Overview.Findings = slices.DeleteFunc(Findings(t.Context(), all), func(f *conclavepb.OverviewFinding) bool { return f.GetCheck() != name })
 			s := Summarize(o.Observation)
 			if s.GetHealth() != c.health || !slices.ContainsFunc(s.GetDetails(), func(d *conclavepb.StatusDetail) bool {
 				return strings.HasPrefix(d.GetName()+" "+d.GetState()+": "+d.GetText(), c.detail)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/backup/restorable"
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // longUnsaved is the time without a snapshot after which a nightly backup must have failed.
@@ -19,8 +20,11 @@ func backups(all []Member) Finding {
 	if !a.Enabled {
 		return lastSnapshot(all)
 	}
-	f := Finding{Problems: a.Failures(), Unknown: strings.Join(a.Messages(restorable.Unconfirmed), "\n")}
-	f.Note = strings.Join(append([]string{describePoint(a.Point)}, a.Notes...), "\n")
+
+	f := Finding{Note: strings.Join(append([]string{describePoint(a.Point)}, a.Notes...), "\n")}
+	for _, c := range a.Conditions() {
+		f.Add(c)
+	}
 	if a.Point == nil || a.Point.Confirmation == restorable.Pending {
 		f.Skipped = f.Note
 	}
@@ -63,7 +67,7 @@ func lastSnapshot(all []Member) (f Finding) {
 	case unsaved == math.MaxInt64:
 		return Finding{Skipped: "no member reports when a snapshot was last saved"}
 	case unsaved > longUnsaved:
-		f.add("no snapshot has been saved for %d hours: start the members with --backup-to, or run \"conclave snapshot save FILE\" nightly", int(unsaved.Hours()))
+		f.Add(health.SnapshotOverdue.New(health.Args{"hours": int(unsaved.Hours())}))
 	case !saved:
 		f.Skipped = "no snapshot has been saved since the members started, and none has --backup-to"
 	}

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +52,11 @@ type Check struct {
 	Here bool
 	// Each: it looks at each member, so it is incomplete without the report of one.
 	Each bool
+
+	// liveness: it asks which members are up. A status knows that better, from its table of members.
+	liveness bool
+	// optional: a cluster can be healthy although the check could not run.
+	optional bool
 }
 
 // Finding is the outcome of a check.
@@ -82,10 +86,6 @@ func (f *Finding) Add(c health.Condition) {
 	}
 }
 
-func (f *Finding) add(format string, args ...any) {
-	f.Problems = append(f.Problems, fmt.Sprintf(format, args...))
-}
-
 // The states of a Result.
 const (
 	OK      = "ok"
@@ -106,6 +106,15 @@ type Result struct {
 	State    string   `json:"state"`
 	Note     string   `json:"note,omitempty"`
 	Problems []string `json:"problems,omitempty"`
+	// Conditions has the problems, warnings and notes as data.
+	Conditions []health.Condition `json:"conditions,omitempty"`
+}
+
+// Fail adds a problem.
+func (r *Result) Fail(c health.Condition) {
+	r.State = Failed
+	r.Problems = append(r.Problems, c.Error())
+	r.Conditions = append(r.Conditions, c)
 }
 
 // All lists every check, except those that apply only before the takeover of an etcd.
@@ -118,11 +127,11 @@ func All() []Check {
 		{Name: "membership", Group: Lists, Readers: Command, Host: withAnswers(membership), Here: true},
 		{Name: "member-names", Group: Lists, Readers: Command | Start | Debug, Members: names},
 		{Name: "conflicts", Group: Lists, Readers: Command, Members: conflicts},
-		{Name: "notices", Group: Lists, Readers: Command, Members: notices},
+		{Name: "notices", Group: Lists, Readers: Command, Members: noticesOf("notices")},
 		{Name: "host-names", Group: Reachability, Readers: Command | Start, Host: withPeers(hostNames)},
 		{Name: "ports", Group: Reachability, Readers: Command, Host: withAnswers(ports), Here: true},
 		{Name: "members", Group: Reachability, Readers: Command | Start, Host: withAnswers(unreachableMembers)},
-		{Name: "endpoints", Group: Reachability, Readers: Command, Members: endpoints, First: true},
+		{Name: "endpoints", Group: Reachability, Readers: Command, Members: endpoints, First: true, liveness: true},
 		{Name: "both-ways", Group: Reachability, Readers: Command | Start | Debug, Members: links, Each: true},
 		{Name: "schemes", Group: Schemes, Readers: Command | Start, Host: withPeers(schemes)},
 		{Name: "certificate-files", Group: Certificates, Readers: Command | Start, Host: files},
@@ -131,8 +140,8 @@ func All() []Check {
 		{Name: "cluster-secret", Group: Certificates, Readers: Command, Host: secret, Here: true},
 		{Name: "evicted-cas", Group: Certificates, Readers: Command, Members: evictedCAs},
 		{Name: "login-rules", Group: Certificates, Readers: Command, Members: loginRules},
-		{Name: "adoption", Group: Certificates, Readers: Command, Members: adoption},
-		{Name: "old-clients", Group: Certificates, Readers: Command, Members: oldClients, Each: true},
+		{Name: "adoption", Group: Certificates, Readers: Command, Members: noticesOf("adoption")},
+		{Name: "old-clients", Group: Certificates, Readers: Command, Members: noticesOf("old-clients"), Each: true, optional: true},
 		{Name: "this-clock", Group: Clocks, Readers: Command | Start, Host: withAnswers(clock)},
 		{Name: "member-clocks", Group: Clocks, Readers: Command | Debug, Members: memberClocks, Each: true},
 		{Name: "free-space", Group: Disks, Readers: Command | Start, Host: space, Here: true},
@@ -140,14 +149,14 @@ func All() []Check {
 		{Name: "member-disks", Group: Disks, Readers: Command, Members: memberDisks, Each: true},
 		{Name: "integrity", Group: Disks, Readers: Command, Members: integrity, Each: true},
 		{Name: "quota", Group: Disks, Readers: Command, Members: quotas, Each: true},
-		{Name: "memory", Group: Disks, Readers: Command, Members: memories, Each: true},
+		{Name: "memory", Group: Disks, Readers: Command, Members: memories, Each: true, optional: true},
 		{Name: "last-snapshot", Group: Backups, Readers: Command, Members: backups},
-		{Name: "feature-level", Group: Versions, Readers: Command, Members: levels},
-		{Name: "leader", Group: Quorum, Readers: Command, Members: leader},
+		{Name: "feature-level", Group: Versions, Readers: Command, Members: levels, optional: true},
+		{Name: "leader", Group: Quorum, Readers: Command, Members: leader, liveness: true},
 		{Name: "service", Group: Quorum, Readers: Command, Host: withAnswers(service)},
-		{Name: "serving", Group: Quorum, Readers: Command, Members: serving, Each: true},
-		{Name: "autopilot", Group: Quorum, Readers: Command, Members: autopilot},
-		{Name: "zones", Group: Quorum, Readers: Command, Members: zones},
+		{Name: "serving", Group: Quorum, Readers: Command, Members: serving, Each: true, liveness: true},
+		{Name: "autopilot", Group: Quorum, Readers: Command, Members: autopilot, optional: true},
+		{Name: "zones", Group: Quorum, Readers: Command, Members: zones, optional: true},
 		{Name: "follow", Group: Clients, Readers: Command, Members: following},
 		{Name: "data_corruption", Group: Clients, Readers: Ready, Service: noCorruption},
 		{Name: "serializable_read", Group: Clients, Readers: Ready | Live, Service: serializableRead},
@@ -186,11 +195,12 @@ func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p
 			continue
 		}
 		at := len(results)
-		cause := "a disk or a DNS server is not responding; run conclave doctor again, and check the kernel log if the problem persists"
+		timedOut := health.HostCheckTimedOut
 		if c.Host == nil {
-			cause = "a member is down, slow or unreachable; to see which, run conclave status"
+			timedOut = health.CheckTimedOut
 		}
-		results = append(results, Result{Check: c.Name, Group: c.Group, State: Failed, Problems: []string{fmt.Sprintf("timed out after %s: %s", limit, cause)}})
+		results = append(results, Result{Check: c.Name, Group: c.Group})
+		results[at].Fail(timedOut.New(health.Args{"limit": limit})) // until its outcome arrives
 		go func() { outcomes <- outcome{at, c.run(ctx, p)} }()
 	}
 	for range results {
@@ -229,7 +239,7 @@ func (c Check) run(ctx context.Context, p Patient) Finding {
 }
 
 func (r *Result) setFinding(f Finding) {
-	r.Problems, r.Note, r.State = f.Problems, f.Note, OK
+	*r = Result{Check: r.Check, Group: r.Group, State: OK, Note: f.Note, Problems: f.Problems, Conditions: f.Conditions}
 	switch {
 	case len(f.Problems) > 0:
 		r.State = Failed

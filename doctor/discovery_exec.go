@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // commandHost is a Host that can examine --discovery-exec.
@@ -21,16 +23,16 @@ func discoveryCommand(ctx context.Context, h Host) (f Finding) {
 		return Finding{Skipped: "this host does not report its discovery command"}
 	}
 	names, err := host.InheritedVariables(ctx)
-	advice := `the command inherits the AWS variables for backups; if it calls AWS with another identity, start it with "unset ` + strings.Join(names, " ") + `;"`
+	args := health.Args{"variables": strings.Join(names, " "), "error": err}
 	switch {
 	case len(names) == 0:
 		f.Note = "no command inherits AWS variables for backups"
 	case errors.Is(err, context.DeadlineExceeded):
-		f.Unknown = err.Error() + "; " + advice
+		f.Add(health.DiscoverySlow.New(args))
 	case err != nil:
-		f.add("%v; %s", err, advice)
+		f.Add(health.DiscoveryFails.New(args))
 	default:
-		f.Note = advice
+		f.Add(health.DiscoveryInherits.New(args))
 	}
 	return f
 }

@@ -4,6 +4,8 @@
 // interface: Host describes this host from the server's settings, and Members are the members' own reports. The
 // daemon and the command line implement both.
 //
+// A check reports conditions, which package internal/health declares with their severities and remedies.
+//
 // A check never changes anything. It must not know how members are reached, or how results are printed.
 //
 // Summarize reduces the reports and findings to the status that conclave status and the console show.

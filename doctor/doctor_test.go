@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
 // member is a healthy member of three, as it tells of itself.
@@ -137,7 +138,7 @@ func TestRun_membersFaults(t *testing.T) {
 				m.Raft.Membership.Servers[2].PeerUrls = []string{"http://m3.example.com:2380"}
 			}
 			return all
-		}, "both-ways", []string{"wait for DNS caches to expire; otherwise allow"}},
+		}, "both-ways", []string{"wait for DNS caches to expire; allow"}},
 		{"an older program leads", func(all []Member) []Member { all[1].Raft.Leader = "3"; return all[1:2] }, "", nil},
 		{"one never started", func(all []Member) []Member {
 			for i := range all {
@@ -214,6 +215,7 @@ func TestRun_hangs(t *testing.T) {
 		if len(got) != 3 || !strings.Contains(got[2].Problems[0], "a member is down") {
 			t.Fatalf("%+v", got)
 		}
+		testhealth.Provoked(t, "check-timed-out", got[2].Conditions...)
 		if got[0].State != Failed || !strings.Contains(got[0].Problems[0], "timed out after") || got[1].State != OK || got[1].Note != "fine" {
 			t.Errorf("%+v", got)
 		}

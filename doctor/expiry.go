@@ -2,8 +2,9 @@ package doctor
 
 import (
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // certificateExpiry finds expired member certificates. Those that expire soon are only noted, because there is
@@ -12,15 +13,15 @@ func certificateExpiry(all []Member) (f Finding) {
 	var lines []string
 	for _, m := range all {
 		if end := m.Figures.GetCertificateEnds(); end != 0 && end < time.Now().Unix() {
-			f.add("a certificate of %s expired at %s: renew it; with the built-in CA, run conclave doctor on that host to see why automatic renewal failed", m.label(), time.Unix(end, 0).UTC().Format(time.RFC3339))
+			f.Add(health.CertificateExpired.New(health.Args{"member": m.label(), "time": timestamp(time.Unix(end, 0))}))
 		}
 		for _, line := range m.Endings {
 			if !slices.Contains(lines, line) {
 				lines = append(lines, line)
+				f.Add(health.CertificateExpiring.Text(line))
 			}
 		}
 	}
-	f.Note = strings.Join(lines, "\n")
 	return f
 }
 

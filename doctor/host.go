@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -121,36 +122,53 @@ type Answer struct {
 	NoReport string
 }
 
-func settings(_ context.Context, h Host) Finding {
-	if etcd := asEtcd(h); etcd != nil {
-		return several(etcd.InvalidSettings())
-	}
-	return one(h.Settings(), "")
+// args describes the peer for a condition.
+func (a Answer) args() health.Args {
+	return health.Args{"member": a.Name, "url": a.URL, "hostname": dnsName(a.URL), "error": a.Err, "time": timestamp(a.Ends)}
 }
 
-func one(err error, note string) Finding {
+func settings(_ context.Context, h Host) Finding {
+	if etcd := asEtcd(h); etcd != nil {
+		return several(health.SettingsInvalid, etcd.InvalidSettings())
+	}
+	return one(health.SettingsInvalid, h.Settings(), "")
+}
+
+// one returns the finding for an error of the host. kind applies unless the error is a condition itself.
+func one(kind health.Kind, err error, note string) Finding {
 	if err != nil {
-		return Finding{Problems: []string{err.Error()}}
+		return several(kind, []error{err})
 	}
 	return Finding{Note: note}
 }
 
-func several(errs []error) (f Finding) {
+func several(kind health.Kind, errs []error) (f Finding) {
 	for _, err := range errs {
-		f.add("%v", err)
+		f.Add(kind.From(err))
 	}
 	return f
 }
 
 func peers(ctx context.Context, h Host) Finding {
 	known, err := h.Peers(ctx)
-	return one(err, cmp.Or(known.Missing, known.String()))
+	return one(health.PeersUnknown, err, cmp.Or(known.Missing, known.String()))
 }
 
-func directory(ctx context.Context, h Host) Finding { return one(h.Directory(ctx), "") }
-func schemes(ctx context.Context, h Host) Finding   { return one(h.Schemes(ctx), "") }
-func ports(ctx context.Context, h Host) Finding     { return several(h.Ports(ctx)) }
-func hostNames(ctx context.Context, h Host) Finding { return several(h.Hosts(ctx)) }
+func directory(ctx context.Context, h Host) Finding {
+	return one(health.DirectoryUnusable, h.Directory(ctx), "")
+}
+
+func schemes(ctx context.Context, h Host) Finding {
+	return one(health.SchemesMixed, h.Schemes(ctx), "")
+}
+
+func ports(ctx context.Context, h Host) Finding {
+	return several(health.PortUnavailable, h.Ports(ctx))
+}
+
+func hostNames(ctx context.Context, h Host) Finding {
+	return several(health.NameUnresolved, h.Hosts(ctx))
+}
 
 // membership compares this member with the running cluster.
 func membership(ctx context.Context, h Host) Finding {
@@ -158,7 +176,7 @@ func membership(ctx context.Context, h Host) Finding {
 	if err == nil && member == "" {
 		return absent(ctx, h, "no member is serving")
 	}
-	return one(err, member)
+	return one(health.MembershipMismatch, err, member)
 }
 
 // unreachableMembers finds the members that do not answer. Before there is a cluster, members that
@@ -173,7 +191,7 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 			here++
 		}
 	}
-	refusals := map[string][]string{} // the members' names, by error text
+	refusals := map[string][]Answer{} // by error text
 	for _, a := range answers {
 		if a.NoReport != "" {
 			f.Unknown = fmt.Sprintf("%s (%s) is serving but sent no report: %s", a.Name, a.URL, a.NoReport)
@@ -183,22 +201,21 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 			switch {
 			case !formed || a.Own:
 			case asEtcd(h) != nil:
-				f.add("%s (%s): connection refused; start that member or remove it, because the takeover may have to wait for it", a.Name, a.URL)
+				f.Add(health.EtcdPeerStopped.New(a.args()))
 			default:
-				f.add("%s (%s): connection refused; start that member, or open the port in its firewall. %s", a.Name, a.URL, adviceEmptied)
+				f.Add(health.PeerStopped.New(a.args()))
 			}
 		case Silent:
-			f.add("%s (%s) is unreachable: %v; %sstart its host, or allow connections from this host to that port in the firewalls",
-				a.Name, a.URL, a.Err, adviceDNS(a.URL))
+			f.Add(health.PeerUnreachable.New(a.args()))
 		case Hangs:
-			f.add("%s (%s) accepts connections but does not respond: its process is hung or paused, or another process is using the port; check its log and restart it", a.Name, a.URL)
+			f.Add(health.PeerSilent.New(a.args()))
 		case Refuses:
-			refusals[a.Err.Error()] = append(refusals[a.Err.Error()], a.Name)
+			refusals[a.Err.Error()] = append(refusals[a.Err.Error()], a)
 		case Serves, Waits, Scheme, Distrust, Nowhere: // other checks report these
 		}
 	}
 	for _, text := range slices.Sorted(maps.Keys(refusals)) {
-		f.add("this host is rejected by %s: %s", strings.Join(refusals[text], ", "), text)
+		f.Add(rejection(refusals[text]))
 	}
 	if len(answers) > 0 {
 		f.Note = fmt.Sprintf("%d of %d members are running", here, len(answers))
@@ -207,6 +224,15 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 		f.Note += "; the cluster has not formed yet, so start the others"
 	}
 	return f
+}
+
+// rejection combines the answers of members that refuse this host for the same reason.
+func rejection(answers []Answer) health.Condition {
+	var names []string
+	for _, a := range answers {
+		names = append(names, a.Name)
+	}
+	return health.HostRejected.From(fmt.Errorf("this host is rejected by %s: %w", strings.Join(names, ", "), answers[0].Err))
 }
 
 // service finds a cluster that has run before, and of which no member serves now.
@@ -222,13 +248,11 @@ func service(ctx context.Context, h Host) (f Finding) {
 	case slices.ContainsFunc(answers, func(a Answer) bool { return a.State == Refuses || a.State == Distrust || a.State == Scheme }):
 		f.Unknown = "no member that accepts this host is serving (see the checks members and shown-certificates)"
 	case known.Emptied:
-		f.add("no member is serving, and this host was a member but its data directory is empty: check that its volume is mounted; if disks " +
-			"are lost, see docs/recovery.md before you start it. Only if you deleted the entire cluster on purpose, start all members to " +
-			"bootstrap a new one")
+		f.Add(health.HostEmptied.New(nil))
 	case len(answers) > 1 || known.Joins:
-		f.add("no member is serving: start those that are stopped, and check the logs of those that are starting. %s. %s", adviceEmptied, adviceRecover)
+		f.Add(health.NoMemberServing.New(nil))
 	default:
-		f.add("this member is not serving: start it if it is stopped, otherwise check its log")
+		f.Add(health.OnlyMemberDown.New(nil))
 	}
 	return f
 }
@@ -243,15 +267,15 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 		case strings.HasPrefix(a.URL, "https") && noResponse:
 			unseen = append(unseen, a.Name)
 		case a.State == Scheme && strings.HasPrefix(a.URL, "https"):
-			f.add("%s (%s) uses plaintext: start it with the same --cluster-secret-file or with --peer-cert-file, or use http URLs on all members"+adoptHint, a.Name, a.URL)
+			f.Add(health.PeerPlaintext.New(a.args()))
 		case a.State == Scheme:
-			f.add("%s (%s) uses TLS: use https URLs in the member list, and set --cluster-secret-file or --peer-cert-file on this member too"+adoptHint, a.Name, a.URL)
+			f.Add(health.PeerTLS.New(a.args()))
 		case a.State == Distrust:
-			f.add("%s (%s): %s", a.Name, a.URL, trust(a.Err))
+			f.Add(distrust(a))
 		case expiresSoon(a.Begins, a.Ends):
-			f.add("the certificate of %s (%s) expires at %s; renew it; with the built-in CA, run conclave doctor on that host to see why automatic renewal failed", a.Name, a.URL, a.Ends.UTC().Format(time.RFC3339))
+			f.Add(health.PeerCertificateExpiring.New(a.args()))
 		case a.Overdue:
-			f.addNote(fmt.Sprintf("the certificate of %s (%s) expires at %s: renew it, or check the member's log for why automatic renewal failed", a.Name, a.URL, a.Ends.UTC().Format(time.RFC3339)))
+			f.Add(health.PeerCertificateOverdue.New(a.args()))
 		}
 	}
 	if len(unseen) == 0 {
@@ -268,39 +292,46 @@ func expiresSoon(from, to time.Time) bool {
 	return !to.IsZero() && time.Until(to) < min(3*24*time.Hour, to.Sub(from)/10)
 }
 
-// trust adds what to do where the error does not say so.
-func trust(err error) string {
+// distrust returns the condition of a peer with which the TLS handshake failed.
+func distrust(a Answer) health.Condition {
 	switch {
-	case errors.Is(err, certificate.ErrForeign):
-		return err.Error()
-	case errors.Is(err, certificate.ErrClock):
-		return fmt.Sprintf("%v; synchronize the clocks, or renew the certificate", err)
-	case errors.Is(err, certificate.ErrWrongHolder):
-		return fmt.Sprintf("%v; or issue it a certificate with that name", err)
+	case errors.Is(a.Err, certificate.ErrForeign): // it has its own remedy
+		return health.PeerUntrusted.From(fmt.Errorf("%s (%s): %w", a.Name, a.URL, a.Err))
+	case errors.Is(a.Err, certificate.ErrClock):
+		return health.PeerCertificateDates.New(a.args())
+	case errors.Is(a.Err, certificate.ErrWrongHolder):
+		return health.PeerCertificateName.New(a.args())
 	}
-	return fmt.Sprintf("%v; compare --cluster-secret-file or --peer-trusted-ca-file on both hosts", err)
+	return health.PeerUntrusted.New(a.args())
 }
 
 func files(_ context.Context, h Host) (f Finding) {
 	for _, file := range h.Files() {
 		if file.Err != nil {
-			f.add("%v", file.Err)
+			f.Add(health.CertificateFileInvalid.From(file.Err))
+		}
+
+		at := func(t time.Time) health.Args {
+			return health.Args{"flag": file.Flag, "path": file.Path, "time": t.Format(time.RFC3339)}
 		}
 		for _, d := range file.effective() {
 			switch {
 			case time.Until(d.NotBefore) > 0:
-				f.add("--%s %s is not valid before %s: synchronize this host's clock, or reissue the certificate", file.Flag, file.Path, d.NotBefore.Format(time.RFC3339))
+				f.Add(health.CertificateFileEarly.New(at(d.NotBefore)))
 			case time.Until(d.NotAfter) < 0:
-				f.add("--%s %s expired at %s: reissue the certificate", file.Flag, file.Path, d.NotAfter.Format(time.RFC3339))
+				f.Add(health.CertificateFileExpired.New(at(d.NotAfter)))
 			case expiresSoon(d.NotBefore, d.NotAfter):
-				f.add("--%s %s expires at %s: reissue the certificate before then", file.Flag, file.Path, d.NotAfter.Format(time.RFC3339))
+				f.Add(health.CertificateFileExpiring.New(at(d.NotAfter)))
 			case d.Overdue:
-				f.addNote(fmt.Sprintf("--%s %s expires at %s: reissue the certificate", file.Flag, file.Path, d.NotAfter.Format(time.RFC3339)))
+				f.Add(health.CertificateFileOverdue.New(at(d.NotAfter)))
 			}
 		}
 		if len(file.Lacks) > 0 {
-			f.add("--%s %s is not valid for %s, which others connect to: issue a certificate that includes that name, or advertise a different name",
-				file.Flag, file.Path, strings.Join(file.Lacks, ", "))
+			f.Add(health.CertificateFileNames.New(health.Args{
+				"flag":  file.Flag,
+				"path":  file.Path,
+				"names": strings.Join(file.Lacks, ", "),
+			}))
 		}
 	}
 	return f
@@ -329,9 +360,9 @@ func clock(ctx context.Context, h Host) (f Finding) {
 	case told == 0:
 		return absent(ctx, h, "no other member reported its time")
 	case len(off) > told/2 && told > 1:
-		f.add("this host's clock is out of sync: the other members differ from it by %s; synchronize it (timedatectl set-ntp true)", strings.Join(off, ", "))
+		f.Add(health.HostClock.New(health.Args{"offsets": strings.Join(off, ", ")}))
 	case len(off) > 0:
-		f.add("the clocks of this host and of %s differ; synchronize both (timedatectl set-ntp true)", strings.Join(off, ", "))
+		f.Add(health.ClocksDiffer.New(health.Args{"members": strings.Join(off, ", ")}))
 	}
 	return f
 }
@@ -343,9 +374,14 @@ func space(_ context.Context, h Host) (f Finding) {
 	for _, s := range h.Spaces() {
 		switch {
 		case s.Err != nil:
-			f.add("--%s %s: %v; specify a directory that this user can write to", s.Flag, s.Path, s.Err)
+			f.Add(health.DirectoryInaccessible.New(health.Args{"flag": s.Flag, "path": s.Path, "error": s.Err}))
 		case s.Free < minFreeBytes:
-			f.add("--%s %s: %s free, but writes require %s: free space on that disk or enlarge it; in the data directory, delete only what the check set-aside of conclave doctor allows", s.Flag, s.Path, sizeText(s.Free), sizeText(minFreeBytes))
+			f.Add(health.HostDiskLow.New(health.Args{
+				"flag":     s.Flag,
+				"path":     s.Path,
+				"free":     sizeText(s.Free),
+				"required": sizeText(minFreeBytes),
+			}))
 		default:
 			f.Note = sizeText(s.Free) + " free"
 		}

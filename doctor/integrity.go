@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -33,12 +34,12 @@ func integrity(all []Member) (f Finding) {
 	}
 	if lost > 0 {
 		slices.Sort(keys)
-		remedy := "copy each key from a backup, overwrite it or delete it, then compact"
+		kind := health.ValuesLost
 		if current == 0 {
-			remedy = `only earlier revisions are affected, so run "conclave compaction REVISION" with the current revision, or wait for the automatic compaction`
+			kind = health.HistoryLost
 		}
-		f.add("no member has an intact copy of %s (%s): %s; snapshots fail until then (docs/damage.md). %s",
-			count(int(lost), "value"), cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys"), remedy, needsRoot)
+		named := cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys")
+		f.Add(kind.New(health.Args{"values": count(int(lost), "value"), "keys": named}))
 	}
 	f.Note, _, _ = describeIntegrity(reports)
 	return f
@@ -47,11 +48,15 @@ func integrity(all []Member) (f Finding) {
 func (f *Finding) memberIntegrity(name string, r *conclavepb.IntegrityReport) {
 	switch n := int(r.GetDamagedValues() + r.GetMissingValues()); {
 	case r.GetDiskFailing():
-		f.add("the disk of %s is failing: its data was repaired %d times in 24 hours, so automatic repair has stopped; replace the disk (docs/damage.md)", name, r.GetRecentRepairs())
+		f.Add(health.DiskFailing.New(health.Args{"member": name, "number": r.GetRecentRepairs()}))
 	case n > 0 && r.GetRepairError() != "":
-		f.add("%s has %s, and %s: restart it without that flag", name, count(n, "damaged value"), r.GetRepairError())
+		f.Add(health.ValuesUnrepaired.New(health.Args{
+			"member":   name,
+			"values":   count(n, "damaged value"),
+			"obstacle": r.GetRepairError(),
+		}))
 	case n > 0:
-		f.add("%s has %s and is waiting for a copy: start all members, because one that is down may have the last copy", name, count(n, "damaged value"))
+		f.Add(health.ValuesDamaged.New(health.Args{"member": name, "values": count(n, "damaged value")}))
 	}
 	waited := r.GetRunningSeconds()
 	if r.ScrubbedSeconds != nil {
@@ -59,9 +64,9 @@ func (f *Finding) memberIntegrity(name string, r *conclavepb.IntegrityReport) {
 	}
 	switch every := r.GetScrubIntervalSeconds(); {
 	case r.GetScrubError() != "":
-		f.add("the scrub on %s is failing: %s; check its log and the kernel log", name, r.GetScrubError())
+		f.Add(health.ScrubFailing.New(health.Args{"member": name, "error": r.GetScrubError()}))
 	case every > 0 && min(waited, r.GetRunningSeconds()) > 2*every+scrubGrace.Seconds():
-		f.add("%s has not completed a scrub for %s: check whether its disk is overloaded", name, roughly(inSeconds(waited)))
+		f.Add(health.ScrubOverdue.New(health.Args{"member": name, "time": roughly(inSeconds(waited))}))
 	}
 }
 

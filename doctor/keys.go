@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // KeyHost is a Host that can compare its keys with the built-in CAs.
@@ -54,18 +56,18 @@ func secret(ctx context.Context, h Host) (f Finding) {
 	case !stale:
 		f.Unknown = fmt.Sprintf("%s does not match the secret recorded in the data directory, and may be newer: run conclave doctor again when the member is serving", k.SecretFile)
 	case k.ClusterHasSecret:
-		f.add("--cluster-secret-file %s is stale: it cannot admit hosts or decrypt new backups. Replace it with the file that the last \"conclave cluster-secret rotate\" wrote; if that file is lost, rotate again", k.SecretFile)
+		f.Add(health.SecretStale.New(health.Args{"path": k.SecretFile}))
 	default:
-		f.add("--cluster-secret-file %s is stale: the cluster has had no secret since an eviction or \"cluster-secret forget\". Run \"conclave cluster-secret rotate\" once, and copy the new file to the hosts; or set --host-key-file to %s, then remove the secret file and its setting", k.SecretFile, k.HostKeyFile)
+		f.Add(health.SecretForgotten.New(health.Args{"path": k.SecretFile, "key": k.HostKeyFile}))
 	}
 	if k.Revived {
-		f.add("a cluster secret that had been replaced is valid again after a restore or recovery: run \"conclave cluster-secret rotate\" when the cluster is serving")
+		f.Add(health.SecretRevived.New(nil))
 	}
 	if !k.Opens && f.Unknown == "" {
-		f.add("no key on this host decrypts the CA keys, so the member cannot renew its certificates: restart it with the current --cluster-secret-file, or once with --recovery-key-file")
+		f.Add(health.CAKeysLocked.New(nil))
 	}
 	if k.RecoveryKeyFile != "" && k.HostKeyOpens {
-		f.addNote(fmt.Sprintf("--recovery-key-file %s is no longer needed: remove the setting, and keep the file offline", k.RecoveryKeyFile))
+		f.Add(health.RecoveryKeyUnneeded.New(health.Args{"path": k.RecoveryKeyFile}))
 	}
 	return f
 }
@@ -82,9 +84,7 @@ func evictedCAs(all []Member) (f Finding) {
 		return Finding{Skipped: "the members run a version that does not report its CAs"}
 	}
 	if n := report.Raft.GetCas().GetEvictedGeneration(); n != 0 {
-		f.add("an evicted host has the keys of CA generation %d, which is not retired, and can impersonate a member to clients: renew every "+
-			"client's certificate and ca.pem (\"conclave cert renew --force FILE\"), run \"conclave cert ca retire\", then renew again to "+
-			"remove the old CA from their ca.pem", n)
+		f.Add(health.CAEvicted.New(health.Args{"generation": n}))
 	}
 	return f
 }

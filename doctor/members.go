@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -57,7 +57,7 @@ func endpoints(all []Member) (f Finding) {
 		if m.Raft.GetReady() && first.Raft == nil {
 			first = m
 		} else if m.Raft.GetReady() && conclavepb.OtherCluster(m.Raft, first.Raft) {
-			f.add("%s and %s belong to different clusters, so clients get different data from them: list the members of only one cluster", first.At, m.At)
+			f.Add(health.EndpointsMixed.New(health.Args{"endpoint": first.At, "other": m.At}))
 		}
 		if m.NoReport != "" {
 			f.Unknown = fmt.Sprintf("%s serves clients but sent no report: %s", m.At, m.NoReport)
@@ -65,13 +65,13 @@ func endpoints(all []Member) (f Finding) {
 			silent++
 		}
 		if m.Hides != "" {
-			f.add("%s advertises the client URL %s, but %s responds there: start %s with --advertise-client-urls and --listen-client-urls that other hosts can reach", m.Hides, m.At, m.label(), m.Hides)
+			f.Add(health.EndpointHidden.New(health.Args{"member": m.Hides, "url": m.At, "other": m.label()}))
 		}
 		switch {
 		case m.Err != "" && m.Advised:
-			f.add("%s is not responding: %s", m.At, m.Err)
+			f.Add(health.EndpointDown.Text(m.At + " is not responding: " + m.Err))
 		case m.Err != "":
-			f.add("%s is not responding: %s; start that member, or correct --endpoints (before the first start, pass the server's flags to conclave doctor). %s", m.At, m.Err, adviceEmptied)
+			f.Add(health.EndpointDown.New(health.Args{"endpoint": m.At, "error": m.Err}))
 		}
 	}
 	f.Note = fmt.Sprintf("%d queried, all responded", len(all))
@@ -91,7 +91,7 @@ func names(all []Member) (f Finding) {
 	}
 	for _, s := range servers {
 		if same := urls[s.GetName()]; len(same) > 1 {
-			f.add("%d members are named %s (%s): restart all but one of them with a different --name", len(same), s.Name, strings.Join(same, "; "))
+			f.Add(health.MemberNameShared.New(health.Args{"number": len(same), "name": s.Name, "members": strings.Join(same, "; ")}))
 			delete(urls, s.Name)
 		}
 	}
@@ -102,8 +102,13 @@ func names(all []Member) (f Finding) {
 func conflicts(all []Member) (f Finding) {
 	for _, r := range reportsOf(all) {
 		for _, c := range r.GetConflicts() {
-			if text := printable(c.GetMessage()); !slices.Contains(f.Problems, text) {
-				f.add("%s", text)
+			found := health.MemberConflict.Text(c.GetMessage())
+			if c.GetCondition() != nil {
+				found = health.FromProto(c.GetCondition())
+			}
+			found = printableCondition(found)
+			if !slices.Contains(f.Problems, found.Error()) {
+				f.Add(found)
 			}
 		}
 	}
@@ -128,22 +133,24 @@ func links(all []Member) (f Finding) {
 			if !runs || p.Outbound || p.Error == "" {
 				continue // another check reports members that do not run
 			}
-			f.add("%s cannot reach %s at %s (%s): %sallow connections from %s to that address in the firewalls",
-				m.label(), other.label(), where[p.Id], p.Error, adviceDNS(where[p.Id]), m.label())
+			f.Add(health.LinkBroken.New(health.Args{
+				"member":   m.label(),
+				"peer":     other.label(),
+				"url":      where[p.Id],
+				"error":    p.Error,
+				"hostname": dnsName(where[p.Id]),
+			}))
 		}
 	}
 	return f
 }
 
-// adviceDNS precedes other advice about unreachable URLs, which commas separate. It is empty unless one has a host name.
-func adviceDNS(urls string) string {
-	for text := range strings.SplitSeq(urls, ",") {
-		u, err := url.Parse(text)
-		if err != nil || !strings.HasPrefix(u.Scheme, "http") {
-			continue
-		}
-		if _, err := netip.ParseAddr(u.Hostname()); err != nil {
-			return "if its IP address has just changed, wait for DNS caches to expire; otherwise "
+// dnsName returns the first host that is not an IP address in URLs that commas separate, or "".
+func dnsName(urls string) string {
+	for u := range strings.SplitSeq(urls, ",") {
+		name := HostOf(u)
+		if _, err := netip.ParseAddr(name); err != nil && name != "" {
+			return name
 		}
 	}
 	return ""
@@ -161,7 +168,7 @@ func memberClocks(all []Member) (f Finding) {
 			}
 		}
 		if off > len(peers)/2 {
-			f.add("the clock of %s differs from those of %d other members by up to %.1f s: synchronize it (timedatectl set-ntp true)", m.label(), off, most)
+			f.Add(health.MemberClock.New(health.Args{"member": m.label(), "number": off, "seconds": fmt.Sprintf("%.1f", most)}))
 		}
 	}
 	return f
@@ -171,37 +178,40 @@ func memberDisks(all []Member) (f Finding) {
 	for _, m := range all {
 		disk := m.Raft.GetDisk()
 		if disk.GetFreeBytes() > 0 && disk.GetFreeBytes() < minFreeBytes {
-			f.add("the disk of %s has %s free, but writes require %s: free space on it", m.label(), sizeText(disk.FreeBytes), sizeText(minFreeBytes))
+			f.Add(health.DiskLow.New(health.Args{
+				"member":   m.label(),
+				"free":     sizeText(disk.FreeBytes),
+				"required": sizeText(minFreeBytes),
+			}))
 		}
 		if measured(disk) && disk.GetFreeBytes() == 0 {
-			f.add("the disk of %s is full, or its free space cannot be read: check it with df on that host", m.label())
+			f.Add(health.DiskFull.New(health.Args{"member": m.label()}))
 		}
 		if disk.GetStuckSeconds() > 1 {
-			f.add("a disk write on %s has been stalled for %.1f s: check the kernel log on that host, and replace the disk if the problem persists", m.label(), disk.StuckSeconds)
+			f.Add(health.DiskStalled.New(health.Args{"member": m.label(), "seconds": fmt.Sprintf("%.1f", disk.StuckSeconds)}))
 		}
 	}
 	for _, alarm := range newest(all).GetAlarms() {
 		if strings.HasPrefix(alarm, "NOSPACE") {
-			f.add("alarm %s: %s; if the alarm has not cleared a minute later, run \"conclave alarm disarm\". %s", alarm, spaceAdvice(alarm, all), needsRoot)
+			f.Add(spaceAlarm(alarm, all))
 			continue
 		}
-		f.add("alarm %s: %s (docs/damage.md). %s", alarm, corruptAdvice(alarm, newest(all)), needsRoot)
+		f.Add(corruptAlarm(alarm, newest(all)))
 	}
 	return f
 }
 
-// spaceAdvice returns the remedy for a NOSPACE alarm. On a full disk, a compaction would discard history in vain.
-func spaceAdvice(alarm string, all []Member) string {
-	const forQuota = `"conclave tree" shows what uses the space; discard history with "conclave compaction REVISION", or raise --quota-backend-bytes`
+// spaceAlarm returns the cause of a NOSPACE alarm. On a full disk, a compaction would discard history in vain.
+func spaceAlarm(alarm string, all []Member) health.Condition {
 	_, id, _ := strings.Cut(alarm, " of member ")
 	i := slices.IndexFunc(all, func(m Member) bool { return m.Raft.GetMemberId() == id })
-	if i < 0 || !measured(all[i].Raft.GetDisk()) {
-		return "if that member's disk is full, free space on it. Otherwise, " + forQuota
+	switch {
+	case i < 0 || !measured(all[i].Raft.GetDisk()):
+		return health.NoSpaceInQuota.New(health.Args{"id": id, "unmeasured": id})
+	case all[i].Raft.GetDisk().GetFreeBytes() < minFreeBytes:
+		return health.NoSpaceOnDisk.New(health.Args{"id": id, "member": all[i].label()})
 	}
-	if all[i].Raft.GetDisk().GetFreeBytes() < minFreeBytes {
-		return "free space on the disk of " + all[i].label()
-	}
-	return forQuota
+	return health.NoSpaceInQuota.New(health.Args{"id": id, "unmeasured": ""})
 }
 
 // measured reports whether a member has reported its free space, which it does not measure during a write.
@@ -209,20 +219,19 @@ func measured(disk *conclavepb.RaftDisk) bool {
 	return disk != nil && (disk.GetFreeBytes() > 0 || disk.GetStuckSeconds() == 0)
 }
 
-// corruptAdvice returns the remedy for a CORRUPT alarm.
-func corruptAdvice(alarm string, r *conclavepb.RaftReport) string {
-	switch _, id, _ := strings.Cut(alarm, " of member "); {
+// corruptAlarm returns the condition with the remedy for a CORRUPT alarm.
+func corruptAlarm(alarm string, r *conclavepb.RaftReport) health.Condition {
+	_, id, _ := strings.Cut(alarm, " of member ")
+	args := health.Args{"alarm": alarm, "id": id}
+	switch {
 	case id == "0":
-		return `it names no member; if the members' logs report a hash mismatch, compare each member's data with a backup and remove the member that differs; then run "conclave alarm disarm"`
+		return health.CorruptUnnamed.New(args)
 	case !slices.ContainsFunc(r.GetMembership().GetServers(), func(s *conclavepb.RaftServer) bool { return s.GetId() == id }):
-		return `that member is not in the cluster; if the alarm persists, run "conclave alarm disarm"`
+		return health.CorruptRemoved.New(args)
 	case r.GetAutopilot() != nil:
-		return `if the other members are healthy and have a quorum, stop that member, run "conclave reset" on its host, and start it with --autopilot and ` +
-			`--initial-cluster-state existing; it needs the current cluster secret, a peer certificate or a new join token`
-	default:
-		return `if the other members are healthy and have a quorum, stop that member and run "conclave member readmit ` + id +
-			`"; then run "conclave reset" on its host, and start it with the flags that readmit prints`
+		return health.CorruptWithAutopilot.New(args)
 	}
+	return health.CorruptMember.New(args)
 }
 
 func levels(all []Member) Finding {
@@ -237,7 +246,7 @@ func levels(all []Member) Finding {
 	case best == nil:
 		return Finding{Skipped: "no member reports its feature level", Unknown: levelsError(all)}
 	case best.GetCapable() > best.GetLevel():
-		f.add("feature level %d is active and all members support %d: run \"conclave upgrade finish\" once you no longer need to roll back to the previous version", best.GetLevel(), best.GetCapable())
+		f.Add(health.UpgradeUnfinished.New(health.Args{"level": best.GetLevel(), "supported": best.GetCapable()}))
 	case best.GetCapable() == 0:
 		var silent []string
 		for _, m := range best.GetMembers() {
@@ -248,19 +257,16 @@ func levels(all []Member) Finding {
 		if len(silent) == 0 {
 			f.Note = fmt.Sprintf("feature level %d; not all members have started yet", best.GetLevel())
 			if best.GetLevel() == 1 { // not a failure: this may be the host that is about to start
-				f.Note += ", so " + cannotRevoke
+				f.Add(health.CannotRevoke.New(nil))
 			}
 			return f
 		}
-		f.add("not all members have reported their feature level: start %s with this version", strings.Join(silent, ", "))
+		f.Add(health.LevelUnreported.New(health.Args{"members": strings.Join(silent, ", ")}))
 	default:
 		f.Note = fmt.Sprintf("feature level %d", best.GetLevel())
 	}
 	return f
 }
-
-// cannotRevoke describes a new or restored cluster that is still at the first feature level.
-const cannotRevoke = "the built-in CA cannot revoke or rotate until you start or remove each founding member that has never started"
 
 // levelsError returns why the feature level could not be read from members that have one.
 func levelsError(all []Member) string {
@@ -275,14 +281,6 @@ func levelsError(all []Member) string {
 	}
 	return ""
 }
-
-// adviceEmptied follows the advice to start members. With the flags of its first start, one that
-// has lost its data may form a second cluster.
-const adviceEmptied = "Start a member that has lost its data only with --initial-cluster-state existing, after \"conclave member readmit NAME\" unless the cluster runs with --autopilot"
-
-// adviceRecover follows the advice to start members. A recovery while they still have their
-// data would create a second cluster.
-const adviceRecover = "Only if the disks of a majority are permanently lost, run \"conclave recover\" on a surviving member (docs/recovery.md); never for members that are merely down or unreachable"
 
 // maxContactSeconds is how recently a follower must have heard from a leader for that leader to count.
 const maxContactSeconds = 10
@@ -325,11 +323,20 @@ func leader(all []Member) (f Finding) {
 	case leads != "":
 		f.Note = fmt.Sprintf("%s is the leader; not connected: %s", nameIn(servers, leads), strings.Join(missing, ", "))
 	case voters-len(missing) <= voters/2:
-		f.add("no quorum: %d of %d voters are responding, %d are required: start %s. %s. %s", voters-len(missing), voters, voters/2+1, strings.Join(missing, ", "), adviceEmptied, adviceRecover)
+		f.Add(noQuorum(voters, missing))
 	default:
-		f.add("no leader, although %d of %d voters are responding: see \"conclave debug raft --cluster\"", voters-len(missing), voters)
+		f.Add(health.NoLeader.New(nil))
 	}
 	return f
+}
+
+func noQuorum(voters int, missing []string) health.Condition {
+	return health.NoQuorum.New(health.Args{
+		"responding": voters - len(missing),
+		"voters":     voters,
+		"required":   voters/2 + 1,
+		"members":    strings.Join(missing, ", "),
+	})
 }
 
 // serving finds members that run beside a leader and still turn clients away.
@@ -341,9 +348,9 @@ func serving(all []Member) (f Finding) {
 		switch {
 		case m.Raft.GetTerm() == 0: // no report, or raft has not started
 		case !m.Raft.GetReady():
-			f.add("%s is running but not serving clients yet: check its log to see what it is waiting for", m.label())
+			f.Add(health.MemberStarting.New(health.Args{"member": m.label()}))
 		case m.Raft.GetLeader() == "":
-			f.add("%s has no leader, so its clients cannot write: see \"conclave debug raft --cluster\"", m.label())
+			f.Add(health.MemberNoLeader.New(health.Args{"member": m.label()}))
 		}
 	}
 	return f

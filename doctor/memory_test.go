@@ -17,18 +17,19 @@ func TestMemory_statusAndDoctor(t *testing.T) {
 		"too many keys":  {keys: 3e6, limit: 1e9, problems: 1, health: Degraded},
 		"large data": {
 			data: 610e6, limit: 1e9, problems: 1, health: Healthy,
-			warning: `data takes 610 MB of 1.0 GB (m2); run "conclave doctor"`,
+			warning: "the data of m2 takes 610 MB of its 1.0 GB memory limit, which leaves little for requests",
 		},
 	} {
 		o := newObserved()
 		report := o.member("2").GetRaft()
+		report.Name = "m2"
 		report.Memory = &conclavepb.RaftMemory{Keys: c.keys, DataBytes: c.data, LimitBytes: c.limit}
 		problems := memories([]Member{{Raft: report}}).Problems
 		o.Overview.Findings = append(o.Overview.Findings, &conclavepb.OverviewFinding{Check: "memory", Problems: problems})
 		status, warning := Summarize(o.Observation), ""
 		for _, d := range status.GetDetails() {
 			if d.GetName() == "memory" {
-				warning = d.GetText()
+				warning = d.GetCondition().GetMessage()
 			}
 		}
 		if len(problems) != c.problems || status.GetHealth() != c.health || warning != c.warning {

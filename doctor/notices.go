@@ -6,47 +6,50 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
-// notices shows what does not work as the members' settings suggest. Only faults fail the check.
-func notices(all []Member) Finding {
-	reports := reportsOf(all)
-	return Finding{
-		Problems: noticeLines(reports, (*conclavepb.Notice).GetFault),
-		Note:     strings.Join(noticeLines(reports, isNote), "\n"),
-	}
+// noticeChecks has the notices that belong to another check than "notices".
+var noticeChecks = map[problem.Code]string{
+	health.AdoptionUnfinished.Code: "adoption",
+	health.PlaintextClients.Code:   "old-clients",
+	health.AnonymousClients.Code:   "old-clients",
+	health.OldClients.Code:         "old-clients",
 }
 
-// notes adds the notices that leave the cluster healthy. The check notices has the faults.
-func (s *summary) notes() {
-	for _, line := range noticeLines(s.reports, isNote) {
-		s.detail("Note", Warning, line)
-	}
-}
-
-// isNote selects the notes that have no check of their own.
-func isNote(n *conclavepb.Notice) bool {
-	return !n.GetFault() && n.GetCode() != conclavepb.NoticeAdoption && !ofOldClients(n)
-}
-
-func withCode(codes ...string) func(*conclavepb.Notice) bool {
-	return func(n *conclavepb.Notice) bool { return slices.Contains(codes, n.GetCode()) }
-}
-
-// noticeLines returns each selected notice once, with the members that report it.
-func noticeLines(reports []*conclavepb.RaftReport, selected func(*conclavepb.Notice) bool) (lines []string) {
-	members := map[string][]string{}
-	for _, r := range reports {
-		for _, n := range r.GetNotices() {
-			if selected(n) {
-				members[n.GetMessage()] = append(members[n.GetMessage()], printable(cmp.Or(r.GetName(), r.GetMemberId())))
+// noticesOf returns a check that lists what the members have found themselves. Each condition appears once, after
+// the members that report it.
+func noticesOf(check string) func([]Member) Finding {
+	return func(all []Member) (f Finding) {
+		conditions := map[string]health.Condition{}
+		members := map[string][]string{}
+		for _, m := range all {
+			for _, n := range m.Raft.GetNotices() {
+				c := health.FromNotice(n)
+				if cmp.Or(noticeChecks[c.Code], "notices") == check {
+					conditions[n.GetMessage()] = c
+					members[n.GetMessage()] = append(members[n.GetMessage()], printable(m.label()))
+				}
 			}
 		}
+
+		for _, line := range slices.Sorted(maps.Keys(conditions)) {
+			names := slices.Compact(slices.Sorted(slices.Values(members[line])))
+			c := printableCondition(conditions[line])
+			c.Message = strings.Join(names, ", ") + ": " + c.Message
+			f.Add(c)
+		}
+		return f
 	}
-	for _, message := range slices.Sorted(maps.Keys(members)) {
-		names := slices.Compact(slices.Sorted(slices.Values(members[message])))
-		lines = append(lines, strings.Join(names, ", ")+": "+printable(message))
+}
+
+// printableCondition applies printable to a condition from another host. Commands are quoted when they are shown.
+func printableCondition(c health.Condition) health.Condition {
+	c.Message = printable(c.Message)
+	c.Remedies = slices.Clone(c.Remedies)
+	for i, r := range c.Remedies {
+		c.Remedies[i].Text = printable(r.Text)
 	}
-	return lines
+	return c
 }

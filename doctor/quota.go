@@ -5,13 +5,12 @@ import (
 	"math"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // sizeText formats a number of bytes in the units of the table of conclave status.
 func sizeText(n int64) string { return humanize.Bytes(uint64(n)) }
-
-// needsRoot follows advice to compact or to disarm an alarm.
-const needsRoot = "If authentication is enabled, run the commands as a user with the root role"
 
 // copyReserve is how many bytes must stay free beside the copy that a defragmentation makes; see
 // raftstore/fsm.
@@ -40,15 +39,20 @@ func quotas(all []Member) (f Finding) {
 		}
 		switch {
 		case holds == 0: // deleting keys cannot help
-			f.add("the disk of %s has no space for the copy of the database that defragmentation and snapshot transfer need: free space on it, or enlarge it", m.label())
+			f.Add(health.NoSpaceForCopy.New(health.Args{"member": m.label()}))
 		case used > holds/5*4 && (quota <= 0 || holds < quota):
-			f.add("the database of %s uses %s, and its disk fits at most %s, because defragmentation and snapshot transfer need space for a copy: enlarge the disk, or delete unused keys and compact. %s", m.label(), sizeText(used), sizeText(holds), needsRoot)
+			f.Add(health.DatabaseNearDisk.New(health.Args{"member": m.label(), "used": sizeText(used), "limit": sizeText(holds)}))
 		case quota > 0 && used > quota/5*4:
-			most := ""
+			most := "half of the space"
 			if free != 0 {
-				most = fmt.Sprintf(" (at most %d bytes on that disk)", holds)
+				most = fmt.Sprintf("%d bytes", holds)
 			}
-			f.add("%s uses %s of its %s quota, and all members reject writes when it is exceeded: restart the members one at a time with a higher --quota-backend-bytes%s, or delete unused keys and compact. %s", m.label(), sizeText(used), sizeText(quota), most, needsRoot)
+			f.Add(health.DatabaseNearQuota.New(health.Args{
+				"member": m.label(),
+				"used":   sizeText(used),
+				"quota":  sizeText(quota),
+				"limit":  most,
+			}))
 		case holds < quota && f.Note == "":
 			f.Note = fmt.Sprintf("the disk of %s fits a database of %s, less than the quota of %s", m.label(), sizeText(holds), sizeText(quota))
 		}

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // The advice about a file that was set aside. A file that may have the only copy of a write is never called safe.
@@ -54,7 +56,7 @@ func setAside(ctx context.Context, h Host) (f Finding) {
 			if advice != asideUnfinished && !allIntact(h.Answers(ctx)) {
 				advice = asideInUse
 			}
-			f.addNote(fmt.Sprintf("%s (%s): %s", printable(path), sizeAndAge(path), advice))
+			f.Add(health.FileSetAside.Text(fmt.Sprintf("%s (%s): %s", printable(path), sizeAndAge(path), advice)))
 		}
 	}
 	return f

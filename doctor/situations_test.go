@@ -242,6 +242,7 @@ var situations = map[string]situation{
 	"backup fails":       backingUp(func(b *pb.BackupReport) { b.Failure = "no bucket" }),
 	"backup late":        backingUp(func(b *pb.BackupReport) { b.EverySeconds = 1 }),
 	"backup lags":        backingUp(func(b *pb.BackupReport) { b.Continuous = &pb.ContinuousReport{Shipping: true, LagSeconds: 90} }),
+	"backup not shipped": backingUp(func(b *pb.BackupReport) { b.Continuous = &pb.ContinuousReport{Failure: "denied"} }),
 	"backup missing":     backingUp(func(b *pb.BackupReport) { b.Stored.Name = "" }),
 	"backup conflict":    backingUp(func(b *pb.BackupReport) { b.Conflict = "another branch" }),
 	"backup incomplete":  backingUp(func(b *pb.BackupReport) { b.Stored.Incomplete = true }),

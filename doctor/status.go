@@ -2,12 +2,12 @@ package doctor
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -37,18 +37,21 @@ type summary struct {
 	reports []*conclavepb.RaftReport // of the members that sent one
 	newest  *conclavepb.RaftReport   // the one with the highest applied index; nil without reports
 	outage  string                   // why writes fail, for the headline
+
+	results    map[string]Result // by check
+	conditions []found           // of the checks, in their order
 }
 
 // Summarize returns the status that conclave status and the console show. It is a pure function.
 //
-// To add a reason or a line, add a step that calls reason or detail. A check in All needs no step:
-// if it fails, the cluster is degraded.
+// A condition that a check finds needs no step here: its severity and its label decide where it appears.
 func Summarize(o Observation) *conclavepb.ClusterStatus {
 	s := &summary{Observation: o, status: &conclavepb.ClusterStatus{ClusterName: o.Overview.GetClusterName()}}
 	for _, step := range []func(){
-		s.totals, s.members, s.quorum, s.memberProblems, s.autopilot, s.zones,
-		s.certificate, s.backup, s.integrity, s.memory, s.alarms, s.following, s.upgrade,
-		s.adoption, s.notes, s.findings, s.conclude,
+		s.totals, s.members, s.collect,
+		s.quorum, s.memberProblems,
+		s.autopilot, s.zones, s.certificate, s.backup, s.integrity, s.memory, s.alarms, s.following,
+		s.labeled, s.faults, s.conclude,
 	} {
 		step()
 	}
@@ -59,7 +62,7 @@ func Summarize(o Observation) *conclavepb.ClusterStatus {
 func Unobserved(why ...string) *conclavepb.ClusterStatus {
 	s := &summary{status: &conclavepb.ClusterStatus{}}
 	for _, line := range why {
-		s.reason(Unknown, "no-report", "%s", line)
+		s.reason(health.NoReport.Text(line))
 	}
 	s.conclude()
 	return s.status
@@ -68,20 +71,20 @@ func Unobserved(why ...string) *conclavepb.ClusterStatus {
 // Leaderless returns the status of a cluster of which only that is known.
 func Leaderless(why string) *conclavepb.ClusterStatus {
 	s := &summary{status: &conclavepb.ClusterStatus{}}
-	s.writesFail("no leader", "no-leader", "%s", why)
+	s.writesFail("no leader", health.NoLeader.Text(why))
 	s.conclude()
 	return s.status
 }
 
-// reason adds a problem, and lowers the health of the cluster to health if it is better.
-func (s *summary) reason(health, code, format string, args ...any) {
-	s.status.Reasons = append(s.status.Reasons, &conclavepb.StatusReason{Code: code, Health: health, Message: fmt.Sprintf(format, args...)})
+// reason adds a condition that lowers the health of the cluster.
+func (s *summary) reason(c health.Condition) {
+	s.status.Reasons = append(s.status.Reasons, c.Reason(""))
 }
 
 // writesFail adds a reason that makes the cluster unavailable. The first cause is in the headline.
-func (s *summary) writesFail(cause, code, format string, args ...any) {
+func (s *summary) writesFail(cause string, c health.Condition) {
 	s.outage = cmp.Or(s.outage, cause)
-	s.reason(Unavailable, code, format, args...)
+	s.reason(c)
 }
 
 // totals fills in the figures of the whole cluster.
@@ -129,59 +132,13 @@ func (s *summary) quorum() {
 	case len(s.reports) == 0 || voters == 0:
 		return
 	case up < required:
-		s.writesFail(fmt.Sprintf("no quorum (%d of %d voters, %d required)", up, voters, required), "no-quorum",
-			"restart %s with their existing data, or repair the network. Only if their disks are permanently lost, see docs/recovery.md", strings.Join(down, ", "))
+		s.writesFail(fmt.Sprintf("no quorum (%d of %d voters, %d required)", up, voters, required), noQuorum(voters, down))
 	case s.status.GetLeaderId() == "":
-		s.writesFail("no leader", "no-leader", "no leader is elected: if this lasts more than a few seconds, run \"conclave debug raft --cluster\"")
+		s.writesFail("no leader", health.NoLeader.New(nil))
 	case unknown > 0:
 		return
 	}
 	s.status.FailuresTolerated = new(int32(max(0, min(working-required, serving-1))))
-}
-
-// Findings runs the checks that need only the members' reports, for an overview.
-func Findings(ctx context.Context, reports []Member) (out []*conclavepb.OverviewFinding) {
-	for _, r := range Run(ctx, Command, Patient{Members: func(context.Context) []Member { return reports }}) {
-		out = append(out, &conclavepb.OverviewFinding{Check: r.Check, Group: r.Group, State: r.State, Problems: r.Problems, Note: r.Note})
-	}
-	return out
-}
-
-// covered are the checks that the steps of Summarize replace.
-var covered = []string{
-	"endpoints", "leader", "serving", "feature-level", "last-snapshot", "autopilot", "zones", "memory",
-	"adoption", "old-clients",
-}
-
-// findings adds the checks that failed. Those that could not run matter only if no other reason
-// explains that.
-func (s *summary) findings() {
-	all := slices.DeleteFunc(slices.Clone(s.Overview.GetFindings()), func(f *conclavepb.OverviewFinding) bool {
-		return slices.Contains(covered, f.GetCheck())
-	})
-	for _, f := range all {
-		for _, problem := range f.GetProblems() {
-			s.reason(Degraded, f.GetCheck(), "%s", problem)
-		}
-	}
-	if len(s.status.GetReasons()) > 0 {
-		return
-	}
-	for _, f := range all {
-		if f.GetState() == Unknown {
-			s.reason(Unknown, f.GetCheck(), "the check %s could not run: %s", f.GetCheck(), f.GetNote())
-		}
-	}
-}
-
-// problems returns what one check found.
-func (s *summary) problems(check string) []string {
-	for _, f := range s.Overview.GetFindings() {
-		if f.GetCheck() == check {
-			return f.GetProblems()
-		}
-	}
-	return nil
 }
 
 // conclude derives the health and the headline from the reasons.
@@ -199,7 +156,7 @@ func (s *summary) conclude() {
 		st.Health = st.GetReasons()[0].GetHealth()
 	}
 	if st.GetHealth() == Unavailable {
-		st.Headline = "Unavailable: writes fail, " + s.outage
+		st.Headline = "Unavailable: writes fail, " + cmp.Or(s.outage, st.GetReasons()[0].GetCondition().GetMessage())
 		return
 	}
 	healthy := 0

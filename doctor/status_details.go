@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/backup/restorable"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -22,9 +23,10 @@ const expiryWarning = 7 * 24 * time.Hour
 // notReported is the text of a detail that etcd and older versions do not have.
 const notReported = "not reported by the members"
 
-// detail adds a line. Its name for programs is the label in lower case.
+// detail adds a line. Its name for programs is the label in lower case, with hyphens.
 func (s *summary) detail(label, state, text string) *conclavepb.StatusDetail {
-	d := &conclavepb.StatusDetail{Name: strings.ToLower(label), Label: label, State: state, Text: text}
+	name := strings.ReplaceAll(strings.ToLower(label), " ", "-")
+	d := &conclavepb.StatusDetail{Name: name, Label: label, State: state, Text: text}
 	s.status.Details = append(s.status.Details, d)
 	return d
 }
@@ -68,13 +70,11 @@ func (s *summary) backup() {
 		return
 	}
 	state := OK
-	for _, message := range a.Messages(restorable.Unconfirmed) {
-		state = Unknown
-		s.reason(Unknown, "last-snapshot", "%s", message)
-	}
-	for _, message := range a.Failures() {
+	switch s.results["last-snapshot"].State {
+	case Failed:
 		state = Warning
-		s.reason(Degraded, "last-snapshot", "%s", message)
+	case Unknown:
+		state = Unknown
 	}
 	line := s.detail("Backup", state, describePoint(a.Point))
 	if a.Point == nil {
@@ -92,7 +92,7 @@ func (s *summary) backup() {
 		if state == OK {
 			line.State = Unknown
 		}
-		s.lagDetail(Unknown, "unknown without a report from the leader")
+		s.detail("Backup lag", Unknown, "unknown without a report from the leader")
 	default:
 		s.backupLag(c)
 	}
@@ -120,11 +120,7 @@ func (s *summary) backupLag(c *conclavepb.ContinuousReport) {
 	default:
 		text += fmt.Sprintf("; shipped up to revision %d", c.Revision)
 	}
-	s.lagDetail(state, text)
-}
-
-func (s *summary) lagDetail(state, text string) {
-	s.detail("Backup lag", state, text).Name = "backup-lag"
+	s.detail("Backup lag", state, text)
 }
 
 // savedSnapshot adds the newest snapshot that a client saved.
@@ -137,7 +133,7 @@ func (s *summary) savedSnapshot() {
 		}
 	}
 	state := OK
-	if len(s.problems("last-snapshot")) > 0 {
+	if len(s.withCode(health.SnapshotOverdue)) > 0 {
 		state = Warning
 	}
 	switch {
@@ -165,10 +161,10 @@ func (s *summary) alarms() {
 		active = append(active, text)
 		// If a member finds that its own data is corrupt, the others keep serving.
 		if kind == "CORRUPT" && slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool { return !r.GetCorrupt() }) {
-			s.reason(Degraded, "alarm", "the alarm %s is active (docs/damage.md)", text)
+			s.reason(health.AlarmActive.New(health.Args{"alarm": text}))
 			continue
 		}
-		s.writesFail("alarm "+text, "alarm", "the cluster rejects writes while the alarm %s is active (docs/space.md)", text)
+		s.writesFail("alarm "+text, health.AlarmBlocksWrites.New(health.Args{"alarm": text}))
 	}
 	switch {
 	case s.newest == nil:
@@ -188,18 +184,7 @@ func (s *summary) following() {
 	}
 	s.detail("Follows", OK, source)
 	if !slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool { return r.GetReady() && r.GetFollowError() == "" }) {
-		s.writesFail("the source cluster is not connected", "no-source", "no member can forward writes to %s", source)
-	}
-}
-
-// upgrade adds an unfinished upgrade or formation. The cluster stays healthy, so that a rolling upgrade can wait
-// for that after each member.
-func (s *summary) upgrade() {
-	for _, problem := range s.problems("feature-level") {
-		s.detail("Upgrade", Warning, problem)
-	}
-	if slices.ContainsFunc(s.Overview.GetFindings(), func(f *conclavepb.OverviewFinding) bool { return strings.HasSuffix(f.GetNote(), cannotRevoke) }) {
-		s.detail("Revocation", Warning, cannotRevoke)
+		s.writesFail("the source cluster is not connected", health.NoSource.New(health.Args{"source": source}))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -164,21 +165,21 @@ func (s *summary) state(m *conclavepb.OverviewMember, lag int64) string {
 // memberProblems adds a reason for each member that is not healthy.
 func (s *summary) memberProblems() {
 	for _, m := range s.status.GetMembers() {
-		name := m.GetName()
+		args := health.Args{"member": m.GetName(), "id": m.GetId(), "error": cmp.Or(m.GetError(), "it sent no report"), "entries": m.GetLag()}
 		switch m.GetState() {
 		case Unknown:
-			s.reason(Unknown, "member-unknown", "the status of %s is unknown: %s", name, cmp.Or(m.GetError(), "it sent no report"))
+			s.reason(health.MemberUnknown.New(args))
 		case stateNotStarted:
-			s.reason(Degraded, "member-not-started", "member %s has never started: start it, or remove it with \"conclave member remove %[1]s\"", m.GetId())
+			s.reason(health.MemberNotStarted.New(args))
 		case stateUnreachable:
-			s.reason(Degraded, "member-unreachable", "%s is unreachable (%s): check its host and its log", name, m.GetError())
+			s.reason(health.MemberUnreachable.New(args))
 		case stateStarting:
-			s.reason(Degraded, "member-starting", "%s is not serving clients yet: its log says what it is waiting for", name)
+			s.reason(health.MemberStarting.New(args))
 		case stateLagging:
-			s.reason(Degraded, "member-lagging", "%s is %d entries behind: if the lag does not shrink, check its disk and network", name, m.GetLag())
+			s.reason(health.MemberLagging.New(args))
 		case stateNoLeader:
 			if s.outage == "" {
-				s.reason(Degraded, "member-no-leader", "%s has no leader, so its clients cannot write: run \"conclave debug raft --cluster\"", name)
+				s.reason(health.MemberNoLeader.New(args))
 			}
 		}
 	}

@@ -111,8 +111,11 @@ func TestSummarize_health(t *testing.T) {
 		}, "Unavailable: writes fail, alarm CORRUPT on m2", "alarm"},
 		{"no connection to the source", func(o *observed) {
 			o.each(func(r *conclavepb.RaftReport) { r.Follows, r.FollowError = "a:1", "x" })
-		}, "Unavailable: writes fail, the source cluster is not connected", "no-source"},
-		{"failed check", func(o *observed) { o.find("quota", Failed, "x") }, troubled, "quota"},
+		}, "Unavailable: writes fail, the source cluster is not connected", "no-source follow follow follow"},
+		{"failed check of version 0.2.0", func(o *observed) {
+			o.member("2").Figures = &conclavepb.MemberFigures{InUse: 99, Quota: 100}
+			o.find("quota", Failed, "x")
+		}, troubled, "quota"},
 		{"check that could not run", func(o *observed) { o.find("quota", Unknown) }, "Unknown: 3 of 3 members, tolerates 1 failure", "quota"},
 		{"unfinished upgrade", func(o *observed) { o.find("feature-level", Failed, "x") }, fine, ""},
 		{"no backups", func(o *observed) { o.find("last-snapshot", Failed, "x") }, fine, ""},

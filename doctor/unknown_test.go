@@ -83,14 +83,14 @@ func TestRun_neverPassesUnverified(t *testing.T) {
 		"quota during a write": {members: reports(func(all []Member) {
 			all[1].Raft.Disk, all[1].Figures.InUse = &conclavepb.RaftDisk{StuckSeconds: 0.01}, 1<<28
 		}), want: map[string]string{"quota": "failed:B quota", "member-disks": OK}},
-		"not ready": {members: reports(func(all []Member) { all[1].Raft.Ready = false }), want: map[string]string{"serving": "failed:m2 is running but not serving"}},
+		"not ready": {members: reports(func(all []Member) { all[1].Raft.Ready = false }), want: map[string]string{"serving": "failed:m2 is not serving"}},
 		"expired":   {members: reports(func(all []Member) { all[1].Figures.CertificateEnds = 1 }), want: map[string]string{"certificate-ends": "failed:m2 expired"}},
 		"no levels": {members: reports(func(all []Member) {
 			for i := range all {
 				all[i].Levels, all[i].NoLevels = nil, "timeout"
 			}
 		}), want: map[string]string{"feature-level": "unknown:timeout"}},
-		"leader without a majority": {members: reports(func(all []Member) { all[0].Raft.Peers = nil })[:1], want: map[string]string{"leader": "failed:Only if the disks of a majority are permanently lost"}},
+		"leader without a majority": {members: reports(func(all []Member) { all[0].Raft.Peers = nil })[:1], want: map[string]string{"leader": "failed:only if the disks of a majority are permanently lost"}},
 		"eviction":                  {members: reports(func(all []Member) { all[2].Raft.AppliedIndex++; all[2].Raft.Cas.EvictedGeneration = 1 }), want: map[string]string{"evicted-cas": "failed:cert ca retire"}},
 		"secret newer than the directory": {
 			host: fakeHost{keys: Keys{BuiltIn: true, HasCAs: true, ClusterHasSecret: true, SecretFile: "s"}}, want: map[string]string{"cluster-secret": "unknown:may be newer"},

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -86,6 +87,12 @@ func (c *Condition) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, &p)
 	*c = FromProto(&p)
 	return err
+}
+
+// Reason returns the condition for the reasons of a status. check has found it, and may be empty.
+func (c Condition) Reason(check string) *conclavepb.StatusReason {
+	code := cmp.Or(c.Kind().Reason, check, string(c.Code))
+	return &conclavepb.StatusReason{Code: code, Health: string(c.Severity), Message: c.Error(), Condition: c.Proto()}
 }
 
 // Notice returns the condition for a member's report about itself.

@@ -119,9 +119,9 @@ func (k Kind) From(err error) Condition {
 		line = inner.Error()
 	}
 
-	// A wrapper may have added context before the problem. If it added some after it, the text stays whole.
-	if context, ok := strings.CutSuffix(err.Error(), line); ok {
-		c.Message = context + p.Message
+	// Wrappers may have added text. If one has replaced the explanation, the remedies may not apply.
+	if before, after, ok := strings.Cut(err.Error(), line); ok {
+		c.Message = before + p.Message + after
 		c.Remedies = p.Remedies
 	}
 	return c

@@ -2,6 +2,7 @@
 import {learn, onSilence} from './alive.js';
 import {call} from './api.js';
 import {chart} from './chart.js';
+import {conditionView, isWarning} from './conditions.js';
 import {icon} from './icons.js';
 import {memberCards} from './members.js';
 import {bytes, h, healthKind, number, pageHeader, sectionHeader, show, statusIcon, withCode} from './ui.js';
@@ -80,27 +81,33 @@ function update(parent, children) {
     const old = parent.childNodes[i];
     if (!old) parent.append(child);
     else if (old.isEqualNode(child)) return;
+    else if (old.matches?.('.command')) old.replaceWith(child); // its button copies the old text
     else if (old.hasChildNodes() && old.cloneNode().isEqualNode(child.cloneNode())) update(old, [...child.childNodes]);
     else old.replaceWith(child);
   });
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
-function healthBanner({health, headline, reasons = []}) {
+function healthBanner({health, headline, reasons = [], details = []}) {
   const kind = healthKind(health);
+  const items = [
+    ...reasons.map(r => h('li', null, conditionView(r.condition, r.message))),
+    ...details.filter(isWarning).map(d => h('li', null, h('b', {class: 'warn'}, 'Warning: '), conditionView(d.condition, d.text))),
+  ];
   return h('div', {class: 'health ' + kind}, statusIcon(kind),
     h('div', null, h('h2', null, headline),
-      reasons.length === 0 ? h('p', null, 'No problems found.') : h('ul', null, reasons.map(r => h('li', null, withCode(r.message))))));
+      items.length === 0 ? h('p', null, 'No problems found.') : h('ul', null, items)));
 }
 
 function summaryCard({keys, revision, details = []}) {
   const count = (iconName, label, value) => h('div', null,
     h('dt', null, icon(iconName), label),
     value === undefined ? h('dd', {class: 'muted'}, 'unknown') : h('dd', {class: 'large'}, number(value)));
-  const detail = ({name, label, text, state}) => h('div', null,
+  const detail = ({name, label, text, state, condition}) => h('div', null,
     h('dt', null, icon({certificate: 'certificate', backup: 'archive', alarms: 'warning'}[name] ?? 'info'), label),
-    h('dd', {class: {warning: 'warn', unknown: 'muted'}[state]}, withCode(text)));
-  return h('dl', {class: 'card summary'}, count('key', 'Keys', keys), count('history', 'Revision', revision), details.map(detail));
+    h('dd', {class: {warning: 'warn', unknown: 'muted'}[state]}, conditionView(condition, text)));
+  return h('dl', {class: 'card summary'}, count('key', 'Keys', keys), count('history', 'Revision', revision),
+    details.filter(d => !isWarning(d)).map(detail));
 }
 
 function loadCharts({step_seconds: step, points = []}) {

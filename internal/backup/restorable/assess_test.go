@@ -117,7 +117,7 @@ func TestAssess_pointAndProblems(t *testing.T) {
 // Members that stand by do not confirm, so their reports alone are not a success.
 func TestAssess_withoutTheLeader(t *testing.T) {
 	a := Assess(cluster()[:2])
-	if got := a.Messages(Unconfirmed); len(got) != 1 || !strings.Contains(got[0], "conclave snapshot list") || len(a.Failures()) > 0 {
+	if got := a.Messages(Unconfirmed); len(got) != 1 || !strings.Contains(got[0], "conclave snapshot list") || len(a.Conditions()) > 1 {
 		t.Errorf("got %s: %q", summary(a), got)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -30,33 +31,36 @@ const (
 // Kinds lists the kinds of problems that one member can find alone.
 var Kinds = []Kind{Failing, Late, Lagging, Missing, Conflict, Incomplete, Damaged, Retention, Unconfirmed}
 
-// problem has a message that ends with the cause or the remedy.
+// problem is a condition with its label for the metrics.
 type problem struct {
-	kind    Kind
-	message string
+	kind      Kind
+	condition health.Condition
 }
 
 // Messages returns the problems of one kind.
-func (a Assessment) Messages(kind Kind) []string {
-	return a.filter(func(k Kind) bool { return k == kind })
-}
-
-// Failures returns the problems of all kinds except Unconfirmed.
-func (a Assessment) Failures() []string {
-	return a.filter(func(k Kind) bool { return k != Unconfirmed })
-}
-
-func (a Assessment) filter(keep func(Kind) bool) (messages []string) {
+func (a Assessment) Messages(kind Kind) (messages []string) {
 	for _, p := range a.problems {
-		if keep(p.kind) {
-			messages = append(messages, p.message)
+		if p.kind == kind {
+			messages = append(messages, p.condition.Error())
 		}
 	}
 	return messages
 }
 
-func (a *Assessment) add(kind Kind, format string, args ...any) {
-	a.problems = append(a.problems, problem{kind, fmt.Sprintf(format, args...)})
+// Conditions returns the problems of all kinds.
+func (a Assessment) Conditions() (all []health.Condition) {
+	for _, p := range a.problems {
+		all = append(all, p.condition)
+	}
+	return all
+}
+
+func (a *Assessment) add(kind Kind, c health.Condition) {
+	a.problems = append(a.problems, problem{kind, c})
+}
+
+func (a *Assessment) addDifference(format string, args ...any) {
+	a.add(settings, health.BackupSettings.Text(fmt.Sprintf(format, args...)))
 }
 
 func name(r *conclavepb.RaftReport) string { return cmp.Or(r.Name, r.MemberId) }
@@ -68,24 +72,29 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 	b, c := r.Backup, r.Backup.Continuous
 	switch {
 	case b.Failure != "" && b.AgeSeconds < 0:
-		a.add(Failing, "backups on %s are failing, and it knows of no verified backup: %s", name(r), b.Failure)
+		a.add(Failing, health.BackupFailing.New(health.Args{
+			"member": name(r),
+			"newest": "it knows of no verified backup",
+			"error":  b.Failure,
+		}))
 	case b.Failure != "":
-		a.add(Failing, "backups on %s are failing, and the newest one (%s) is %v old: %s", name(r), b.Newest, minutes(b.AgeSeconds), b.Failure)
+		newest := fmt.Sprintf("the newest one (%s) is %v old", b.Newest, minutes(b.AgeSeconds))
+		a.add(Failing, health.BackupFailing.New(health.Args{"member": name(r), "newest": newest, "error": b.Failure}))
 	}
 	if b.RetentionFailure != "" {
-		a.add(Retention, "%s cannot delete old backups: %s; if something else deletes them, set --backup-keep all", name(r), b.RetentionFailure)
+		a.add(Retention, health.BackupRetention.New(health.Args{"member": name(r), "error": b.RetentionFailure}))
 	}
 	if b.Conflict != "" {
-		a.add(Conflict, "%s: %s", name(r), b.Conflict)
+		a.add(Conflict, health.BackupConflict.Text(name(r)+": "+b.Conflict))
 	}
 	switch lag, limit := seconds(c.GetLagSeconds()).Round(time.Second), seconds(c.GetMaxLossSeconds()); {
 	case c.GetFailure() != "":
-		a.add(Failing, "continuous backup on %s is failing, and is %v behind: %s", name(r), lag, c.Failure)
+		a.add(Failing, health.BackupShippingFails.New(health.Args{"member": name(r), "lag": lag, "error": c.Failure}))
 	case lag > limit+handoverGrace:
-		a.add(Lagging, "continuous backup on %s is %v behind, with --backup-max-loss %v: the destination is slow, or a snapshot is still being stored; search the member's log for \"backup\"", name(r), lag, limit)
+		a.add(Lagging, health.BackupLagging.New(health.Args{"member": name(r), "lag": lag, "limit": limit}))
 	}
 	if c.GetDamage() != "" {
-		a.add(Damaged, "%s found damage in the backups: %s; check the destination's storage", name(r), c.Damage)
+		a.add(Damaged, health.BackupDamaged.New(health.Args{"member": name(r), "damage": c.Damage}))
 	}
 	if c.GetUpkeepFailure() != "" { // expected while the bucket locks its objects
 		a.note(name(r) + " cannot merge, delete or check segments: " + c.UpkeepFailure)
@@ -103,15 +112,20 @@ func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 	}
 	switch {
 	case p == nil && s.ConfirmedSeconds != nil:
-		a.add(Missing, "the newest backup has disappeared from the destination of %s, which is taking a new one: find out what deleted it, such as a lifecycle rule or a cleanup job", name(r))
+		a.add(Missing, health.BackupMissing.New(health.Args{"member": name(r)}))
 	case b.Failure == "" && age > b.EverySeconds:
-		a.add(Late, "the newest backup known to %s (%s) is %v old, with --backup-every %v: search the leader's log for \"backup\"", name(r), b.Newest, minutes(age), seconds(b.EverySeconds))
+		a.add(Late, health.BackupLate.New(health.Args{
+			"member":   name(r),
+			"backup":   b.Newest,
+			"age":      minutes(age),
+			"interval": seconds(b.EverySeconds),
+		}))
 	}
 	if s.Incomplete {
-		a.add(Incomplete, "the newest backup of %s (%s) is incomplete, because the cluster has lost values: follow \"Lost values\" in docs/damage.md", name(r), s.Name)
+		a.add(Incomplete, health.BackupIncomplete.New(health.Args{"member": name(r), "backup": s.Name}))
 	}
 	if p != nil && p.Confirmation == Overdue {
-		a.add(Unconfirmed, "%s has not confirmed in the last %.0f minutes that the backups are still at their destination: check them with \"conclave snapshot list\", and search the log for \"backup\"", name(r), confirmWithin.Minutes())
+		a.add(Unconfirmed, health.BackupUnconfirmed.New(health.Args{"member": name(r), "minutes": confirmWithin.Minutes()}))
 	}
 }
 
@@ -123,19 +137,19 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 	for _, r := range all {
 		switch b := r.Backup; {
 		case b == nil:
-			a.add(settings, "%s has no --backup-to, so no backups are taken while it is the leader: start it with the same --backup-to as %s", name(r), name(first))
+			a.addDifference("%s has no --backup-to, so no backups are taken while it is the leader: start it with the same --backup-to as %s", name(r), name(first))
 		case b.Own:
 		case first.Backup.Destination != "" && b.Destination != "" && b.Destination != first.Backup.Destination:
-			a.add(settings, "%s backs up to %s, but %s to %s, so a change of the leader leaves gaps in both: set the same --backup-to on all members",
+			a.addDifference("%s backs up to %s, but %s to %s, so a change of the leader leaves gaps in both: set the same --backup-to on all members",
 				name(first), first.Backup.Destination, name(r), b.Destination)
 		case first.Backup.Keep != "" && b.Keep != "" && keepOf(b) != keepOf(first.Backup):
-			a.add(settings, "%s and %s have different values of --backup-keep (%s; %s), so a change of the leader can delete backups: set the same value on all members",
+			a.addDifference("%s and %s have different values of --backup-keep (%s; %s), so a change of the leader can delete backups: set the same value on all members",
 				name(first), name(r), first.Backup.Keep, b.Keep)
 		case keys != "" && b.EncryptedTo != "" && b.EncryptedTo != keys:
-			a.add(settings, "%s and %s have different keys in --backup-encrypt-to (%s; %s), so the key that decrypts a backup depends on the leader: set the same keys on all members",
+			a.addDifference("%s and %s have different keys in --backup-encrypt-to (%s; %s), so the key that decrypts a backup depends on the leader: set the same keys on all members",
 				name(first), name(r), keys, b.EncryptedTo)
 		case continuous >= 0 && b.Continuous == nil:
-			a.add(settings, "%s has no --backup-continuous, so no changes are shipped while it is the leader: start it with the same backup flags as %s", name(r), name(all[continuous]))
+			a.addDifference("%s has no --backup-continuous, so no changes are shipped while it is the leader: start it with the same backup flags as %s", name(r), name(all[continuous]))
 		}
 	}
 }

@@ -1,31 +1,22 @@
 package notice
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// A Notice is a fault or a note.
+// A Notice is a condition in a member's report.
 type Notice = conclavepb.Notice
 
-// The codes of the notices that the daemon posts.
-const (
-	CodeACME       = "acme"
-	CodeHostRecord = "host-record"
-	CodePort       = "port"
-)
-
-// Note returns a notice that leaves the cluster healthy.
-func Note(code, format string, args ...any) *Notice {
-	return &Notice{Code: code, Message: fmt.Sprintf(format, args...)}
-}
-
-// Fault returns a notice that degrades the cluster.
-func Fault(code, format string, args ...any) *Notice {
-	return &Notice{Code: code, Message: fmt.Sprintf(format, args...), Fault: true}
+// withCode returns a notice whose code differs from that of its condition, because version 0.5.0 sent that one.
+func withCode(code problem.Code, c health.Condition) *Notice {
+	n := c.Notice()
+	n.Code = string(code)
+	return n
 }
 
 // A Board holds the notices that follow from events. The zero value is empty, and safe for concurrent use.
@@ -45,11 +36,11 @@ func (b *Board) Post(n *Notice) bool {
 	return true
 }
 
-// Withdraw removes the notices with a code.
-func (b *Board) Withdraw(code string) {
+// Withdraw removes the notices of a kind.
+func (b *Board) Withdraw(kind health.Kind) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.notices = slices.DeleteFunc(b.notices, func(n *Notice) bool { return n.Code == code })
+	b.notices = slices.DeleteFunc(b.notices, func(n *Notice) bool { return n.Code == string(kind.Code) })
 }
 
 // All returns the notices in the order in which they were posted.

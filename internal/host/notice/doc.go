@@ -1,8 +1,7 @@
 // Package notice finds what does not work as a member's settings suggest, although the member serves.
 //
-// A fault, such as a port that could not be opened, degrades the cluster. A note, such as a protection that is
-// off or a setting without effect, changes neither health nor exit codes. Any user can read a notice, so it
-// contains no secret. It does not name its member, so that package doctor can combine equal ones.
+// Package health declares the conditions. Any user can read a notice, so it contains no secret. It does not name
+// its member, so that package doctor can combine equal ones.
 //
 // The package must not know the running member. It owns no goroutine; the daemon calls Names.Run and Secret.Run.
 package notice

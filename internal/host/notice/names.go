@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // namesPause is the shortest time between two DNS lookups.
@@ -12,17 +14,15 @@ const namesPause = 5 * time.Second
 // Names compares the names at which discovery sends clients to this member with its certificate.
 type Names struct {
 	*lookup[[]string]
-	port   *tls.Config
-	remedy string
+	port *tls.Config
+	kind health.Kind
 }
 
 // NewNames returns the Names for the TLS settings of a client port.
 func NewNames(lookUp func(context.Context) []string, port *tls.Config, builtInCA bool) *Names {
-	n := &Names{lookup: newLookup(lookUp, namesPause), port: port}
-	n.remedy = "add the name to the certificate, or correct the record"
+	n := &Names{lookup: newLookup(lookUp, namesPause), port: port, kind: health.CertificateNames}
 	if builtInCA {
-		n.remedy = `if the host was renamed, run "conclave member update" with its new peer URL; ` +
-			"otherwise add the name to --server-cert-hosts. Then restart the member"
+		n.kind = health.CertificateNamesBuiltIn
 	}
 	return n
 }
@@ -31,8 +31,7 @@ func NewNames(lookUp func(context.Context) []string, port *tls.Config, builtInCA
 func (n *Names) Notices() (faults []*Notice) {
 	for _, name := range n.latest() {
 		if n.lacks(name) {
-			faults = append(faults, Fault("certificate-names",
-				"an SRV record sends clients to %s, but the server certificate is not valid for that name: %s", name, n.remedy))
+			faults = append(faults, withCode(health.CertificateNames.Code, n.kind.New(health.Args{"name": name})))
 		}
 	}
 	return faults

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -33,10 +34,12 @@ func checkSecret(file, dataDir string) []*Notice {
 	if err != nil || keys.SecretCurrent {
 		return nil
 	}
-	remedy := `replace it with the file that the last "conclave cluster-secret rotate" wrote`
-	if !keys.ClusterHasSecret {
-		remedy = `the cluster has no secret; run "conclave doctor" with the member's flags for the next steps`
+	return []*Notice{outdatedSecret(keys.ClusterHasSecret)}
+}
+
+func outdatedSecret(clusterHasSecret bool) *Notice {
+	if clusterHasSecret {
+		return health.SecretFileOutdated.New(nil).Notice()
 	}
-	return []*Notice{Note("cluster-secret",
-		"the cluster secret file is out of date, so it cannot admit hosts or decrypt new backups: %s", remedy)}
+	return withCode(health.SecretFileOutdated.Code, health.SecretFileUnused.New(nil))
 }

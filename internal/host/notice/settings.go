@@ -9,6 +9,8 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth/token"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
@@ -16,26 +18,19 @@ import (
 func Settings(c config.Config) (notes []*Notice) {
 	restoreLacksKey := c.RestoreFrom != "" && len(c.BackupEncryptTo) > 0 && c.RestoreKeyFile == ""
 	for _, rule := range []struct {
-		applies    bool
-		code, text string
+		applies bool
+		kind    health.Kind
 	}{
-		{!c.AutoRepair, "auto-repair", "automatic repair is off, so damaged data waits for an operator (docs/damage.md)"},
-		{!c.StrictReconfigCheck, "strict-reconfig-check", "--strict-reconfig-check is off, so a membership change can cost the quorum"},
-		{c.AuditLog != "" && c.AuditLevel == audit.None.String(), "audit-log", "--audit-log has no effect, because --audit-level is none"},
-		{
-			int(c.BcryptCost) < token.MinCost || int(c.BcryptCost) > token.MaxCost,
-			"bcrypt-cost", "--bcrypt-cost has no effect, because it is out of range; the default applies",
-		},
-		{c.ForceNewCluster, "force-new-cluster", "--force-new-cluster applies only once to a data directory: remove it"},
-		{
-			config.RestoreFile(c) != "", "restore-from",
-			"--restore-from names a single snapshot file, so hosts that all start empty could return to that old state: " +
-				"remove it, or set it to the location of the current backups",
-		},
-		{restoreLacksKey, "restore-key-file", "--restore-from cannot read the encrypted backups until you set --restore-key-file"},
+		{!c.AutoRepair, health.AutoRepairOff},
+		{!c.StrictReconfigCheck, health.ReconfigCheckOff},
+		{c.AuditLog != "" && c.AuditLevel == audit.None.String(), health.AuditLogUnused},
+		{int(c.BcryptCost) < token.MinCost || int(c.BcryptCost) > token.MaxCost, health.BcryptCostIgnored},
+		{c.ForceNewCluster, health.ForceNewClusterLeft},
+		{config.RestoreFile(c) != "", health.RestoreFromFile},
+		{restoreLacksKey, health.RestoreKeyMissing},
 	} {
 		if rule.applies {
-			notes = append(notes, Note(rule.code, "%s", rule.text))
+			notes = append(notes, rule.kind.New(nil).Notice())
 		}
 	}
 	return append(notes, unreadableFiles(c)...)
@@ -53,19 +48,23 @@ func unreadableFiles(c config.Config) (notes []*Notice) {
 			continue
 		}
 		if err := unix.Access(f.path, unix.R_OK); err != nil {
-			notes = append(notes, Note(f.flag, "--%s was not readable at startup (%v); %s fails without it", f.flag, err, f.use))
+			unreadable := health.FileUnreadable.New(health.Args{"flag": f.flag, "error": err, "use": f.use})
+			notes = append(notes, withCode(problem.Code(f.flag), unreadable))
 		}
 	}
 	return notes
 }
 
-// NoRecord returns the note for a host that cannot write its host record to path.
-func NoRecord(path string, err error) *Notice {
+// NoRecord returns the note for a host that cannot write its host record to path. mayFormAgain is set if the host
+// would form a new cluster after losing its data.
+func NoRecord(path string, err error, mayFormAgain bool) *Notice {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		err = errno // without the file name, which differs between members
 	}
-	return Note(CodeHostRecord, "the host record cannot be written to %s (%v), so an old copy of the data directory "+
-		"would not be detected. That is expected with the Helm chart and the Compose files; "+
-		"elsewhere, mount or create a persistent, writable directory there",
-		filepath.Dir(path), err)
+
+	args := health.Args{"directory": filepath.Dir(path), "error": err, "state": ""}
+	if mayFormAgain {
+		args["state"] = "auto"
+	}
+	return health.HostRecordUnwritable.New(args).Notice()
 }

@@ -1,5 +1,9 @@
 package notice
 
+import (
+	"github.com/conclave-kv/conclave/internal/health"
+)
+
 // Size has what decides whether --cluster-size has an effect.
 type Size struct {
 	Flag      int
@@ -13,17 +17,15 @@ type Size struct {
 
 // Notices returns a note if the flag has no effect.
 func (s Size) Notices() []*Notice {
-	const code = "cluster-size"
+	args := health.Args{"size": s.Flag, "target": s.Target}
 	switch {
 	case s.Flag == 0:
 	case !s.Autopilot:
 		if s.Founders != 0 && s.Flag != s.Founders && s.Flag != s.Voters {
-			return []*Notice{Note(code, `--cluster-size %d has no effect, because the cluster has already formed: `+
-				`change its size with "conclave member add" or "conclave member remove"`, s.Flag)}
+			return []*Notice{health.ClusterSizeFormed.New(args).Notice()}
 		}
 	case s.Target != 0 && s.Target != s.Flag && s.isFirstTarget():
-		return []*Notice{Note(code, `--cluster-size %d has no effect, because the cluster already has the target size %d: `+
-			`run "conclave member resize %[1]d", or set the flag to %[2]d`, s.Flag, s.Target)}
+		return []*Notice{withCode(health.ClusterSizeFormed.Code, health.ClusterSizeTarget.New(args))}
 	}
 	return nil
 }

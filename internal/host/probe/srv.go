@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -30,16 +31,17 @@ func (s SRV) Check(ctx context.Context, members []doctor.Member) (r doctor.Resul
 		return r, false
 	}
 	r = doctor.Result{Check: "srv-records", Group: doctor.Lists, State: doctor.OK}
+	var problems []string
 	switch found, err := s.lookUp(ctx); {
 	case errors.Is(err, dnssrv.ErrNotFound):
-		r.Problems = []string{err.Error() + "; publish them, or correct --discovery-srv"}
+		problems = []string{err.Error() + "; publish them, or correct --discovery-srv"}
 	case err != nil:
 		r.State, r.Note = doctor.Unknown, err.Error()
 	default:
-		r.Problems, r.Note = compareSRV(found, p)
+		problems, r.Note = compareSRV(found, p)
 	}
-	if len(r.Problems) > 0 {
-		r.State = doctor.Failed
+	for _, text := range problems {
+		r.Fail(health.SRVRecords.Text(text))
 	}
 	return r, true
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
 func TestSRV_followsTheAdoption(t *testing.T) {
@@ -51,6 +52,9 @@ func TestSRV_followsTheAdoption(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = server.Close() })
 		r, applies := SRV{Domain: "cluster.test.", Server: server.Addr()}.Check(t.Context(), clusters[c.cluster])
+		if c.state == doctor.Failed {
+			testhealth.Provoked(t, "srv-records", r.Conditions...)
+		}
 		if applies != (c.state != "") || r.State != c.state || !strings.Contains(fmt.Sprint(r), c.text) {
 			t.Errorf("%+v: got %+v", c, r)
 		}

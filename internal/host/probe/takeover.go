@@ -12,6 +12,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
@@ -51,8 +52,8 @@ func (e *Result) EtcdVersions(ctx context.Context) (f doctor.Finding) {
 		case convertible(v.EtcdServer):
 			versions = append(versions, a.Name+" runs etcd "+v.EtcdServer)
 		default:
-			f.Problems = append(f.Problems, fmt.Sprintf("%s runs etcd %q, but a takeover requires 3.%d to 3.%d: "+
-				"move etcd to one of these versions first", a.Name, v.EtcdServer, oldestEtcd, newestEtcd))
+			f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("%s runs etcd %q, but a takeover requires 3.%d to 3.%d: "+
+				"move etcd to one of these versions first", a.Name, v.EtcdServer, oldestEtcd, newestEtcd)))
 		}
 	}
 	f.Note = strings.Join(slices.Compact(versions), ", ")
@@ -73,11 +74,11 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 	known, _ := e.peers() // Peers reports an error
 	h := e.host
 	if err := e.etcd.resumeErr; err != nil {
-		f.Problems = append(f.Problems, err.Error())
+		f.Add(health.TakeoverBlocked.From(err))
 	}
 	if !h.Alone() && !bootstrap.SpelledAlike(h.ID.PeerURLs, h.Recorded().PeerURLs) {
-		f.Problems = append(f.Problems, fmt.Sprintf("etcd ignores --initial-advertise-peer-urls %s, but conclave would "+
-			"move the member there: set it to %s", h.Given.AdvertisePeerURLs, strings.Join(known.PeerURLs, ",")))
+		f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("etcd ignores --initial-advertise-peer-urls %s, but conclave would "+
+			"move the member there: set it to %s", h.Given.AdvertisePeerURLs, strings.Join(known.PeerURLs, ","))))
 	}
 	if !h.RequiresAuthentication() {
 		return f
@@ -92,7 +93,7 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 	case !checked:
 		f.Skipped = requirement + "; checking that requires etcd's JSON gateway or a stopped etcd"
 	case !enabled:
-		f.Problems = append(f.Problems, requirement+": enable it with etcd first, or remove the setting")
+		f.Add(health.TakeoverBlocked.Text(requirement + ": enable it with etcd first, or remove the setting"))
 	}
 	return f
 }
@@ -101,12 +102,12 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 func (e *Result) EtcdDirectory(context.Context) (f doctor.Finding) {
 	dir := e.host.Dir
 	for _, err := range dir.TakeOverObstacles() {
-		f.Problems = append(f.Problems, err.Error())
+		f.Add(health.TakeoverBlocked.From(err))
 	}
 	if log := dir.ExternalLog(); log != "" {
 		if parent := spaceAt("wal-dir", filepath.Dir(log)); parent.Err != nil {
-			f.Problems = append(f.Problems, fmt.Sprintf("--wal-dir %q cannot be renamed: %v; allow this user to write "+
-				"to %s, or move the log into a subdirectory and use that as --wal-dir", dir.WAL, parent.Err, parent.Path))
+			f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("--wal-dir %q cannot be renamed: %v; allow this user to write "+
+				"to %s, or move the log into a subdirectory and use that as --wal-dir", dir.WAL, parent.Err, parent.Path)))
 		}
 	}
 	database, err := os.Stat(dir.StatePath())
@@ -118,19 +119,21 @@ func (e *Result) EtcdDirectory(context.Context) (f doctor.Finding) {
 	needed := database.Size() + spareBytes
 	f.Note = fmt.Sprintf("the takeover copies the database, and requires at least %s of free space", humanize.Bytes(uint64(needed)))
 	if space.Free < needed {
-		f.Problems = append(f.Problems, fmt.Sprintf("--data-dir %q has %s free, but %s: free space on that disk, or enlarge it",
-			dir.Path, humanize.Bytes(uint64(space.Free)), f.Note))
+		f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("--data-dir %q has %s free, but %s: free space on that disk, or enlarge it",
+			dir.Path, humanize.Bytes(uint64(space.Free)), f.Note)))
 	}
 	return f
 }
 
 // EtcdData checks the database and the log of a stopped etcd.
-func (e *Result) EtcdData(context.Context) doctor.Finding {
+func (e *Result) EtcdData(context.Context) (f doctor.Finding) {
 	switch files, err := e.etcd.files(); {
 	case err != nil:
-		return doctor.Finding{Problems: []string{err.Error()}}
+		f.Add(health.TakeoverBlocked.From(err))
+		return f
 	case files.Refusal != nil:
-		return doctor.Finding{Problems: []string{files.Refusal.Error()}}
+		f.Add(health.TakeoverBlocked.From(files.Refusal))
+		return f
 	case files.Running:
 		return doctor.Finding{Skipped: "requires a stopped etcd: whether the database and the log are intact, " +
 			"and whether a database has every committed write; the takeover checks both before it converts"}

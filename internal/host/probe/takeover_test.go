@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
 func TestConvertible_versions(t *testing.T) {
@@ -38,7 +39,9 @@ func TestEtcdDirectory_listsAllObstacles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	problems := strings.Join(Run(t.Context(), cfg, false).EtcdDirectory(t.Context()).Problems, "\n")
+	f := Run(t.Context(), cfg, false).EtcdDirectory(t.Context())
+	testhealth.Provoked(t, "takeover-blocked", f.Conditions...)
+	problems := strings.Join(f.Problems, "\n")
 	for _, want := range []string{"member.etcd has", cfg.WalDir + ".etcd has", "free space on that disk"} {
 		if !strings.Contains(problems, want) {
 			t.Errorf("no %q in:\n%s", want, problems)

@@ -1,6 +1,7 @@
 package adoption
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,6 +29,7 @@ type fakeCluster struct {
 
 type fakeHost struct {
 	*Service
+	oldTLS   *pb.OldAccess // replaces its plaintext URL
 	c        *fakeCluster
 	id       uint64
 	secret   *vault.Secret
@@ -127,7 +129,7 @@ func (h *fakeHost) Describe() *pb.MemberAdoption {
 		url = "http://forged"
 	}
 	return &pb.MemberAdoption{
-		TrustDomain: h.secret.TrustDomain(), OldAccess: &pb.OldAccess{HttpUrls: []string{url}},
+		TrustDomain: h.secret.TrustDomain(), OldAccess: cmp.Or(h.oldTLS, &pb.OldAccess{HttpUrls: []string{url}}),
 		OldClients: []*pb.OldClient{{Address: "192.0.2.1"}},
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
@@ -210,6 +211,7 @@ func TestNotices_nameTheNextStep(t *testing.T) {
 		says(pb.NoticeAdoption, "upgrade finish")
 		c.state.Level++
 		says(pb.NoticeAdoption, "cert ca adopt")
+		testhealth.Provoked(t, "adoption", testhealth.Of(c.hosts[0].Notices()...)...)
 
 		c.hosts[2].diskErr = errors.New("disk full")
 		if _, err := c.adopt(c.prove(c.secret)); !strings.Contains(fmt.Sprint(err), "disk full") {
@@ -219,5 +221,10 @@ func TestNotices_nameTheNextStep(t *testing.T) {
 		c.hosts[2].diskErr = nil
 		c.mustAdopt()
 		says(pb.NoticePlaintext, "http://m1; revocation does not end")
+		testhealth.Provoked(t, "plaintext-clients", testhealth.Of(c.hosts[0].Notices()...)...)
+
+		c.hosts[0].oldTLS = &pb.OldAccess{Anonymous: true, ClientCas: []string{"old"}}
+		testhealth.Provoked(t, "anonymous-clients", testhealth.Of(c.hosts[0].Notices()...)...)
+		testhealth.Provoked(t, "old-clients", testhealth.Of(c.hosts[0].Notices()...)...)
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // Provoked fails the test unless found has a condition with the code, and with all placeholders filled in.
@@ -23,4 +24,12 @@ func Provoked(t testing.TB, code problem.Code, found ...health.Condition) {
 		return
 	}
 	t.Errorf("the condition %s is not among %q", code, found)
+}
+
+// Of returns the conditions in notices.
+func Of(notices ...*conclavepb.Notice) (all []health.Condition) {
+	for _, n := range notices {
+		all = append(all, health.FromProto(n.GetCondition()))
+	}
+	return all
 }

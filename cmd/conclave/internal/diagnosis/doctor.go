@@ -74,13 +74,8 @@ func runDoctor(c *cli.Context) error {
 	if p.settings != nil {
 		results = p.withInput(results, refusedInput(c, p.settings))
 	}
-	shown := p.explainDenial(results)
-	for _, r := range results {
-		for i, problem := range r.Problems {
-			r.Problems[i] = session.Advice(c.App, problem)
-		}
-	}
-	report := doctorReport(shown)
+	report := doctorReport(c.App, p.explainDenial(results))
+	results = withConnection(c.App, results)
 	report.Value = results // programs get every check
 	if err := local.Print.Report(report); err != nil {
 		return err
@@ -211,26 +206,31 @@ func onlyEndpoints(c *cli.Context) bool {
 	return c.IsSet("endpoints") && !c.IsSet("discovery-srv") && !c.IsSet("discovery-dns")
 }
 
-// doctorReport shows a line for each check, and for each problem.
-func doctorReport(results []doctor.Result) printing.Report {
+// doctorReport shows a line for each check, and for each problem and warning.
+func doctorReport(app *cli.App, results []doctor.Result) printing.Report {
 	rows := [][]string{{"State", "Group", "Check", "What"}}
 	for _, r := range results {
-		for _, problem := range r.Problems {
-			rows = append(rows, []string{r.State, r.Group, r.Check, problem})
+		add := func(text string) { rows = append(rows, []string{r.State, r.Group, r.Check, text}) }
+		for _, line := range r.Problems {
+			add(conditionLine(app, conditionOf(r, line)))
+		}
+		for _, c := range warningsOf(r) {
+			add("warning: " + conditionLine(app, c))
 		}
 		if len(r.Problems) == 0 {
-			for note := range strings.SplitSeq(r.Note, "\n") {
-				rows = append(rows, []string{r.State, r.Group, r.Check, note})
+			for _, c := range notesOf(r) {
+				add(conditionLine(app, c))
 			}
 		}
 	}
+
 	var text strings.Builder
 	for _, row := range rows[1:] {
 		fmt.Fprintln(&text, strings.TrimRight(fmt.Sprintf("%-8s %-19s %s", row[0], row[2], row[3]), " "))
 	}
 	return printing.Report{
 		Text:   printing.Plain(text.String()),
-		Screen: func(w io.Writer) error { return showResults(w, results) },
+		Screen: func(w io.Writer) error { return showResults(w, app, results) },
 		Table:  rows,
 		Value:  results,
 	}

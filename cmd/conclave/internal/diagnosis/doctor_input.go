@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/probe"
 )
 
@@ -72,8 +73,7 @@ func (p *patient) withInput(results []doctor.Result, refusals []error) []doctor.
 		refusals = append(refusals, bypassedEtcds(p.settings)...)
 	}
 	for _, err := range refusals {
-		results[0].State = doctor.Failed
-		results[0].Problems = append(results[0].Problems, err.Error())
+		results[0].Fail(health.SettingsInvalid.From(err))
 	}
 	mistakes, notes := p.settings.Report()
 	if p.host.TakesOver() && p.settings.DataLoss == "" { // they do not stop the switch

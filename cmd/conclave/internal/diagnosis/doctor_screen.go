@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
@@ -14,18 +16,21 @@ import (
 // stateWidth is that of the column of states.
 const stateWidth = 9
 
-var stateColors = map[string]term.Color{doctor.OK: term.Good, doctor.Skipped: term.Faint, doctor.Unknown: term.Warn, doctor.Failed: term.Bad}
+var stateColors = map[string]term.Color{
+	doctor.OK: term.Good, doctor.Skipped: term.Faint, doctor.Warning: term.Warn, doctor.Unknown: term.Warn, doctor.Failed: term.Bad,
+}
 
 // showResults prints doctor's results on a terminal. Failures come last, where they remain visible,
 // and use the full width, because they contain commands to copy.
-func showResults(w io.Writer, results []doctor.Result) error {
+func showResults(w io.Writer, app *cli.App, results []doctor.Result) error {
+	results = withWarnings(results)
 	width := 0
 	for _, r := range results {
 		width = max(width, len(r.Check))
 	}
 	var err error
 	var counts []string
-	for _, state := range []string{doctor.OK, doctor.Skipped, doctor.Unknown, doctor.Failed} {
+	for _, state := range []string{doctor.OK, doctor.Skipped, doctor.Warning, doctor.Unknown, doctor.Failed} {
 		list := slices.DeleteFunc(slices.Clone(results), func(r doctor.Result) bool { return r.State != state })
 		if len(list) > 0 {
 			counts = append(counts, fmt.Sprintf("%d %s", len(list), state))
@@ -34,7 +39,7 @@ func showResults(w io.Writer, results []doctor.Result) error {
 			list = mergeByReason(list)
 		}
 		for _, r := range list {
-			err = cmp.Or(err, showResult(w, r, width))
+			err = cmp.Or(err, showResult(w, app, r, width))
 		}
 	}
 	slices.Reverse(counts)
@@ -43,6 +48,8 @@ func showResults(w io.Writer, results []doctor.Result) error {
 		verdict = term.Bad.Text("Problems found")
 	} else if !doctor.Passed(results) {
 		verdict = term.Warn.Text("Some checks could not run")
+	} else if slices.ContainsFunc(results, func(r doctor.Result) bool { return r.State == doctor.Warning }) {
+		verdict = term.Warn.Text("Passed with warnings")
 	}
 	return cmp.Or(err, term.Fprint(w, "\n", verdict, ": ", strings.Join(counts, ", "), "\n"))
 }
@@ -61,20 +68,42 @@ func mergeByReason(list []doctor.Result) (merged []doctor.Result) {
 	return merged
 }
 
-func showResult(w io.Writer, r doctor.Result, checkWidth int) error {
+// withWarnings adds an entry for each check that has warnings. Only the screen has that state.
+func withWarnings(results []doctor.Result) []doctor.Result {
+	all := slices.Clone(results)
+	for _, r := range results {
+		entry := doctor.Result{Check: r.Check, State: doctor.Warning, Conditions: warningsOf(r)}
+		for _, c := range entry.Conditions {
+			entry.Problems = append(entry.Problems, c.Error())
+		}
+		if len(entry.Problems) > 0 {
+			all = append(all, entry)
+		}
+	}
+	return all
+}
+
+func showResult(w io.Writer, app *cli.App, r doctor.Result, checkWidth int) error {
 	state := stateColors[r.State].Text(fmt.Sprintf("%-*s", stateWidth, r.State))
 	if len(r.Problems) > 0 {
 		err := cmp.Or(term.Fprint(w, "\n"), term.Paragraph(w, state, term.Bold.Text(r.Check)))
-		for _, problem := range r.Problems {
-			err = cmp.Or(err, term.Paragraph(w, term.Plain.Text("  - "), term.Plain.Text(problem)))
+		for _, line := range r.Problems {
+			err = cmp.Or(err, printCondition(w, app, term.Plain.Text("  - "), term.Plain, conditionOf(r, line)))
 		}
 		return err
 	}
-	if r.Note == "" {
+
+	notes := notesOf(r)
+	if r.Note == "" || len(notes) == 0 {
 		return term.Fprint(w, state, r.Check, "\n")
 	}
+
 	label := fmt.Sprintf("%-*s  ", checkWidth, r.Check)
-	indent := stateWidth + len(label)
-	note := strings.Join(term.Wrap(r.Note, term.Columns(w)-indent), "\n"+strings.Repeat(" ", indent))
-	return term.Fprint(w, state, label, note, "\n")
+	indent := strings.Repeat(" ", stateWidth+len(label))
+	var text strings.Builder
+	var err error
+	for _, c := range notes {
+		err = cmp.Or(err, printCondition(term.NewScreen(&text, term.Columns(w), false), app, term.Plain.Text(indent), term.Plain, c))
+	}
+	return cmp.Or(err, term.Fprint(w, state, label, strings.TrimPrefix(text.String(), indent)))
 }

@@ -19,7 +19,7 @@ func TestShowResults_wraps(t *testing.T) {
 	}
 	for _, width := range []int{80, 100} {
 		var out strings.Builder
-		if err := showResults(term.NewScreen(&out, width, false), results); err != nil {
+		if err := showResults(term.NewScreen(&out, width, false), nil, results); err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.SplitSeq(out.String(), "\n") {

@@ -13,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -81,10 +82,16 @@ func hostStatus(ctx context.Context, s *connections) (*conclavepb.ClusterStatus,
 		return status, err
 	}
 	if waiting := session.LocalWait(s.CLI); waiting != "" {
-		reason := &conclavepb.StatusReason{Code: "waiting", Health: status.GetHealth(), Message: "this host is " + waiting}
-		status.Reasons = slices.Insert(status.GetReasons(), 0, reason)
+		addWaiting(status, waiting)
 	}
 	return status, nil
+}
+
+// addWaiting explains a status with what this host is waiting for.
+func addWaiting(status *conclavepb.ClusterStatus, waiting string) {
+	reason := health.HostWaiting.Text("this host is " + waiting).Reason("")
+	reason.Health = status.GetHealth()
+	status.Reasons = slices.Insert(status.GetReasons(), 0, reason)
 }
 
 // watchStatus prints the status repeatedly. On a terminal, it replaces the screen and quits on q.

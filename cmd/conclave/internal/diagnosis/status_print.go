@@ -8,10 +8,14 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/urfave/cli/v2"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -44,23 +48,27 @@ func statusReport(s *conclavepb.ClusterStatus, from *connections) printing.Repor
 		const next = "if this persists, run conclave doctor on a member's host, and read its log (with systemd: journalctl -u conclave)"
 		details = append(details, &conclavepb.StatusDetail{Label: "Next", Text: next})
 	}
-	for _, r := range s.GetReasons() {
-		r.Message = session.Advice(from.CLI.App, r.GetMessage())
+
+	app := from.CLI.App
+	value := proto.CloneOf(s) // its one-line fields get the connection flags
+	for _, r := range value.GetReasons() {
+		r.Message = conditionLine(app, received(r.GetCondition(), r.GetMessage()))
 	}
-	for _, d := range s.GetDetails() {
-		d.Text = session.Advice(from.CLI.App, d.GetText())
+	for _, d := range value.GetDetails() {
+		d.Text = conditionLine(app, received(d.GetCondition(), d.GetText()))
 	}
+
 	rows := memberRows(s.GetMembers())
 	return printing.Report{
-		Text:  func(w io.Writer) error { return printStatus(w, s, rows, details) },
+		Text:  func(w io.Writer) error { return printStatus(w, app, s, rows, details) },
 		Table: rows,
 		Value: statusJSON{
 			ClusterStatus: s,
 			Context:       from.Settings.Name,
 			User:          identity.User,
-			Reasons:       append([]*conclavepb.StatusReason{}, s.GetReasons()...),
+			Reasons:       append([]*conclavepb.StatusReason{}, value.GetReasons()...),
 			Members:       append([]*conclavepb.MemberStatus{}, s.GetMembers()...),
-			Details:       append([]*conclavepb.StatusDetail{}, s.GetDetails()...),
+			Details:       append([]*conclavepb.StatusDetail{}, value.GetDetails()...),
 		},
 	}
 }
@@ -86,15 +94,26 @@ func memberRows(members []*conclavepb.MemberStatus) [][]string {
 	return rows
 }
 
-// printStatus writes the headline and its reasons, the members, and the details, starting with the
+// printStatus writes the headline, its reasons and warnings, the members, and the details, starting with the
 // client's own.
-func printStatus(w io.Writer, s *conclavepb.ClusterStatus, rows [][]string, own []*conclavepb.StatusDetail) error {
+func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows [][]string, own []*conclavepb.StatusDetail) error {
 	errs := []error{term.Paragraph(w, term.Text{}, statusColor(s.GetHealth()).Text(s.GetHeadline()))}
 	for _, r := range s.GetReasons() {
-		errs = append(errs, term.Paragraph(w, statusColor(r.GetHealth()).Text("  - "), term.Plain.Text(r.GetMessage())))
+		c := received(r.GetCondition(), r.GetMessage())
+		errs = append(errs, printCondition(w, app, statusColor(r.GetHealth()).Text("  - "), term.Plain, c))
 	}
+
+	var details []*conclavepb.StatusDetail
+	for _, d := range s.GetDetails() {
+		if c := health.FromProto(d.GetCondition()); c.Severity == health.Warning {
+			errs = append(errs, printCondition(w, app, term.Warn.Text("Warning: "), term.Plain, c))
+		} else {
+			details = append(details, d)
+		}
+	}
+
 	if len(s.GetMembers()) == 0 {
-		return errors.Join(append(errs, printDetails(w, own))...)
+		return errors.Join(append(errs, printDetails(w, app, own))...)
 	}
 	h := rows[0]
 	columns := []term.Column{{Name: h[0]}, {Name: h[1]}, {Name: h[2]}, {Name: h[3], Right: true}, {Name: h[4], Drop: 1}, {Name: h[5], Wrap: true}}
@@ -110,21 +129,22 @@ func printStatus(w io.Writer, s *conclavepb.ClusterStatus, rows [][]string, own 
 		table.Row(cells...)
 	}
 	errs = append(errs, term.Fprint(w, "\n"), table.Print(w), term.Fprint(w, "\n"))
-	return errors.Join(append(errs, printDetails(w, slices.Concat(own, clusterDetails(s), s.GetDetails())))...)
+	return errors.Join(append(errs, printDetails(w, app, slices.Concat(own, clusterDetails(s), details)))...)
 }
 
-func printDetails(w io.Writer, details []*conclavepb.StatusDetail) error {
+func printDetails(w io.Writer, app *cli.App, details []*conclavepb.StatusDetail) error {
 	var errs []error
 	width := 0
 	for _, d := range details {
 		width = max(width, len(d.GetLabel()))
 	}
 	for _, d := range details {
-		text := term.Plain.Text(d.GetText())
+		color := term.Plain
 		if d.GetState() == doctor.Warning {
-			text.Color = term.Warn
+			color = term.Warn
 		}
-		errs = append(errs, term.Paragraph(w, term.Bold.Text(fmt.Sprintf("%-*s", width+3, d.GetLabel()+":")), text))
+		label := term.Bold.Text(fmt.Sprintf("%-*s", width+3, d.GetLabel()+":"))
+		errs = append(errs, printCondition(w, app, label, color, received(d.GetCondition(), d.GetText())))
 	}
 	return errors.Join(errs...)
 }

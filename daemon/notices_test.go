@@ -1,0 +1,26 @@
+package daemon
+
+import (
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
+)
+
+// A member that is not forming its cluster serves without the ports of side features, and says so.
+func TestNotices_portCannotBeOpened(t *testing.T) {
+	const address = "127.0.0.1:99999"
+
+	a := &attempt{ctx: t.Context(), host: &host.Host{}, log: zerolog.Nop()}
+	a.host.ID.Joining = true
+	sec := &security{attempt: a}
+	testkit.Must(t, a.doWithoutPort(tryListen(t.Context(), address)))
+	testkit.Must(t, sec.checkChallengePort(address))
+
+	found := testhealth.Of(a.board.All()...)
+	testhealth.Provoked(t, "port", found...)
+	testhealth.Provoked(t, "acme", found...)
+}

@@ -1,0 +1,139 @@
+package doctor
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
+)
+
+// provoke returns the conditions of doctor and status in a situation.
+func provoke(t *testing.T, change situation) []health.Condition {
+	t.Helper()
+	results, status := play(t, change)
+	all := reasonsOf(status)
+	for _, r := range results {
+		if len(r.Conditions) < len(r.Problems) {
+			t.Errorf("%s has problems without a condition: %q", r.Check, r.Problems)
+		}
+		all = append(all, r.Conditions...)
+	}
+	return all
+}
+
+func reasonsOf(status *conclavepb.ClusterStatus) (all []health.Condition) {
+	for _, r := range status.GetReasons() {
+		all = append(all, health.FromProto(r.GetCondition()))
+	}
+	return all
+}
+
+// provokedElsewhere returns the codes that tests pass to testhealth.Provoked.
+func provokedElsewhere(t *testing.T) map[problem.Code]bool {
+	t.Helper()
+	call := regexp.MustCompile(`(?m)^\s*testhealth\.Provoked\(t, "([^"]+)"`)
+	codes := map[problem.Code]bool{}
+
+	root := os.DirFS("..")
+	testkit.Must(t, fs.WalkDir(root, ".", func(path string, d fs.DirEntry, err error) error {
+		hidden := path != "." && strings.HasPrefix(path, ".")
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && (hidden || path == "bin"):
+			return fs.SkipDir
+		case !strings.HasSuffix(path, "_test.go"):
+			return nil
+		}
+
+		source, err := fs.ReadFile(root, path)
+		for _, match := range call.FindAllSubmatch(source, -1) {
+			codes[problem.Code(match[1])] = true
+		}
+		return err
+	}))
+	return codes
+}
+
+func TestConditions_allAreProvoked(t *testing.T) {
+	provoked := provokedElsewhere(t)
+	for _, change := range situations {
+		for _, c := range provoke(t, change) {
+			testhealth.Provoked(t, c.Code, c)
+			if !strings.HasSuffix(c.Message, "about "+string(c.Code)) { // a notice that the situation made up
+				provoked[c.Code] = true
+			}
+		}
+	}
+
+	for _, k := range health.Kinds() {
+		if !provoked[k.Code] {
+			t.Errorf("no test provokes %s: add a situation, or call testhealth.Provoked", k.Code)
+		}
+	}
+}
+
+// etcdScene is a scene before a takeover.
+type etcdScene struct {
+	*scene
+	etcdHost
+}
+
+func (etcdScene) TakesOver() bool { return true }
+
+func TestConditions_outsideOfSituations(t *testing.T) {
+	testhealth.Provoked(t, "no-report", reasonsOf(Unobserved("refused"))...)
+	testhealth.Provoked(t, "setting-ignored", IgnoredSettings([]string{"ETCD_NAME is ignored"}, nil).Conditions...)
+
+	s := newScene()
+	s.peer.State = Closed
+	testhealth.Provoked(t, "etcd-peer-stopped", unreachableMembers(t.Context(), etcdScene{scene: s}).Conditions...)
+
+	s.space.Path = t.TempDir()
+	testkit.Must(t, os.Mkdir(filepath.Join(s.space.Path, "member.etcd"), 0o700))
+	testhealth.Provoked(t, "file-set-aside", setAside(t.Context(), s).Conditions...)
+}
+
+func TestConditions_silenceStopsNoMember(t *testing.T) {
+	harmful := regexp.MustCompile(`(?i)\b(restart|stop|kill|remove|evict|reset|conclave recover)\b`)
+	for _, state := range []State{Closed, Silent, Hangs} {
+		for _, members := range [][]int{{3}, {2, 3}, {1, 2, 3}} {
+			advice := fmt.Sprint(provoke(t, down(state, members...)))
+			if harmful.MatchString(advice) || !strings.Contains(advice, "check this host's network") {
+				t.Errorf("members %v in state %d: %s", members, state, advice)
+			}
+		}
+	}
+}
+
+// The severity alone decides the outcome, also for a condition that only a newer member knows.
+func TestConditions_severities(t *testing.T) {
+	for severity, want := range map[health.Severity]struct {
+		passes bool
+		health string
+	}{
+		health.Note:        {true, Healthy},
+		health.Warning:     {true, Healthy},
+		health.Failure:     {false, Healthy},
+		health.Unknown:     {false, Unknown},
+		health.Degraded:    {false, Degraded},
+		health.Unavailable: {false, Unavailable},
+	} {
+		c := health.Condition{Code: "later", Severity: severity, Message: "planted"}
+		results, status := play(t, func(s *scene) { s.m2.Notices = []*conclavepb.Notice{c.Notice()} })
+
+		shown := strings.Contains(status.String(), "m2: planted")
+		if Passed(results) != want.passes || status.GetHealth() != want.health || !shown {
+			t.Errorf("%s: doctor passes: %t; status: %v", severity, Passed(results), status)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// found is a condition with the name of the check that found it.
+type found struct {
+	health.Condition
+	check string
+}
+
+// Findings runs the checks that need only the members' reports, for an overview.
+func Findings(ctx context.Context, reports []Member) (out []*conclavepb.OverviewFinding) {
+	for _, r := range Run(ctx, Command, Patient{Members: func(context.Context) []Member { return reports }}) {
+		f := &conclavepb.OverviewFinding{Check: r.Check, Group: r.Group, State: r.State, Problems: r.Problems, Note: r.Note}
+		for _, c := range r.Conditions {
+			f.Conditions = append(f.Conditions, c.Proto())
+		}
+		out = append(out, f)
+	}
+	return out
+}
+
+// collect lists the conditions of the checks.
+func (s *summary) collect() {
+	s.results = map[string]Result{}
+	for _, check := range All() {
+		if check.Members == nil || check.liveness {
+			continue
+		}
+
+		r := s.result(check)
+		s.results[check.Name] = r
+		for _, c := range r.Conditions {
+			s.conditions = append(s.conditions, found{c, check.Name})
+		}
+	}
+}
+
+// finding returns what the overview says about a check, or nil.
+func (s *summary) finding(check string) *conclavepb.OverviewFinding {
+	for _, f := range s.Overview.GetFindings() {
+		if f.GetCheck() == check {
+			return f
+		}
+	}
+	return nil
+}
+
+// result returns the outcome of a check. A starting member sends none, and version 0.2.0 sends problems without
+// a severity, so then the check runs here.
+func (s *summary) result(check Check) Result {
+	f := s.finding(check.Name)
+	r := Result{State: f.GetState(), Note: f.GetNote()}
+
+	switch {
+	case f != nil && len(f.GetConditions()) >= len(f.GetProblems()):
+		for _, c := range f.GetConditions() {
+			r.Conditions = append(r.Conditions, health.FromProto(c))
+		}
+	case check.Name == "feature-level": // an overview does not have the levels
+		for _, text := range f.GetProblems() {
+			r.Fail(health.UpgradeUnfinished.Text(text))
+		}
+	default:
+		var members []Member
+		for _, m := range s.Overview.GetMembers() {
+			members = append(members, Member{Raft: m.GetRaft(), Figures: m.GetFigures()})
+		}
+		r.setFinding(check.Members(members))
+	}
+	return r
+}
+
+// withCode returns the conditions of one kind.
+func (s *summary) withCode(kind health.Kind) (conditions []health.Condition) {
+	for _, c := range s.conditions {
+		if c.Code == kind.Code {
+			conditions = append(conditions, c.Condition)
+		}
+	}
+	return conditions
+}
+
+// label returns the label of the condition's line among the details, or "" if it has none. A warning is a detail
+// too, so that older commands show it.
+func (c found) label() string {
+	switch {
+	case c.Severity.LowersHealth():
+		return ""
+	case c.Severity == health.Warning:
+		return cmp.Or(c.Kind().Label, "Warning")
+	case c.check == "notices":
+		return cmp.Or(c.Kind().Label, "Note")
+	}
+	return c.Kind().Label
+}
+
+// labelOrder is the order of the last details. Other labels precede them.
+var labelOrder = []string{"Upgrade", "Revocation", "Adoption", "Old clients", "Note", "Warning"}
+
+// labeled adds the conditions that have a line of their own.
+func (s *summary) labeled() {
+	sorted := slices.SortedStableFunc(slices.Values(s.conditions), func(a, b found) int {
+		return slices.Index(labelOrder, a.label()) - slices.Index(labelOrder, b.label())
+	})
+	for _, c := range sorted {
+		if c.label() != "" {
+			s.conditionDetail(c.label(), c.Condition)
+		}
+	}
+}
+
+func (s *summary) conditionDetail(label string, c health.Condition) {
+	s.detail(label, Warning, c.Error()).Condition = c.Proto()
+}
+
+// faults adds the conditions that lower the health. Checks that could not run matter only if no other reason
+// explains that.
+func (s *summary) faults() {
+	for _, c := range s.conditions {
+		if c.Severity.LowersHealth() {
+			s.status.Reasons = append(s.status.Reasons, c.Reason(c.check))
+		}
+	}
+	if len(s.status.GetReasons()) > 0 {
+		return
+	}
+
+	for _, check := range All() {
+		required := !check.liveness && !check.optional
+		if f := s.finding(check.Name); required && f.GetState() == Unknown {
+			c := health.CheckUnknown.New(health.Args{"check": check.Name, "reason": f.GetNote()})
+			s.status.Reasons = append(s.status.Reasons, c.Reason(check.Name))
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package health
+
+// The conditions that a running member finds in its own settings. They do not name it, so that equal ones can be combined.
+var (
+	AutoRepairOff = declare(Kind{
+		Code:     "auto-repair",
+		Severity: Note,
+		Message:  "automatic repair is off, so damaged data waits for an operator",
+		Remedies: remedies{do("see docs/damage.md")},
+	})
+	ReconfigCheckOff = declare(Kind{
+		Code:     "strict-reconfig-check",
+		Severity: Note,
+		Message:  "--strict-reconfig-check is off, so a membership change can cost the quorum",
+		Remedies: remedies{do("remove the setting")},
+	})
+	AuditLogUnused = declare(Kind{
+		Code:     "audit-log",
+		Severity: Note,
+		Message:  "--audit-log has no effect, because --audit-level is none",
+		Remedies: remedies{do("set another level, or remove the flag")},
+	})
+	BcryptCostIgnored = declare(Kind{
+		Code:     "bcrypt-cost",
+		Severity: Note,
+		Message:  "--bcrypt-cost has no effect, because it is out of range; the default applies",
+		Remedies: remedies{do("correct or remove it")},
+	})
+	ForceNewClusterLeft = declare(Kind{
+		Code:     "force-new-cluster",
+		Severity: Note,
+		Message:  "--force-new-cluster applies only once to a data directory",
+		Remedies: remedies{do("remove it")},
+	})
+	RestoreFromFile = declare(Kind{
+		Code:     "restore-from",
+		Severity: Note,
+		Message:  "--restore-from names a single snapshot file, so hosts that all start empty could return to that old state",
+		Remedies: remedies{do("remove it, or set it to the location of the current backups")},
+	})
+	RestoreKeyMissing = declare(Kind{
+		Code:     "restore-key-file",
+		Severity: Note,
+		Message:  "--restore-from cannot read the encrypted backups",
+		Remedies: remedies{do("set --restore-key-file")},
+	})
+	FileUnreadable = declare(Kind{
+		Code:     "file-unreadable",
+		Severity: Note,
+		Message:  "--{flag} was not readable at startup ({error}); {use} fails without it",
+		Remedies: remedies{do("check the path and its permissions")},
+	})
+	HostRecordUnwritable = declare(Kind{
+		Code:     "host-record",
+		Severity: Note,
+		Message: "the host record cannot be written to {directory} ({error}), so an old copy of the data directory would " +
+			"not be detected. That is expected with the Helm chart and the Compose files",
+		Remedies: remedies{
+			do("elsewhere, mount or create a persistent, writable directory there"),
+			do("until then, set --initial-cluster-state {state}, so that hosts that lose their data cannot form a second cluster"),
+		},
+	})
+	ClusterSizeFormed = declare(Kind{
+		Code:     "cluster-size",
+		Severity: Note,
+		Message:  "--cluster-size {size} has no effect, because the cluster has already formed",
+		Remedies: remedies{
+			do("to grow it").Run("member", "add", "NAME", "--peer-urls", "URL"),
+			do("to shrink it").Run("member", "remove", "NAME"),
+		},
+	})
+	ClusterSizeTarget = declare(Kind{
+		Code:     "cluster-size-target",
+		Severity: Note,
+		Message:  "--cluster-size {size} has no effect, because the cluster already has the target size {target}",
+		Remedies: remedies{do("to change that").Run("member", "resize", "{size}"), do("or set the flag to {target}")},
+	})
+	SecretFileOutdated = declare(Kind{
+		Code:     "cluster-secret",
+		Severity: Note,
+		Message:  "the cluster secret file is out of date, so it cannot admit hosts or decrypt new backups",
+		Remedies: remedies{do("replace it with the file that the last rotation wrote")},
+	})
+	SecretFileUnused = declare(Kind{
+		Code:     "cluster-secret-unused",
+		Severity: Note,
+		Message: "the cluster secret file is out of date, so it cannot admit hosts or decrypt new backups: the cluster has " +
+			"no secret",
+		Remedies: remedies{do("for the next steps, on that host and with the member's flags").RunOnHost("conclave", "doctor")},
+	})
+	PeerMoved = declare(Kind{
+		Code:     "peer-address",
+		Severity: Note,
+		Message:  "{name} does not lead to its member, which responds at {address}",
+		Remedies: remedies{do("this is expected after a change of address, until DNS caches expire")},
+	})
+	PeerNameStale = declare(Kind{
+		Code:     "peer-address-stale",
+		Severity: Degraded,
+		Message:  "{name} does not lead to its member, which responds at {address}",
+		Remedies: remedies{do("check the DNS record and its TTL, or correct the member's peer URL")},
+	})
+	CertificateNames = declare(Kind{
+		Code:     "certificate-names",
+		Severity: Degraded,
+		Message:  "an SRV record sends clients to {name}, but the server certificate is not valid for that name",
+		Remedies: remedies{do("add the name to the certificate, or correct the record")},
+	})
+	CertificateNamesBuiltIn = declare(Kind{
+		Code:     "certificate-names-built-in",
+		Severity: Degraded,
+		Message:  "an SRV record sends clients to {name}, but the server certificate is not valid for that name",
+		Remedies: remedies{
+			do("if the host was renamed, set its new peer URL").Run("member", "update", "NAME", "--peer-urls", "URL"),
+			do("otherwise add the name to --server-cert-hosts"),
+			do("then restart the member"),
+		},
+	})
+	PortClosed = declare(Kind{
+		Code:     "port",
+		Severity: Degraded,
+		Message:  "{error}. The member serves without this port until it is restarted",
+		Remedies: remedies{do("free the port or change its flag, then restart the member")},
+	})
+	ACMEPortClosed = declare(Kind{
+		Code:     "acme",
+		Severity: Note,
+		Message:  "cannot listen for ACME challenges, so orders and renewals that need one will fail ({error})",
+		Remedies: remedies{do("set --listen-acme")},
+	})
+	HostKeyShared = declare(Kind{
+		Code:     "host-key-shared",
+		Severity: Warning,
+		Message:  "these members have the same host key at different addresses, so none of them can be evicted: {members}",
+		Remedies: remedies{
+			do("if they are on different hosts, delete host.key from their image, and create a key on each host").
+				RunOnHost("conclave", "host-key", "new", "--out", "FILE"),
+			do("then restart them one at a time with --host-key-file FILE and the current --cluster-secret-file"),
+		},
+	})
+	LocalClientsOnly = declare(Kind{
+		Code:     "local-clients-only",
+		Severity: Warning,
+		Message:  "serves clients only on localhost ({urls}), so clients on other hosts cannot fail over to it",
+		Remedies: remedies{
+			do("restart it with --listen-client-urls and --advertise-client-urls that other hosts can reach, but only " +
+				"with TLS and authentication, or on a trusted network"),
+		},
+	})
+)
