@@ -57,7 +57,7 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 			m.SawCopy(req.Member, req.Starts)
 		}
 		if req.Join != nil {
-			answer.Waiting = rep.admit(m, r, *req.Join)
+			answer.Waiting, answer.Standby = rep.admit(m, r, *req.Join)
 		}
 	}
 	host.WriteAnswer(w, answer)
@@ -89,13 +89,13 @@ func (rep *reporter) isSelf(r *http.Request) bool {
 }
 
 // admit passes a request to join to autopilot, and returns why the host has to wait.
-func (rep *reporter) admit(m *member.Member, r *http.Request, j host.Join) (waiting string) {
+func (rep *reporter) admit(m *member.Member, r *http.Request, j host.Join) (waiting string, standby bool) {
 	h, err := j.Host()
 	state := r.TLS
 	if err = errors.Join(err, rep.security.checkCandidate(state, j.HostKey), j.CheckLevel(m.View().Level)); err != nil {
-		return "the cluster does not admit this host: " + err.Error()
+		return "the cluster does not admit this host: " + err.Error(), false
 	}
 	h.Valid = func() bool { return rep.security.checkCandidate(state, j.HostKey) == nil }
 	m.RequestJoin(h)
-	return rep.whyStandby(m, h.Name)
+	return rep.whyStandby(m, h.Name), rep.isSurplus(h.PeerURLs)
 }

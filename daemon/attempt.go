@@ -234,6 +234,7 @@ func (a *attempt) markReady() {
 	close(a.ready)
 	a.process.serving.Store(a)
 	a.process.announce.Do(func() { close(a.process.ready) })
+	a.process.markStarted()
 }
 
 func (a *attempt) isReady() bool { return wait.Passed(a.ready) }

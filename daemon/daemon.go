@@ -35,6 +35,9 @@ type Daemon struct {
 	initial  atomic.Pointer[datadir.Identity]  // only its Members, for MemberName
 	repairs  atomic.Pointer[repairlog.History] // of the newest attempt that has opened it
 
+	started     chan struct{}
+	markStarted func() // closes started, once
+
 	healings  atomic.Int64
 	unaudited atomic.Pointer[healing]
 }
@@ -45,6 +48,9 @@ func New(cfg Config, log zerolog.Logger) (*Daemon, error) {
 		return nil, errors.New("a member cannot run with RestoreDryRun: call PreviewRestore")
 	}
 	d := &Daemon{cfg: cfg, log: log, startID: rand.Text()[:startIDLength], memory: budget.ForProcess(), ready: make(chan struct{})}
+	d.started = make(chan struct{})
+	d.markStarted = sync.OnceFunc(func() { close(d.started) })
+
 	if err := d.prepare(handover{}); err != nil {
 		return nil, err
 	}
@@ -68,6 +74,10 @@ func (d *Daemon) prepare(from handover) error {
 // Ready returns a channel that is closed once clients are served. Then a leader is known, and
 // this member has published its name and URLs.
 func (d *Daemon) Ready() <-chan struct{} { return d.ready }
+
+// Started returns a channel that is closed once a supervisor can stop waiting for the start: when Ready is closed,
+// or when the leader has confirmed this host as a standby, which may never serve clients.
+func (d *Daemon) Started() <-chan struct{} { return d.started }
 
 // Run starts everything, and serves until ctx is done or the process cannot continue. Then it stops
 // everything in reverse order. It returns nil after a graceful shutdown. A member that finds damaged

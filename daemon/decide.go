@@ -93,7 +93,7 @@ func (a *attempt) decide(ctx context.Context) error {
 	}
 	a.candidate = join.New(join.Options{
 		Host: a.host, Refusal: a.from.refusal, RefusedID: a.from.refusedID, Plan: a.from.plan, FirstState: a.first.Digest,
-		Listen: a.listenForPeers, Missing: a.status.setMissing,
+		Listen: a.listenForPeers, Missing: a.status.setMissing, Standby: a.process.markStarted,
 	})
 	var err error
 	a.step, err = a.candidate.Run(ctx)

@@ -84,6 +84,7 @@ func (sec *security) useBuiltInCA() error {
 	o.Known, o.Members = sec.knownMember, sec.clusterMembers
 	if sec.host.Config.Autopilot {
 		o.Reserve, o.RequestJoin = reserveMemberID, sec.requestJoin
+		o.IsStandby = sec.isSurplus
 	}
 	if err := sec.loadOldClients(serverHosts); err != nil {
 		return err

@@ -7,8 +7,32 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/host"
 )
+
+// isSurplus reports whether this member leads, and autopilot has no place for a host that asks to join. A host that
+// the cluster needs must not count as started before it serves, or a rollout would stop the next member too early.
+func (a *attempt) isSurplus(peerURLs []string) bool {
+	m := a.running.Load()
+	if m == nil || m.Leader() != a.host.ID.MemberID || !a.host.Config.Autopilot {
+		return false
+	}
+
+	members := m.View().Members
+	learners := 0
+	for _, e := range members.All() {
+		if bootstrap.SpelledAlike(e.PeerURLs, peerURLs) { // the host replaces this member, or has just been added
+			return false
+		}
+		if e.Learner {
+			learners++
+		}
+	}
+
+	voters := len(members.All()) - learners
+	return voters >= members.Size() && learners >= int(a.host.Config.MaxLearners)
+}
 
 // serveStandbyProbes answers on the plaintext metrics URLs of a removed member that waits to rejoin,
 // until stop is called. A supervisor that has seen /livez succeed would otherwise kill the process.

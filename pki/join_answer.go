@@ -167,7 +167,7 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, members bool) 
 	var last *pb.JoinResponse
 	for _, member := range order {
 		resp := j.forwardTo(ctx, member, req)
-		if !resp.GetElsewhere() {
+		if !resp.GetElsewhere() || resp.GetStandby() {
 			return resp
 		}
 		// A decision about a login comes first. Another error in its place would reveal that a rule has matched.
@@ -242,7 +242,9 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		return deny("the clock of your host is off by %v: synchronize it, then use the token again", off.Abs().Round(time.Second))
 	}
 	if waiting := j.requestJoin(t); waiting != "" {
-		return elsewhere("%s", waiting)
+		resp := elsewhere("%s", waiting)
+		resp.Standby = j.r.o.IsStandby != nil && j.r.o.IsStandby(t.GetPeerUrls())
+		return resp
 	}
 	if ring, _, err = j.r.signing(); err != nil { // the token can be newer than the adopted CAs
 		return elsewhere("%v", err)

@@ -45,6 +45,7 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 	}
 	var errs []string
 	wrong := 0 // the errors that a retry cannot fix
+	standby := false
 	asked := map[string]bool{"": true}
 	for _, u := range slices.Concat(a.URLs, a.Token.urls) {
 		if asked[u] {
@@ -59,6 +60,7 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 			return nil, wording.Refuse(ErrJoin, "%s", resp.GetRefusal())
 		case err == nil:
 			err = errors.New(resp.GetRefusal())
+			standby = standby || resp.GetStandby()
 		case errors.Is(err, certificate.ErrForeign), errors.Is(err, certificate.ErrClock):
 			wrong++
 		}
@@ -70,6 +72,9 @@ func (a JoinRequest) requestCertificate(ctx context.Context, key crypto.Signer) 
 	text := "no member issued a certificate: " + strings.Join(errs, "; ")
 	if wrong == len(errs) {
 		return nil, wording.Refuse(ErrJoin, "%s", text)
+	}
+	if standby {
+		return nil, wording.Refuse(joinwire.ErrStandby, "%s", text)
 	}
 	return nil, errors.New(text)
 }

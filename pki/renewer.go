@@ -55,6 +55,8 @@ type RenewerOptions struct {
 	// used. It returns why the holder has to wait, or "" if it will never be added.
 	Reserve     func(peerURLs []string) (canonical []string, member uint64, err error)
 	RequestJoin func(member uint64, name string, peerURLs []string) (waiting string)
+	// IsStandby reports whether that holder waits because the cluster has no place for it. It may be nil.
+	IsStandby func(peerURLs []string) bool
 	// Adopting is for a member of a cluster that has run without the built-in CA. Only CreateCAs then
 	// creates the CAs.
 	Adopting bool

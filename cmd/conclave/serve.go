@@ -114,7 +114,7 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 	var caught os.Signal
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		ready := d.Ready()
+		started := d.Started()
 		for {
 			select {
 			case caught = <-signals:
@@ -123,8 +123,8 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 				_ = commands.NotifySystemd("STOPPING=1") // it has asked for the stop, or sees the end
 				cancel()
 				return
-			case <-ready:
-				ready = nil
+			case <-started:
+				started = nil
 				if err := commands.NotifySystemd("READY=1"); err != nil {
 					log.Warn().Err(err).Msg("failed to notify systemd that this member is ready")
 				}

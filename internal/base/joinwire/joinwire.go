@@ -99,3 +99,6 @@ func Read(r io.Reader, limit uint32, m proto.Message) error {
 	}
 	return proto.Unmarshal(b, m)
 }
+
+// ErrStandby matches the error of a request with a valid token, if the cluster has no place for another member.
+var ErrStandby = errors.New("this host is a standby")

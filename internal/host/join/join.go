@@ -42,6 +42,8 @@ type Options struct {
 	Listen func(context.Context, config.URLs) ([]net.Listener, error)
 	// Missing is called with the reason why the host is waiting.
 	Missing func(string)
+	// Standby is called whenever the leader confirms that the host waits as a standby.
+	Standby func()
 }
 
 // A Candidate is a host without a member.
@@ -174,7 +176,12 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 			defer stop()
 			listen = false
 		}
+
 		c.report(step.Problem)
+		if slices.ContainsFunc(step.Cluster, func(p start.Peer) bool { return p.Standby }) {
+			c.o.Standby()
+		}
+
 		if err := c.pause(ctx, step); err != nil {
 			return step, err
 		}

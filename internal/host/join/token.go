@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/joinwire"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -69,6 +70,10 @@ func (c *Candidate) useToken(ctx context.Context, token *pki.JoinToken) (*concla
 			return nil, fmt.Errorf("--join-token-file %s: %w", c.h.Config.JoinTokenFile, err)
 		case time.Since(begun) > c.h.Config.DiscoveryTimeout && !c.h.Config.Autopilot: // a standby waits until the token expires
 			return nil, fmt.Errorf("--join-token-file %s: the token was not accepted within --discovery-timeout %s: %w", c.h.Config.JoinTokenFile, c.h.Config.DiscoveryTimeout, err)
+		}
+
+		if errors.Is(err, joinwire.ErrStandby) {
+			c.o.Standby()
 		}
 		c.o.Missing(err.Error())
 		if err.Error() != logged {

@@ -214,6 +214,8 @@ type Answer struct {
 	Leader *LeaderView `json:"leader,omitempty"`
 	// Waiting says why a request to join has not been granted.
 	Waiting string `json:"waiting,omitempty"`
+	// Standby: the leader has accepted that request, but the cluster has no place for another member.
+	Standby bool `json:"standby,omitempty"`
 
 	// Recovered and Directory come from the HTTP headers. Directory is the sender's instance ID. Recovered is
 	// set even if the sender rejects the request.

@@ -10,12 +10,13 @@
 package conclavepb
 
 import (
-	_ "google.golang.org/genproto/googleapis/api/annotations"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	_ "google.golang.org/genproto/googleapis/api/annotations"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -4065,7 +4066,9 @@ type JoinResponse struct {
 	// For a login. The client gets an empty one.
 	Login *LoginResult `protobuf:"bytes,12,opt,name=login,proto3" json:"login,omitempty"`
 	// For a check: the member accepts the certificate, and the newest CA signed it.
-	Current       bool `protobuf:"varint,13,opt,name=current,proto3" json:"current,omitempty"`
+	Current bool `protobuf:"varint,13,opt,name=current,proto3" json:"current,omitempty"`
+	// With a refusal by the leader: the token is valid, but the cluster has no place for another member.
+	Standby       bool `protobuf:"varint,14,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4187,6 +4190,13 @@ func (x *JoinResponse) GetLogin() *LoginResult {
 func (x *JoinResponse) GetCurrent() bool {
 	if x != nil {
 		return x.Current
+	}
+	return false
+}
+
+func (x *JoinResponse) GetStandby() bool {
+	if x != nil {
+		return x.Standby
 	}
 	return false
 }
@@ -5733,7 +5743,7 @@ const file_pki_proto_rawDesc = "" +
 	"\x03now\x18\x05 \x01(\x03R\x03now\x12\x16\n" +
 	"\x06member\x18\x06 \x01(\bR\x06member\x12\x19\n" +
 	"\bid_token\x18\a \x01(\tR\aidToken\x12\x14\n" +
-	"\x05check\x18\b \x01(\fR\x05check\"\xe6\x03\n" +
+	"\x05check\x18\b \x01(\fR\x05check\"\x80\x04\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\arefusal\x18\x01 \x01(\tR\arefusal\x12\x1c\n" +
 	"\telsewhere\x18\x02 \x01(\bR\telsewhere\x126\n" +
@@ -5748,7 +5758,8 @@ const file_pki_proto_rawDesc = "" +
 	" \x01(\v2\x1f.conclave.pki.v1.ClusterMembersR\acluster\x12\x14\n" +
 	"\x05token\x18\v \x01(\fR\x05token\x122\n" +
 	"\x05login\x18\f \x01(\v2\x1c.conclave.pki.v1.LoginResultR\x05login\x12\x18\n" +
-	"\acurrent\x18\r \x01(\bR\acurrent\"\xb3\x01\n" +
+	"\acurrent\x18\r \x01(\bR\acurrent\x12\x18\n" +
+	"\astandby\x18\x0e \x01(\bR\astandby\"\xb3\x01\n" +
 	"\x0eClusterMembers\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x128\n" +
