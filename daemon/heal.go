@@ -16,7 +16,7 @@ import (
 )
 
 // quorumCheckTimeout bounds leaderView, so that the doctor gets a response in time.
-const quorumCheckTimeout = host.ReportTimeout * 3 / 4
+const quorumCheckTimeout = host.MinReportTimeout * 3 / 4
 
 // errHealed ends the attempt that has set a rolled-back member aside.
 var errHealed = fmt.Errorf("the rolled-back data was set aside; %w", errAgain)

@@ -45,7 +45,8 @@ func queryMembers[T any](ctx context.Context, rep *reporter, entries []fsm.Membe
 	results := make([]T, len(entries))
 	client := rep.host.ClientWith(rep.overviewTLS())
 	defer client.Close()
-	for _, p := range rep.mesh.Peers() {
+	links := rep.mesh.Peers()
+	for _, p := range links {
 		if p.Hint.Addr != "" {
 			client.Reroute(p.Hint.Named, p.Hint.Addr)
 		}
@@ -54,13 +55,15 @@ func queryMembers[T any](ctx context.Context, rep *reporter, entries []fsm.Membe
 	var wait sync.WaitGroup
 	for i, e := range entries {
 		if e.ID == rep.host.ID.MemberID {
-			results[i] = own()
+			wait.Go(func() { results[i] = own() })
 			continue
 		}
 		slots <- struct{}{}
 		wait.Go(func() {
 			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout)
+
+			timeout := host.ReportTimeoutAt(linkTo(links, e.ID).RTT)
+			ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %s", timeout))
 			defer cancel()
 			results[i] = fetch(ctx, client, e.PeerURLs)
 		})
@@ -120,7 +123,7 @@ func fetchReport(ctx context.Context, client *host.Client, urls []string) doctor
 		case err == nil:
 			return report
 		case ctx.Err() != nil:
-			return doctor.Member{Err: fmt.Sprintf("no response within %s", host.ReportTimeout)}
+			return doctor.Member{Err: context.Cause(ctx).Error()}
 		}
 		failure = err.Error()
 	}

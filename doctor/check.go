@@ -9,8 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/health"
 )
 
-// Limit is how long all checks together may take.
-const Limit = 4500 * time.Millisecond
+// Limit is how long all checks together may take. It allows for discovery, and for three rounds of requests
+// to members that are slow or silent.
+const Limit = 15 * time.Second
 
 // Reader is a set of places that use a check.
 type Reader uint8

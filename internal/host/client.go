@@ -27,14 +27,26 @@ const (
 	RequestTimeout = 10 * time.Second
 	// ProbeTimeout bounds requests to members that may be lost.
 	ProbeTimeout = 5 * time.Second
-	// ReportTimeout bounds the requests of the doctor and the console to one peer URL.
-	ReportTimeout = time.Second
+	// ReportTimeout bounds the requests of the doctor and the console to one peer URL. It is ReportTimeoutAt
+	// a round-trip time of 300 ms.
+	ReportTimeout = 2500 * time.Millisecond
+	// MinReportTimeout is ReportTimeoutAt a fast link. Versions up to 0.5.0 never wait longer.
+	MinReportTimeout = time.Second
 	// MaxParallelRequests bounds the number of URLs that they query at the same time.
 	MaxParallelRequests = 16
 	// MaxErrorBytes bounds the displayed part of an error response.
 	MaxErrorBytes = 1 << 10
 	maxReplyBytes = 1 << 20
 )
+
+// ReportTimeoutAt returns how long to wait for a report over a link with a known round-trip time. So a dead member
+// delays a status no longer than its link requires.
+func ReportTimeoutAt(roundTrip time.Duration) time.Duration {
+	const roundTrips = 5 // TCP, two for TLS 1.2, and two requests
+
+	timeout := MinReportTimeout + roundTrips*roundTrip
+	return min(timeout.Truncate(100*time.Millisecond), ReportTimeout)
+}
 
 // Paths on the peer port, besides etcd's /members and /version.
 const (

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,12 +18,13 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // doctorTimeout is doctor's default --command-timeout. It is short because several rounds of
 // requests must fit into doctor.Limit.
-const doctorTimeout = 1200 * time.Millisecond
+const doctorTimeout = host.ReportTimeout
 
 // discoveryFlags are used by clients to find endpoints, and by members to find their initial peers.
 var discoveryFlags = []string{"discovery-dns", "discovery-srv", "discovery-srv-name", "discovery-srv-server"}

@@ -14,12 +14,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// statusTimeout is the default --command-timeout of status. A member waits up to a second for
-// the others.
-const statusTimeout = 3 * time.Second
+// statusTimeout is the default --command-timeout of status. A member waits up to host.ReportTimeout for
+// the others, and the link to that member may be slow too.
+const statusTimeout = host.ReportTimeout + 2*time.Second
 
 // exitCodes follow the convention of monitoring plugins.
 var exitCodes = map[string]int{doctor.Degraded: 1, doctor.Unavailable: 2, doctor.Unknown: 3}
