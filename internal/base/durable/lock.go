@@ -122,3 +122,6 @@ func LockNote(dir string) []byte {
 	}
 	return text[pidWidth:]
 }
+
+// LockPath returns the lock file of a directory. It begins with the PID of the process that last held the lock.
+func LockPath(dir string) string { return filepath.Join(dir, lockName) }

@@ -1,0 +1,221 @@
+package access
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+)
+
+// Denied is the code of the errors of Check.
+const Denied problem.Code = "file-permission-denied"
+
+// The permissions, as in a file's mode.
+const (
+	read   fs.FileMode = 4
+	write  fs.FileMode = 2
+	search fs.FileMode = 1
+)
+
+// A need is a file or directory that a start opens. The start creates a missing one that it writes to.
+type need struct {
+	flag, path string
+	wanted     fs.FileMode
+	tree       string // the member's own directory that contains it, or ""
+}
+
+// Check returns a problem.Problem for the first file that the user could not open at a start with these settings.
+func (u User) Check(c config.Config) error {
+	if u.uid == 0 {
+		return nil
+	}
+
+	for _, n := range slices.Concat(dataNeeds(c), logNeeds(c), credentialNeeds(c)) {
+		if n.path == "" || u.getsFromUnit(n.path) {
+			continue
+		}
+		if path, info := u.obstacle(filepath.Clean(n.path), n.wanted); info != nil {
+			return u.denial(n, path, info)
+		}
+	}
+	return nil
+}
+
+// dataNeeds omits the files that a start does not open, such as an operator's copy of the database.
+func dataNeeds(c config.Config) []need {
+	dir := datadir.At(c.DataDir, c.WalDir)
+	data := need{flag: "data-dir", tree: dir.Path}
+	log := data
+	if c.WalDir != "" {
+		log = need{flag: "wal-dir", tree: dir.WAL}
+	}
+
+	member := filepath.Join(dir.Path, "member")
+	return slices.Concat(
+		data.of(read|write|search, dir.Path, member, filepath.Dir(dir.StatePath()), dir.PKIPath()),
+		data.of(read|write, durable.LockPath(dir.Path), dir.StatePath()),
+		data.of(read, filesIn(member, ".json")...),
+		data.of(read, filesIn(dir.PKIPath(), ".pb", ".pem")...),
+		log.of(read|write|search, dir.WAL),
+		log.of(read|write, filesIn(dir.WAL, ".wal")...),
+	)
+}
+
+func logNeeds(c config.Config) (needs []need) {
+	if config.Audited(c) && audit.IsFile(c.AuditLog) {
+		needs = append(needs, need{flag: "audit-log", path: c.AuditLog, wanted: read | write})
+	}
+
+	for _, output := range c.LogOutputs {
+		isStream := slices.Contains([]string{"default", "stderr", "stdout"}, output)
+		ofThisProcess := within("/dev", output) || within("/proc", output) // such as /dev/stderr
+		if !isStream && !ofThisProcess {
+			needs = append(needs, need{flag: "log-outputs", path: output, wanted: write})
+		}
+	}
+	return needs
+}
+
+func credentialNeeds(c config.Config) (needs []need) {
+	add := func(flag, path string) {
+		needs = append(needs, need{flag: flag, path: path, wanted: read})
+	}
+	addPort := func(prefix string, t config.TLSFiles) {
+		add(prefix+"cert-file", t.CertFile)
+		add(prefix+"key-file", t.KeyFile)
+		add(prefix+"client-cert-file", t.ClientCertFile)
+		add(prefix+"client-key-file", t.ClientKeyFile)
+		add(prefix+"trusted-ca-file", t.TrustedCAFile)
+	}
+
+	add("cluster-secret-file", c.ClusterSecretFile)
+	add("host-key-file", hostKeyFile(c))
+	add("recovery-key-file", c.RecoveryKeyFile)
+	add("key-passphrase-file", c.KeyPassphraseFile)
+	if datadir.At(c.DataDir, c.WalDir).CheckState() != nil { // only a first start reads these
+		add("join-token-file", c.JoinTokenFile)
+		add("first-state", c.FirstState)
+	}
+
+	addPort("", c.ClientTLS)
+	addPort("peer-", c.PeerTLS)
+	add("client-crl-file", c.ClientTLS.CRLFile)
+	add("peer-crl-file", c.PeerTLS.CRLFile)
+	add("sni-cert-file", c.SNICertFile)
+	add("sni-key-file", c.SNIKeyFile)
+	add("sni-ca-file", c.SNICAFile)
+	return needs
+}
+
+// hostKeyFile returns "" if the settings do not call for a host key.
+func hostKeyFile(c config.Config) string {
+	if c.ClusterSecretFile == "" && c.JoinTokenFile == "" {
+		return c.HostKeyFile
+	}
+	return config.HostKeyFile(c)
+}
+
+// of returns a copy of n for each path.
+func (n need) of(wanted fs.FileMode, paths ...string) (needs []need) {
+	n.wanted = wanted
+	for _, path := range paths {
+		n.path = path
+		needs = append(needs, n)
+	}
+	return needs
+}
+
+func filesIn(dir string, extensions ...string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // the directory is a need of its own
+	for _, e := range entries {
+		if slices.Contains(extensions, filepath.Ext(e.Name())) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}
+
+// getsFromUnit reports whether the packaged conclave.service gives a file to the user before each start.
+func (u User) getsFromUnit(path string) bool {
+	given := path == config.DefaultClusterSecretFile || path == "/etc/conclave/host.key"
+
+	// systemd creates these, and changes the owner of their contents only if their own is wrong.
+	for _, dir := range []string{"/var/lib/conclave", "/var/log/conclave"} {
+		if within(dir, path) && !u.owns(dir) {
+			given = true
+		}
+	}
+	return given && nameOf(u.uid) == "conclave"
+}
+
+func (u User) owns(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+
+	uid, _ := ownerOf(info)
+	return uid == u.uid
+}
+
+// within reports whether path is dir, or is below it.
+func within(dir, path string) bool {
+	relative, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(relative)
+}
+
+// obstacle returns the file or directory that denies the user access to path. info is nil if there is none.
+func (u User) obstacle(path string, wanted fs.FileMode) (at string, info fs.FileInfo) {
+	file, err := os.Stat(path)
+
+	if parent := filepath.Dir(path); parent != path {
+		onParent := search
+		if err != nil && wanted&write != 0 {
+			onParent |= write
+		}
+		if at, info = u.obstacle(parent, onParent); info != nil {
+			return at, info
+		}
+	}
+
+	if err != nil { // other checks report a missing file
+		return "", nil
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil && target != path {
+		return u.obstacle(target, wanted)
+	}
+	if !u.may(path, file, wanted) {
+		return path, file
+	}
+	return "", nil
+}
+
+// denial suggests a command only for the member's own directory. Others may be shared, like /var/log.
+func (u User) denial(n need, obstacle string, info fs.FileInfo) problem.Problem {
+	name := nameOf(u.uid)
+	owner, _ := ownerOf(info)
+	verb := "read"
+	if n.wanted&write != 0 {
+		verb = "write to"
+	}
+
+	p := problem.New(Denied, "--%s: user %s (%s) cannot %s %s: permission denied, because %s belongs to %s and has mode %04o",
+		n.flag, name, u.source, verb, n.path, obstacle, nameOf(owner), info.Mode().Perm())
+
+	fix := problem.Do("grant that user access, or set --%s to a path that it can %s", n.flag, verb)
+	inTree := n.tree != "" && within(n.tree, obstacle)
+	if inTree && owner != u.uid && os.Geteuid() == 0 {
+		fix = problem.Do("if the member runs as that user, and nothing else uses the directory, change its owner").
+			RunOnHost("chown", "-R", "--", name, n.tree)
+	}
+
+	otherUser := problem.Do("if the member runs as another user or with more groups, run the doctor in the same way, " +
+		"and make that user the owner of the member's files")
+	return p.With(fix, otherUser).Wrap(fs.ErrPermission)
+}
