@@ -3,12 +3,12 @@ package host
 import (
 	"context"
 	"crypto/tls"
+	"net"
 
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/storage/localcert"
-	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // Admin is the temporary root credential of one command that administers the cluster from a member's host.
@@ -44,16 +44,12 @@ func (a *Admin) NeededAt(ctx context.Context, address string) bool {
 	if err != nil {
 		return false
 	}
-	var server certificate.Name
-	dialer := tls.Dialer{Config: a.TLS.Clone()}
-	dialer.Config.VerifyConnection = func(state tls.ConnectionState) (err error) { // the chain has been verified
-		server, err = certificate.NameOf(state.PeerCertificates[0])
-		return err
-	}
-	conn, err := dialer.DialContext(ctx, "tcp", address)
+
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return false
 	}
-	_ = conn.Close()
-	return server.Member == id.MemberID && listener.RejectsPlaintext(ctx, address)
+
+	name, _, _ := net.SplitHostPort(address) // it was dialed
+	return memberAt(ctx, conn, name, a.TLS) == id.MemberID && listener.RejectsPlaintext(ctx, address)
 }

@@ -84,6 +84,7 @@ func runDoctor(c *cli.Context) error {
 		fmt.Fprintln(c.App.ErrWriter, noTakeoverChecks)
 	}
 	p.noteLocalWait(c)
+	p.noteUnknownUser(c)
 	if path := c.String("bundle"); path != "" {
 		if err := p.writeBundle(c.Context, path, results); err != nil {
 			return err
@@ -140,14 +141,14 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 		return nil, exit.With(exit.Code(refusals[0]), errors.Join(refusals...))
 	}
 	if slices.Contains(flags, packagedFile) {
-		return server, useServiceCredentials(c, server, packagedEnvironment)
+		return server, useServiceCredentials(c, server, session.PackagedEnvironment)
 	}
 	// These are client flags too, so a client's shell may have them as variables.
 	const size = "max-request-bytes"
 	clients := append([]string{size}, discoveryFlags...)
 	nothingGiven := !endpoints && len(flags) == 0 && !server.GivenBesides(clients...)
 	if _, err := os.Stat(session.PackagedSettings); err == nil && nothingGiven {
-		packaged, err := settings.New([]settings.Given{packagedFile}, nil)
+		packaged, err := session.ServiceSettings()
 		if err != nil {
 			return nil, err
 		}
@@ -157,7 +158,7 @@ func serverSettings(c *cli.Context, endpoints bool) (*settings.Settings, error) 
 			}
 		}
 		if !replacesEtcd(packaged.Config.DataDir, "/var/lib/etcd", "127.0.0.1:2379") {
-			return packaged, useServiceCredentials(c, packaged, packagedEnvironment)
+			return packaged, useServiceCredentials(c, packaged, session.PackagedEnvironment)
 		}
 		fmt.Fprintf(c.App.ErrWriter, "Note: the member on this host does not use %s, so only the endpoints are checked. To check that file, pass --config-file.\n", session.PackagedSettings)
 		return nil, nil

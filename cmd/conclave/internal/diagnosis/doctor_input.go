@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/probe"
 )
 
@@ -45,6 +46,22 @@ func (p *patient) noteLocalWait(c *cli.Context) {
 		waiting += ". To check this host and its peers, run the doctor with the server's flags"
 	}
 	session.PrintMessage(c.App.ErrWriter, "Note: ", "this host is "+waiting+".")
+}
+
+// noteUnknownUser says that root cannot check the permissions of a stopped member if it owns all of its files.
+func (p *patient) noteUnknownUser(c *cli.Context) {
+	if p.settings == nil || p.Elsewhere || p.host.TakesOver() {
+		return
+	}
+
+	cfg := p.settings.Config.WithDefaults()
+	if _, err := os.Stat(filepath.Join(cfg.DataDir, "member")); err != nil {
+		return
+	}
+	if _, known := access.MemberUser(cfg); !known {
+		session.PrintMessage(c.App.ErrWriter, "Note: ", fmt.Sprintf("--data-dir %q belongs to root, so permissions were checked as root. "+
+			"If the member runs as another user, make that user the owner.", cfg.DataDir))
+	}
 }
 
 // refusedInput returns the errors for the flags, variables and keys that a start would refuse. The first one

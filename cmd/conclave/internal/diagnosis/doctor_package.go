@@ -16,9 +16,6 @@ import (
 
 // This file has what the doctor knows about hosts with the distribution package.
 
-// packagedEnvironment is the EnvironmentFile of conclave.service.
-const packagedEnvironment = "/etc/conclave/conclave.env"
-
 var packagedFile = settings.Given{Name: "config-file", Value: session.PackagedSettings}
 
 // onlyInstalled reports whether nobody has set up a member since the package was installed, as on a workstation.
@@ -39,17 +36,16 @@ func useServiceCredentials(c *cli.Context, server *settings.Settings, path strin
 	if cfg := server.Config; !strings.HasPrefix(cfg.BackupTo, "s3:") && !strings.HasPrefix(cfg.RestoreFrom, "s3:") {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Clean(path))
+	environ, err := session.ReadEnvironmentFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		session.Warn(c, err.Error()+"; if the S3 credentials are in that file, run the doctor as root")
 	}
-	for line := range strings.Lines(string(text)) {
-		name, value, found := strings.Cut(line, "=")
-		name = strings.TrimSpace(name)
-		if !found || !strings.HasPrefix(name, "AWS_") {
+	for _, variable := range environ {
+		name, value, _ := strings.Cut(variable, "=")
+		if !strings.HasPrefix(name, "AWS_") {
 			continue
 		}
-		if err := os.Setenv(name, strings.Trim(strings.TrimSpace(value), `"'`)); err != nil {
+		if err := os.Setenv(name, value); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}

@@ -35,7 +35,7 @@ func repairProgress(s *session.Session, endpoint, failure string) string {
 	if err != nil {
 		return ""
 	}
-	resp, err := (&http.Transport{TLSClientConfig: cfg.TLS, DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := (&http.Transport{DialContext: s.Dial, TLSClientConfig: cfg.TLS, DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return ""
 	}

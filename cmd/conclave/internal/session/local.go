@@ -46,7 +46,9 @@ func (s *Session) UseLocalMember() error {
 	if err != nil {
 		return fmt.Errorf("cannot authenticate to the member in %s: %w; run the command as the member's user, or use a context", cfg.DataDir, err)
 	}
+
 	s.actAsRoot(urls, secure)
+	s.Dialer = host.LocalDialer(s.CLI.Context, cfg, secure)
 	return nil
 }
 
@@ -108,7 +110,7 @@ func findSettings(c *cli.Context) (*settings.Settings, error) {
 		return server, err
 	}
 	if _, err := os.Stat(PackagedSettings); err == nil {
-		return settings.New([]settings.Given{{Name: "config-file", Value: PackagedSettings}}, nil)
+		return ServiceSettings()
 	}
 	server.Config.DataDir = usualDataDir
 	return server, nil
