@@ -23,12 +23,8 @@ import (
 // the evidence for its start. It asks other hosts only if the member has moved, was a copy, or was restored for
 // other members than its settings list. waiting is told what discovery still lacks.
 func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.Evidence, error) {
-	err := h.completeURLs(ctx, waiting)
-	if other, ok := errors.AsType[*otherMembers](err); ok {
-		e := h.Evidence()
-		e.Settings.Name, e.Settings.PeerURLs = cmp.Or(h.Given.Name, h.ID.Name), other.plan.PeerURLs
-		e.Discovery, e.Dir.Peers = Planned(h.Config, other.plan), nil
-		e.Discovery.Differs = true
+	err := h.CompleteURLs(ctx, waiting)
+	if e, differs := h.RestoredForOthers(err); differs {
 		return e, h.surveyOnce(ctx, &e, SurveyOptions{})
 	}
 	if err == nil {
@@ -56,6 +52,23 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 	return e, h.surveyOnce(ctx, &e, SurveyOptions{Request: func(string) Request { return req }})
 }
 
+// RestoredForOthers returns the evidence for a start, without the peers' answers, if CompleteURLs has failed because
+// discovery lists other members than the directory was restored for.
+func (h *Host) RestoredForOthers(err error) (e start.Evidence, differs bool) {
+	other, differs := errors.AsType[*otherMembers](err)
+	if !differs {
+		return e, false
+	}
+
+	e = h.Evidence()
+	e.Settings.Name = cmp.Or(h.Given.Name, h.ID.Name)
+	e.Settings.PeerURLs = other.plan.PeerURLs
+	e.Dir.Peers = nil
+	e.Discovery = Planned(h.Config, other.plan)
+	e.Discovery.Differs = true
+	return e, true
+}
+
 func (h *Host) surveyOnce(ctx context.Context, e *start.Evidence, o SurveyOptions) error {
 	client, err := h.Client(h.ID.Plan())
 	if err != nil {
@@ -79,7 +92,9 @@ func (h *Host) inheritRecord() error {
 	return h.Record(func(id *datadir.Identity) { id.Ancestors = h.ID.Ancestors })
 }
 
-func (h *Host) completeURLs(ctx context.Context, waiting func(string)) error {
+// CompleteURLs gets the URLs of a restored, renamed or moved member from discovery. It precedes Resume, and
+// writes nothing.
+func (h *Host) CompleteURLs(ctx context.Context, waiting func(string)) error {
 	source := config.PeerSourceOf(h.Config)
 	onlySourceKnows := len(h.Given.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
 	switch {

@@ -174,6 +174,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 			}
 		}
 		alone()
+		named(t, examine(t, lost.Config()), "membership", "was restored for a cluster of m3=http://localhost:2380", "conclave member readmit m3")
 		refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
 			"conclave member readmit m3")
 		others := c.Members[:2]

@@ -53,6 +53,11 @@ func (e *Result) lookUpListed() start.Discovery {
 // evidence gathers what a start would know.
 func (e *Result) evidence(ctx context.Context, probe *peerProbe, known doctor.Peers) (ev start.Evidence, err error) {
 	h := e.host
+	if ev, differs := h.RestoredForOthers(e.urlsErr); differs {
+		h.Survey(ctx, probe.client, &ev, host.SurveyOptions{})
+		return ev, nil
+	}
+
 	if !h.Fresh {
 		ev = h.Inspect()
 		ev.Discovery = e.listed()
@@ -60,7 +65,7 @@ func (e *Result) evidence(ctx context.Context, probe *peerProbe, known doctor.Pe
 			ev.Rollback = h.InspectRollback(*ev.Record)
 		}
 		h.Survey(ctx, probe.client, &ev, host.AsMember(ev))
-		return ev, nil
+		return ev, e.urlsErr
 	}
 
 	ev = h.Evidence()
@@ -101,10 +106,10 @@ func (e *Result) Membership(ctx context.Context) (string, error) {
 		return "", err
 	}
 	ev := e.survey().evidence
-	if foreign := e.survey().foreign; foreign != "" {
+	if foreign := e.survey().foreign; foreign != "" && !ev.Discovery.Differs {
 		return "", fmt.Errorf("--data-dir %q belongs to cluster %x, but %s: specify this member's own directory; if that is lost, run \"conclave member readmit NAME\" on the cluster and \"conclave reset\" here, and start with --initial-cluster-state existing", e.host.Dir.Path, known.ClusterID, foreign)
 	}
-	switch step := start.Decide(ev); {
+	switch step := e.decide(); {
 	case start.Local(ev).Action == start.Refuse: // Directory reports it
 	case step.Action == start.Heal:
 		return fmt.Sprintf("rolled back; it sets its data aside, and asks autopilot to add it to cluster %x again", known.ClusterID), nil

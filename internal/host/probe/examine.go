@@ -19,6 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -43,6 +44,8 @@ type Result struct {
 	survey func() survey
 	// removed is the identity in the data directory, if its member was removed. peers sets it.
 	removed datadir.Identity
+	// urlsErr is why a start could not get the member's URLs from discovery. peers sets it.
+	urlsErr error
 	ctx     context.Context
 
 	etcd *etcdMember // nil unless a start would take over an etcd
@@ -109,11 +112,15 @@ func (e *Result) findPeers() (doctor.Peers, error) {
 		if e.dynamicPort() { // the last start has recorded the port that it got
 			h.Given.AdvertisePeerURLs = nil
 		}
+
+		e.urlsErr = e.completeURLs()
+		peerURLs := h.ID.PeerURLs // a running member has these, even if the settings have new ones
 		err := h.Resume()
+
 		plan := h.ID.Plan()
 		plan.Secure, plan.Members = config.AllSecure(plan.PeerURLs), slices.Clone(id.Members)
 		if i := slices.IndexFunc(plan.Members, func(m bootstrap.Member) bool { return m.ID == id.MemberID }); i >= 0 {
-			plan.Members[i].PeerURLs = id.PeerURLs // it may have moved since
+			plan.Members[i].PeerURLs = peerURLs // it may have moved since
 		}
 		for i, m := range plan.Members {
 			plan.Members[i].PeerURLs = h.CurrentURLs(m.PeerURLs)
@@ -132,6 +139,23 @@ func (e *Result) findPeers() (doctor.Peers, error) {
 		return e.asCandidate(known)
 	}
 	return known, err
+}
+
+// completeURLs asks discovery for the member's URLs if a start would, but only once.
+func (e *Result) completeURLs() error {
+	ctx, cancel := context.WithTimeout(e.ctx, e.lookupTimeout())
+	defer cancel()
+
+	missing := ""
+	err := e.host.CompleteURLs(ctx, func(text string) {
+		missing = text
+		cancel()
+	})
+
+	if err != nil && missing != "" {
+		return errors.New("a start would wait for discovery: " + missing)
+	}
+	return unreachable(err, false)
 }
 
 // dynamicPort reports whether the member advertises a new peer port at each start.
@@ -288,7 +312,9 @@ func (e *Result) Directory(context.Context) error {
 		return fmt.Errorf("--data-dir %q: the log of member %s has diverged from the cluster's, so it cannot start. Keep the directory: it may hold the only copy of acknowledged writes. "+
 			"For the next steps, run \"conclave debug raft --data-dir %[1]s\"", h.Dir.Path, id.Name)
 	}
-	return nil
+
+	user, _ := access.MemberUser(stored.Config) // or else root
+	return user.Check(stored.Config)
 }
 
 // Schemes implements doctor.Host.

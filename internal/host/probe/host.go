@@ -85,9 +85,13 @@ func (e *Result) runsHere() (bool, error) {
 		return true, nil
 	}
 	for _, a := range e.survey().answers {
-		if !a.Own || !slices.Contains([]doctor.State{doctor.Serves, doctor.Waits, doctor.Refuses}, a.State) {
+		if !a.Own || a.State == doctor.Closed {
 			continue
 		}
+		if !responds(a) && !pki.MemberRuns(e.host.Dir.Path) { // it may run with a certificate that is rejected
+			continue
+		}
+
 		if id := strconv.FormatUint(e.host.ID.MemberID, 16); a.Member != nil && a.Member.Raft.MemberId != id {
 			return false, fmt.Errorf("this member's address %s is already in use by member %s (%s); stop that process, or choose another port",
 				a.URL, a.Member.Raft.MemberId, a.Member.Raft.Name)
@@ -135,13 +139,15 @@ func (e *Result) Files() []doctor.File {
 	} else if s := e.survey(); s.err != nil && !errors.Is(s.err, doctor.ErrAddressUnknown) {
 		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: s.err})
 	}
+
+	clientHosts, peerHosts := e.advertisedHosts()
 	for _, f := range []struct {
 		flag, path string
 		advertised []string // the hosts it is for
 	}{
-		{"cert-file", c.ClientTLS.CertFile, certificate.HostsOf(c.AdvertiseClientURLs.Strings()...)}, {"client-cert-file", c.ClientTLS.ClientCertFile, nil},
+		{"cert-file", c.ClientTLS.CertFile, clientHosts}, {"client-cert-file", c.ClientTLS.ClientCertFile, nil},
 		{"trusted-ca-file", c.ClientTLS.TrustedCAFile, nil},
-		{"peer-cert-file", c.PeerTLS.CertFile, certificate.HostsOf(c.AdvertisePeerURLs.Strings()...)}, {"peer-client-cert-file", c.PeerTLS.ClientCertFile, nil},
+		{"peer-cert-file", c.PeerTLS.CertFile, peerHosts}, {"peer-client-cert-file", c.PeerTLS.ClientCertFile, nil},
 		{"peer-trusted-ca-file", c.PeerTLS.TrustedCAFile, nil},
 	} {
 		if f.path != "" {
@@ -149,6 +155,27 @@ func (e *Result) Files() []doctor.File {
 		}
 	}
 	return out
+}
+
+// advertisedHosts returns the hosts for which the member's certificates must be valid. Its URLs may come from
+// discovery or from the data directory.
+func (e *Result) advertisedHosts() (client, peer []string) {
+	c, id := e.host.Config, e.host.ID
+	plaintext := func(u string) bool { return !config.IsSecure(u) }
+
+	clientURLs := c.AdvertiseClientURLs.Strings()
+	hasOtherCertificate := c.SNICertFile != "" || c.AdoptCA
+	if len(id.ClientURLs) > 0 && !hasOtherCertificate {
+		clientURLs = slices.DeleteFunc(slices.Clone(id.ClientURLs), plaintext)
+	}
+
+	peerURLs := c.AdvertisePeerURLs.Strings()
+	verifiesDomain := c.PeerTLS.TrustedCAFile == "" && config.SharedDomain(c) != ""
+	if len(id.PeerURLs) > 0 && !verifiesDomain {
+		peerURLs = slices.DeleteFunc(slices.Clone(id.PeerURLs), plaintext)
+	}
+
+	return certificate.HostsOf(clientURLs...), certificate.HostsOf(peerURLs...)
 }
 
 func readCertificates(flag, path string, hosts []string, now time.Time) doctor.File {

@@ -145,13 +145,20 @@ type peerProbe struct {
 	host     *host.Host
 	client   *host.Client
 	settings pki.Settings // nil: plaintext, or self-signed certificates
+	tls      *tls.Config  // of client
 	own      []string
+	listen   config.URLs // where this host's member listens for peers
 }
 
 func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 	a := &peerProbe{host: e.host, own: plan.PeerURLs}
+	if !e.remote && !e.TakesOver() {
+		a.listen = e.host.Config.ListenPeerURLs
+	}
+
 	if config.SelfSigned(e.host.Config.PeerTLS) && (e.host.Config.ClusterSecretFile == "" || e.host.OldPeersOpen()) {
-		a.client = e.host.ClientWith(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // as such members do
+		a.tls = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // as such members do
+		a.client = e.host.ClientWith(a.tls)
 		return a, nil
 	}
 	if e.isCandidate() { // like package join: peers would refuse the ID of a member that had this address
@@ -167,7 +174,10 @@ func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.settings, a.client = settings, e.host.ClientWith(host.AskTLS(settings))
+
+	a.settings = settings
+	a.tls = host.AskTLS(settings)
+	a.client = e.host.ClientWith(a.tls)
 	return a, nil
 }
 
@@ -186,7 +196,11 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 		slots <- struct{}{}
 		wait.Go(func() {
 			defer func() { <-slots }()
-			running[i] = a.probe(ctx, &s.answers[i])
+			if s.answers[i].Own {
+				running[i] = a.probeOwn(ctx, &s.answers[i])
+			} else {
+				running[i] = a.probe(ctx, &s.answers[i])
+			}
 		})
 	}
 	wait.Wait()

@@ -1,0 +1,72 @@
+package probe
+
+import (
+	"context"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/start"
+)
+
+// probeOwn is probe for a URL of this host. It also asks at the listen address if the URL does not lead here: DNS
+// may be down, a NAT may lack hairpinning, or the name may now belong to a host of another cluster.
+func (a *peerProbe) probeOwn(ctx context.Context, to *doctor.Answer) *bootstrap.Running {
+	local := *to
+	running := a.probe(ctx, to)
+
+	reassigned := !a.host.Fresh && to.Member != nil && !clusterOf(to.Member).Is(a.host.ID.Cluster())
+	if responds(*to) && !reassigned {
+		return running
+	}
+
+	direct := a.atListenAddress(to.URL)
+	if direct == nil {
+		return running
+	}
+	defer direct.client.Close()
+	runningHere := direct.probe(ctx, &local)
+
+	// A URL that has never worked may be a mistake, so its failure stands unless the member responds.
+	recorded := a.host.Recorded()
+	hasWorked := recorded.Started && slices.Contains(recorded.PeerURLs, to.URL)
+	leadsNowhere := to.State == doctor.Silent || to.State == doctor.Nowhere
+	if responds(local) || reassigned || (hasWorked && leadsNowhere) {
+		*to = local
+		return runningHere
+	}
+	return running
+}
+
+// atListenAddress returns a probe that connects to the listen address for one of this host's URLs, or nil if that
+// is the same address. TLS still verifies the URL. The caller closes its client.
+func (a *peerProbe) atListenAddress(peerURL string) *peerProbe {
+	advertised, err := url.Parse(peerURL)
+	if err != nil || doctor.HostOf(peerURL) == "" {
+		return nil
+	}
+
+	addresses := host.ListenAddresses(a.listen, advertised.Scheme)
+	if len(addresses) == 0 || slices.Contains(addresses, advertised.Host) {
+		return nil
+	}
+
+	direct := *a
+	direct.client = a.host.ClientWith(a.tls)
+	direct.client.Reroute(advertised.Host, addresses[0])
+	return &direct
+}
+
+// responds reports whether a peer port has sent the answer.
+func responds(a doctor.Answer) bool {
+	return a.State == doctor.Serves || a.State == doctor.Waits || a.State == doctor.Refuses
+}
+
+// clusterOf returns the cluster in a report.
+func clusterOf(m *doctor.Member) start.Cluster {
+	id, _ := strconv.ParseUint(m.Raft.GetClusterId(), 16, 64) // raftstore has formatted it
+	return start.Cluster{ClusterID: id, Incarnation: m.Raft.GetIncarnation()}
+}
