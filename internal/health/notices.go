@@ -131,7 +131,7 @@ var (
 	HostKeyShared = declare(Kind{
 		Code:     "host-key-shared",
 		Severity: Warning,
-		Message:  "these members have the same host key at different addresses, so none of them can be evicted: {members}",
+		Message:  "the same host key is in use at different addresses (by {members}), so an eviction would fail",
 		Remedies: remedies{
 			do("if they are on different hosts, delete host.key from their image, and create a key on each host").
 				RunOnHost("conclave", "host-key", "new", "--out", "FILE"),

@@ -32,7 +32,7 @@ func TestCluster_noQuorum(t *testing.T) {
 	signal(t, syscall.SIGSTOP, members[1:]...)
 	before.shows("writes fail")
 	during := shared(t).open(t, url)
-	during.shows("writes fail", "m2 is not responding", "m3 is not responding")
+	during.shows("writes fail", "m2 is not responding", "m3 is not responding", "check this host's network")
 	signal(t, syscall.SIGCONT, members[1:]...)
 	during.shows("Healthy: 3 of 3 members", "Users and roles")
 
