@@ -311,6 +311,7 @@ var situations = map[string]situation{
 func play(t *testing.T, change situation) (results []Result, status *pb.ClusterStatus) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
 		s := newScene()
 		change(s)
 		results = Run(t.Context(), Command, Patient{Host: s, Members: func(context.Context) []Member { return s.members }})
@@ -320,7 +321,7 @@ func play(t *testing.T, change situation) (results []Result, status *pb.ClusterS
 			member := &pb.OverviewMember{Id: fmt.Sprint(i + 1), Name: m.At, Error: m.Err, Raft: m.Raft, Figures: m.Figures}
 			overview.Members = append(overview.Members, member)
 		}
-		status = Summarize(Observation{Overview: overview, Now: time.Now()})
+		status = Summarize(Observation{Overview: overview, Now: now})
 
 		time.Sleep(time.Hour) // for a check that hangs
 	})
