@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -167,9 +168,9 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 func issuerError(err error) error {
 	switch {
 	case errors.Is(err, certificate.ErrRequest), errors.Is(err, pki.ErrPeerProfile), errors.Is(err, ledger.ErrRejected):
-		return status.Errorf(codes.InvalidArgument, "%v: %v", ErrCertificateRequest, err)
+		return errcode.Status(codes.InvalidArgument, fmt.Errorf("%w: %w", ErrCertificateRequest, err))
 	case errors.Is(err, pki.ErrNoIssuer):
-		return status.Errorf(codes.Unavailable, "%v: %v", ErrCertificateUnavailable, err)
+		return errcode.Status(codes.Unavailable, fmt.Errorf("%w: %w", ErrCertificateUnavailable, err))
 	case errors.Is(err, ErrCertificateRequest):
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, ErrCertificateUnavailable):

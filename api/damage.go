@@ -2,19 +2,22 @@ package api
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/kv"
 )
 
 // Errors for data that fails its checksum. They name no key.
 var (
-	errDamaged    = status.Error(codes.Unavailable, "etcdserver: data is damaged on this member")
-	errLost       = status.Error(codes.DataLoss, "etcdserver: a value is lost: no member has an intact copy")
+	errDamaged    = errcode.New(problem.DataDamaged, codes.Unavailable, "etcdserver: data is damaged on this member")
+	errLost       = errcode.New(problem.ValueLost, codes.DataLoss, "etcdserver: a value is lost: no member has an intact copy")
 	errNoResponse = status.Error(codes.DataLoss, "etcdserver: the request was applied, but a value for its response is damaged or lost")
 )
 
@@ -26,7 +29,14 @@ func namingKeys(err error) error {
 		return toGRPC(err)
 	}
 	st := status.Convert(toGRPC(err))
-	return status.Errorf(st.Code(), "%s (key %.200q at revision %d)", st.Message(), d.Key, d.Revision)
+	return withText(st, "%s (key %.200q at revision %d)", st.Message(), d.Key, d.Revision)
+}
+
+// withText returns an error with the code and details of st, and another text.
+func withText(st *status.Status, format string, args ...any) error {
+	p := st.Proto()
+	p.Message = fmt.Sprintf(format, args...)
+	return status.ErrorProto(p)
 }
 
 // errorOf returns the client's error for a method. Requests of the KV service are authorized for all
@@ -37,7 +47,7 @@ func errorOf(method string, err error) error {
 	case strings.HasPrefix(method, "/"+pb.KV_ServiceDesc.ServiceName+"/"):
 		return namingKeys(err)
 	case method == pb.Maintenance_Snapshot_FullMethodName && d.Kind != kv.DamagedFile:
-		return status.Errorf(status.Code(toGRPC(err)), "etcdserver: %.4000v", err)
+		return withText(status.Convert(toGRPC(err)), "etcdserver: %.4000v", err)
 	}
 	return toGRPC(err)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -35,7 +37,8 @@ var errResponseTooLarge = status.Errorf(codes.ResourceExhausted, "grpc: trying t
 
 // errorTable is the only translation from conclave's errors to the gRPC errors that etcd
 // publishes. Clients classify errors by their exact text, and retry by code, so both are part
-// of the API. A test fails if an exported error of kv or member has no row.
+// of the API. A test fails if an exported error of kv or member has no row. Only conclave's own errors
+// may have a detail, because the JSON gateway prints it.
 var errorTable = []struct {
 	err  error // matched by errors.Is
 	grpc error // for the client
@@ -81,11 +84,11 @@ var errorTable = []struct {
 	{member.ErrTooManySnapshots, errTooManySnapshots},
 	{member.ErrLeaseTooLong, rpctypes.ErrGRPCLeaseTTLTooLarge},
 	{member.ErrFollowing, status.Error(codes.Unavailable, "etcdserver: "+member.ErrFollowing.Error())},
-	{member.ErrCopying, status.Error(codes.Unavailable, "etcdserver: "+member.ErrCopying.Error())},
-	{member.ErrNotEmpty, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrNotEmpty.Error())},
-	{member.ErrFollowsOther, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrFollowsOther.Error())},
+	{member.ErrCopying, errcode.New(problem.FollowCopying, codes.Unavailable, "etcdserver: "+member.ErrCopying.Error())},
+	{member.ErrNotEmpty, errcode.New(problem.FollowNotEmpty, codes.FailedPrecondition, "etcdserver: "+member.ErrNotEmpty.Error())},
+	{member.ErrFollowsOther, errcode.New(problem.FollowsOther, codes.FailedPrecondition, "etcdserver: "+member.ErrFollowsOther.Error())},
 	{member.ErrFollowStep, status.Error(codes.Aborted, "etcdserver: "+member.ErrFollowStep.Error())},
-	{member.ErrFollowEnded, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrFollowEnded.Error())},
+	{member.ErrFollowEnded, errcode.New(problem.FollowEnded, codes.FailedPrecondition, "etcdserver: "+member.ErrFollowEnded.Error())},
 	{member.ErrSnapshotDiffers, rpctypes.ErrGRPCCorrupt}, // only for a member's own backups, which no client requests
 	{member.ErrEtcdBehind, rpctypes.ErrGRPCCorrupt},      // only at a start, before there are clients
 
@@ -165,5 +168,5 @@ func toGRPC(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
 	}
-	return status.Error(codes.Unknown, err.Error())
+	return errcode.Status(codes.Unknown, err)
 }

@@ -16,8 +16,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // exportedErrors lists the package-level Err* of the sources in dir.
@@ -146,6 +149,39 @@ func TestErrors_areInTheReference(t *testing.T) {
 		s := status.Convert(row.grpc)
 		if line := fmt.Sprintf("| `%s` | %s |", s.Message(), s.Code()); !strings.Contains(string(page), line) {
 			t.Errorf("docs/reference/errors.md has no line %s", line)
+		}
+	}
+}
+
+func TestErrors_onlyOurOwnHaveADetail(t *testing.T) {
+	want := map[error]problem.Code{
+		member.ErrCopying:      problem.FollowCopying,
+		member.ErrNotEmpty:     problem.FollowNotEmpty,
+		member.ErrFollowsOther: problem.FollowsOther,
+		member.ErrFollowEnded:  problem.FollowEnded,
+		kv.ErrLost:             problem.ValueLost,
+	}
+	for _, row := range errorTable {
+		wantDetail(t, toGRPC(problem.Evicted.Mark(row.err)), want[row.err])
+	}
+
+	wantDetail(t, namingKeys(&kv.Damage{Kind: kv.DamagedValue}), problem.DataDamaged)
+	wantDetail(t, toGRPC(fmt.Errorf("copy: %w", fsm.ErrOutrun)), problem.DefragOutrun)
+}
+
+// wantDetail also checks that the text alone, as an older member sends it, has the same code.
+func wantDetail(t *testing.T, err error, want problem.Code) {
+	t.Helper()
+	details := status.Convert(err).Details()
+	if (len(details) > 0) != (want != "") {
+		t.Errorf("%v has the details %v, want the code %q", err, details, want)
+	}
+	if want == "" {
+		return
+	}
+	for _, got := range []problem.Code{errcode.Of(err), errcode.OfText(err.Error())} {
+		if got != want {
+			t.Errorf("%v has the code %q, want %q", err, got, want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -19,7 +20,8 @@ import (
 func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResponse, error) {
 	id := req.GetMember()
 	if id == i.r.o.Member {
-		return nil, fmt.Errorf("%w: member %x was asked to throw out itself; ask another one (--endpoints)", certificate.ErrRequest, id)
+		err := fmt.Errorf("%w: member %x was asked to throw out itself; ask another one (--endpoints)", certificate.ErrRequest, id)
+		return nil, problem.EvictsItself.Explain(err, "member %x cannot evict itself", id)
 	}
 	if box := i.r.cluster.Load(); box != nil && (*box).Capable() {
 		if err := i.r.recordNotes(ctx, *box); err != nil { // what was issued here a moment ago counts too
@@ -103,7 +105,8 @@ func (r *Renewer) checkUncertified(view *ledger.View, req *pb.EvictRequest, trac
 	id := req.GetMember()
 	name, recorded := recordedHost(view, id)
 	if !traces || !recorded && req.GetName() == "" {
-		return fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
+		err := fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
+		return problem.EvictsUnknown.Explain(err, "eviction refused: no certificate names member %x", id)
 	}
 	for _, m := range r.clusterMembers().GetMembers() {
 		if req.GetName() == "" && name != "" && ledger.HostName(m.GetName()) == name {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -56,7 +57,8 @@ func (i *Issuer) IssueFor(ctx context.Context, by ledger.Caller, req *pb.IssueRe
 	}
 	// Compared in seconds, because the conversion to a duration could overflow.
 	if s := req.GetLifetimeSeconds(); s < 0 || s > int64(maxClientLifetime/time.Second) {
-		return nil, fmt.Errorf("%w: --lifetime of %d seconds: use 1 to %d", certificate.ErrRequest, s, int64(maxClientLifetime/time.Second))
+		err := fmt.Errorf("%w: --lifetime of %d seconds: use 1 to %d", certificate.ErrRequest, s, int64(maxClientLifetime/time.Second))
+		return nil, problem.BadLifetime.Mark(err)
 	}
 	return i.signAndRecord(ctx, certificate.Request{
 		Profile: profile, CN: req.GetCn(), Login: by.Rule != nil, Hosts: req.GetHosts(), CSR: req.GetCsr(),
@@ -144,7 +146,8 @@ func recordCommand(c TrustCluster, i *pb.Issued, by ledger.Caller, now int64) ([
 	case c.Capable():
 		return ledger.RecordWithin([]*pb.Issued{i}, by.Within, maxPerCaller, now)
 	case len(by.Within) > 0: // the privilege is never valid without its quota
-		return nil, fmt.Errorf("%w: the cluster cannot bound their number yet: run conclave upgrade finish", ErrNoIssuer)
+		err := fmt.Errorf("%w: the cluster cannot bound their number yet: run conclave upgrade finish", ErrNoIssuer)
+		return nil, problem.QuotasUnsupported.Mark(err)
 	}
 	return ledger.Record([]*pb.Issued{i}, now)
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
@@ -39,7 +40,8 @@ func (r *Renewer) checkOwnCA(given *pb.OwnCA, t *pb.Trust) (*certificate.Authori
 	}
 	cert, now := certs[0], r.o.Now()
 	if certificate.IsRoot(cert) {
-		return nil, fmt.Errorf("CA %q is a root, and the cluster takes only one that a root has certified: make it with conclave cert ca init --csr", cert.Subject.CommonName)
+		err := fmt.Errorf("CA %q is a root, and the cluster takes only one that a root has certified: make it with conclave cert ca init --csr", cert.Subject.CommonName)
+		return nil, problem.CAIsRoot.Explain(err, "--ca-dir: CA %q is a root, but the cluster requires an intermediate CA", cert.Subject.CommonName)
 	}
 	issuers, err := certificate.CheckCA(cert, certs[1:], now, "its ca.csr")
 	if err != nil {
@@ -73,14 +75,17 @@ func checkSuitable(a *certificate.Authority, t *pb.Trust, now time.Time) error {
 		return fmt.Errorf("the certificate of CA %q has no subjectKeyIdentifier, by which members know who signed what: have its ca.csr signed with one", name)
 	}
 	if end := earliestExpiry(a.Certificate(), a.Issuers()); end.Before(now.Add(certificate.ClientLifetime)) {
-		return fmt.Errorf("CA %q, or one above it, ends at %s, and a client's certificate is good for %s: have its ca.csr signed for longer, and import that", name, wording.Time(end), wording.Duration(certificate.ClientLifetime))
+		err := fmt.Errorf("CA %q, or one above it, ends at %s, and a client's certificate is good for %s: have its ca.csr signed for longer, and import that", name, wording.Time(end), wording.Duration(certificate.ClientLifetime))
+		return problem.CAExpiresSoon.Explain(err, "--ca-dir: CA %q or its issuer expires at %s, but client certificates are valid for %s",
+			name, wording.Time(end), wording.Duration(certificate.ClientLifetime))
 	}
 	all, err := parseTrust(t)
 	if err != nil {
 		return err
 	}
 	if all[len(all)-1].clientCA.Equal(a.Certificate()) { // the answer to an earlier request was lost
-		return fmt.Errorf("CA %q signs for clients and servers already: go on with conclave cert renew and conclave cert ca retire", name)
+		err := fmt.Errorf("CA %q signs for clients and servers already: go on with conclave cert renew and conclave cert ca retire", name)
+		return problem.CAIsActive.Explain(err, "--ca-dir: CA %q is already active", name)
 	}
 	for _, g := range all {
 		for _, old := range []*x509.Certificate{g.clientCA, g.peer} {

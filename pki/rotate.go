@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -101,7 +102,8 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 	c, err := i.change(ctx, func(d *trustDraft) error {
 		newest := uint64(len(d.trust.GetGenerations()))
 		if newest == 1 || d.trust.GetGenerations()[newest-2].GetRetired() != 0 {
-			return fmt.Errorf("%w: there is one generation of CAs, and nothing to retire; make new ones first (conclave cert ca rotate)", certificate.ErrRequest)
+			err := fmt.Errorf("%w: there is one generation of CAs, and nothing to retire; make new ones first (conclave cert ca rotate)", certificate.ErrRequest)
+			return problem.NothingToRetire.Mark(err)
 		}
 		resp.Certificates = validRecords(d.view, i.r.o.Now(), func(r *pb.Issued) bool {
 			return r.GetGeneration() < newest && r.GetProfile() != string(certificate.ProfilePeer) && r.GetMember() == 0

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
@@ -36,7 +37,8 @@ func bootstrap(logs *wal.Log, machine Machine, conf *conclavepb.Configuration, j
 		return nil
 	}
 	if synced, _ := machine.Synced().Position(); synced > 0 {
-		return fmt.Errorf("%w: state at index %d, the log is empty; %s", ErrLogBehindState, synced, wal.WayBack)
+		cause := fmt.Errorf("%w: state at index %d, the log is empty", ErrLogBehindState, synced)
+		return problem.Remedied(problem.UnusableLog, cause, problem.Do(wal.WayBack))
 	}
 	if join {
 		return nil // the leader fills it

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -47,7 +48,8 @@ func recoverInstall(state string, open func() (*wal.Log, error), log zerolog.Log
 		err = errNoPosition
 	}
 	if err != nil {
-		return fmt.Errorf("%s is damaged: %w; %s", state+intentSuffix, err, wal.WayBack)
+		cause := fmt.Errorf("%s is damaged: %w", state+intentSuffix, err)
+		return problem.Remedied(problem.UnusableLog, cause, problem.Do(wal.WayBack))
 	}
 	return finishInstall(state, open, meant, log)
 }

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -126,7 +127,8 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 		return false, err
 	}
 	if cur.members[c.GetMember().GetId()].GetEvicted() {
-		return false, reject("member %x was thrown out", c.GetMember().GetId())
+		err := reject("member %x was thrown out", c.GetMember().GetId())
+		return false, problem.Evicted.Explain(err, "member %x was evicted", c.GetMember().GetId())
 	}
 	if l.level >= HostKeyLevel && cur.KeyEvicted(c.GetMember().GetHostKey()) {
 		return false, reject("member %x has the host key of an evicted host", c.GetMember().GetId())

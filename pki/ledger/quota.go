@@ -3,6 +3,7 @@ package ledger
 import (
 	"slices"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -60,7 +61,8 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 	by, more := r.GetIssued()[0].GetBy(), len(r.GetIssued())
 	u := v.usageFor(by, r.GetWithin(), now)
 	if most := int(r.GetMost()); most > 0 && u.valid+more > most {
-		return reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", by, u.valid, most)
+		err := reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", by, u.valid, most)
+		return problem.CertificateQuota.Explain(err, "%q has issued %d certificates that are still valid, and the limit is %d", by, u.valid, most)
 	}
 	for n, q := range r.GetWithin() {
 		if u.covered[n]+more <= int(q.GetMax()) {
@@ -71,5 +73,7 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 		return nil
 	}
 	q := r.GetWithin()[0]
-	return reject("%q had %d %s certificates for %s issued that have not ended, and its right is for %d: wait until one ends, or have one revoked that nobody needs", by, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
+	err := reject("%q had %d %s certificates for %s issued that have not ended, and its right is for %d: wait until one ends, or have one revoked that nobody needs", by, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
+	return problem.CertificateQuota.Explain(err, "%q has issued %d %s certificates for %s that are still valid, and its quota is %d",
+		by, u.covered[0], q.GetProfile(), q.GetNames(), q.GetMax())
 }

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
@@ -23,7 +24,7 @@ var (
 	// about to.
 	ErrReplaced = errors.New("another state takes the place of the one that was being defragmented")
 	// ErrOutrun: more was committed between two steps than may be kept for the new file.
-	ErrOutrun = errors.New("more is being written than defragmenting can follow")
+	ErrOutrun = problem.DefragOutrun.Mark(errors.New("more is being written than defragmenting can follow"))
 )
 
 // defragSuffix ends the name of the new file while a defragmentation writes it.

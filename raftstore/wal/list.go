@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 const (
@@ -133,7 +134,8 @@ func Files(dir string) (paths []string, err error) {
 // written before the first segment.
 func (m *list) mayBeNew(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, oldListName)); err == nil {
-		return fmt.Errorf("%w: %s; %s", ErrOldFormat, filepath.Join(dir, oldListName), WayBack)
+		cause := fmt.Errorf("%w: %s", ErrOldFormat, filepath.Join(dir, oldListName))
+		return problem.Remedied(problem.UnusableLog, cause, problem.Do(WayBack))
 	}
 	segments, err := filepath.Glob(filepath.Join(dir, "*.wal"))
 	if err == nil && len(segments) > 0 {

@@ -11,6 +11,8 @@ import (
 	"os"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 // ErrCorrupt: the log on disk differs from what was written. The lost entries may have been
@@ -24,7 +26,7 @@ const WayBack = `replace this member: run "conclave member readmit NAME" on the 
 
 // damaged returns the error for a file of the log that differs from what was written.
 func damaged(path string, offset int64, what string) error {
-	return &damageError{path, offset, what}
+	return problem.Remedied(problem.UnusableLog, &damageError{path, offset, what}, problem.Do(WayBack))
 }
 
 // damageError is an ErrCorrupt in one file.
@@ -35,7 +37,7 @@ type damageError struct {
 }
 
 func (e *damageError) Error() string {
-	return fmt.Sprintf("%v: %s; %s", ErrCorrupt, Describe(e), WayBack)
+	return fmt.Sprintf("%v: %s", ErrCorrupt, Describe(e))
 }
 
 func (e *damageError) Unwrap() error { return ErrCorrupt }

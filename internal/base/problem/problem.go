@@ -17,8 +17,7 @@ type Problem struct {
 	Code Code
 	// Message says what has failed, and why. It contains no command.
 	Message string
-	// Remedies are in order of preference, the safest first. One whose text begins with "then" is
-	// the next step of the one before it.
+	// Remedies are in order of preference, the safest first.
 	Remedies []Remedy
 	// Err is the cause, for errors.Is and errors.As. It may be nil, and is not printed.
 	Err error
@@ -32,6 +31,8 @@ type Remedy struct {
 	Command []string
 	// OnHost is set if Command works on a host's own files or settings, and so takes no connection flags.
 	OnHost bool
+	// Continues is set if this is the next step of the remedy before it, and not an alternative.
+	Continues bool
 }
 
 // New returns a Problem without remedies.
@@ -78,6 +79,11 @@ func From(err error) (Problem, bool) {
 	return p, true
 }
 
+// Remedied returns err as a Problem with the same message.
+func Remedied(code Code, err error, remedies ...Remedy) Problem {
+	return Problem{Code: code, Message: err.Error(), Remedies: remedies, Err: err}
+}
+
 // Is reports whether err wraps a Problem with a code.
 func Is(err error, code Code) bool {
 	p, ok := errors.AsType[Problem](err)
@@ -87,6 +93,11 @@ func Is(err error, code Code) bool {
 // Do returns a remedy without a command.
 func Do(format string, args ...any) Remedy {
 	return Remedy{Text: fmt.Sprintf(format, args...)}
+}
+
+// Then returns the next step of the remedy before it.
+func Then(format string, args ...any) Remedy {
+	return Remedy{Text: "then " + fmt.Sprintf(format, args...), Continues: true}
 }
 
 // Run returns the remedy with a conclave command that connects to the cluster.

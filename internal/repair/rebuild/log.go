@@ -3,13 +3,12 @@ package rebuild
 import (
 	"context"
 	"errors"
-	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
-	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
 // inspected is a raftstore.Synced for a closed state file.
@@ -25,7 +24,10 @@ func (i inspected) Membership() (uint64, *conclavepb.Configuration) {
 type withoutAdvice struct{ error }
 
 func (e withoutAdvice) Error() string {
-	return strings.ReplaceAll(e.error.Error(), "; "+wal.WayBack, "")
+	if p, ok := problem.From(e.error); ok {
+		return p.Message
+	}
+	return e.error.Error()
 }
 
 func (e withoutAdvice) Unwrap() error { return e.error }

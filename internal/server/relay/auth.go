@@ -7,9 +7,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
-var errNotReplicated = status.Error(codes.DeadlineExceeded, "etcdserver: the followed cluster has done it, and it is not in force here yet: wait until conclave follow has copied it")
+var errNotReplicated = errcode.New(problem.NotReplicated, codes.DeadlineExceeded, "etcdserver: the followed cluster has done it, and it is not in force here yet: wait until conclave follow has copied it")
 
 // ChangeAuth changes users or roles. While rl is Active, it does so in the source, and waits until the
 // change has been replicated to this member. Otherwise it calls local.

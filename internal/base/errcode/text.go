@@ -1,0 +1,134 @@
+package errcode
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+
+	"github.com/conclave-kv/conclave/internal/base/problem"
+)
+
+// The codes of etcd's errors. They are never sent.
+const (
+	NotCapable       problem.Code = "not-capable"
+	IsLearner        problem.Code = "is-learner"
+	TooManyLearners  problem.Code = "too-many-learners"
+	PermissionDenied problem.Code = "permission-denied"
+	NotGranted       problem.Code = "not-granted"
+	InvalidToken     problem.Code = "invalid-token"
+	NoUser           problem.Code = "no-user"
+	AuthDisabled     problem.Code = "auth-disabled"
+	WatchCanceled    problem.Code = "watch-canceled"
+	NoSpace          problem.Code = "no-space"
+	Unhealthy        problem.Code = "unhealthy"
+	TooManyRequests  problem.Code = "too-many-requests"
+	TooLarge         problem.Code = "too-large"
+	UnknownMethod    problem.Code = "unknown-method"
+	NoLeader         problem.Code = "no-leader"
+)
+
+type phrase struct {
+	text string
+	code problem.Code
+}
+
+// olderMembers are the errors that members up to 0.5.0 send without a detail. A new error needs no row.
+var olderMembers = []phrase{
+	{"was asked to throw out itself", problem.EvictsItself},
+	{"was thrown out", problem.Evicted},
+	{"eviction refused: no certificate names member", problem.EvictsUnknown}, // the prefix is the command's: a revocation gets the same text
+	{"and nothing to retire", problem.NothingToRetire},
+	{"or one above it, ends at", problem.CAExpiresSoon},
+	{"takes only one that a root has certified", problem.CAIsRoot},
+	{"signs for clients and servers already", problem.CAIsActive},
+	{"seconds: use 1 to 315360000", problem.BadLifetime},
+	{"cannot bound their number yet", problem.QuotasUnsupported},
+	{"issued that have not ended", problem.CertificateQuota},
+	{"follows is not whole yet", problem.FollowCopying},
+	{"only an empty cluster can follow", problem.FollowNotEmpty},
+	{"follows another one than that", problem.FollowsOther},
+	{"has taken the place of the one that it followed", problem.FollowEnded},
+	{"is not in force here yet", problem.NotReplicated},
+	{"than defragmenting can follow", problem.DefragOutrun},
+	{"no member has an intact copy", problem.ValueLost},
+	{"is damaged on this member", problem.DataDamaged},
+}
+
+// etcd has the errors of etcd, its client, etcdctl and gRPC. They often arrive as part of another text.
+var etcd = []phrase{
+	{"etcdserver: not capable", NotCapable},
+	{"rpc not supported for learner", IsLearner},
+	{"too many learner members", TooManyLearners},
+	{"etcdserver: permission denied", PermissionDenied},
+	{"etcdserver: permission is not granted to the role", NotGranted},
+	{"watch is canceled by the server", WatchCanceled},
+	{"lost watcher", WatchCanceled},
+	{"observer lost", WatchCanceled},
+	{"invalid auth token", InvalidToken},
+	{"etcdserver: user name is empty", NoUser},
+	{"authentication is not enabled", AuthDisabled},
+	{"mvcc: database space exceeded", NoSpace},
+	{"etcdserver: unhealthy cluster", Unhealthy},
+	{"too many requests", TooManyRequests},
+	{"larger than max", TooLarge},
+	{"unknown method", UnknownMethod},
+	{"etcdserver: no leader", NoLeader},
+}
+
+// OfText returns the code of an error that exists only as text, such as the reason of a canceled watch, or "".
+func OfText(text string) problem.Code {
+	return cmp.Or(firstIn(text, olderMembers), firstIn(text, etcd))
+}
+
+func firstIn(text string, phrases []phrase) problem.Code {
+	for _, p := range phrases {
+		if strings.Contains(text, p.text) {
+			return p.code
+		}
+	}
+	return ""
+}
+
+var timedOut = regexp.MustCompile(`context deadline exceeded|etcdserver: (request timed out|no leader)`)
+
+// UnexplainedTimeout reports whether err is a timeout that does not already refer to the doctor.
+func UnexplainedTimeout(err error) bool {
+	return timedOut.MatchString(err.Error()) && !strings.Contains(err.Error(), "conclave doctor")
+}
+
+// CertificateRefusal returns the reason in a refusal of the certificate service, without the prefix that all have.
+func CertificateRefusal(err error) (reason string, ok bool) {
+	_, reason, ok = strings.Cut(err.Error(), "certificate not issued: ")
+	return reason, ok
+}
+
+// These patterns find commands in the prose of older members, and of errors that are not a problem.Problem.
+var (
+	mention = regexp.MustCompile(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)
+	// notHere matches the commands that do not connect, that messages send to another host, or that are only named.
+	notHere = regexp.MustCompile(`^conclave (context|dev|recover|reset|version|completion|dns|discovery|host-key|cluster-secret new|` +
+		`snapshot (restore|list|get|status|keygen)|cert (show|request|issue|ca init|ca import)|doctor (on|with)|follow")`)
+	// pasted matches an indented line, or a command up to the end of its clause.
+	pasted = regexp.MustCompile(`(?m)^\s+conclave .*|\bconclave .*?(?:[;,.:)"] | (?:and|or|to|on|with|for|if|is|shows) |$)`)
+)
+
+// InsertFlags adds flags to the commands in prose that connect to the user's cluster. isCommand reports whether
+// the words after "conclave" begin with a command.
+func InsertFlags(prose, flags string, isCommand func(words []string) bool) string {
+	return mention.ReplaceAllStringFunc(prose, func(text string) string {
+		program, rest, _ := strings.Cut(text, " ")
+		words := strings.Fields(strings.TrimSuffix(rest, `"`))
+		if notHere.MatchString(text) || !isCommand(words) {
+			return text
+		}
+		return program + " " + flags + " " + rest
+	})
+}
+
+// GlueCommands replaces the spaces within the commands in prose.
+func GlueCommands(prose, glue string) string {
+	return pasted.ReplaceAllStringFunc(prose, func(command string) string {
+		last := len(command) - 1
+		return strings.ReplaceAll(command[:last], " ", glue) + command[last:]
+	})
+}
