@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -84,9 +83,11 @@ func (x *exchange) decide(ctx context.Context, self takeover.Report) (takeover.S
 		switch {
 		case step.Action == takeover.Refuse:
 			x.linger(ctx)
-			return step, fmt.Errorf("--data-dir %q: %s. The directory is unchanged: %s", x.h.Dir.Path, step.Reason, step.Remedy)
+			refusal := step.Problem()
+			refusal.Message = fmt.Sprintf("--data-dir %q: %s. The directory is unchanged", x.h.Dir.Path, step.Reason)
+			return step, refusal
 		case step.Action == takeover.Wait:
-			x.o.Waiting(strings.TrimSuffix(step.Reason+"; "+string(step.Remedy), "; "))
+			x.o.Waiting(step.Problem().Error())
 			wait.For(ctx, takeoverPoll)
 		case step.Action == takeover.Convert && !announced:
 			// Ask again. Of two members that announce this at the same time, at least one sees the other.

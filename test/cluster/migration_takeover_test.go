@@ -212,7 +212,7 @@ func TestTakeOver_killedCluster(t *testing.T) {
 		if code := m.Proc.AwaitExit(serveTimeout); code != 1 || fingerprint(t, m.DataDir+"/member/snap") != before[i] {
 			t.Errorf("%s: exit code %d, want 1 and an unchanged directory", m.Name, code)
 		}
-		contains(t, m.Name, m.Proc.Output(), "The directory is unchanged: start etcd on it once more")
+		contains(t, m.Name, m.Proc.Output(), "The directory is unchanged; start etcd on it once more")
 	}
 	for _, program := range []string{theirs.server, ours.server} {
 		g.Program = program

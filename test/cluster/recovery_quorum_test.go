@@ -192,7 +192,7 @@ func TestRecover_newerSurvivor(t *testing.T) {
 				}
 			}
 		}
-		refusal(daemon.RecoverOptions{}, newer.PeerURL, "stop it and run `conclave recover` there")
+		refusal(daemon.RecoverOptions{}, newer.PeerURL, `stop it, and recover on its host instead: run "conclave recover"`)
 		newer.Stop()
 		refusal(daemon.RecoverOptions{Survivors: []string{newer.Dir}}, newer.Dir)
 		r := recovered(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})

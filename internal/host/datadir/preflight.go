@@ -43,7 +43,7 @@ func (d *Dir) PreviewEtcd() (p EtcdPreview, err error) {
 	id := identityOfEtcd(etcd, "", nil)
 	p.Members, p.Learners, p.Authentication = id.Members, id.Learners, etcd.Authentication
 	if step := takeover.Decide(takeover.Evidence{Self: id.TakeoverReport()}); step.Action == takeover.Refuse {
-		p.Refusal = fmt.Errorf("--data-dir %q: %s; %s", d.Path, step.Reason, step.Remedy)
+		p.Refusal = fmt.Errorf("--data-dir %q: %w", d.Path, step.Problem())
 	}
 	return p, etcd.Close()
 }

@@ -218,7 +218,7 @@ func (d *Dir) takeoverError(err error) error {
 	case errors.Is(err, etcdwal.ErrDamaged):
 		return fmt.Errorf("--data-dir %q: %w. The directory is unchanged. If the other members can form a quorum, start conclave on them, "+
 			"and then start this member with a new, empty --data-dir and --initial-cluster-state existing. "+
-			"If no member has been converted, you can instead %s", d.Path, err, takeover.RestartEtcd)
+			"If no member has been converted, you can instead %s", d.Path, err, takeover.AdviceRestartEtcd)
 	}
 	return fmt.Errorf("--data-dir %q contains an etcd member that cannot be taken over: %w", d.Path, err)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
@@ -87,7 +88,8 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 			return fmt.Errorf("--survivor %q belongs to cluster %s, but --data-dir %q to cluster %s. If its cluster was recovered or restored from this one, start that instead; "+
 				"omit this survivor only if the clusters are unrelated", path, other.ClusterId, m.Dir.Path, r.ClusterId)
 		case superseded != "":
-			return fmt.Errorf("--survivor %q: the cluster has already been recovered; %s says where the new cluster was seen; %s", path, superseded, start.AdviceForgetSuccessor)
+			return problem.New(start.Superseded, "--survivor %q: the cluster has already been recovered; %s says where the new cluster was seen", path, superseded).
+				With(start.AdviceForgetSuccessor)
 		case len(other.Troubles) > 0:
 			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor only if its log is lost, because it may have newer writes", path, troubles(other))
 		case other.MemberId != r.MemberId:

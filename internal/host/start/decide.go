@@ -1,9 +1,7 @@
 package start
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 )
 
 // A rule returns the zero Step if it does not apply.
@@ -78,28 +76,9 @@ const RemovedText = "the member has been permanently removed from the cluster"
 
 // RemovedMember returns the problem of a host whose member was removed.
 func RemovedMember(e Evidence) Problem {
-	p := problem(WasRemoved, "--data-dir %q: %s: it was member %s (%x)", e.Dir.Path, RemovedText, e.Settings.Name, e.Dir.Member)
+	p := because(WasRemoved, "--data-dir %q: %s: it was member %s (%x)", e.Dir.Path, RemovedText, e.Settings.Name, e.Dir.Member)
 	if e.Dir.RemovedAt != "" {
 		p.Reason += " (recorded at " + e.Dir.RemovedAt + ")"
 	}
-	return p.or(SetAside, "to use this host again, %s. %s", e.joinAgain(e.addCommand()), adviceEvicted)
-}
-
-const adviceEvicted = "If the host was evicted, reinstall it first, and add it with --join-token"
-
-func (e Evidence) addCommand() string {
-	return "conclave member add " + cmp.Or(e.Settings.Name, "NAME") + " --peer-urls=" + cmp.Or(strings.Join(e.Settings.PeerURLs, ","), "URL")
-}
-
-// joinAgain returns the advice for a host that must join a cluster with an empty data directory. command is
-// the one that adds the host if autopilot does not.
-func (e Evidence) joinAgain(command string) string {
-	const start = `run "conclave reset" on this host, and start it with --initial-cluster-state existing`
-	switch {
-	case e.Settings.Rejoins:
-		return start
-	case e.Settings.Consent:
-		return `run "` + command + `" on the cluster, ` + start
-	}
-	return `run "` + command + `" on the cluster, ` + start + ", and the flags that the first command prints"
+	return p.orJoinAgain(e, "to use this host again", e.addCommand()).orReinstall()
 }

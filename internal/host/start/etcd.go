@@ -12,7 +12,7 @@ func awaitTakeOver(e Evidence) Step {
 	if !ok {
 		return Step{}
 	}
-	return problem(WrongData, "--data-dir %q has no member, but conclave at %s is waiting to take over an etcd", e.Dir.Path, p.URL).at(p).
+	return because(WrongData, "--data-dir %q has no member, but conclave at %s is waiting to take over an etcd", e.Dir.Path, p.URL).at(p).
 		or(FixSettings, "start this host with its etcd data directory").
 		or(OnlyJoin, "if that is lost, see the log of that host, and once it serves, join with --initial-cluster-state existing").
 		wait(e.waitLimit())
@@ -23,12 +23,12 @@ func keepEtcdFiles(e Evidence) Step {
 	if e.Dir.EtcdFiles == "" || e.Settings.Restore {
 		return Step{}
 	}
-	p := problem(WrongData, "not forming an empty cluster: --data-dir %q has no member, but %s has etcd's data from before a takeover",
+	p := because(WrongData, "not forming an empty cluster: --data-dir %q has no member, but %s has etcd's data from before a takeover",
 		e.Dir.Path, e.Dir.EtcdFiles).
 		or(FixSettings, `if you have moved the directory "member" aside, move it back`).
 		or(FixSettings, `to return to etcd's data on all hosts, rename member.etcd to "member" (docs/replace-etcd.md)`).
 		or(OnlyJoin, "to join a running cluster, start with --initial-cluster-state existing").
-		or(SetAside, `to start empty, run "conclave reset"`)
+		or(SetAside, "to start empty").runOnHost("reset")
 	if mayJoin := e.Settings.Consent || e.Settings.Auto; mayJoin && len(e.Peers) > 0 { // its cluster may be restarting
 		return p.wait(e.waitLimit())
 	}

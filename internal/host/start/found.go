@@ -42,14 +42,14 @@ func respectSilence(e Evidence) Step {
 		if e.Settings.Consent && e.lacksFounders(e.view()) {
 			also = "; in both cases, also " + replaceFounders
 		}
-		return problem(SilentHosts, "not restoring, because hosts that may still have newer data do not respond; missing %s", describe(missing)).at(missing...).
+		return because(SilentHosts, "not restoring, because hosts that may still have newer data do not respond; missing %s", describe(missing)).at(missing...).
 			or(StartHosts, "start them").
 			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or pass --restore-incarnation with the ID that --restore-dry-run shows%s", also).wait(0)
 	}
 	if len(records) == 0 || len(missing) == 0 {
 		return Step{}
 	}
-	p := problem(SilentHosts, "not forming an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.holder(records[0]), records[0].ClusterID, describe(missing)).at(missing...).
+	p := because(SilentHosts, "not forming an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.holder(records[0]), records[0].ClusterID, describe(missing)).at(missing...).
 		or(StartHosts, "start those hosts, and list them in discovery").
 		or(RestoreBackup, "if all disks of that cluster are permanently lost, start all hosts with --restore-from")
 	return e.orForget(p, records).wait(0)
@@ -57,15 +57,15 @@ func respectSilence(e Evidence) Step {
 
 // unusedDirectory returns the problem of a host without data whose host record names a directory that has a member.
 func (e Evidence) unusedDirectory(r *Record) Problem {
-	p := problem(WrongData, "%s has a member of cluster %x in %q, but runs with another --data-dir", e.holder(r), r.ClusterID, r.Unused).
+	p := because(WrongData, "%s has a member of cluster %x in %q, but runs with another --data-dir", e.holder(r), r.ClusterID, r.Unused).
 		or(FixSettings, "restart it with --data-dir %s", r.Unused).
 		or(FixSettings, "to run a second cluster there, give that cluster its own directory for --cluster-secret-file and any "+
 			"--host-key-file, because the host record is kept beside the host key")
 	if e.Settings.Restore {
 		p = p.or(FixSettings, "for a drill beside that member, use another --name")
 	}
-	return p.or(SetAside, "only if you no longer want that data, run \"conclave reset\" there with that member's flags, "+
-		"or \"conclave reset --forget-cluster\" to give up its cluster too")
+	return p.or(SetAside, "only if you no longer want that data, on that host and with that member's flags").runOnHost("reset").
+		or(SetAside, "to give up its cluster too").runOnHost("reset", "--forget-cluster")
 }
 
 // unaccounted returns the peers at the URLs, except those that have reported that they have no data. If a
@@ -101,7 +101,8 @@ func (e Evidence) orForget(p Problem, records []*Record) Problem {
 		files = append(files, r.Path+" on "+e.holder(r))
 	}
 	return p.or(ForgetCluster, "only if you have deleted that cluster on purpose, "+
-		"stop each former member and run \"conclave reset --forget-cluster\" there, which deletes %s", strings.Join(files, ", "))
+		"stop each former member and delete its host record (%s)", strings.Join(files, ", ")).
+		runOnHost("reset", "--forget-cluster")
 }
 
 // otherFamily reports whether a URL has an IPv6 address while this host uses IPv4, or the reverse. A name
@@ -126,7 +127,7 @@ func found(e Evidence) Step {
 		step.Action = Restore
 	}
 	if e.Refusal != "" { // no rule has found a cluster that explains it
-		return problem(Disagreement, "%s", e.Refusal).refuse()
+		return because(Disagreement, "%s", e.Refusal).refuse()
 	}
 	if !s.Consent {
 		return step
@@ -146,7 +147,7 @@ func found(e Evidence) Step {
 
 // forming turns a decision of package formation into the problem for which the host waits.
 func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
-	p := problem(Forming, "%s", d.Reason)
+	p := because(Forming, "%s", d.Reason)
 	p.URLs = view.Silent
 	joining := filter(e.Peers, func(p Peer) bool { return p.Phase == formation.Joining && !p.Withdrawing() })
 	switch {
@@ -155,7 +156,8 @@ func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 		p = p.or(FixSettings, "then restart the hosts whose flags you have changed")
 	case e.Ticket.Consented:
 		p = p.or(StartHosts, "%s", e.startPlanned(view)).
-			or(StartOver, "if one of them is permanently lost and no cluster has ever served, stop all hosts, run \"conclave reset\" on each, and start them again")
+			or(StartOver, "if one of them is permanently lost and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
+			then("start them again")
 		if len(e.records()) > 0 || e.Settings.Restore { // a cluster has served
 			p = p.or(AllowRestore, "if all disks of the former cluster are lost, do the same, and add --restore-from")
 		}
@@ -191,7 +193,7 @@ func (e Evidence) startPlanned(view formation.View) string {
 func (e Evidence) awaitWithdrawals() Step {
 	view := e.view()
 	d := formation.Decide(e.Ticket, view)
-	p := problem(Forming, "%s", d.Reason)
+	p := because(Forming, "%s", d.Reason)
 	if d.Action == formation.Wait {
 		p.URLs = view.Silent
 		p.Reason += suffix(strings.Join(view.Unknown, "; "))

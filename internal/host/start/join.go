@@ -123,8 +123,8 @@ func keepRemovedData(e Evidence) Step {
 	if !ok {
 		return Step{}
 	}
-	return problem(OtherCluster, "--data-dir %q contains a removed member of another cluster than the one at %s", e.Dir.Path, p.URL).at(p).
-		or(SetAside, "to join that cluster, run \"conclave reset\"").refuse()
+	return because(OtherCluster, "--data-dir %q contains a removed member of another cluster than the one at %s", e.Dir.Path, p.URL).at(p).
+		or(SetAside, "to join that cluster").runOnHost("reset").refuse()
 }
 
 // added reports whether the peer's cluster has a member for this host that has never started.
@@ -163,34 +163,34 @@ func awaitAddition(e Evidence) Step {
 		return step
 	}
 	if other, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
-		return problem(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, other.ClusterID, other.URL).at(own...).
+		return because(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, other.ClusterID, other.URL).at(own...).
 			or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster").wait(0)
 	}
 
-	p := problem(NotAdded, "a cluster exists; waiting for its leader to add this host").at(own...)
+	p := because(NotAdded, "a cluster exists; waiting for its leader to add this host").at(own...)
 	if told, ok := find(own, func(p Peer) bool { return p.Waiting != "" }); ok {
 		p.Reason = told.Waiting
 	} else if !e.Settings.Autopilot {
-		p = problem(NotAdded, "a cluster exists, and has not added this host").at(own...).
-			or(AddHost, "run %q there, or \"conclave member readmit %s\" if it has lost its data", e.addCommand(), e.Settings.Name)
+		p = because(NotAdded, "a cluster exists, and has not added this host").at(own...).
+			or(AddHost, "add it there").run(e.addCommand()...).
+			or(AddHost, "if it has lost its data, readmit it instead").run(readmitCommand(e.Settings.Name)...)
 	}
 	if p.Remedies == nil && !slices.ContainsFunc(own, func(p Peer) bool { return p.Serving || !p.HasRun }) {
 		p.Reason = "a cluster exists at " + describe(own) + ", but has no leader that could add this host"
-		p = p.or(StartHosts, "start its members that have their data").or(RecoverSurvivor, adviceRecover)
+		p = p.or(StartHosts, "start its members that have their data").orRecover()
 	}
 	if p.Remedies == nil && own[0].Seat.ID != 0 && !slices.ContainsFunc(own, Peer.isMember) { // this host has lost its ticket
-		p = p.or(StartOver, "if its founders keep waiting for this host and no cluster has ever served, stop all hosts, run \"conclave reset\" on each, and start them again").
+		p = p.or(StartOver, "if its founders keep waiting for this host and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
+			then("start them again").
 			or(AllowRestore, "if all disks of a former cluster are lost, do the same, and add --restore-from")
 	}
-	step := p.wait(e.waitLimit())
+	step := p.orLeaveRecorded(e, own).wait(e.waitLimit())
 	step.Cluster = own
 	if slices.ContainsFunc(own, func(p Peer) bool { return !p.Revocable }) { // otherwise the founders may still give up
 		step.Formation = formation.Decision{Action: formation.Join}
 	}
 	return step
 }
-
-const adviceRecover = `only if the disks of a majority are permanently lost, run "conclave recover" on a member that has its data`
 
 // waitLimit is how long a host waits for others to form a cluster, or to add it. 0 means forever.
 func (e Evidence) waitLimit() time.Duration {
@@ -202,10 +202,11 @@ func (e Evidence) waitLimit() time.Duration {
 
 // foreign returns the problem of a host whose discovery lists only members of another cluster.
 func (e Evidence) foreign(listed []Peer) Problem {
-	p := problem(OtherCluster, "%s belongs to cluster %x, which is not this host's, and no listed member of this host's cluster responds", listed[0].URL, listed[0].ClusterID).at(listed...).
+	p := because(OtherCluster, "%s belongs to cluster %x, which is not this host's, and no listed member of this host's cluster responds", listed[0].URL, listed[0].ClusterID).at(listed...).
 		or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster, and start them")
 	if e.Dir.Content == Removed {
-		return p.or(ForgetCluster, "to move this host to that cluster instead, stop it and run \"conclave reset --forget-cluster\"")
+		return p.or(ForgetCluster, "to move this host to that cluster instead, stop it and reset it").
+			runOnHost("reset", "--forget-cluster")
 	}
 	if i := slices.IndexFunc(e.records(), func(r *Record) bool { return r.Unused != "" }); i >= 0 {
 		p = p.or(FixSettings, "restart %s with --data-dir %s, which still has a member", e.holder(e.records()[i]), e.records()[i].Unused)
@@ -213,7 +214,8 @@ func (e Evidence) foreign(listed []Peer) Problem {
 	if listed[0].succeeds(e.Record.Cluster) {
 		p = p.or(UnlistHosts, "if that cluster replaces this host's, start the former members without their data, or remove them from discovery")
 	}
-	return p.or(ForgetCluster, "to move this host to that cluster instead, stop it and run \"conclave reset --forget-cluster\", which deletes %s", e.Record.Path)
+	return p.or(ForgetCluster, "to move this host to that cluster instead, stop it and delete its host record %s", e.Record.Path).
+		runOnHost("reset", "--forget-cluster")
 }
 
 // notAdded returns the step of a host with a fixed list of members, if a cluster already runs at their
@@ -229,12 +231,12 @@ func (e Evidence) notAdded(running []Peer) Step {
 	taken, started := find(running, func(p Peer) bool { return p.Seat.Name != "" })
 	switch {
 	case mismatch:
-		return problem(NotAdded, "error validating peerURLs: %s", peer.Mismatch).at(peer).or(FixSettings, "then start this host again").wait(limit)
+		return because(NotAdded, "error validating peerURLs: %s", peer.Mismatch).at(peer).or(FixSettings, "then start this host again").wait(limit)
 	case started:
-		p = problem(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", taken.Seat.ID, strings.Join(taken.Seat.PeerURLs, ","), taken.Seat.Name).at(taken).
-			or(AddHost, "start it with that directory or, if it is lost, run \"conclave member readmit %s\" on the cluster, and %s", taken.Seat.Name, start)
+		p = because(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", taken.Seat.ID, strings.Join(taken.Seat.PeerURLs, ","), taken.Seat.Name).at(taken).
+			or(AddHost, "start it with that directory or, if it is lost, readmit it on the cluster").run(readmitCommand(taken.Seat.Name)...).then(start)
 	case slices.ContainsFunc(running, func(p Peer) bool { return p.Seat.ID != 0 }):
-		p = problem(NoMember, "no member of the cluster at %s has published its name yet", describe(running))
+		p = because(NoMember, "no member of the cluster at %s has published its name yet", describe(running))
 		if !slices.ContainsFunc(running, Peer.isMember) { // they may be waiting for this host as a founder
 			p = p.or(StartHosts, "if those hosts have lost their data, start the members that have theirs").
 				or(AllowRestore, "if all disks are lost, start all hosts with --restore-from, and without --initial-cluster-state existing")
@@ -242,20 +244,20 @@ func (e Evidence) notAdded(running []Peer) Step {
 		return p.wait(s.Timeout)
 	default:
 		peer = running[0]
-		p = problem(NotAdded, "member %q with peer URL %s is not in the cluster yet: cluster %x is running at %s, and has %s",
+		p = because(NotAdded, "member %q with peer URL %s is not in the cluster yet: cluster %x is running at %s, and has %s",
 			s.Name, strings.Join(s.PeerURLs, ","), peer.ClusterID, peer.URL, strings.Join(urlsOf(peer.Members), " ")).at(running...).
-			or(AddHost, "run %q on the cluster first, and %s", e.addCommand(), start)
+			or(AddHost, "add it on the cluster first").run(e.addCommand()...).then(start)
 	}
 	if !slices.ContainsFunc(running, func(p Peer) bool { return p.Serving }) {
 		if !s.Existing { // a recovery stops the only member that this host reaches
 			p = p.or(OnlyJoin, "before you stop a member, restart all hosts without data with --initial-cluster-state existing, or they may form an empty cluster")
 		}
-		p = p.or(RecoverSurvivor, "that needs a quorum: %s", adviceRecover)
+		p = p.or(RecoverSurvivor, "that needs a quorum: %s", whenToRecover).runOnHost("recover")
 	}
 	switch {
 	case s.Restore:
 		p.Reason = "--restore-from does not apply, because " + running[0].URL + " is a member of an existing cluster: " + p.Reason
-		p = p.or(SetOthersAside, "to replace that cluster, first stop all its members and run \"conclave reset\" on their hosts")
+		p = p.or(SetOthersAside, "to replace that cluster, first stop all its members, and on their hosts").runOnHost("reset")
 	case !started && s.Existing:
 		p.Reason = "error validating peerURLs: " + p.Reason
 	case !started && !s.Auto:
@@ -265,14 +267,14 @@ func (e Evidence) notAdded(running []Peer) Step {
 	if started {
 		return p.refuse()
 	}
-	return p.wait(limit)
+	return p.orLeaveRecorded(e, running).wait(limit)
 }
 
 // awaitMembers makes a host wait if it knows that a cluster exists, but has not received a member list yet.
 func awaitMembers(e Evidence) Step {
 	s := e.Settings
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.isMember() && !p.runs() && e.concerns(p) }); ok {
-		return problem(NoMember, "%s is a member of a cluster, and is starting or repairing its data", p.URL).at(p).wait(e.waitLimit())
+		return because(NoMember, "%s is a member of a cluster, and is starting or repairing its data", p.URL).at(p).wait(e.waitLimit())
 	}
 	if !e.onlyJoins() {
 		return Step{}
@@ -282,14 +284,14 @@ func awaitMembers(e Evidence) Step {
 	}
 	others := filter(e.Peers, func(p Peer) bool { return e.listed(p) || !p.silent() })
 	if len(others) == 0 && !s.Consent {
-		return problem(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).
+		return because(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).
 			or(FixSettings, "add the other members of the cluster").refuse()
 	}
 	if unknown := filter(others, Peer.unknown); len(unknown) > 0 {
 		return mayExist(NoMember, unknown).wait(e.waitLimit())
 	}
 
-	p, limit := problem(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...), e.waitLimit()
+	p, limit := because(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...), e.waitLimit()
 	if !s.Consent {
 		p.Reason = "cannot fetch cluster info from peer urls: no member is running at any peer address: " + describe(others)
 		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != Closed }) {
@@ -302,17 +304,24 @@ func awaitMembers(e Evidence) Step {
 // orStopJoining adds the remedies for a host that only joins, if there is no cluster any more.
 func (e Evidence) orStopJoining(p Problem) Problem {
 	if e.Dir.Content != Empty {
-		return p.or(SetAside, "if all of them have lost their data, stop this host, run \"conclave reset\", and see docs/recovery.md")
+		return p.or(SetAside, "if all of them have lost their data, stop this host and reset it").runOnHost("reset").then("see docs/recovery.md")
 	}
-	restart := "start all hosts with --initial-cluster-state new"
-	if e.Settings.Consent {
-		restart = `stop this host, run "conclave reset", and ` + restart
-	}
+
+	const restart = "start all hosts with --initial-cluster-state new and --restore-from"
+	when := "if all disks are lost"
 	if e.Settings.Restore {
-		return p.or(AllowRestore, "--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: if all disks are lost, %s and --restore-from", restart)
+		when = "--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: " + when
 	}
-	return p.or(AllowRestore, "if all disks are lost, %s and --restore-from", restart).
-		or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, do that without --restore-from")
+	if e.Settings.Consent {
+		p = p.or(AllowRestore, "%s, stop this host and reset it", when).runOnHost("reset").then(restart)
+	} else {
+		p = p.or(AllowRestore, "%s, %s", when, restart)
+	}
+
+	if e.Settings.Restore {
+		return p
+	}
+	return p.or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, do that without --restore-from")
 }
 
 // concerns reports whether a member is at a listed address, or belongs to the recorded cluster.
@@ -324,7 +333,7 @@ func (e Evidence) concerns(p Peer) bool {
 func (p Peer) unknown() bool { return p.Reach == Mute || p.Reach == Rejects }
 
 func mayExist(cause Cause, unknown []Peer) Problem {
-	return problem(cause, "a cluster may exist at %s", describe(unknown)).at(unknown...).
+	return because(cause, "a cluster may exist at %s", describe(unknown)).at(unknown...).
 		or(FixSettings, "check that this host has its current cluster secret or a trusted certificate: a rotation or an eviction invalidates the old secret")
 }
 

@@ -34,10 +34,10 @@ func misplacedLog(e Evidence) Step {
 		earlier = "was restored"
 	}
 	if log.External {
-		return problem(WrongData, "--wal-dir %q has no log, because the member %s without --wal-dir", log.Path, earlier).
+		return because(WrongData, "--wal-dir %q has no log, because the member %s without --wal-dir", log.Path, earlier).
 			or(FixSettings, "remove that flag, or move the files in %s to %s", log.Elsewhere, log.Path).refuse()
 	}
-	return problem(WrongData, "--data-dir %q has no log, because its member %s with --wal-dir %s", e.Dir.Path, earlier, log.Elsewhere).
+	return because(WrongData, "--data-dir %q has no log, because its member %s with --wal-dir %s", e.Dir.Path, earlier, log.Elsewhere).
 		or(FixSettings, "pass that flag").refuse()
 }
 
@@ -46,9 +46,9 @@ func lostData(e Evidence) Step {
 	if e.Dir.Content != Lost {
 		return Step{}
 	}
-	return problem(WrongData, "--data-dir %q has lost the database of member %s (%x), and its log", e.Dir.Path, e.Settings.Name, e.Dir.Member).
+	return because(WrongData, "--data-dir %q has lost the database of member %s (%x), and its log", e.Dir.Path, e.Settings.Name, e.Dir.Member).
 		or(FixSettings, "check that its volume is mounted").
-		or(SetAside, "if the files are lost, %s", e.readmit()).refuse()
+		orReadmit(e, "if the files are lost").refuse()
 }
 
 // foundedEmpty keeps a host that is told to restore from continuing to form an empty cluster.
@@ -56,8 +56,9 @@ func foundedEmpty(e Evidence) Step {
 	if e.Dir.Content != Founding || !e.Settings.Restore {
 		return Step{}
 	}
-	return problem(WrongData, "--data-dir %q was initialized for a new, empty cluster", e.Dir.Path).
-		or(FixSettings, "to restore, run \"conclave reset\" with this member's flags; otherwise start without --restore-from").refuse()
+	return because(WrongData, "--data-dir %q was initialized for a new, empty cluster", e.Dir.Path).
+		or(FixSettings, "to restore, first reset it, with this member's flags").runOnHost("reset").
+		or(FixSettings, "otherwise start without --restore-from").refuse()
 }
 
 // anotherMember refuses settings that have both the name and an address of another member, as after two volumes
@@ -74,11 +75,11 @@ func anotherMember(e Evidence) Step {
 	if d.Content == Member && len(d.MovedFrom) == 0 { // it already has that address
 		return Step{}
 	}
-	return problem(WrongData, "--data-dir %q belongs to member %s, but the settings are for %s (%s)",
+	return because(WrongData, "--data-dir %q belongs to member %s, but the settings are for %s (%s)",
 		d.Path, d.Name, other.Name, strings.Join(other.PeerURLs, ",")).
 		or(FixSettings, "start %s with its own directory", other.Name).
 		or(FixSettings, "to move %s to this address, start it with --name %[1]s, and rename it afterwards", d.Name).
-		or(SetAside, "if the directory of %s is lost and this one is only a copy, %s", other.Name, e.readmit()).refuse()
+		orReadmit(e, "if the directory of "+other.Name+" is lost and this one is only a copy").refuse()
 }
 
 // foreignLog refuses the log of another data directory. A restored database begins at index 1 again, so the
@@ -92,15 +93,16 @@ func foreignLog(e Evidence) Step {
 	if !foreign {
 		return Step{}
 	}
-	p := problem(WrongData, "the log in %s belongs to another data directory, for example from before a restore or a readmission", log.Path).
+	p := because(WrongData, "the log in %s belongs to another data directory, for example from before a restore or a readmission", log.Path).
 		or(FixSettings, "check --data-dir, --wal-dir and their mounts")
 	if log.New && log.External {
-		p = p.or(FixSettings, "if the restore ran without this --wal-dir, run \"conclave reset\" with this member's flags, and repeat the restore with it")
+		p = p.or(FixSettings, "if the restore ran without this --wal-dir, reset this member, with its flags").runOnHost("reset").
+			then("repeat the restore with that --wal-dir")
 	}
 	if e.Blank() {
-		return p.or(SetAside, "if this host is meant to start without data, run \"conclave reset\" with its flags").refuse()
+		return p.or(SetAside, "if this host is meant to start without data, reset it, with its flags").runOnHost("reset").refuse()
 	}
-	return p.or(SetAside, "if this member's log is lost and the other members have a quorum, %s", e.readmit()).refuse()
+	return p.orReadmit(e, "if this member's log is lost and the other members have a quorum").refuse()
 }
 
 // foreignDatabase refuses a database that has replaced the member's own. The member would apply its log to data
@@ -120,10 +122,11 @@ func foreignDatabase(e Evidence) Step {
 	default:
 		return Step{}
 	}
-	return problem(WrongData, "%s is the database of %s", db.Path, whose).
+	return because(WrongData, "%s is the database of %s", db.Path, whose).
 		or(FixSettings, "put the member's own file back").
-		or(SetAside, "if that is lost and the other members have a quorum, %s", e.readmit()).
-		or(RestoreBackup, "to restore a snapshot instead, stop all members, and run \"conclave snapshot restore\" for a new --data-dir").refuse()
+		orReadmit(e, "if that is lost and the other members have a quorum").
+		or(RestoreBackup, "to restore a snapshot instead, stop all members, and restore each, with its flags, into a new directory").
+		runOnHost("snapshot", "restore", "FILE", "--data-dir", "NEW_DIR").refuse()
 }
 
 // CheckDatabase applies the rule for e.Dir.Database alone, for a caller that has opened the database.
@@ -133,6 +136,3 @@ func CheckDatabase(e Evidence) error {
 	}
 	return nil
 }
-
-// readmit returns the advice for a member whose data is lost.
-func (e Evidence) readmit() string { return e.joinAgain("conclave member readmit " + e.Settings.Name) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/storage/copies"
 )
 
@@ -41,19 +42,20 @@ func restoredForOthers(e Evidence) Step {
 		return Step{}
 	}
 	plan := e.Discovery.Plan
-	p := problem(WrongData, "--data-dir %q was restored for a cluster of %s, but %s lists %s", e.Dir.Path, e.Dir.Initial, e.Discovery.Flag, plan)
+	p := because(WrongData, "--data-dir %q was restored for a cluster of %s, but %s lists %s", e.Dir.Path, e.Dir.Initial, e.Discovery.Flag, plan)
 	peer, runs := find(e.Peers, Peer.runsFormed)
 	if !runs {
 		p.Reason += ". None of the other members is serving"
 		return p.or(StartHosts, "if any of them still has its data, start it first and then restart this member").
-			or(FixSettings, "if all members have lost their data, run \"conclave snapshot restore\" for each of them, with the same file and --initial-cluster %s", plan).refuse()
+			or(FixSettings, "if all members have lost their data, restore each of them from the same file, with its own flags").
+			runOnHost("snapshot", "restore", "FILE", "--initial-cluster", plan.String()).refuse()
 	}
 	p.Reason += fmt.Sprintf(". That cluster is running (%s responds) and has its data", peer.URL)
 	command := e.addCommand()
 	if peer.Seat.ID != 0 || len(e.Settings.PeerURLs) == 0 {
-		command = "conclave member readmit " + cmp.Or(peer.Seat.Name, e.Settings.Name)
+		command = readmitCommand(cmp.Or(peer.Seat.Name, e.Settings.Name))
 	}
-	return p.at(peer).or(SetAside, "do not restore it, but add this member to it again: %s", e.joinAgain(command)).refuse()
+	return p.at(peer).orJoinAgain(e, "do not restore it; to add this member to it again", command).refuse()
 }
 
 // stopCopy stops a process whose data directory is a copy of a member that runs elsewhere. The original is the
@@ -68,18 +70,18 @@ func stopCopy(e Evidence) Step {
 		if !rejected || !isMember || isOriginal {
 			continue
 		}
-		step := e.isCopy(problem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
+		step := e.isCopy(because(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
 		return step.rejectedBy(p, r.Copy)
 	}
 	if twin, ok := e.Twin(); ok && (e.Running == nil && len(e.Dir.MovedFrom) > 0 || e.outdatedBy(twin)) {
-		step := e.isCopy(problem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
+		step := e.isCopy(because(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
 		if twin.Serving { // the twin has seen this start's request, and its cluster will record the rejection
 			return step.rejectedBy(twin, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
 		}
 		return step
 	}
 	if r := e.Running; r != nil && r.Duplicate != "" && !r.HasLeader {
-		return e.isCopy(problem(Copy, "--data-dir %q: %s", e.Dir.Path, r.Duplicate))
+		return e.isCopy(because(Copy, "--data-dir %q: %s", e.Dir.Path, r.Duplicate))
 	}
 	return Step{}
 }
@@ -105,7 +107,7 @@ func awaitAcceptance(e Evidence) Step {
 	if e.Dir.RejectedAs == "" || slices.ContainsFunc(others, func(p Peer) bool { return p.Serving || 2*len(others) >= len(p.Members) }) {
 		return Step{}
 	}
-	step := e.isCopy(problem(Copy, "--data-dir %q was rejected as a copy, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
+	step := e.isCopy(because(Copy, "--data-dir %q was rejected as a copy, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
 		or(StartHosts, "if it has, start the other members, list their present addresses in discovery or --initial-cluster, and start this host again"))
 	step.RejectedAs = e.Dir.RejectedAs
 	return step
@@ -113,11 +115,15 @@ func awaitAcceptance(e Evidence) Step {
 
 func (e Evidence) isCopy(p Problem) Step {
 	name, urls := e.Settings.Name, strings.Join(e.Settings.PeerURLs, ",")
-	return p.or(KeepStopped, "to make it a separate cluster, run \"conclave snapshot restore DATA_DIR/member/snap/db --skip-hash-check --data-dir NEW_DIR --name %s "+
-		"--initial-cluster %[1]s=%s --initial-advertise-peer-urls %[2]s\", then, unless the original runs on this machine too, run \"conclave reset --forget-cluster\", "+
-		"destroy DATA_DIR, the cluster secret and host.key, which give access to the original cluster, and start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host", name, urls).
-		or(AcceptCopy, "to replace the other process with this one instead, run \"conclave member accept-copy %x\" on the cluster, stop that process permanently, and start this host again", e.Dir.Member).
-		or(RecoverSurvivor, adviceRecover).refuse()
+	return p.or(KeepStopped, "to make it a separate cluster").
+		runOnHost("snapshot", "restore", "DATA_DIR/member/snap/db", "--skip-hash-check", "--data-dir", "NEW_DIR",
+			"--name", name, "--initial-cluster", name+"="+urls, "--initial-advertise-peer-urls", urls).
+		then("reset this host, unless the original runs on this machine too").runOnHost("reset", "--forget-cluster").
+		then("destroy DATA_DIR, the cluster secret and host.key, which give access to the original cluster, unless it runs on this machine too").
+		then("start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host").
+		or(AcceptCopy, "to replace the other process with this one instead, on the cluster").run("member", "accept-copy", fmt.Sprintf("%x", e.Dir.Member)).
+		then("stop that process permanently, and start this host again").
+		orRecover().refuse()
 }
 
 // leaveIfRemoved stops a member without a leader if another member reports its removal. That member may be one
@@ -155,15 +161,15 @@ func yieldToSuccessor(e Evidence) Step {
 	if !ok || e.continuedSince(peer) {
 		return Step{}
 	}
-	p := problem(Superseded, "--data-dir %q: this member's cluster was recovered without it: cluster %x lost its quorum and continues", e.Dir.Path, e.Dir.Cluster.ClusterID).at(peer)
+	p := because(Superseded, "--data-dir %q: this member's cluster was recovered without it: cluster %x lost its quorum and continues", e.Dir.Path, e.Dir.Cluster.ClusterID).at(peer)
 	const keep = "keep the old data, which may have writes that the new cluster lacks"
 	if peer.Reach == Answers {
 		p.Reason += fmt.Sprintf(" as cluster %x at %s", peer.ClusterID, peer.URL)
-		p = p.or(SetAside, "to use this host again, %s; %s", e.joinAgain(e.addCommand()), keep)
+		p = p.orJoinAgain(e, "to use this host again", e.addCommand()).then(keep)
 	} else {
 		p.Reason += " at " + peer.URL + ", which no longer trusts this host's certificate"
-		p = p.or(SetAside, "%s. Unless this host was compromised, you can add it as a new member, after \"conclave reset\", with a new host key, "+
-			"--initial-cluster-state existing, and the current cluster secret or a join token", keep)
+		p = p.or(SetAside, "%s. Unless this host was compromised, you can reset it", keep).runOnHost("reset").
+			then("add it as a new member, with a new host key, --initial-cluster-state existing, and the current cluster secret or a join token")
 	}
 	if e.Running != nil && e.Running.Ready { // an election may be under way
 		return p.wait(quorumTimeouts * e.Settings.ElectionTimeout)
@@ -172,8 +178,8 @@ func yieldToSuccessor(e Evidence) Step {
 }
 
 // AdviceForgetSuccessor follows a sentence that names the file Directory.Superseded.
-const AdviceForgetSuccessor = "only if all members of the new cluster are lost or permanently stopped, and you give up its writes and revocations, " +
-	`run "conclave reset --forget-successor --keep-data" on that data directory`
+var AdviceForgetSuccessor = problem.Do("only if all members of the new cluster are lost or permanently stopped, and you give up its writes and revocations, "+
+	"on that data directory").RunOnHost("conclave", "reset", "--forget-successor", "--keep-data")
 
 // supersededEarlier refuses a member that yieldToSuccessor has stopped. Otherwise a supervisor would restart the
 // old members until the successor was silent once. No peer can prove that the successor is gone, so an operator decides.
@@ -181,10 +187,11 @@ func supersededEarlier(e Evidence) Step {
 	if e.Dir.Superseded == "" {
 		return Step{}
 	}
-	return problem(Superseded, "--data-dir %q: this member's cluster was recovered without it; %s says where the new cluster was seen", e.Dir.Path, e.Dir.Superseded).
+	return because(Superseded, "--data-dir %q: this member's cluster was recovered without it; %s says where the new cluster was seen", e.Dir.Path, e.Dir.Superseded).
 		or(StartHosts, "if the new cluster is down, start its members").
-		or(ForgetSuccessor, AdviceForgetSuccessor).
-		or(SetAside, "to add this host to the new cluster, %s; keep the old data, which may have writes that the new cluster lacks. %s", e.joinAgain(e.addCommand()), adviceEvicted).refuse()
+		orStep(ForgetSuccessor, AdviceForgetSuccessor).
+		orJoinAgain(e, "to add this host to the new cluster", e.addCommand()).
+		then("keep the old data, which may have writes that the new cluster lacks").orReinstall().refuse()
 }
 
 // stopIfMisplaced stops a starting member if most of its peers belong to another cluster, and none to its own.
@@ -197,9 +204,10 @@ func stopIfMisplaced(e Evidence) Step {
 	if peer, ok := e.successor(); ok && e.continuedSince(peer) {
 		return Step{}
 	}
-	return problem(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.Foreign, "; ")).
+	return because(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.Foreign, "; ")).
 		or(FixSettings, "if those hosts have started without their data, stop them, and mount their volumes; otherwise specify this member's own directory").
-		or(SetAside, "to move this host to their cluster, %s; keep the old data, which may have writes that their cluster lacks", e.joinAgain(e.addCommand())).refuse()
+		orJoinAgain(e, "to move this host to their cluster", e.addCommand()).
+		then("keep the old data, which may have writes that their cluster lacks").refuse()
 }
 
 // explainRejection makes a member without a leader wait and say why, if it reaches no other member of its
@@ -211,13 +219,13 @@ func explainRejection(e Evidence) Step {
 		return Step{}
 	}
 	if e.Settings.OwnCertificates {
-		return problem(Rejected, "no member of this cluster responds, and this member is rejected at %s", describe(rejecting)).at(rejecting...).
+		return because(Rejected, "no member of this cluster responds, and this member is rejected at %s", describe(rejecting)).at(rejecting...).
 			or(FixSettings, "check the expiry, the names and the issuer of --peer-cert-file, and the --peer-trusted-ca-file of all members").wait(0)
 	}
-	return problem(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).at(rejecting...).
+	return because(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).at(rejecting...).
 		or(UnlistHosts, "if those hosts belong to another cluster, remove them from discovery, and start the members of this one").
-		or(SetAside, "if \"conclave status\" on those hosts shows this cluster (%x) with a leader, stop this host, give it the current cluster secret, %s",
-			e.Dir.Cluster.ClusterID, e.joinAgain("conclave member readmit "+e.Settings.Name)).wait(0)
+		orReadmit(e, fmt.Sprintf("if \"conclave status\" on those hosts shows this cluster (%x) with a leader, stop this host, and give it the current cluster secret. Then",
+			e.Dir.Cluster.ClusterID)).wait(0)
 }
 
 // resume runs the member, and lists the conflicts that need an operator.
@@ -243,8 +251,8 @@ func (e Evidence) split() []Problem {
 	if !e.hasLeader() || len(apart) == 0 {
 		return nil
 	}
-	return []Problem{problem(OtherCluster, "this cluster also runs with other members, at %s. One side was started from old copies of removed members, and each may have writes that the other lacks: "+
-		"save a snapshot of each, and compare them with \"conclave snapshot diff\"", describe(apart)).at(apart...).
+	return []Problem{because(OtherCluster, "this cluster also runs with other members, at %s. One side was started from old copies of removed members, and each may have writes that the other lacks",
+		describe(apart)).at(apart...).orCompare().
 		or(StopHosts, "stop the hosts that were started from old copies, and keep them out of discovery")}
 }
 
@@ -252,13 +260,14 @@ func (e Evidence) split() []Problem {
 func (e Evidence) otherClusters() (all []Problem) {
 	successor, claims := e.successor()
 	if claims {
-		p := problem(Superseded, "%s was recovered as a new cluster, but this cluster has had a quorum since. Clients can reach both, and each may have writes that the other lacks: "+
-			"save a snapshot of each, compare them with \"conclave snapshot diff\", and choose one", successor.URL).at(successor).
-			or(SetOthersAside, "to keep this cluster, stop that member, run \"conclave reset --forget-cluster\" on its host, "+
-				"and add the host to this cluster again with --initial-cluster-state existing")
+		p := because(Superseded, "%s was recovered as a new cluster, but this cluster has had a quorum since. Clients can reach both, and each may have writes that the other lacks",
+			successor.URL).at(successor).orCompare().
+			or(SetOthersAside, "to keep this cluster, stop that member, and on its host").
+			runOnHost("reset", "--forget-cluster").
+			then("add the host to this cluster again with --initial-cluster-state existing")
 		if more := filter(e.Peers, func(o Peer) bool { return o.URL != successor.URL && o.isMember() && o.Is(successor.Cluster) }); len(more) > 0 {
 			p = p.at(more...)
-			p.Remedies[0].Text += ", and do the same at " + describe(more)
+			p = p.then("do the same at %s", describe(more))
 		}
 		all = append(all, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
 	}
@@ -266,9 +275,9 @@ func (e Evidence) otherClusters() (all []Problem) {
 		return p.Serving && slices.Contains(e.Dir.Cluster.Ancestors, p.Incarnation) && hasURL(urlsOf(e.Dir.Former), p.URL)
 	})
 	if len(former) > 0 {
-		all = append(all, problem(OtherCluster, "the cluster that this one was recovered from still serves at %s. Clients can reach both, and each may have writes that the other lacks: "+
-			"save a snapshot of each, compare them with \"conclave snapshot diff\", and choose one", describe(former)).at(former...).
-			or(StopHosts, "run \"conclave status\" on that cluster for the steps"))
+		all = append(all, because(OtherCluster, "the cluster that this one was recovered from still serves at %s. Clients can reach both, and each may have writes that the other lacks",
+			describe(former)).at(former...).orCompare().
+			or(StopHosts, "choose one; for the steps, on a host of that cluster").runOnHost("status"))
 	}
 	others := filter(e.Peers, func(p Peer) bool {
 		foreign := p.isMember() && !p.Is(e.Dir.Cluster)
@@ -279,7 +288,7 @@ func (e Evidence) otherClusters() (all []Problem) {
 		first := others[0].Cluster
 		same := filter(others, func(p Peer) bool { return p.Is(first) })
 		others = filter(others, func(p Peer) bool { return !p.Is(first) })
-		all = append(all, problem(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one", first.ClusterID, describe(same)).at(same...).
+		all = append(all, because(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one", first.ClusterID, describe(same)).at(same...).
 			or(UnlistHosts, "remove those hosts from discovery"))
 	}
 	// Each cluster has its own CAs, even if two share a secret. So another cluster usually rejects the
@@ -287,7 +296,7 @@ func (e Evidence) otherClusters() (all []Problem) {
 	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
 	strangers := filter(rejecting, func(p Peer) bool { return !e.known(p) && p.URL != successor.URL })
 	if len(strangers) > 0 {
-		all = append(all, problem(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.at(strangers...).URLs, ", ")).at(strangers...).
+		all = append(all, because(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.at(strangers...).URLs, ", ")).at(strangers...).
 			or(UnlistHosts, "remove them from discovery").
 			or(FixSettings, "if they are meant to join this cluster and have no data, give them the current secret"))
 	}
@@ -305,14 +314,14 @@ func (e Evidence) contested() (all []Problem) {
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		all = append(all, problem(Copy, "two processes run as member %s, and the cluster has not rejected either of them", name).
+		all = append(all, because(Copy, "two processes run as member %s, and the cluster has not rejected either of them", name).
 			or(StopHosts, "find the host that has a copy of that member's data directory in the members' logs, and stop it"))
 	}
 	// A copy of a cluster's only member is its own quorum. It serves if it starts while the original is down.
 	for _, p := range filter(e.Peers, func(p Peer) bool { return p.Serving && p.Is(e.Dir.Cluster) && p.Member == e.Dir.Member }) {
 		if _, rejected := copies.Find(e.Dir.Copies, p.Member, p.Starts); rejected {
-			all = append(all, problem(Copy, "a copy of member %s serves at %s, although this process has rejected it. Each may have writes that the other lacks: "+
-				"save a snapshot of each, and compare them with \"conclave snapshot diff\"", e.Settings.Name, p.URL).at(p).
+			all = append(all, because(Copy, "a copy of member %s serves at %s, although this process has rejected it. Each may have writes that the other lacks",
+				e.Settings.Name, p.URL).at(p).orCompare().
 				or(StopHosts, "stop one of them permanently, and keep it out of discovery"))
 		}
 	}
@@ -325,10 +334,11 @@ func (e Evidence) stillAlone() []Problem {
 	if e.Dir.LateSource == "" || len(e.Dir.Peers) > 0 {
 		return nil
 	}
-	return []Problem{problem(OtherCluster, "%s formed a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateSource).
-		or(StartOver, "if it has no data that you need, stop it, run \"conclave reset --forget-cluster\", and start it again").
-		or(FixSettings, "to keep this cluster, remove the setting; or restart this member with --initial-advertise-peer-urls and --listen-peer-urls that other hosts can reach, "+
-			"and add those hosts with \"conclave member add\" and the settings that it prints")}
+	return []Problem{because(OtherCluster, "%s formed a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateSource).
+		or(StartOver, "if it has no data that you need, stop it and reset it").
+		runOnHost("reset", "--forget-cluster").then("start it again").
+		or(FixSettings, "to keep this cluster, remove the setting; or restart this member with --initial-advertise-peer-urls and --listen-peer-urls that other hosts can reach").
+		then("add each of those hosts, and start it with the settings that the command prints").run("member", "add", "NAME", "--peer-urls=URL")}
 }
 
 // unlisted names the running voters that discovery omits. Autopilot would remove such a voter soon after it
@@ -342,7 +352,7 @@ func (e Evidence) unlisted() (all []Problem) {
 		// A list of addresses says nothing about a member with a host name, and the reverse.
 		sameKind := slices.ContainsFunc(listed, func(u string) bool { return (addressBits(u) == 0) == (addressBits(m.PeerURLs[0]) == 0) })
 		if sameKind && !slices.ContainsFunc(m.PeerURLs, func(u string) bool { return hasURL(listed, u) }) {
-			p := problem(Unlisted, "discovery (%s) does not list the voter %s at %s, so it could not rejoin after a failure", e.Discovery.Flag, m.Name, strings.Join(m.PeerURLs, ","))
+			p := because(Unlisted, "discovery (%s) does not list the voter %s at %s, so it could not rejoin after a failure", e.Discovery.Flag, m.Name, strings.Join(m.PeerURLs, ","))
 			p.URLs = m.PeerURLs
 			all = append(all, p.or(ListHosts, "add it to discovery"))
 		}

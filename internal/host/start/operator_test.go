@@ -1,6 +1,7 @@
 package start_test
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -72,7 +73,7 @@ func (w *world) follow(h *host, p start.Problem) string {
 	for _, r := range p.Remedies {
 		before := *w
 		if w.apply(h, p, r.Fix); *w != before {
-			return r.Text
+			return fmt.Sprint(r.Steps)
 		}
 	}
 	return ""

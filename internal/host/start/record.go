@@ -88,7 +88,7 @@ func leftBehind(e Evidence) Step {
 	if !r.Is(own) && !related {
 		return Step{}
 	}
-	return e.orKeepOldData(problem(WrongData, outOfDate+"run from %q", e.Dir.Path, e.Settings.Name, r.DataDir).
+	return e.orKeepOldData(because(WrongData, outOfDate+"run from %q", e.Dir.Path, e.Settings.Name, r.DataDir).
 		or(FixSettings, "if clients have used that directory, make sure that it is mounted, use --data-dir %s, "+
 			"and make that setting permanent", r.DataDir)).refuse()
 }
@@ -116,7 +116,7 @@ func replacedCluster(e Evidence) Step {
 	if r == nil || r.DataDir != e.Dir.Absolute || !slices.Contains(r.Ancestors, e.Dir.Cluster.Incarnation) {
 		return Step{}
 	}
-	return e.orKeepOldData(problem(WrongData, outOfDate+"belonged to a cluster that replaced this one", e.Dir.Path, e.Settings.Name).
+	return e.orKeepOldData(because(WrongData, outOfDate+"belonged to a cluster that replaced this one", e.Dir.Path, e.Settings.Name).
 		or(FixSettings, "if clients have used that cluster, mount its volume")).refuse()
 }
 
@@ -140,14 +140,14 @@ func rolledBack(e Evidence) Step {
 }
 
 func (e Evidence) rollbackProblem() Problem {
-	return e.orKeepOldData(problem(WrongData, outOfDate+"run from a later copy at the same path", e.Dir.Path, e.Settings.Name).
+	return e.orKeepOldData(because(WrongData, outOfDate+"run from a later copy at the same path", e.Dir.Path, e.Settings.Name).
 		or(FixSettings, "if that copy is on another volume, mount it").
-		or(SetAside, "if it is lost and the other members have a quorum, %s", e.readmit()))
+		orReadmit(e, "if it is lost and the other members have a quorum"))
 }
 
 const outOfDate = "--data-dir %q may be out of date: member %s has since "
 
 func (e Evidence) orKeepOldData(p Problem) Problem {
 	return p.or(ForgetCluster, "if that was only a test, or you want to give up its writes, "+
-		"run \"conclave reset --forget-cluster --keep-data\" with this member's flags, which deletes %s", e.Record.Path)
+		"delete the host record %s, with this member's flags", e.Record.Path).runOnHost("reset", "--forget-cluster", "--keep-data")
 }

@@ -54,9 +54,9 @@ func needDiscovery(e Evidence) Step {
 	switch {
 	case e.Recovery.SkipDiscovery:
 	case e.Discovery.Failure != "":
-		return problem(NoDiscovery, "%s: %s", unchecked, e.Discovery.Failure).or(PassDiscovery, skip).refuse()
+		return because(NoDiscovery, "%s: %s", unchecked, e.Discovery.Failure).or(PassDiscovery, skip).refuse()
 	case e.Discovery.Flag == "" && e.Dir.Discovery != "":
-		return problem(NoDiscovery, "%s: the member in --data-dir %q finds them with --%s", unchecked, e.Dir.Path, e.Dir.Discovery).
+		return because(NoDiscovery, "%s: the member in --data-dir %q finds them with --%s", unchecked, e.Dir.Path, e.Dir.Discovery).
 			or(PassDiscovery, "pass the member's --%s to this command", e.Dir.Discovery).or(PassDiscovery, skip).refuse()
 	}
 	return Step{}
@@ -65,17 +65,17 @@ func needDiscovery(e Evidence) Step {
 // stillRuns refuses if the cluster continues without this member.
 func stillRuns(e Evidence) Step {
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.unknown() && !e.known(p) }); ok {
-		return problem(UnknownMember, "cannot tell whether the cluster is running at %s, which discovery lists", p.describe()).at(p).
+		return because(UnknownMember, "cannot tell whether the cluster is running at %s, which discovery lists", p.describe()).at(p).
 			or(SetAside, "if that host has data of this cluster, this member may have been replaced: use the hosts that are members now").
 			or(UnlistHosts, "if it belongs to another cluster, remove it from discovery").
 			or(StopHosts, "if it has no data, stop the process there, and run this command again").refuse()
 	}
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Removed }); ok {
-		return problem(WasRemoved, "--data-dir %q: the member at %s reports that this member was removed, so its data is out of date", e.Dir.Path, p.URL).at(p).
+		return because(WasRemoved, "--data-dir %q: the member at %s reports that this member was removed, so its data is out of date", e.Dir.Path, p.URL).at(p).
 			or(SetAside, "use the hosts that are members now").refuse()
 	}
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Member == e.Dir.Member }); ok {
-		return e.isCopy(problem(Copy, "--data-dir %q is a copy of the member that is running at %s", e.Dir.Path, p.URL).at(p))
+		return e.isCopy(because(Copy, "--data-dir %q is a copy of the member that is running at %s", e.Dir.Path, p.URL).at(p))
 	}
 	// A member still reports a lost leader for a few seconds. So a leader is proof of a quorum only if the
 	// cluster has members that this one does not know. For the known members, quorumLeft decides.
@@ -83,13 +83,14 @@ func stillRuns(e Evidence) Step {
 		return m.ID != e.Dir.Member && !slices.ContainsFunc(e.Dir.Peers, func(k bootstrap.Member) bool { return k.ID == m.ID })
 	}
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Serving && slices.ContainsFunc(p.Members, stranger) }); ok {
-		return problem(HasQuorum, "--data-dir %q: the cluster has not lost its quorum: the member at %s has a leader", e.Dir.Path, p.URL).at(p).
+		return because(HasQuorum, "--data-dir %q: the cluster has not lost its quorum: the member at %s has a leader", e.Dir.Path, p.URL).at(p).
 			or(StartMember, "start this member, and no data is lost").refuse()
 	}
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.succeeds(e.Dir.Cluster) && !p.Founding }); ok {
-		return problem(Superseded, "--data-dir %q: its cluster has already been recovered or restored, and continues at %s", e.Dir.Path, p.URL).at(p).
-			or(SetAside, "to add this host to that cluster, %s", e.joinAgain(e.addCommand())).
-			or(SetOthersAside, "to continue from this member's data instead, first stop all members of that cluster, and run \"conclave reset --forget-cluster\" on their hosts").refuse()
+		return because(Superseded, "--data-dir %q: its cluster has already been recovered or restored, and continues at %s", e.Dir.Path, p.URL).at(p).
+			orJoinAgain(e, "to add this host to that cluster", e.addCommand()).
+			or(SetOthersAside, "to continue from this member's data instead, first stop all members of that cluster, and on their hosts").
+			runOnHost("reset", "--forget-cluster").refuse()
 	}
 	return Step{}
 }
@@ -103,7 +104,7 @@ func unresolved(e Evidence) Step {
 	for _, m := range e.Dir.Peers {
 		p, ok := find(e.Peers, func(p Peer) bool { return p.Reach == Unresolved && hasURL(m.PeerURLs, p.URL) })
 		if _, known := e.survivor(m.ID); ok && !known {
-			return problem(UnknownMember, "cannot tell whether member %x is running: %s cannot be resolved (%s)", m.ID, p.URL, p.Failure).at(p).
+			return because(UnknownMember, "cannot tell whether member %x is running: %s cannot be resolved (%s)", m.ID, p.URL, p.Failure).at(p).
 				or(FixSettings, "set --discovery-srv and --discovery-srv-server as for the member, or add its address to /etc/hosts, even if the host is lost").refuse()
 		}
 	}
@@ -142,10 +143,12 @@ func (e Evidence) quorumOf(voters []bootstrap.Member) Step {
 	const notLost = "--data-dir %q: the cluster has not lost its quorum"
 	switch half := len(voters) / 2; {
 	case available > half && len(voters) == 1:
-		return problem(OnlyVoter, notLost+": this member is the only voter", e.Dir.Path).or(StartMember, "start it").refuse()
+		return because(OnlyVoter, notLost+": this member is the only voter", e.Dir.Path).or(StartMember, "start it").refuse()
 	case available > half:
-		return problem(HasQuorum, notLost+": including this member, %d of %d voters are available: %s", e.Dir.Path, available, len(voters), strings.Join(responding, ", ")).
-			or(StartMember, "start this member, and no data is lost; replace the lost members with `conclave member remove` and `conclave member add`").refuse()
+		return because(HasQuorum, notLost+": including this member, %d of %d voters are available: %s", e.Dir.Path, available, len(voters), strings.Join(responding, ", ")).
+			or(StartMember, "start this member, and no data is lost").
+			then("remove each lost member").run("member", "remove", "NAME").
+			then("add its replacement").run("member", "add", "NAME", "--peer-urls=URL").refuse()
 	case available+len(unidentified) > half:
 		p.Cause, p.Reason = UnknownMember, fmt.Sprintf("--data-dir %q: cannot tell whether the cluster has lost its quorum: %s", e.Dir.Path, strings.Join(unidentified, "; "))
 		return p.or(StartMember, "if that host still has its data, start this member instead").
@@ -163,8 +166,8 @@ func newerSurvivor(e Evidence) Step {
 	best := Survivor{Log: own}
 	for _, s := range e.Recovery.Survivors {
 		if s.Failure != "" {
-			return problem(UnknownMember, "member %x responds at %s, but does not report its log position: %s", s.Member, s.URL, s.Failure).at(Peer{URL: s.URL}).
-				or(StopHosts, "stop it and pass a copy of its data directory with --survivor, or run `conclave recover` there").refuse()
+			return because(UnknownMember, "member %x responds at %s, but does not report its log position: %s", s.Member, s.URL, s.Failure).at(Peer{URL: s.URL}).
+				or(StopHosts, "stop it and pass a copy of its data directory with --survivor, or recover on its host").runOnHost("recover").refuse()
 		}
 		if s.Log.Compare(best.Log) > 0 {
 			best = s
@@ -173,11 +176,11 @@ func newerSurvivor(e Evidence) Step {
 	newer := fmt.Sprintf("has a newer log (entry %d of term %d) than this one (entry %d of term %d)", best.Log.Index, best.Log.Term, own.Index, own.Term)
 	switch {
 	case best.URL != "":
-		return problem(NewerSurvivor, "member %x at %s %s", best.Member, best.URL, newer).at(Peer{URL: best.URL}).
-			or(RecoverSurvivor, "stop it and run `conclave recover` there instead").refuse()
+		return because(NewerSurvivor, "member %x at %s %s", best.Member, best.URL, newer).at(Peer{URL: best.URL}).
+			or(RecoverSurvivor, "stop it, and recover on its host instead").runOnHost("recover").refuse()
 	case best.Dir != "":
-		return problem(NewerSurvivor, "--survivor %q, member %x, %s", best.Dir, best.Member, newer).
-			or(RecoverSurvivor, "run `conclave recover` on its host, with that directory as --data-dir").refuse()
+		return because(NewerSurvivor, "--survivor %q, member %x, %s", best.Dir, best.Member, newer).
+			or(RecoverSurvivor, "recover that directory on its host").runOnHost("recover", "--data-dir", "DIR").refuse()
 	}
 	return Step{}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 // Action identifies the next step of a host.
@@ -30,7 +31,7 @@ const (
 )
 
 // Cause classifies a wait, a refusal or a conflict. Reports contain the values.
-type Cause string
+type Cause = problem.Code
 
 // The causes.
 const (
@@ -79,12 +80,13 @@ const (
 	AcceptCopy                     // stop the original, and run conclave member accept-copy
 	PassDiscovery                  // repeat the command with the discovery flag, or with --skip-discovery
 	FixSettings                    // correct a flag, a file or a name in DNS
+	CompareData                    // compare snapshots of two clusters, before another fix
 )
 
 // Remedy is one way to end a wait, a refusal or a conflict.
 type Remedy struct {
-	Fix  Fix
-	Text string
+	Fix   Fix
+	Steps []problem.Remedy
 }
 
 // Problem is the reason for a wait or a refusal, or a conflict beside which a member keeps running.
@@ -97,14 +99,20 @@ type Problem struct {
 	Remedies []Remedy
 }
 
-// Error returns the reason and the remedies as one line.
-func (p Problem) Error() string {
-	parts := []string{p.Reason}
+// Plain returns the problem without what only the decisions and their model need.
+func (p Problem) Plain() problem.Problem {
+	plain := problem.Problem{Code: p.Cause, Message: p.Reason}
 	for _, r := range p.Remedies {
-		parts = append(parts, r.Text)
+		plain = plain.With(r.Steps...)
 	}
-	return strings.Join(parts, "; ")
+	return plain
 }
+
+// Error returns the reason and the remedies as one line.
+func (p Problem) Error() string { return p.Plain().Error() }
+
+// Unwrap returns Plain, for problem.From.
+func (p Problem) Unwrap() error { return p.Plain() }
 
 // CauseOf returns the cause of the Problem in err, or "" if there is none.
 func CauseOf(err error) Cause {
@@ -138,7 +146,7 @@ type Step struct {
 	Complete bool
 }
 
-func problem(cause Cause, format string, args ...any) Problem {
+func because(cause Cause, format string, args ...any) Problem {
 	return Problem{Cause: cause, Reason: fmt.Sprintf(format, args...)}
 }
 
@@ -147,12 +155,6 @@ func (p Problem) at(peers ...Peer) Problem {
 	for _, peer := range peers {
 		p.URLs = append(p.URLs, peer.URL)
 	}
-	return p
-}
-
-// or returns the problem with one more remedy.
-func (p Problem) or(fix Fix, format string, args ...any) Problem {
-	p.Remedies = append(p.Remedies, Remedy{fix, fmt.Sprintf(format, args...)})
 	return p
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 // Evidence has the reports of one round.
@@ -32,7 +34,7 @@ type Step struct {
 	Action Action
 	// Reason and Remedy explain Wait and Refuse. A wait that needs no operator has no remedy.
 	Reason string
-	Remedy Remedy
+	Remedy problem.Code
 	// Start and Members describe the cluster for Adopt. With Fetch, the member's own database is of no use.
 	Start   State
 	Members []Member

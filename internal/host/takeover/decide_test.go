@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/storage/etcdwal"
 )
 
@@ -54,7 +55,7 @@ func TestDecide(t *testing.T) {
 		name   string
 		e      Evidence
 		action Action
-		remedy Remedy
+		remedy problem.Code
 	}{
 		{"alone", sees(at(1, 5)), Wait, StartOthersOrForce},
 		{"forced", Evidence{Self: at(1, 5), Force: true}, Convert, ""},
@@ -98,6 +99,9 @@ func TestDecide(t *testing.T) {
 	} {
 		if got := Decide(tt.e); got.Action != tt.action || got.Remedy != tt.remedy {
 			t.Errorf("%s: got %+v, want %s with %q", tt.name, got, tt.action, tt.remedy)
+		}
+		if tt.remedy != "" && len(Decide(tt.e).Problem().Remedies) == 0 {
+			t.Errorf("%s: %q has no text", tt.name, tt.remedy)
 		}
 	}
 }

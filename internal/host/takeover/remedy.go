@@ -4,39 +4,80 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-)
 
-// A Remedy tells the operator how to continue.
-type Remedy string
+	"github.com/conclave-kv/conclave/internal/base/problem"
+)
 
 const withEmptyDir = "with a new, empty --data-dir and --initial-cluster-state existing"
 
-// The remedies.
+// The codes of waits and refusals. Each is named after its remedy.
 const (
-	RestartEtcd Remedy = "start etcd on it once more, write a key, and stop it with SIGTERM. " +
-		"In a cluster, first stop the clients and conclave, and do this on all members together"
-	RollBack Remedy = "no member has served clients as conclave, so stop conclave on all hosts, and roll back each directory that contains " +
-		"member.etcd (docs/replace-etcd.md). Then start etcd on all members, write a key, stop them with SIGTERM, and start conclave again"
-	JoinEmpty Remedy = "keep it, because it may have writes that the cluster lacks, and do not change the other members. " +
-		"To join without those writes, start this member " + withEmptyDir
-	Readmit  Remedy = `run "conclave member readmit NAME" on the cluster, and start this member ` + withEmptyDir
-	AddAgain Remedy = `run "conclave member add" on the cluster, and start this member ` + withEmptyDir
-
-	JoinSuccessor Remedy = "keep it, because it may have writes that the new cluster lacks. To join without them, " + AddAgain
-	ForceEtcd     Remedy = "if the other members are permanently lost, start etcd on it with --force-new-cluster, which discards " +
-		"the entries that it does not know to be committed. Write a key, stop etcd with SIGTERM, and start conclave without that flag"
-	StopMinority Remedy = "keep using it. If you went back to etcd after an earlier takeover, stop that minority, and keep its " +
-		"directories, which may have the writes made with conclave. Start conclave on the majority again, and once it serves, " +
-		"start each member of the minority " + withEmptyDir
-
-	StartOthers Remedy = "start conclave on the other members, with their data directories. If those are lost, see docs/etcd.md"
-	// StartOthersOrForce is for a minority that knows of no converted member.
-	StartOthersOrForce Remedy = "start conclave on the other members, with their data directories. Only if a majority of the " +
-		"directories is permanently lost, stop all members, and start the one with the newest data once with --force-new-cluster, " +
-		`which may lose writes. Then add each other host with "conclave member add"`
-	// StartOthersOrEtcd is for a majority that etcd could run with.
-	StartOthersOrEtcd Remedy = "start conclave on the other members. If you cannot, the directory is unchanged: " + RestartEtcd
+	RestartEtcd        problem.Code = "restart-etcd"
+	RollBack           problem.Code = "roll-back"
+	JoinEmpty          problem.Code = "join-empty"
+	Readmit            problem.Code = "readmit"
+	AddAgain           problem.Code = "add-again"
+	JoinSuccessor      problem.Code = "join-successor"
+	ForceEtcd          problem.Code = "force-etcd"
+	StopMinority       problem.Code = "stop-minority"
+	StartOthers        problem.Code = "start-others"
+	StartOthersOrForce problem.Code = "start-others-or-force" // for a minority that knows of no converted member
+	StartOthersOrEtcd  problem.Code = "start-others-or-etcd"  // for a majority that etcd could run with
 )
+
+// AdviceRestartEtcd is the text of the remedy for RestartEtcd.
+const AdviceRestartEtcd = "start etcd on it once more, write a key, and stop it with SIGTERM. " +
+	"In a cluster, first stop the clients and conclave, and do this on all members together"
+
+var (
+	addMember  = []string{"member", "add", "NAME", "--peer-urls=URL"}
+	startEmpty = problem.Then("start this member " + withEmptyDir)
+)
+
+var remedies = map[problem.Code][]problem.Remedy{
+	RestartEtcd: {problem.Do(AdviceRestartEtcd)},
+	RollBack: {
+		problem.Do("no member has served clients as conclave, so stop conclave on all hosts, and roll back each directory that contains " +
+			"member.etcd (docs/replace-etcd.md)"),
+		problem.Then("start etcd on all members, write a key, stop them with SIGTERM, and start conclave again"),
+	},
+	JoinEmpty: {
+		problem.Do("keep it, because it may have writes that the cluster lacks, and do not change the other members. " +
+			"To join without those writes, start this member " + withEmptyDir),
+	},
+	Readmit:  {problem.Do("on the cluster").Run("member", "readmit", "NAME"), startEmpty},
+	AddAgain: {problem.Do("on the cluster").Run(addMember...), startEmpty},
+	JoinSuccessor: {
+		problem.Do("keep it, because it may have writes that the new cluster lacks. To join without them, on the cluster").Run(addMember...),
+		startEmpty,
+	},
+	ForceEtcd: {
+		problem.Do("if the other members are permanently lost, start etcd on it with --force-new-cluster, which discards " +
+			"the entries that it does not know to be committed"),
+		problem.Then("write a key, stop etcd with SIGTERM, and start conclave without that flag"),
+	},
+	StopMinority: {
+		problem.Do("keep using it. If you went back to etcd after an earlier takeover, stop that minority, and keep its " +
+			"directories, which may have the writes made with conclave"),
+		problem.Then("start conclave on the majority again, and once it serves, start each member of the minority " + withEmptyDir),
+	},
+	StartOthers: {problem.Do("start conclave on the other members, with their data directories. If those are lost, see docs/etcd.md")},
+	StartOthersOrForce: {
+		problem.Do("start conclave on the other members, with their data directories"),
+		problem.Do("only if a majority of the directories is permanently lost, stop all members, and start the one with the newest data " +
+			"once with --force-new-cluster, which may lose writes"),
+		problem.Then("add each other host").Run(addMember...),
+	},
+	StartOthersOrEtcd: {
+		problem.Do("start conclave on the other members"),
+		problem.Do("if you cannot, the directory is unchanged: " + AdviceRestartEtcd),
+	},
+}
+
+// Problem explains a Wait or a Refuse.
+func (s Step) Problem() problem.Problem {
+	return problem.Problem{Code: s.Remedy, Message: s.Reason}.With(remedies[s.Remedy]...)
+}
 
 func (r Report) converted() bool   { return r.progress() > 0 }
 func (r Report) unconverted() bool { return r.Position != nil && r.Start == nil }
@@ -74,7 +115,7 @@ func (c comparison) refuse(reason string) Step {
 	return step
 }
 
-func (c comparison) silenceRemedy() Remedy {
+func (c comparison) silenceRemedy() problem.Code {
 	if c.anyConverted() {
 		return StartOthers
 	}
