@@ -1,40 +1,91 @@
 package main
 
 import (
-	"strings"
+	"errors"
+	"slices"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/auth"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/client"
 )
 
-// hints explain errors of a cluster whose text is hard to understand. The text cannot change,
-// because programs compare it.
-var hints = []struct{ phrase, hint string }{
-	{"was asked to throw out itself", "a member cannot evict itself; set --endpoints to another member"},
-	{"was thrown out", "the member was evicted"},
-	{"and nothing to retire", "there are no old CAs; rotate first with conclave cert ca rotate"},
-	{"or one above it, ends at", "the CA or its issuer expires too soon; sign ca.csr with a longer validity and import it again"},
-	{"takes only one that a root has certified", "--ca-dir must be an intermediate CA; create one with conclave cert ca init --csr"},
-	{"signs for clients and servers already", "this CA is already active; renew the client certificates, then run conclave cert ca retire"},
-	{"etcdserver: not capable", session.ErrFeatureLevel.Error()},
-	{"seconds: use 1 to 315360000", "a certificate lasts at most ten years; use --lifetime 10y or less"},
-	{"cannot bound their number yet", "certificate quotas require a higher feature level; see conclave upgrade status"},
-	{"issued that have not ended", "the quota of valid certificates is used up; revoke unused ones with conclave cert revoke"},
-	{"follows is not whole yet", "the initial copy is incomplete; conclave follow shows its progress"},
-	{"follows another one than that", "this cluster already follows a different source"},
-	{"is not in force here yet", "the source applied the change, but it has not been replicated to this cluster yet"},
-	{"than defragmenting can follow", "defragmentation cannot keep up with the write rate; retry when there are fewer writes"},
-	{"no member has an intact copy", "read it from a backup with conclave snapshot get FILE KEY, then put or delete the key; conclave doctor lists lost keys (docs/damage.md)"},
-	{"rpc not supported for learner", "this member is a learner; set --endpoints to a voter"},
-	{"too many learner members", "promote or remove a learner, or raise --max-learners on all voters"},
-	{"is damaged on this member", "retry, or use another endpoint; if the error persists, run conclave doctor"},
-}
+// explain returns what the user reads about the error of a command.
+func explain(line cmdline.Line, err error) problem.Problem {
+	p := session.Explain(line.App, err)
+	if len(p.Remedies) > 0 || len(line.Words) == 0 || line.App.Name != cmdline.Conclave {
+		return p
+	}
 
-// hintFor returns the hint for an error, or "".
-func hintFor(err error) string {
-	for _, h := range hints {
-		if strings.Contains(err.Error(), h.phrase) {
-			return h.hint
+	if u, ok := errors.AsType[*client.UnreachableError](err); ok && u.Disconnected {
+		if remedies := connectionRemedies(line, u); len(remedies) > 0 {
+			return p.With(remedies...)
+		}
+		if name := session.Last(line.App).RunningDevContext(); name != "" {
+			return problem.New("dev-not-selected", "%s; a development cluster is running, but its context is not selected", u.Failure()).With(
+				problem.Do("add --context %s to the command, or select it for all commands", name).RunOnHost("conclave", "context", "use", name))
 		}
 	}
-	return ""
+	return p.With(commandRemedies(line, err)...)
+}
+
+// connectionRemedies returns the remedies for a command that could not connect because of how it was configured.
+func connectionRemedies(line cmdline.Line, u *client.UnreachableError) []problem.Remedy {
+	s := session.Last(line.App)
+	switch unused := session.UnusedContext(line.App); {
+	case u.MayBeRevoked && contextHidesLocalAccess(s):
+		return []problem.Remedy{
+			problem.Do("a context takes the place of the administrator's access on a member's host. If its certificate was revoked, remove it").
+				RunOnHost("conclave", "context", "remove", s.Settings.Name),
+		}
+	case unused != "":
+		return hint(unused)
+	case s.LacksLocalCertificate():
+		// A saved context would also apply to the commands that need no certificate here, and stop them once it is revoked.
+		return []problem.Remedy{
+			problem.Do("this command needs a client certificate, even on a member's host. Issue the administrator's, which prints the flags to pass").
+				RunOnHost("conclave", "cert", "issue", "root", "--out", "DIR"),
+			problem.Do("in a container, use --out - and save the output outside it"),
+		}
+	}
+	return nil
+}
+
+// commandRemedies returns the remedies for those of etcd's errors that the program explains only as conclave.
+func commandRemedies(line cmdline.Line, err error) []problem.Remedy {
+	switch code := errcode.Of(err); {
+	case code == errcode.PermissionDenied, deniedSilently(line):
+		return auth.DenialRemedies(line)
+	case code == errcode.WatchCanceled:
+		return hint(canceledHint(line))
+	case code == errcode.NoUser && !slices.Contains(line.Rest, ""):
+		return anonymousRemedies(session.Last(line.App))
+	case code == errcode.NotGranted:
+		return []problem.Remedy{
+			problem.Do("specify the keys exactly as they were granted, with any --prefix or --from-key; to see them").Run("role", "get", "NAME"),
+		}
+	case code == errcode.NoSpace:
+		return []problem.Remedy{
+			problem.Do("to see whether a disk or the quota is full").Run("status"),
+			problem.Do("to see what fills the quota").Run("tree", "--sort-by", "size"),
+			problem.Do("to free space, see docs/space.md. If authentication is enabled, these require the root role"),
+		}
+	case code == errcode.Unhealthy:
+		return []problem.Remedy{
+			problem.Do("the change could cost the quorum, because a voter is down or connected only seconds ago; check before you retry").Run("status"),
+		}
+	case errcode.UnexplainedTimeout(err) && line.Words[0].Name != "doctor":
+		return []problem.Remedy{problem.Do("to find the cause").Run("doctor")}
+	}
+	return nil
+}
+
+// hint returns a text as the only remedy, or none if it is empty.
+func hint(text string) []problem.Remedy {
+	if text == "" {
+		return nil
+	}
+	return []problem.Remedy{{Text: text}}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/fips140"
 	"errors"
@@ -16,7 +15,7 @@ import (
 )
 
 // runAs executes one command line under one of the names that the program answers to, and returns
-// the exit code. An error is one line on standard error, and some have a second with a hint.
+// the exit code. An error is one line on standard error, followed by its remedies.
 func runAs(name string, args []string, std cmdline.Streams) int {
 	if name == cmdline.Conclave { // etcd's programs print the same bytes everywhere
 		std.Out, std.Err = term.Protect(std.Out), term.Protect(std.Err)
@@ -26,10 +25,7 @@ func runAs(name string, args []string, std cmdline.Streams) int {
 		err = dispatch(line, std)
 	}
 	if err != nil && !errors.Is(err, exit.ErrSilent) {
-		session.PrintMessage(std.Err, "Error: ", session.Advice(line.App, cmdline.ErrorText(line.App, err)))
-		if hint := cmp.Or(hintFor(err), commandHint(line, err)); hint != "" {
-			session.PrintMessage(std.Err, "Hint:  ", session.Advice(line.App, hint))
-		}
+		session.PrintProblem(std.Err, line.App, "Error: ", explain(line, err))
 	}
 	return exit.Code(err)
 }

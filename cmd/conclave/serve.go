@@ -19,6 +19,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
@@ -96,13 +98,24 @@ func reportExit(to io.Writer, err error) error {
 	said := make(chan struct{})
 	go func() {
 		defer close(said)
-		session.PrintMessage(to, "Error: ", exit.Readable(err))
+		session.PrintProblem(to, nil, "Error: ", exitProblem(to, err))
 	}()
 	select {
 	case <-said:
 	case <-time.After(reportTimeout):
 	}
 	return exit.With(exit.Code(err), exit.ErrSilent)
+}
+
+// exitProblem returns the server's final error. In a log it stays one line with its remedies, because log
+// collectors and supervisors treat each line as a record.
+func exitProblem(to io.Writer, err error) problem.Problem {
+	p, ok := problem.From(err)
+	if !ok || !term.IsScreen(to) {
+		return problem.Problem{Message: exit.Readable(err)}
+	}
+	p.Message = exit.Readable(errors.New(p.Message))
+	return p
 }
 
 // runUntilSignal runs the daemon and returns the signal that stopped it, if

@@ -33,6 +33,7 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 	}
 	var failed []string
 	var authErr error
+	none := &UnreachableError{Hint: "to use one anyway, specify only that one in --endpoints"}
 	for range o.Endpoints {
 		a := <-results
 		if a.err == nil {
@@ -44,6 +45,7 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 		}
 		if u, ok := errors.AsType[*UnreachableError](a.err); ok {
 			failed = append(failed, u.state)
+			none.Disconnected = none.Disconnected || u.Disconnected
 			continue
 		}
 		failed = append(failed, fmt.Sprintf("%s (%v)", a.endpoint, a.err))
@@ -52,7 +54,8 @@ func (o *Options) HealthyEndpoint(ctx context.Context) (string, error) {
 		return "", authErr
 	}
 	slices.Sort(failed)
-	return "", fmt.Errorf("no endpoint is healthy: %s; to use one anyway, specify only that one in --endpoints", strings.Join(failed, ", "))
+	none.state = "no endpoint is healthy: " + strings.Join(failed, ", ")
+	return "", none
 }
 
 // authErrors mean that the client is not authenticated or not authorized.

@@ -8,6 +8,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 // ConfigError reports invalid Options, such as an unreadable certificate file.
@@ -28,22 +31,36 @@ func (e *ConnectError) Unwrap() error { return e.error }
 type UnreachableError struct {
 	Hint string // what the user can do; may be empty
 
+	Disconnected bool // the connection to at least one endpoint has failed
+	MayBeRevoked bool // a server has rejected a client certificate that looks valid
+	Unanswered   bool // the client was connected, and no server has sent an error
+
 	cause     error
 	connected bool // to at least one endpoint
 	state     string
+	last      *problem.Fixed
 }
 
 func (u *UnreachableError) Unwrap() error { return u.cause }
 
+// As provides the code of the last error that a server sent.
+func (u *UnreachableError) As(target any) bool {
+	return u.last != nil && errors.As(u.last, target)
+}
+
 func (u *UnreachableError) Error() string {
-	text := u.state
-	if u.cause != nil {
-		text = u.cause.Error() + ": " + text
+	if u.Hint == "" {
+		return u.Failure()
 	}
-	if u.Hint != "" {
-		text += "; " + u.Hint
+	return u.Failure() + "; " + u.Hint
+}
+
+// Failure returns the error's text without the hint.
+func (u *UnreachableError) Failure() string {
+	if u.cause == nil {
+		return u.state
 	}
-	return text
+	return u.cause.Error() + ": " + u.state
 }
 
 // NoRelay is the error text for a request that a following cluster did not send to its source.
@@ -65,10 +82,23 @@ func IsUnavailable(err error) bool {
 	return code == codes.Unavailable || errors.Is(err, context.DeadlineExceeded)
 }
 
-// StripStatus reduces a gRPC status error to its message. Other errors are returned unchanged.
+// StripStatus reduces a gRPC status error to its message and its problem.Code. Other errors are returned unchanged.
 func StripStatus(err error) error {
-	if s, ok := status.FromError(err); ok && err != nil {
-		return errors.New(s.Message())
+	s, ok := status.FromError(err)
+	if !ok || err == nil {
+		return err
 	}
-	return err
+	if sent := errcode.Find(err); sent != nil {
+		return strippedError{s.Message(), sent}
+	}
+	return errors.New(s.Message())
 }
+
+// strippedError has the text of an error together with that of its wrappers.
+type strippedError struct {
+	text string
+	sent *problem.Fixed
+}
+
+func (e strippedError) Error() string { return e.text }
+func (e strippedError) Unwrap() error { return e.sent }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -165,14 +166,17 @@ func (h hints) rejected(err error) *cause {
 	case h.secure.Cert == "":
 		c.hint = "the server requires a client certificate: specify --cert and --key"
 	default:
-		c.hint = fmt.Sprintf("--cert %s %s", h.secure.Cert, certProblem(h.secure))
+		const unknown = "was rejected: it may be revoked, signed by another CA, or not valid for client authentication"
+		defect := certProblem(h.secure)
+		c.hint = fmt.Sprintf("--cert %s %s", h.secure.Cert, cmp.Or(defect, unknown))
+		c.mayBeRevoked = defect == ""
 	}
 	c.permanent = true
 	return c
 }
 
 // certProblem returns what is wrong with the client's own certificate, as far as this host can
-// tell.
+// tell, or "".
 func certProblem(secure clientv3.SecureConfig) string {
 	text, _ := os.ReadFile(secure.Cert) // Config has read it already
 	switch cert, err := certificate.FirstCertificate(text); {
@@ -183,7 +187,7 @@ func certProblem(secure clientv3.SecureConfig) string {
 	case time.Now().After(cert.NotAfter):
 		return "expired at " + expiry(cert) + ": issue a new one"
 	}
-	return "was rejected: it may be revoked, signed by another CA, or not valid for client authentication"
+	return ""
 }
 
 // speaksHTTP2 reports whether a server's first bytes begin a SETTINGS frame (type 4).

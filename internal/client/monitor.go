@@ -15,6 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 // Monitor records what happens to the connections of one client. etcd's client retries
@@ -31,8 +34,9 @@ type Monitor struct {
 
 	mu            sync.Mutex
 	everConnected bool
-	warned        bool   // since the last connection
-	lastRetried   string // the last server error that caused a retry
+	warned        bool           // since the last connection
+	lastRetried   string         // the last server error that caused a retry
+	lastCoded     *problem.Fixed // the same, if it is one of conclave's own
 	byAddress     map[string]*endpointState
 	// byConn holds each dialed connection until its handshake.
 	byConn map[net.Conn]*endpointState
@@ -49,6 +53,7 @@ type cause struct {
 	reason, hint string
 	permanent    bool // retrying does not help
 	provisional  bool // describes only the progress of an attempt
+	mayBeRevoked bool // see UnreachableError
 }
 
 func newMonitor(endpoints []string, h hints) *Monitor {
@@ -230,14 +235,22 @@ func (m *Monitor) explain(ctx context.Context, err error) error {
 	u := &UnreachableError{}
 	switch code := status.Code(err); {
 	case code == codes.Unavailable:
-		m.lastRetried = status.Convert(err).Message()
+		m.remember(err)
 		return err
 	case code == codes.DeadlineExceeded:
 		u.cause = context.DeadlineExceeded
+		if errcode.Find(err) != nil { // the deadline was the server's
+			m.remember(err)
+		}
 	case code != codes.Canceled || ctx.Err() != nil || m.viable.Err() == nil:
 		return err
 	}
 	return m.describe(u, err)
+}
+
+func (m *Monitor) remember(err error) {
+	m.lastRetried = status.Convert(err).Message()
+	m.lastCoded = errcode.Find(err)
 }
 
 // explainRetries does the same for the final error of a command. If the deadline passes while etcd's
@@ -256,9 +269,14 @@ func (m *Monitor) explainRetries(err error) error {
 // describe completes u with the state of the connections. It returns err if nothing is known.
 func (m *Monitor) describe(u *UnreachableError, err error) error {
 	up, down, hint := m.summary(false)
+	u.Disconnected = len(down) > 0
+	u.MayBeRevoked = m.mayBeRevoked()
+
 	switch {
 	case len(up) > 0:
 		u.connected = true
+		u.Unanswered = m.lastRetried == ""
+		u.last = m.lastCoded
 		u.state = strings.Join(up, ", ") + " did not respond in time"
 		if m.lastRetried != "" {
 			u.state += "; last error: " + m.lastRetried
@@ -266,9 +284,11 @@ func (m *Monitor) describe(u *UnreachableError, err error) error {
 		if len(down) > 0 {
 			u.state += "; cannot connect to " + strings.Join(down, ", ")
 		}
-		u.Hint = NoLeaderHint
-		if m.lastRetried == NoRelay {
+		switch {
+		case m.lastRetried == NoRelay:
 			u.Hint = noRelayHint
+		case m.lastCoded == nil:
+			u.Hint = NoLeaderHint
 		}
 	case len(down) > 0:
 		u.state, u.Hint = "cannot connect to "+strings.Join(down, ", "), strings.Join(hint, "; ")
@@ -292,7 +312,19 @@ func (m *Monitor) Rejection() *UnreachableError {
 	if len(down) == 0 {
 		return nil
 	}
-	return &UnreachableError{state: "cannot connect to " + strings.Join(down, ", "), Hint: strings.Join(hint, "; ")}
+	return &UnreachableError{
+		state: "cannot connect to " + strings.Join(down, ", "), Hint: strings.Join(hint, "; "),
+		Disconnected: true, MayBeRevoked: m.mayBeRevoked(),
+	}
+}
+
+func (m *Monitor) mayBeRevoked() bool {
+	for _, to := range m.byAddress {
+		if !to.up && to.cause != nil && to.cause.mayBeRevoked {
+			return true
+		}
+	}
+	return false
 }
 
 // summary lists the connected addresses, the failed ones with their causes, and the hints for

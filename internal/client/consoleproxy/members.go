@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
@@ -143,7 +144,7 @@ func (m *members) login(ctx context.Context, rejected string) (string, error) {
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxErrorBytes)).Decode(&result); err != nil {
 		return "", fmt.Errorf("log in as %s: %s", auth.Username, resp.Status)
 	}
-	if result.Token == "" && !strings.Contains(result.Message, "authentication is not enabled") {
+	if result.Token == "" && errcode.OfText(result.Message) != errcode.AuthDisabled {
 		return "", fmt.Errorf("log in as %s: %s", auth.Username, result.Message)
 	}
 	m.token = result.Token

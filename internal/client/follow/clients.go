@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -86,8 +87,9 @@ func (r *replicator) checkOtherClients(ctx context.Context) error {
 	if len(others) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the source has other clients, which the cutover would leave behind: %s\nHint:  to find them, run \"ss -tn state established '( %s )'\" on the source's hosts; "+
-		"move them to the new cluster, or pass --force", strings.Join(others, "; "), sourcePorts(endpoints))
+	return problem.New("source-has-clients", "the source has other clients, which the cutover would leave behind: %s", strings.Join(others, "; ")).With(
+		problem.Do("find them on the source's hosts").RunOnHost("ss", "-tn", "state", "established", "( "+sourcePorts(endpoints)+" )"),
+		problem.Then("move them to the new cluster, or pass --force"))
 }
 
 // sourcePorts returns a filter for ss that matches the ports of endpoints.

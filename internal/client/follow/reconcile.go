@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/client/source"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -240,7 +240,7 @@ func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusR
 	callCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
 	now, err := r.source.AuthStatus(callCtx)
-	switch old := status.Code(err) == codes.Unimplemented || err != nil && strings.Contains(err.Error(), "unknown method"); {
+	switch old := status.Code(err) == codes.Unimplemented || errcode.Of(err) == errcode.UnknownMethod; {
 	case old && !last && time.Now().Before(r.usersDue):
 		return nil
 	case old:

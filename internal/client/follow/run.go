@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -13,6 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/source"
@@ -61,8 +62,8 @@ func (r *replicator) isRetryable(err error) bool {
 	if client.IsUnavailable(err) || errors.Is(err, errCompacted) || errors.Is(err, errNoSpace) {
 		return true
 	}
-	text := err.Error() // these two errors can arrive without their gRPC code
-	return strings.Contains(text, "too many requests") || strings.Contains(text, rpctypes.ErrNoLeader.Error())
+	code := errcode.Of(err) // these two errors can arrive without their gRPC code
+	return code == errcode.TooManyRequests || code == errcode.NoLeader
 }
 
 // advance resumes from the cluster's state, for as long as one watch stream to the source lasts. It
@@ -196,22 +197,23 @@ func (r *replicator) proposeStep(ctx context.Context, s *conclavepb.FollowStep) 
 // clusterError translates an error of the new cluster, and adds a remedy if one is known.
 func (r *replicator) clusterError(err error) error {
 	to := &r.to
+	code := errcode.Of(err)
 	switch st := status.Convert(err); {
 	case err == nil:
 		return nil
-	case st.Message() == rpctypes.ErrorDesc(rpctypes.ErrGRPCNoSpace):
+	case code == errcode.NoSpace:
 		return errNoSpace
 	case st.Code() == codes.Aborted:
 		return errStateChanged
 	case st.Code() == codes.Unimplemented:
 		return fmt.Errorf("%s runs a version that cannot follow another cluster: upgrade all its members, and run \"conclave upgrade finish\"", to)
-	case st.Message() == rpctypes.ErrorDesc(rpctypes.ErrGRPCNotCapable):
+	case code == errcode.NotCapable:
 		return fmt.Errorf("the feature level of %s is too low to follow another cluster: run \"conclave upgrade finish\" after all its members are upgraded", to)
-	case strings.Contains(st.Message(), "only an empty cluster can follow"):
+	case code == problem.FollowNotEmpty:
 		return fmt.Errorf("%s is not empty, and only an empty cluster can follow another one: specify a new cluster with --endpoints", to)
-	case strings.Contains(st.Message(), "follows another one than that"):
+	case code == problem.FollowsOther:
 		return fmt.Errorf("%s follows or has followed a cluster other than %s: specify that source, or a new cluster with --endpoints", to, &r.from)
-	case strings.Contains(st.Message(), "has taken the place"):
+	case code == problem.FollowEnded:
 		return errCutOver
 	case st.Code() == codes.PermissionDenied, isDenied(err), errors.Is(rpctypes.Error(err), rpctypes.ErrUserEmpty):
 		return fmt.Errorf("%s: %w: --user must be root, or another user with the root role (without --user, the user of --cert applies); once the copy has started, the source's users and passwords apply", to, client.StripStatus(err))

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/source"
@@ -29,11 +30,10 @@ const (
 
 // diverged returns the error for a source whose history no longer matches the copy.
 func (r *replicator) diverged(format string, args ...any) error {
-	to := &r.to
-	return fmt.Errorf("the source %s was restored, replaced or rolled back: %s\n"+
-		"Hint:  point clients back to the source, and follow it with a new, empty cluster. Keep the data of %s: it may have\n"+
-		"       writes that the source has lost. To read them, run: conclave --endpoints %[3]s get \"\" --prefix --consistency=s",
-		&r.from, fmt.Sprintf(format, args...), to)
+	return problem.New("source-diverged", "the source %s was restored, replaced or rolled back: %s", &r.from, fmt.Sprintf(format, args...)).With(
+		problem.Do("point clients back to the source, and follow it with a new, empty cluster"),
+		problem.Do("keep the data of %s: it may have writes that the source has lost. To read them", &r.to).
+			Run("get", "", "--prefix", "--consistency=s"))
 }
 
 // checkSource verifies the source's identity and revision against st, which was read before. It

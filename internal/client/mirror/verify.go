@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
@@ -26,9 +27,9 @@ func (m *mirror) diverged(format string, args ...any) error {
 	if m.stateFile != "" {
 		remedy = "delete " + m.stateFile + " and " + remedy
 	}
-	return fatalError{fmt.Errorf("the source was restored, replaced or rolled back: %s\n"+
-		"Hint:  the destination may have the only copy of writes that the source has lost: save a snapshot of it first.\n"+
-		"       Then, to overwrite it with the source's current keys, %s", fmt.Sprintf(format, args...), remedy)}
+	return fatalError{problem.New("source-diverged", "the source was restored, replaced or rolled back: %s", fmt.Sprintf(format, args...)).With(
+		problem.Do("the destination may have the only copy of writes that the source has lost: save a snapshot of it first"),
+		problem.Then("to overwrite it with the source's current keys, %s", remedy))}
 }
 
 func (m *mirror) destinationRewound(revision int64) error {

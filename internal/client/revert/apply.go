@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"math"
-	"strings"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protodelim"
 
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
@@ -123,7 +123,7 @@ func (w *writer) write(ctx context.Context, step []Change) error {
 // exceedsMessageSize reports whether gRPC refused a message. Its error has only a code, which a full
 // database and a rate limit share.
 func exceedsMessageSize(err error) bool {
-	return status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max")
+	return status.Code(err) == codes.ResourceExhausted && errcode.Of(err) == errcode.TooLarge
 }
 
 // commit makes the changes if none of their keys has changed, and otherwise reads the keys.

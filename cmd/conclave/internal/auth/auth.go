@@ -76,7 +76,7 @@ func dryRunEnable(ctx context.Context, s *session.Session, cl *clientv3.Client) 
 	obstacle := ""
 	findings, err := enabling().Findings(s, cl)
 	if errors.Is(err, rpctypes.ErrUserNotFound) {
-		obstacle = session.Advice(s.CLI.App, "would fail: the user root does not exist (conclave user add root)\n")
+		obstacle = "would fail: the user root does not exist (" + session.CommandLine(s.CLI.App, "user", "add", "root") + ")\n"
 		findings, err = enabling(&pb.AuthUserAddRequest{Name: auth.Root}).Findings(s, cl)
 		findings = slices.DeleteFunc(findings, func(f *conclavepb.AccessFinding) bool { return f.GetUser() == auth.Root })
 	}

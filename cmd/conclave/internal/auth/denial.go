@@ -14,39 +14,42 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// DenialHint says what the user of a denied command lacks. It reads only that user's own roles.
-func DenialHint(line cmdline.Line) string {
+// DenialRemedies says what the user of a denied command lacks. It reads only that user's own roles.
+func DenialRemedies(line cmdline.Line) []problem.Remedy {
 	s, a := session.Last(line.App), actionOf(line)
 	hint := session.Caller(line.App) + " lacks permission"
 	request := s.Denied()
 	issue, _ := request.(*conclavepb.IssueRequest)
 	switch {
 	case line.Words[0].Name == "tree" && len(line.Rest) == 0:
-		return hint + missingAccess(s, a.needs()) + "; pass a prefix that you may read: conclave tree PREFIX"
+		hint += missingAccess(s, a.needs())
+		return []problem.Remedy{problem.Do("%s; pass a prefix that you may read", hint).Run("tree", "PREFIX")}
 	case a.onKeys() && len(a.args) > 0:
-		return hint + missingAccess(s, a.needs()) + a.advice()
+		return a.advice(hint + missingAccess(s, a.needs()))
 	case a.onKeys(), a.command == "txn":
-		return hint + missingAccess(s, needsOf(request))
+		hint += missingAccess(s, needsOf(request))
 	case issue.GetLifetimeSeconds() > int64(certificate.ClientLifetime.Seconds()):
-		return "" // no right would help, and the error says why
+		return nil // no right would help, and the error says why
 	case issue != nil && (issue.GetProfile() != "client" || issue.GetCn() != s.Identity.User):
 		asked := action{command: "issue", args: []string{issue.GetProfile(), issue.GetCn()}}
-		return hint + " to issue this certificate" + asked.advice()
+		return asked.advice(hint + " to issue this certificate")
 	case issue != nil, commandRights[a.command] != "":
 		right := cmp.Or(commandRights[a.command], auth.Renew)
-		return hint + "; this requires the right " + right + action{command: right}.advice()
+		return action{command: right}.advice(hint + "; this requires the right " + right)
 	case conditions[a.command] != "":
-		return hint + "; " + a.command + " requires " + conditions[a.command]
+		hint += "; " + a.command + " requires " + conditions[a.command]
 	case a.needsRoot():
-		return hint + "; " + a.command + " requires the root role"
+		hint += "; " + a.command + " requires the root role"
+	default:
+		hint += "; check that the user exists"
 	}
-	return hint + "; check that the user exists"
+	return []problem.Remedy{{Text: hint}}
 }
 
 // actionOf keeps only those arguments of a command that are keys: a value may be a secret.
@@ -78,15 +81,15 @@ func actionOf(line cmdline.Line) action {
 }
 
 // advice returns the end of a hint: the command that explains the action.
-func (a action) advice() string {
-	words := []string{a.command}
+func (a action) advice(hint string) []problem.Remedy {
+	words := []string{"auth", "explain", a.command}
 	for _, flag := range a.flags {
 		words = append(words, "--"+flag)
 	}
 	if slices.ContainsFunc(a.args, func(arg string) bool { return arg == "" || arg[0] == '-' }) {
 		words = append(words, "--")
 	}
-	return "; for details, run: conclave auth explain " + term.ShellJoin(append(words, a.args...))
+	return []problem.Remedy{problem.Do("%s; for details", hint).Run(append(words, a.args...)...)}
 }
 
 // needsOf returns the access to keys that a request requires, apart from the keys of leases.

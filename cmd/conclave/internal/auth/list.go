@@ -37,7 +37,7 @@ func userTable(app *cli.App, names []string, details *conclavepb.AccessListRespo
 		}
 		t.Row(name, password, strings.Join(users[name].GetRoles(), ", "))
 	}
-	return printing.Listing(t, session.Advice(app, `No users. Create one with "conclave user add NAME".`))
+	return printing.Listing(t, `No users. Create one with "`+session.CommandLine(app, "user", "add", "NAME")+`".`)
 }
 
 func roleTable(app *cli.App, names []string, details *conclavepb.AccessListResponse) printing.Report {
@@ -60,7 +60,7 @@ func roleTable(app *cli.App, names []string, details *conclavepb.AccessListRespo
 	for _, name := range names {
 		t.Row(name, strings.Join(users[name], ", "), strings.Join(access[name], ", "))
 	}
-	return printing.Listing(t, session.Advice(app, `No roles. Create one with "conclave role add NAME".`))
+	return printing.Listing(t, `No roles. Create one with "`+session.CommandLine(app, "role", "add", "NAME")+`".`)
 }
 
 // accessText describes a permission in few words.

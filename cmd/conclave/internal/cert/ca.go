@@ -93,7 +93,6 @@ func printTrust(s *session.Session, cl *clientv3.Client, t *pb.TrustResponse, ne
 	for _, text := range t.GetWarnings() {
 		session.Warn(s.CLI, text)
 	}
-	next = session.Advice(s.CLI.App, next)
 	rows := [][]string{{"Generation", "Created", "Expires", "Status", "Certificates"}}
 	for i, ca := range t.GetCas() {
 		rows = append(rows, []string{

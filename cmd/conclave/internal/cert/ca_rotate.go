@@ -31,7 +31,7 @@ func caRotateCommand() *cli.Command {
 }
 
 func runCARotate(c *cli.Context) error {
-	req, next := new(pb.RotateCARequest), "next: renew every client's certificate (conclave cert renew --force FILE), then run conclave cert ca retire"
+	req := new(pb.RotateCARequest)
 	dir := c.String("ca-dir")
 	if c.IsSet("ca-dir") {
 		if dir == "" {
@@ -44,7 +44,6 @@ func runCARotate(c *cli.Context) error {
 		if req.ClientCa, err = pki.OwnCA(ca); err != nil {
 			return err
 		}
-		next += fmt.Sprintf("\nkeep %s private: it can issue a certificate for any user", filepath.Join(dir, "ca-key.pem"))
 	}
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if req.GetClientCa() != nil {
@@ -55,6 +54,12 @@ func runCARotate(c *cli.Context) error {
 		t, err := pb.NewPKIClient(cl.ActiveConnection()).RotateCA(ctx, req, client.WaitForReady)
 		if err != nil {
 			return ExplainError(err)
+		}
+
+		next := fmt.Sprintf("next: renew every client's certificate (%s), then run %s",
+			session.CommandLine(c.App, "cert", "renew", "--force", "FILE"), session.CommandLine(c.App, "cert", "ca", "retire"))
+		if req.GetClientCa() != nil {
+			next += fmt.Sprintf("\nkeep %s private: it can issue a certificate for any user", filepath.Join(dir, "ca-key.pem"))
 		}
 		if rules, _ := pb.NewPKIClient(cl.ActiveConnection()).ListLoginRules(ctx, &pb.ListLoginRulesRequest{}); len(rules.GetLoginRules()) > 0 { // only for a hint
 			next += "\nbefore and after you retire, also update the ca.pem of the callers that log in with OIDC tokens"

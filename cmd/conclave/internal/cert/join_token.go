@@ -190,7 +190,7 @@ func runJoinTokenList(ctx context.Context, s *session.Session, cl *clientv3.Clie
 		Text: rowLines(rows, func(row []string) string {
 			return fmt.Sprintf("%s, %s, until %s%s%s", row[0], row[1], row[2], comma(row[3]), comma(row[4]))
 		}),
-		Screen: printing.List(tokenTable(r.GetTokens(), time.Now()), session.Advice(s.CLI.App, `No join tokens. Create one with "conclave join-token create --user NAME".`)),
+		Screen: printing.List(tokenTable(r.GetTokens(), time.Now()), `No join tokens. Create one with "`+session.CommandLine(s.CLI.App, "join-token", "create", "--user", "NAME")+`".`),
 		Table:  rows,
 		Value:  printing.Regular(r),
 	})
@@ -237,7 +237,7 @@ func runJoinTokenRevoke(c *cli.Context) error {
 			Text: func(w io.Writer) error {
 				_, err := term.Fprintf(w, "revoked join token %s for %s\n", rows[1][0], rows[1][1])
 				if err == nil && r.GetToken().GetUsed() != 0 {
-					_, err = fmt.Fprintln(w, session.Advice(c.App, "the token was already used: revoke the certificate issued for it with conclave cert revoke"))
+					_, err = fmt.Fprintln(w, "the token was already used: revoke the certificate issued for it with", session.CommandLine(c.App, "cert", "revoke"))
 				}
 				return err
 			},

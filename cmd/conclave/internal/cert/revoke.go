@@ -77,7 +77,7 @@ func runCertRevoke(c *cli.Context) error {
 				session.Warn(c, term.Escape(text))
 			}
 			return s.Print.Report(printing.Report{
-				Text:  printing.Plain(session.Advice(c.App, revokedText(request, r))),
+				Text:  printing.Plain(revokedText(c.App, request, r)),
 				Table: certificateRows(r.GetCertificates()),
 				Value: printing.Regular(r),
 			})
@@ -155,7 +155,7 @@ func revokedLines(list []*pb.CertificateRecord) string {
 	return b.String()
 }
 
-func revokedText(request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
+func revokedText(app *cli.App, request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
 	var b strings.Builder
 	b.WriteString(revokedLines(resp.GetCertificates()))
 	switch {
@@ -174,7 +174,8 @@ func revokedText(request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
 		}
 	}
 	for _, rule := range resp.GetLoginRules() {
-		fmt.Fprintf(&b, "Login rule %q lets the caller obtain a new certificate. To prevent that, run: conclave login-rule remove %[1]s\n", rule)
+		fmt.Fprintf(&b, "Login rule %q lets the caller obtain a new certificate. To prevent that, run: %s\n",
+			rule, session.CommandLine(app, "login-rule", "remove", rule))
 	}
 	return b.String()
 }

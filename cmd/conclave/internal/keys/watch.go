@@ -7,18 +7,17 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strings"
 	"sync"
 
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
@@ -111,7 +110,7 @@ func (w *watcher) run(ctx context.Context, req watchRequest) error {
 			return u
 		}
 		// A watch has its reason only as text.
-		if resp.Canceled && strings.Contains(resp.Err().Error(), rpctypes.ErrPermissionDenied.Error()) {
+		if resp.Canceled && errcode.Of(resp.Err()) == errcode.PermissionDenied {
 			keys := clientv3.OpGet(req.key, req.opts...)
 			w.session.RecordDenied(&etcdserverpb.WatchCreateRequest{Key: keys.KeyBytes(), RangeEnd: keys.RangeBytes()})
 		}

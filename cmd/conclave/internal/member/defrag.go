@@ -2,16 +2,18 @@ package member
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/client"
 )
 
 func defragCommand() *cli.Command {
@@ -37,13 +39,15 @@ func runDefrag(c *cli.Context) error {
 		done := term.Elapsed(c.App.ErrWriter, fmt.Sprintf("defragmenting %d of %d: %s", i+1, len(targets), ep))
 		err := s.At(c.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
 			_, err := cl.Defragment(ctx, ep)
-			return err
+			return explainDefrag(err)
 		})
 		done()
 		took := time.Since(start)
 		if err != nil {
 			failed = true
-			fmt.Fprintf(c.App.ErrWriter, "Failed to defragment etcd member[%s]. took %s. (%v)\n", ep, took, cmdline.ErrorText(c.App, err))
+			p := session.Explain(c.App, err)
+			p.Message = fmt.Sprintf("Failed to defragment etcd member[%s]. took %s. (%s)", ep, took, p.Message)
+			session.PrintProblem(c.App.ErrWriter, c.App, "", p)
 			continue
 		}
 		text := fmt.Sprintf("Finished defragmenting etcd member[%s]. took %s\n", ep, took)
@@ -53,4 +57,14 @@ func runDefrag(c *cli.Context) error {
 		return exit.ErrSilent
 	}
 	return nil
+}
+
+// explainDefrag explains a timeout. A defragmentation needs no leader, and does not stop when its caller leaves.
+func explainDefrag(err error) error {
+	u, ok := errors.AsType[*client.UnreachableError](err)
+	if !ok || !u.Unanswered {
+		return err
+	}
+	return problem.New("defrag-continues", "%s; a defragmentation that has started continues on the member", u.Failure()).Wrap(err).With(
+		problem.Do("the member logs the result; to wait for it next time, set a longer --command-timeout"))
 }

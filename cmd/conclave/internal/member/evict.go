@@ -18,10 +18,10 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/cert"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 func memberEvictCommand() *cli.Command {
@@ -79,7 +79,7 @@ func runMemberEvict(c *cli.Context) error {
 			return explainEviction(err)
 		}
 		down := client.Unresponsive(cl, list.Members, m.GetID())
-		fmt.Fprint(c.App.ErrWriter, session.Advice(c.App, evictionText(client.MemberLabel(m), plan, down)))
+		fmt.Fprint(c.App.ErrWriter, evictionText(c.App, client.MemberLabel(m), plan, down))
 		if err := confirmEviction(c, m, plan.GetOwn()); err != nil {
 			return err
 		}
@@ -121,7 +121,10 @@ func formerIDText(id uint64, members []*etcdpb.Member) string {
 // explainEviction replaces the prefix that all refusals of the certificate service have.
 func explainEviction(err error) error {
 	err = cert.ExplainError(err)
-	if _, reason, ok := strings.Cut(err.Error(), certificate.ErrRequest.Error()+": "); ok {
+	if errcode.Find(err) != nil { // it gets a message of its own
+		return err
+	}
+	if reason, ok := errcode.CertificateRefusal(err); ok {
 		return fmt.Errorf("eviction refused: %s", reason)
 	}
 	return err
@@ -250,13 +253,13 @@ func evictMember(s *session.Session, cl *clientv3.Client, m *etcdpb.Member, requ
 		return fmt.Errorf("the host has lost its access, but is still in the member list: %w; remove it with conclave member remove %x", client.StripStatus(removal), m.GetID())
 	}
 	return s.Print.Report(printing.Report{
-		Text:  printing.Plain(session.Advice(s.CLI.App, evictedText(client.MemberLabel(m), r))),
+		Text:  printing.Plain(evictedText(s.CLI.App, client.MemberLabel(m), r)),
 		Value: printing.Regular(r),
 	})
 }
 
 // evictedText reports a finished eviction, and the next steps.
-func evictedText(name string, r *pb.EvictResponse) string {
+func evictedText(app *cli.App, name string, r *pb.EvictResponse) string {
 	result, next := "Evicted "+name+". The cluster has new CAs and no cluster secret.", "next: "
 	if r.GetAlreadyEvicted() {
 		result, next = "Already evicted: "+name+". The CAs and the cluster secret are unchanged.", "next: unless you have done so since the eviction, "
@@ -266,7 +269,10 @@ func evictedText(name string, r *pb.EvictResponse) string {
 		text += "Your own certificate is revoked. Issue a new one on another member's host: conclave cert issue --profile client --cn NAME --host-key-file FILE --data-dir DIR\n"
 	}
 	text += "Before you use that host again, reinstall it. Never reuse its host key file, which may decrypt the new CA keys.\n"
-	return text + next + "renew every remaining client certificate (conclave cert renew --force FILE), run conclave cert ca retire, " +
+
+	renew := session.CommandLine(app, "cert", "renew", "--force", "FILE")
+	retire := session.CommandLine(app, "cert", "ca", "retire")
+	return text + next + "renew every remaining client certificate (" + renew + "), run " + retire + ", " +
 		"and renew them again to remove the old CA from their ca.pem\n"
 }
 
@@ -288,14 +294,15 @@ func removeEvicted(ctx context.Context, cl *clientv3.Client, id uint64) error {
 }
 
 // evictionText describes the consequences of an eviction for the other hosts and users.
-func evictionText(name string, plan *pb.EvictResponse, down []string) string {
+func evictionText(app *cli.App, name string, plan *pb.EvictResponse, down []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Evicting %s.\n", name)
 	if plan.GetAlreadyEvicted() {
 		b.WriteString("This member is already evicted. Repeating the eviction only revokes certificates, which may include newer ones.\n")
 	}
 	if len(down) > 0 {
-		fmt.Fprintf(&b, "These members do not respond. Start them first, or reset and readmit them afterwards (conclave reset, conclave member readmit): %s\n", strings.Join(down, ", "))
+		fmt.Fprintf(&b, "These members do not respond. Start them first, or reset and readmit them afterwards (conclave reset, %s): %s\n",
+			session.CommandLine(app, "member", "readmit"), strings.Join(down, ", "))
 	}
 	if list := plan.GetRevoked(); len(list) > 0 {
 		fmt.Fprintf(&b, "These certificates will be revoked: they were or may have been issued on that host, or were requested with such a certificate. Issue replacements on another host, or keep one with --keep SERIAL:\n%s", cert.FormatList(list))
@@ -312,7 +319,8 @@ func evictionText(name string, plan *pb.EvictResponse, down []string) string {
 	for _, text := range plan.GetWarnings() {
 		fmt.Fprintf(&b, "Warning: %s.\n", text)
 	}
-	b.WriteString("Certificates that are not in conclave cert list will be rejected, such as those issued offline just now, or after a backup that was restored.\n")
+	fmt.Fprintf(&b, "Certificates that are not in %s will be rejected, such as those issued offline just now, or after a backup that was restored.\n",
+		session.CommandLine(app, "cert", "list"))
 	b.WriteString("The cluster cannot replace other secrets that were on the host: keys of user certificates, keys for --auth-token jwt, backup credentials, passwords.\n")
 	return b.String()
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -126,7 +125,7 @@ func runMemberAdd(c *cli.Context) error {
 			return err
 		}
 		defer s.NoteAutopilot(ctx, cl)
-		create := term.ShellJoin([]string{"conclave", "join-token", "create", "--member", name, "--peer-urls=" + list})
+		create := session.CommandLine(c.App, "join-token", "create", "--member", name, "--peer-urls="+list)
 		if token.Path != "" {
 			token.Request.PeerUrls = resp.Member.GetPeerURLs()
 			r, err := token.Create(ctx, cl)
@@ -145,7 +144,7 @@ func runMemberAdd(c *cli.Context) error {
 		}
 		// The hint is left out if the cluster has no CA of its own, or the caller lacks permission.
 		if t, trustErr := conclavepb.NewPKIClient(cl.ActiveConnection()).Trust(ctx, &conclavepb.TrustRequest{}); trustErr == nil && t.GetSecret() == 0 {
-			fmt.Fprintf(c.App.ErrWriter, "This cluster has no cluster secret, so %s needs a join token. Create one with: %s\n", name, session.Advice(c.App, create))
+			fmt.Fprintf(c.App.ErrWriter, "This cluster has no cluster secret, so %s needs a join token. Create one with: %s\n", name, create)
 		}
 		return err
 	})

@@ -50,7 +50,7 @@ func upgradeAction(name string, call func(context.Context, conclavepb.UpgradeCli
 		if err != nil {
 			return client.StripStatus(err)
 		}
-		summary := session.Advice(s.CLI.App, upgradeSummary(r, name == "finish"))
+		summary := upgradeSummary(s.CLI.App, r, name == "finish")
 		err = s.Print.Report(printing.Report{
 			Text:   printing.Plain(upgradeText(r, summary)),
 			Table:  upgradeRows(r),
@@ -99,13 +99,14 @@ func upgradeText(r *conclavepb.UpgradeStatusResponse, summary string) string {
 }
 
 // upgradeSummary describes the active feature level and the next step.
-func upgradeSummary(r *conclavepb.UpgradeStatusResponse, finished bool) string {
+func upgradeSummary(app *cli.App, r *conclavepb.UpgradeStatusResponse, finished bool) string {
 	what := "nothing to finish"
 	switch {
 	case r.GetCapable() == 0:
 		what = "some members have not reported a feature level; start them"
 	case r.GetCapable() > r.GetLevel():
-		what = fmt.Sprintf("all members support level %d; run \"conclave upgrade finish\" when you no longer need to roll back", r.GetCapable())
+		what = fmt.Sprintf("all members support level %d; run \"%s\" when you no longer need to roll back",
+			r.GetCapable(), session.CommandLine(app, "upgrade", "finish"))
 	case len(olderMembers(r)) > 0:
 		what = "an older version still runs on " + strings.Join(olderMembers(r), ", ")
 	case finished:

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
@@ -65,34 +66,28 @@ func defaultContext(c *cli.Context) string {
 	return cmp.Or(cmdline.Global(c, globals.Context), current)
 }
 
-var (
-	mention = regexp.MustCompile(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)
-	// notHere matches the commands that do not connect, that messages send to another host, or that are only named.
-	notHere = regexp.MustCompile(`^conclave (context|dev|recover|reset|version|completion|dns|discovery|host-key|cluster-secret new|` +
-		`snapshot (restore|list|get|status|keygen)|cert (show|request|issue|ca init|ca import)|doctor (on|with)|follow")`)
-)
+// CommandLine returns a command that reaches the cluster of an application's last session from the same shell.
+func CommandLine(app *cli.App, args ...string) string {
+	return problem.Remedy{}.Run(args...).CommandLine(Connection(app))
+}
 
-// Advice adds the connection flags of an application's last session to the commands that a message recommends,
-// so that they reach the same cluster when they are pasted into the same shell.
+// Advice adds the connection flags of an application's last session to the commands in prose that was written
+// elsewhere, such as by an older member. For new text, use a problem.Remedy or CommandLine.
 func Advice(app *cli.App, message string) string {
 	connection := Connection(app)
 	if len(connection) == 0 {
 		return message
 	}
-	program := term.ShellJoin(append([]string{cmdline.Conclave}, connection...))
-	return mention.ReplaceAllStringFunc(message, func(text string) string {
+	return errcode.InsertFlags(message, term.ShellJoin(connection), func(words []string) bool {
 		command := &cli.Command{Subcommands: app.Commands}
-		for _, word := range strings.Fields(strings.TrimSuffix(text, `"`))[1:] {
+		for _, word := range words {
 			next := command.Command(word)
 			if next == nil {
 				break
 			}
 			command = next
 		}
-		if len(command.Subcommands) > 0 || notHere.MatchString(text) {
-			return text
-		}
-		return program + strings.TrimPrefix(text, cmdline.Conclave)
+		return len(command.Subcommands) == 0
 	})
 }
 
@@ -100,9 +95,6 @@ func Advice(app *cli.App, message string) string {
 func Warn(c *cli.Context, text string) {
 	PrintMessage(c.App.ErrWriter, "Warning: ", Advice(c.App, text))
 }
-
-// pasted matches an indented line, or a command up to the end of its clause.
-var pasted = regexp.MustCompile(`(?m)^\s+conclave .*|\bconclave .*?(?:[;,.:)"] | (?:and|or|to|on|with|for|if|is|shows) |$)`)
 
 // PrintMessage prints an error, a hint or a warning. On a terminal it wraps the text, but never inside a command.
 func PrintMessage(w io.Writer, label, text string) {
@@ -113,9 +105,7 @@ func fit(w io.Writer, label, text string) string {
 	text = label + text
 	if term.IsScreen(w) {
 		const glue = "\x00" // takes the place of the spaces at which no line may end
-		text = pasted.ReplaceAllStringFunc(strings.ReplaceAll(text, glue, `\x00`), func(command string) string {
-			return strings.ReplaceAll(command[:len(command)-1], " ", glue) + command[len(command)-1:]
-		})
+		text = errcode.GlueCommands(strings.ReplaceAll(text, glue, `\x00`), glue)
 		text = strings.ReplaceAll(term.Fit(text, term.Columns(w), len(label)), glue, " ")
 	}
 	return text

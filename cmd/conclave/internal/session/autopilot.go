@@ -16,7 +16,7 @@ func (s *Session) NoteAutopilot(ctx context.Context, cl *clientv3.Client) {
 	if err != nil || report.GetAutopilot() == nil {
 		return
 	}
-	fmt.Fprint(s.CLI.App.ErrWriter, Advice(s.CLI.App, "This cluster runs with autopilot. Add the new host to discovery, and start it with --autopilot and the\n"+
+	fmt.Fprint(s.CLI.App.ErrWriter, "This cluster runs with autopilot. Add the new host to discovery, and start it with --autopilot and the\n"+
 		"discovery flag of the other members. Do not set ETCD_INITIAL_CLUSTER unless they use --initial-cluster.\n"+
-		"Autopilot removes voters beyond its target size. To grow, run conclave member resize before you start the host.\n"))
+		"Autopilot removes voters beyond its target size. To grow, run "+CommandLine(s.CLI.App, "member", "resize")+" before you start the host.\n")
 }

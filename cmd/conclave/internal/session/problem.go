@@ -27,15 +27,20 @@ func FormatProblem(w io.Writer, app *cli.App, label, remedyLabel string, p probl
 
 	indent := strings.Repeat(" ", len(remedyLabel)+2)
 	for _, r := range p.Remedies {
-		text := term.Escape(r.Text)
+		start := remedyLabel
+		if r.Continues {
+			start = strings.Repeat(" ", len(remedyLabel))
+		}
+
+		text := Advice(app, term.Escape(r.Text))
 		command := r.CommandLine(Connection(app))
 		switch {
 		case command == "":
-			fmt.Fprintln(&out, fit(w, remedyLabel, text))
+			fmt.Fprintln(&out, fit(w, start, text))
 		case text == "":
 			fmt.Fprintln(&out, indent+command)
 		default:
-			fmt.Fprintln(&out, fit(w, remedyLabel, text+":"))
+			fmt.Fprintln(&out, fit(w, start, text+":"))
 			fmt.Fprintln(&out, indent+command)
 		}
 	}
