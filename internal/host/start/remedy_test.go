@@ -1,4 +1,4 @@
-package start
+package start_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	. "github.com/conclave-kv/conclave/internal/host/start" //nolint:staticcheck,revive // as in decide_test.go
 )
 
 func TestRemovedHost_isToldOfItsRecord(t *testing.T) {
