@@ -32,6 +32,7 @@ type UnreachableError struct {
 	Hint string // what the user can do; may be empty
 
 	Disconnected bool // the connection to at least one endpoint has failed
+	Closed       bool // a server has accepted a connection, and closed it
 	MayBeRevoked bool // a server has rejected a client certificate that looks valid
 	Unanswered   bool // the client was connected, and no server has sent an error
 

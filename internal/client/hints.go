@@ -67,7 +67,7 @@ var (
 	// unresponsive describes a server that has accepted the connection but sent nothing.
 	unresponsive = &cause{reason: "connected, but the server does not respond", provisional: true,
 		hint: "a starting member responds only once it has a quorum: see its log, or run conclave doctor on its host"}
-	disconnected = &cause{reason: "connection lost", hint: "see the server's log", provisional: true}
+	disconnected = &cause{reason: "connection lost", hint: "see the server's log", provisional: true, closed: true}
 )
 
 func (h hints) dialFailed(address string, err error) *cause {
@@ -208,7 +208,7 @@ func (h hints) classify(first []byte, err error) *cause {
 			return c
 		}
 	}
-	c := &cause{reason: "the server closed the connection without a response", hint: clientPort}
+	c := &cause{reason: "the server closed the connection without a response", hint: clientPort, closed: true}
 	switch {
 	case !h.tls:
 		c.hint = "if the server uses TLS, prefix the endpoint with https:// and specify --cacert, --cert and --key, or use a context"

@@ -53,6 +53,7 @@ type cause struct {
 	reason, hint string
 	permanent    bool // retrying does not help
 	provisional  bool // describes only the progress of an attempt
+	closed       bool // see UnreachableError
 	mayBeRevoked bool // see UnreachableError
 }
 
@@ -269,8 +270,7 @@ func (m *Monitor) explainRetries(err error) error {
 // describe completes u with the state of the connections. It returns err if nothing is known.
 func (m *Monitor) describe(u *UnreachableError, err error) error {
 	up, down, hint := m.summary(false)
-	u.Disconnected = len(down) > 0
-	u.MayBeRevoked = m.mayBeRevoked()
+	m.classify(u)
 
 	switch {
 	case len(up) > 0:
@@ -312,19 +312,21 @@ func (m *Monitor) Rejection() *UnreachableError {
 	if len(down) == 0 {
 		return nil
 	}
-	return &UnreachableError{
-		state: "cannot connect to " + strings.Join(down, ", "), Hint: strings.Join(hint, "; "),
-		Disconnected: true, MayBeRevoked: m.mayBeRevoked(),
-	}
+	u := &UnreachableError{state: "cannot connect to " + strings.Join(down, ", "), Hint: strings.Join(hint, "; ")}
+	m.classify(u)
+	return u
 }
 
-func (m *Monitor) mayBeRevoked() bool {
+// classify records in u how connections have failed.
+func (m *Monitor) classify(u *UnreachableError) {
 	for _, to := range m.byAddress {
-		if !to.up && to.cause != nil && to.cause.mayBeRevoked {
-			return true
+		if to.up || to.cause == nil {
+			continue
 		}
+		u.Disconnected = true
+		u.Closed = u.Closed || to.cause.closed
+		u.MayBeRevoked = u.MayBeRevoked || to.cause.mayBeRevoked
 	}
-	return false
 }
 
 // summary lists the connected addresses, the failed ones with their causes, and the hints for

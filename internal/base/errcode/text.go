@@ -102,6 +102,9 @@ func CertificateRefusal(err error) (reason string, ok bool) {
 	return reason, ok
 }
 
+// IsRepairing reports whether the reason in a response of /health, which has etcd's fields, is a repair.
+func IsRepairing(reason string) bool { return strings.HasPrefix(reason, "this member is repairing") }
+
 // These patterns find commands in the prose of older members, and of errors that are not a problem.Problem.
 var (
 	mention = regexp.MustCompile(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)

@@ -100,7 +100,7 @@ func raftReport(s *session.Session, endpoint string) printing.RaftAnswer {
 	})
 	if err != nil {
 		text, advised := describeFailure(err)
-		if repair := repairProgress(s, endpoint, text); repair != "" {
+		if repair := repairProgress(s, endpoint, err); repair != "" {
 			text, advised = repair, true
 		}
 		return printing.RaftAnswer{Endpoint: endpoint, Error: text, Advised: advised}

@@ -2,19 +2,21 @@ package diagnosis
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
 // repairProgress returns what the member at endpoint waits for if it is repairing damaged data, and
 // otherwise "". Such a member closes gRPC connections, but responds to HTTP. failure is the error of a
 // gRPC request.
-func repairProgress(s *session.Session, endpoint, failure string) string {
-	if !strings.Contains(failure, "closed the connection without a response") && !strings.Contains(failure, "connection lost") {
+func repairProgress(s *session.Session, endpoint string, failure error) string {
+	if u, ok := errors.AsType[*client.UnreachableError](failure); !ok || !u.Closed {
 		return ""
 	}
 	cfg, err := s.Config([]string{endpoint})
@@ -43,7 +45,7 @@ func repairProgress(s *session.Session, endpoint, failure string) string {
 	var health struct {
 		Reason string `json:"reason"`
 	}
-	if json.NewDecoder(io.LimitReader(resp.Body, 4<<10)).Decode(&health) != nil || !strings.HasPrefix(health.Reason, "this member is repairing") {
+	if json.NewDecoder(io.LimitReader(resp.Body, 4<<10)).Decode(&health) != nil || !errcode.IsRepairing(health.Reason) {
 		return ""
 	}
 	return health.Reason + "; keep it running, and start all other members (docs/damage.md)"

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -63,12 +63,7 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		go func() {
 			status, err := statusAt(ctx, s, endpoint)
 			if err != nil {
-				failure := statusFailure(err)
-				failure = cmp.Or(repairProgress(s.Session, endpoint, failure), failure)
-				if !strings.HasPrefix(failure, "cannot connect to ") {
-					failure = endpoint + ": " + failure
-				}
-				results <- result{failure: failure, endpoint: endpoint}
+				results <- result{failure: endpointFailure(s.Session, endpoint, err), endpoint: endpoint}
 				return
 			}
 			results <- result{status: status, endpoint: endpoint}
@@ -222,6 +217,17 @@ func isDenied(err error) bool {
 	return errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrUserEmpty)
 }
 
+// endpointFailure is statusFailure with the name of the endpoint.
+func endpointFailure(s *session.Session, endpoint string, err error) string {
+	if repair := repairProgress(s, endpoint, err); repair != "" {
+		return endpoint + ": " + repair
+	}
+	if u, ok := errors.AsType[*client.UnreachableError](err); ok && u.Disconnected && u.Unwrap() == nil {
+		return statusFailure(err) // it begins with the address
+	}
+	return endpoint + ": " + statusFailure(err)
+}
+
 // statusFailure explains why an endpoint provided no status.
 func statusFailure(err error) string {
 	switch {
@@ -234,5 +240,8 @@ func statusFailure(err error) string {
 	if status, ok := grpcstatus.FromError(err); ok && text == err.Error() {
 		text = status.Message()
 	}
-	return trimDialError(strings.TrimSuffix(text, "; "+client.NoLeaderHint))
+	if u, ok := errors.AsType[*client.UnreachableError](err); ok && u.Hint == client.NoLeaderHint { // it refers to this command
+		text = u.Failure()
+	}
+	return trimDialError(text)
 }
