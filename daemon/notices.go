@@ -46,7 +46,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 			}
 		}
 		all = append(all, secret.Notices()...)
-		all = append(all, a.comparison().Notices()...)
+		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)
 		return append(all, a.size().Notices()...)
 	}
 }
@@ -82,19 +82,4 @@ func (a *attempt) size() notice.Size {
 		}
 	}
 	return s
-}
-
-func (a *attempt) comparison() notice.Cluster {
-	view := a.machine.View()
-	c := notice.Cluster{FormedAlone: !a.host.ID.Joining && len(a.host.ID.Members) == 1}
-	for _, m := range view.Members.All() {
-		certified, _ := view.Ledger.Certified(m.ID)
-		facts := notice.Member{Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, HostKey: certified.GetHostKey()}
-		if m.ID == a.host.ID.MemberID {
-			c.Self = facts
-		} else {
-			c.Others = append(c.Others, facts)
-		}
-	}
-	return c
 }

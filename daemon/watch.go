@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
@@ -282,7 +283,7 @@ func (w *watcher) conflicts() (all []*conclavepb.Conflict) {
 		}
 	}
 	for _, p := range problemsOf(w.decision.Load().Step) {
-		all = append(all, &conclavepb.Conflict{Cause: string(p.Cause), Message: p.Error()})
+		all = append(all, &conclavepb.Conflict{Cause: string(p.Cause), Message: p.Error(), Condition: health.MemberConflict.From(p).Proto()})
 	}
 	return all
 }

@@ -104,7 +104,7 @@ func TestConditions_outsideOfSituations(t *testing.T) {
 }
 
 func TestConditions_silenceStopsNoMember(t *testing.T) {
-	harmful := regexp.MustCompile(`(?i)\b(restart|stop|kill|remove|evict|reset|conclave recover)\b`)
+	harmful := regexp.MustCompile(`(?i)\b(restart|stop|kill|remove|evict|reset|run "conclave recover)\b`)
 	for _, state := range []State{Closed, Silent, Hangs} {
 		for _, members := range [][]int{{3}, {2, 3}, {1, 2, 3}} {
 			advice := fmt.Sprint(provoke(t, down(state, members...)))

@@ -11,8 +11,8 @@ var (
 	readmitEmptied = do("without --autopilot, readmit such a member first").Run("member", "readmit", "NAME")
 
 	// A recovery while the others still have their data would create a second cluster, so there is no command to paste.
-	recoverLast = do("only if the disks of a majority are permanently lost, see docs/recovery.md; " +
-		"never recover for members that are merely down or unreachable")
+	recoverLast = do("only if the disks of a majority are permanently lost, see docs/recovery.md for conclave recover; " +
+		"never use it for members that are merely down or unreachable")
 )
 
 // Other remedies that several conditions share.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // A Member has the replicated facts about one member.
@@ -23,6 +25,21 @@ type Cluster struct {
 	Others []Member
 	// FormedAlone is set if Self was the only founding member.
 	FormedAlone bool
+}
+
+// ClusterOf returns the Cluster of the member with an identity.
+func ClusterOf(view *fsm.View, id datadir.Identity) Cluster {
+	c := Cluster{FormedAlone: !id.Joining && len(id.Members) == 1}
+	for _, m := range view.Members.All() {
+		certified, _ := view.Ledger.Certified(m.ID)
+		facts := Member{Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, HostKey: certified.GetHostKey()}
+		if m.ID == id.MemberID {
+			c.Self = facts
+		} else {
+			c.Others = append(c.Others, facts)
+		}
+	}
+	return c
 }
 
 // Notices returns warnings about settings that suit only a cluster on one host.

@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/probe"
@@ -121,7 +122,12 @@ func asWrongUser(results []doctor.Result) []doctor.Result {
 	if i < 0 {
 		return results
 	}
-	results[i].Problems[0] += "; most checks need this directory, so run the doctor as the user that runs etcd or conclave"
+
+	c := conditionOf(results[i], results[i].Problems[0])
+	c.Remedies = append(c.Remedies, problem.Do("most checks need this directory, so run the doctor as the user that runs etcd or conclave"))
+	results[i] = doctor.Result{Check: cause, Group: results[i].Group}
+	results[i].Fail(c)
+
 	return slices.DeleteFunc(slices.Clone(results), func(r doctor.Result) bool {
 		return r.Check != cause && (r.State == doctor.Unknown || denied(r))
 	})
