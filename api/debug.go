@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/relay"
+	"github.com/conclave-kv/conclave/internal/server/trouble"
 )
 
 var errNotReady = status.Error(codes.Unavailable, "etcdserver: member is not ready; only reports are given (conclave debug raft)")
@@ -23,6 +24,7 @@ type debugService struct {
 	relay   *relay.Relay
 	ready   <-chan struct{} // nil: immediately
 	watches *openWatches
+	trouble *trouble.Recorder
 }
 
 // Raft reports this member's view of the raft cluster.
@@ -35,6 +37,9 @@ func (s *debugService) Raft(ctx context.Context, _ *conclavepb.RaftReportRequest
 		r.Integrity.LostKeys = s.backend.LostKeys(ctx)
 	}
 	s.relay.Report(ctx, r)
+
+	r.ClientTrouble = s.trouble.Recent()
+	conclavepb.HideClients(r.ClientTrouble)
 	return r, nil
 }
 

@@ -121,7 +121,9 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	conclavepb.RegisterMembershipServer(to, cluster)
 	access := &accessService{backend: b, authn: authn, watches: watches}
 	conclavepb.RegisterAccessServer(to, access)
-	conclavepb.RegisterDebugServer(to, &debugService{backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches})
+	conclavepb.RegisterDebugServer(to, &debugService{
+		backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches, trouble: &m.refusals.recent,
+	})
 	conclavepb.RegisterAuditServer(to, &auditService{AuditBackend: b, log: o.Audit})
 	conclavepb.RegisterSharesServer(to, &sharesService{LimitBackend: b, header: b.Header, meter: m})
 	conclavepb.RegisterUpgradeServer(to, &upgradeService{backend: b})
@@ -133,7 +135,7 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 		conclavepb.RegisterAdoptionServer(to, adoptionService{AdoptionServer: o.Adoption, confirm: b.Confirm})
 	}
 	if o.Overview != nil {
-		conclavepb.RegisterOverviewServer(to, &overviewService{show: o.Overview, history: o.History})
+		conclavepb.RegisterOverviewServer(to, &overviewService{show: o.Overview, history: o.History, authView: b.AuthView})
 	}
 	if o.Certificates != nil {
 		access.certificates = &certificates{issuer: o.Certificates, backend: b, authn: authn, revoked: o.Revoked}

@@ -8,8 +8,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+	"google.golang.org/grpc/peer"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/refusal"
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/trouble"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/member/shares"
@@ -36,6 +41,15 @@ var refusalErrors = []struct {
 	{member.ErrLoginsSlowed, refusal.PasswordChecks},
 }
 
+// refusalConditions has the refusals about which a status warns.
+var refusalConditions = map[refusal.Resource]problem.Code{
+	refusal.Memory:      health.MemoryRefused.Code,
+	refusal.Streams:     health.StreamsRefused.Code,
+	refusal.Stalled:     health.StalledClientsReset.Code,
+	refusal.Connections: health.ConnectionsRefused.Code,
+	refusal.Handshakes:  health.HandshakesClosed.Code,
+}
+
 // lackingResource returns the resource for which err refuses a request, or "" if err is not a refusal.
 func lackingResource(err error) refusal.Resource {
 	if err == nil {
@@ -54,8 +68,9 @@ func lackingResource(err error) refusal.Resource {
 
 // refusals counts and logs the refusals of all clients.
 type refusals struct {
-	total *prometheus.CounterVec
-	log   zerolog.Logger
+	total  *prometheus.CounterVec
+	log    zerolog.Logger
+	recent trouble.Recorder
 
 	mu     sync.Mutex
 	since  time.Time // start of the period
@@ -81,6 +96,12 @@ func newRefusals(o Options) *refusals {
 
 func (r *refusals) add(ctx context.Context, now time.Time, who refusedCaller) {
 	r.total.WithLabelValues(string(who.resource)).Inc()
+
+	client, isClient := peer.FromContext(ctx)
+	if code, warns := refusalConditions[who.resource]; warns && isClient {
+		r.recent.Add(code, who.caller.Name, shares.At(address(client.Addr)).Address())
+	}
+
 	if r.shouldLog(now, who) {
 		r.log.Warn().Stringer("client", who.caller).Str("remote-addr", remoteAddr(ctx)).
 			Str("resource", string(who.resource)).Msg("refused a client")
@@ -100,6 +121,9 @@ func (r *refusals) shouldLog(now time.Time, who refusedCaller) bool {
 	r.logged[who] = true
 	return true
 }
+
+// ClientTrouble returns the recent refusals, with the clients' names and addresses.
+func (s *Server) ClientTrouble() []*conclavepb.ClientTrouble { return s.meter.refusals.recent.Recent() }
 
 // refused is the refusal.Reporter for whatever does not pass the interceptor as an error.
 func (m *meter) refused(ctx context.Context, r refusal.Resource) {

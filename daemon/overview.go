@@ -156,6 +156,7 @@ func (rep *reporter) report(m *member.Member) doctor.Member {
 	r, view := m.RaftReport(), m.View()
 	if r.Ready = rep.isReady(); r.Ready {
 		rep.server.ReportFollowing(r)
+		r.ClientTrouble = rep.server.ClientTrouble()
 	}
 	levels := &conclavepb.UpgradeStatusResponse{Level: view.Level, Capable: view.Members.Capable()}
 	for _, e := range view.Members.All() {

@@ -159,6 +159,7 @@ func All() []Check {
 		{Name: "autopilot", Group: Quorum, Readers: Command, Members: autopilot, optional: true},
 		{Name: "zones", Group: Quorum, Readers: Command, Members: zones, optional: true},
 		{Name: "follow", Group: Clients, Readers: Command, Members: following},
+		{Name: "clients", Group: Clients, Readers: Command, Members: clients, optional: true},
 		{Name: "data_corruption", Group: Clients, Readers: Ready, Service: noCorruption},
 		{Name: "serializable_read", Group: Clients, Readers: Ready | Live, Service: serializableRead},
 		{Name: "linearizable_read", Group: Clients, Readers: Ready, Service: linearizableRead},

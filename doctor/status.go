@@ -51,7 +51,7 @@ func Summarize(o Observation) *conclavepb.ClusterStatus {
 		s.totals, s.members, s.collect,
 		s.quorum, s.memberProblems,
 		s.autopilot, s.zones, s.certificate, s.backup, s.integrity, s.memory, s.alarms, s.following,
-		s.labeled, s.faults, s.conclude,
+		s.clients, s.labeled, s.faults, s.conclude,
 	} {
 		step()
 	}

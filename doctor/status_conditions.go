@@ -92,7 +92,7 @@ func (s *summary) withCode(kind health.Kind) (conditions []health.Condition) {
 // too, so that older commands show it.
 func (c found) label() string {
 	switch {
-	case c.Severity.LowersHealth():
+	case c.Severity.LowersHealth(), c.Kind().Label == health.ClientsLabel:
 		return ""
 	case c.Severity == health.Warning:
 		return cmp.Or(c.Kind().Label, "Warning")

@@ -88,15 +88,25 @@ function update(parent, children) {
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
-function healthBanner({health, headline, reasons = [], details = []}) {
+function healthBanner({health, headline, client_trouble: troubles = [], reasons = [], details = []}) {
   const kind = healthKind(health);
   const items = [
+    ...troubles.map(troubleItem),
     ...reasons.map(r => h('li', null, conditionView(r.condition, r.message))),
     ...details.filter(isWarning).map(d => h('li', null, h('b', {class: 'warn'}, 'Warning: '), conditionView(d.condition, d.text))),
   ];
   return h('div', {class: 'health ' + kind}, statusIcon(kind),
     h('div', null, h('h2', null, headline),
       items.length === 0 ? h('p', null, 'No problems found.') : h('ul', null, items)));
+}
+
+// Only an administrator gets the clients.
+function troubleItem({condition, clients = []}) {
+  const name = ({user, address, count}) => `${user ? `user ${JSON.stringify(user)} at ` : ''}${address} (${count})`;
+  const affected = clients.length > 0 ? 'Most affected: ' + clients.map(name).join(', ') : 'Only an administrator can see which clients';
+  const message = `${condition.message}. ${affected}`;
+  const line = [message, ...condition.remedies.map(r => r.text)].join('; ');
+  return h('li', null, h('b', {class: 'warn'}, 'Warning: '), conditionView({...condition, message}, line));
 }
 
 function summaryCard({keys, revision, details = []}) {

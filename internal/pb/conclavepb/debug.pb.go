@@ -10,12 +10,13 @@
 package conclavepb
 
 import (
-	_ "google.golang.org/genproto/googleapis/api/annotations"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	_ "google.golang.org/genproto/googleapis/api/annotations"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -127,7 +128,9 @@ type RaftReport struct {
 	// Versions up to 0.4.0 leave it out.
 	OwnerlessLoginRules *uint32 `protobuf:"varint,105,opt,name=ownerless_login_rules,json=ownerlessLoginRules,proto3,oneof" json:"ownerless_login_rules,omitempty"`
 	// Versions up to 0.4.0 leave it out.
-	Notices       []*Notice `protobuf:"bytes,106,rep,name=notices,proto3" json:"notices,omitempty"`
+	Notices []*Notice `protobuf:"bytes,106,rep,name=notices,proto3" json:"notices,omitempty"`
+	// Versions up to 0.5.0 leave it out.
+	ClientTrouble []*ClientTrouble `protobuf:"bytes,107,rep,name=client_trouble,json=clientTrouble,proto3" json:"client_trouble,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,6 +438,13 @@ func (x *RaftReport) GetNotices() []*Notice {
 	return nil
 }
 
+func (x *RaftReport) GetClientTrouble() []*ClientTrouble {
+	if x != nil {
+		return x.ClientTrouble
+	}
+	return nil
+}
+
 // Notice is something that does not work as a member's settings suggest, although the member serves.
 type Notice struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -508,6 +518,87 @@ func (x *Notice) GetCondition() *Condition {
 	return nil
 }
 
+// ClientTrouble counts how often clients were not served in the last ten minutes, for one cause.
+type ClientTrouble struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The code of a condition, such as memory-refused.
+	Code  string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Count uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// How long ago it last happened.
+	LastSeconds float64 `protobuf:"fixed64,3,opt,name=last_seconds,json=lastSeconds,proto3" json:"last_seconds,omitempty"`
+	// Up to five, the most affected first. Only an administrator gets them, and only in a ClusterStatus.
+	Clients []*ClientTrouble_Client `protobuf:"bytes,4,rep,name=clients,proto3" json:"clients,omitempty"`
+	// The message and the remedies, only in a ClusterStatus.
+	Condition     *Condition `protobuf:"bytes,5,opt,name=condition,proto3" json:"condition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClientTrouble) Reset() {
+	*x = ClientTrouble{}
+	mi := &file_debug_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClientTrouble) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClientTrouble) ProtoMessage() {}
+
+func (x *ClientTrouble) ProtoReflect() protoreflect.Message {
+	mi := &file_debug_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClientTrouble.ProtoReflect.Descriptor instead.
+func (*ClientTrouble) Descriptor() ([]byte, []int) {
+	return file_debug_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ClientTrouble) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *ClientTrouble) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ClientTrouble) GetLastSeconds() float64 {
+	if x != nil {
+		return x.LastSeconds
+	}
+	return 0
+}
+
+func (x *ClientTrouble) GetClients() []*ClientTrouble_Client {
+	if x != nil {
+		return x.Clients
+	}
+	return nil
+}
+
+func (x *ClientTrouble) GetCondition() *Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return nil
+}
+
 // Condition is something that is wrong, with its remedies. docs/reference/conditions.md lists all of them.
 type Condition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -524,7 +615,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_debug_proto_msgTypes[3]
+	mi := &file_debug_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -536,7 +627,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[3]
+	mi := &file_debug_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -549,7 +640,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{3}
+	return file_debug_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Condition) GetCode() string {
@@ -596,7 +687,7 @@ type Conflict struct {
 
 func (x *Conflict) Reset() {
 	*x = Conflict{}
-	mi := &file_debug_proto_msgTypes[4]
+	mi := &file_debug_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +699,7 @@ func (x *Conflict) String() string {
 func (*Conflict) ProtoMessage() {}
 
 func (x *Conflict) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[4]
+	mi := &file_debug_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +712,7 @@ func (x *Conflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conflict.ProtoReflect.Descriptor instead.
 func (*Conflict) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{4}
+	return file_debug_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Conflict) GetCause() string {
@@ -665,7 +756,7 @@ type AutopilotReport struct {
 
 func (x *AutopilotReport) Reset() {
 	*x = AutopilotReport{}
-	mi := &file_debug_proto_msgTypes[5]
+	mi := &file_debug_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -677,7 +768,7 @@ func (x *AutopilotReport) String() string {
 func (*AutopilotReport) ProtoMessage() {}
 
 func (x *AutopilotReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[5]
+	mi := &file_debug_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -690,7 +781,7 @@ func (x *AutopilotReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutopilotReport.ProtoReflect.Descriptor instead.
 func (*AutopilotReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{5}
+	return file_debug_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AutopilotReport) GetSize() uint32 {
@@ -772,7 +863,7 @@ type IntegrityReport struct {
 
 func (x *IntegrityReport) Reset() {
 	*x = IntegrityReport{}
-	mi := &file_debug_proto_msgTypes[6]
+	mi := &file_debug_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +875,7 @@ func (x *IntegrityReport) String() string {
 func (*IntegrityReport) ProtoMessage() {}
 
 func (x *IntegrityReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[6]
+	mi := &file_debug_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +888,7 @@ func (x *IntegrityReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntegrityReport.ProtoReflect.Descriptor instead.
 func (*IntegrityReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{6}
+	return file_debug_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *IntegrityReport) GetChecksums() bool {
@@ -911,7 +1002,7 @@ type CAReport struct {
 
 func (x *CAReport) Reset() {
 	*x = CAReport{}
-	mi := &file_debug_proto_msgTypes[7]
+	mi := &file_debug_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1014,7 @@ func (x *CAReport) String() string {
 func (*CAReport) ProtoMessage() {}
 
 func (x *CAReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[7]
+	mi := &file_debug_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1027,7 @@ func (x *CAReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAReport.ProtoReflect.Descriptor instead.
 func (*CAReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{7}
+	return file_debug_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CAReport) GetEvictedGeneration() uint64 {
@@ -967,7 +1058,7 @@ type RaftMemory struct {
 
 func (x *RaftMemory) Reset() {
 	*x = RaftMemory{}
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1070,7 @@ func (x *RaftMemory) String() string {
 func (*RaftMemory) ProtoMessage() {}
 
 func (x *RaftMemory) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[8]
+	mi := &file_debug_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1083,7 @@ func (x *RaftMemory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMemory.ProtoReflect.Descriptor instead.
 func (*RaftMemory) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{8}
+	return file_debug_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RaftMemory) GetKeys() int64 {
@@ -1055,7 +1146,7 @@ type BackupReport struct {
 
 func (x *BackupReport) Reset() {
 	*x = BackupReport{}
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1158,7 @@ func (x *BackupReport) String() string {
 func (*BackupReport) ProtoMessage() {}
 
 func (x *BackupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[9]
+	mi := &file_debug_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1171,7 @@ func (x *BackupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupReport.ProtoReflect.Descriptor instead.
 func (*BackupReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{9}
+	return file_debug_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BackupReport) GetEverySeconds() float64 {
@@ -1200,7 +1291,7 @@ type StoredBackup struct {
 
 func (x *StoredBackup) Reset() {
 	*x = StoredBackup{}
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1303,7 @@ func (x *StoredBackup) String() string {
 func (*StoredBackup) ProtoMessage() {}
 
 func (x *StoredBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[10]
+	mi := &file_debug_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1316,7 @@ func (x *StoredBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredBackup.ProtoReflect.Descriptor instead.
 func (*StoredBackup) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{10}
+	return file_debug_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *StoredBackup) GetName() string {
@@ -1297,7 +1388,7 @@ type ContinuousReport struct {
 
 func (x *ContinuousReport) Reset() {
 	*x = ContinuousReport{}
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1400,7 @@ func (x *ContinuousReport) String() string {
 func (*ContinuousReport) ProtoMessage() {}
 
 func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[11]
+	mi := &file_debug_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1413,7 @@ func (x *ContinuousReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContinuousReport.ProtoReflect.Descriptor instead.
 func (*ContinuousReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{11}
+	return file_debug_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ContinuousReport) GetMaxLossSeconds() float64 {
@@ -1406,7 +1497,7 @@ type RaftLog struct {
 
 func (x *RaftLog) Reset() {
 	*x = RaftLog{}
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1509,7 @@ func (x *RaftLog) String() string {
 func (*RaftLog) ProtoMessage() {}
 
 func (x *RaftLog) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[12]
+	mi := &file_debug_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1522,7 @@ func (x *RaftLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftLog.ProtoReflect.Descriptor instead.
 func (*RaftLog) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{12}
+	return file_debug_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RaftLog) GetFirstIndex() uint64 {
@@ -1493,7 +1584,7 @@ type RaftMembership struct {
 
 func (x *RaftMembership) Reset() {
 	*x = RaftMembership{}
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1596,7 @@ func (x *RaftMembership) String() string {
 func (*RaftMembership) ProtoMessage() {}
 
 func (x *RaftMembership) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[13]
+	mi := &file_debug_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1609,7 @@ func (x *RaftMembership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMembership.ProtoReflect.Descriptor instead.
 func (*RaftMembership) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{13}
+	return file_debug_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RaftMembership) GetIndex() uint64 {
@@ -1548,7 +1639,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1651,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[14]
+	mi := &file_debug_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1664,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{14}
+	return file_debug_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RaftServer) GetId() string {
@@ -1624,7 +1715,7 @@ type RaftPeer struct {
 
 func (x *RaftPeer) Reset() {
 	*x = RaftPeer{}
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1727,7 @@ func (x *RaftPeer) String() string {
 func (*RaftPeer) ProtoMessage() {}
 
 func (x *RaftPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[15]
+	mi := &file_debug_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1740,7 @@ func (x *RaftPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPeer.ProtoReflect.Descriptor instead.
 func (*RaftPeer) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{15}
+	return file_debug_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RaftPeer) GetId() string {
@@ -1718,7 +1809,7 @@ type WatchesReportRequest struct {
 
 func (x *WatchesReportRequest) Reset() {
 	*x = WatchesReportRequest{}
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1821,7 @@ func (x *WatchesReportRequest) String() string {
 func (*WatchesReportRequest) ProtoMessage() {}
 
 func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[16]
+	mi := &file_debug_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1834,7 @@ func (x *WatchesReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReportRequest.ProtoReflect.Descriptor instead.
 func (*WatchesReportRequest) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{16}
+	return file_debug_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchesReportRequest) GetAll() bool {
@@ -1769,7 +1860,7 @@ type WatchesReport struct {
 
 func (x *WatchesReport) Reset() {
 	*x = WatchesReport{}
-	mi := &file_debug_proto_msgTypes[17]
+	mi := &file_debug_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1872,7 @@ func (x *WatchesReport) String() string {
 func (*WatchesReport) ProtoMessage() {}
 
 func (x *WatchesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[17]
+	mi := &file_debug_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1885,7 @@ func (x *WatchesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesReport.ProtoReflect.Descriptor instead.
 func (*WatchesReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{17}
+	return file_debug_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WatchesReport) GetMemberId() string {
@@ -1858,7 +1949,7 @@ type WatchReport struct {
 
 func (x *WatchReport) Reset() {
 	*x = WatchReport{}
-	mi := &file_debug_proto_msgTypes[18]
+	mi := &file_debug_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1870,7 +1961,7 @@ func (x *WatchReport) String() string {
 func (*WatchReport) ProtoMessage() {}
 
 func (x *WatchReport) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[18]
+	mi := &file_debug_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1883,7 +1974,7 @@ func (x *WatchReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReport.ProtoReflect.Descriptor instead.
 func (*WatchReport) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{18}
+	return file_debug_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchReport) GetId() string {
@@ -1978,7 +2069,7 @@ type RaftInstall struct {
 
 func (x *RaftInstall) Reset() {
 	*x = RaftInstall{}
-	mi := &file_debug_proto_msgTypes[19]
+	mi := &file_debug_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2081,7 @@ func (x *RaftInstall) String() string {
 func (*RaftInstall) ProtoMessage() {}
 
 func (x *RaftInstall) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[19]
+	mi := &file_debug_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2094,7 @@ func (x *RaftInstall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftInstall.ProtoReflect.Descriptor instead.
 func (*RaftInstall) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{19}
+	return file_debug_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RaftInstall) GetReceivingFrom() string {
@@ -2056,7 +2147,7 @@ type RaftDisk struct {
 
 func (x *RaftDisk) Reset() {
 	*x = RaftDisk{}
-	mi := &file_debug_proto_msgTypes[20]
+	mi := &file_debug_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2159,7 @@ func (x *RaftDisk) String() string {
 func (*RaftDisk) ProtoMessage() {}
 
 func (x *RaftDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[20]
+	mi := &file_debug_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2172,7 @@ func (x *RaftDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftDisk.ProtoReflect.Descriptor instead.
 func (*RaftDisk) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{20}
+	return file_debug_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RaftDisk) GetSyncP50Seconds() float64 {
@@ -2112,6 +2203,69 @@ func (x *RaftDisk) GetFreeBytes() int64 {
 	return 0
 }
 
+// Client is a user or, without a user, an address.
+type ClientTrouble_Client struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 128 bytes of its name.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// For a user, one of the addresses from which it has connected.
+	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	Count         uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClientTrouble_Client) Reset() {
+	*x = ClientTrouble_Client{}
+	mi := &file_debug_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClientTrouble_Client) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClientTrouble_Client) ProtoMessage() {}
+
+func (x *ClientTrouble_Client) ProtoReflect() protoreflect.Message {
+	mi := &file_debug_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClientTrouble_Client.ProtoReflect.Descriptor instead.
+func (*ClientTrouble_Client) Descriptor() ([]byte, []int) {
+	return file_debug_proto_rawDescGZIP(), []int{3, 0}
+}
+
+func (x *ClientTrouble_Client) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ClientTrouble_Client) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ClientTrouble_Client) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Remedy is something that the user can do.
 type Condition_Remedy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2126,7 +2280,7 @@ type Condition_Remedy struct {
 
 func (x *Condition_Remedy) Reset() {
 	*x = Condition_Remedy{}
-	mi := &file_debug_proto_msgTypes[21]
+	mi := &file_debug_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2292,7 @@ func (x *Condition_Remedy) String() string {
 func (*Condition_Remedy) ProtoMessage() {}
 
 func (x *Condition_Remedy) ProtoReflect() protoreflect.Message {
-	mi := &file_debug_proto_msgTypes[21]
+	mi := &file_debug_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2305,7 @@ func (x *Condition_Remedy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition_Remedy.ProtoReflect.Descriptor instead.
 func (*Condition_Remedy) Descriptor() ([]byte, []int) {
-	return file_debug_proto_rawDescGZIP(), []int{3, 0}
+	return file_debug_proto_rawDescGZIP(), []int{4, 0}
 }
 
 func (x *Condition_Remedy) GetText() string {
@@ -2180,7 +2334,7 @@ var File_debug_proto protoreflect.FileDescriptor
 const file_debug_proto_rawDesc = "" +
 	"\n" +
 	"\vdebug.proto\x12\x11conclave.debug.v1\x1a\x1cgoogle/api/annotations.proto\"\x13\n" +
-	"\x11RaftReportRequest\"\xbf\f\n" +
+	"\x11RaftReportRequest\"\x88\r\n" +
 	"\n" +
 	"RaftReport\x12\x1d\n" +
 	"\n" +
@@ -2229,13 +2383,24 @@ const file_debug_proto_rawDesc = "" +
 	"\tconflicts\x18g \x03(\v2\x1b.conclave.debug.v1.ConflictR\tconflicts\x12 \n" +
 	"\vincarnation\x18h \x01(\tR\vincarnation\x127\n" +
 	"\x15ownerless_login_rules\x18i \x01(\rH\x00R\x13ownerlessLoginRules\x88\x01\x01\x123\n" +
-	"\anotices\x18j \x03(\v2\x19.conclave.debug.v1.NoticeR\anoticesB\x18\n" +
+	"\anotices\x18j \x03(\v2\x19.conclave.debug.v1.NoticeR\anotices\x12G\n" +
+	"\x0eclient_trouble\x18k \x03(\v2 .conclave.debug.v1.ClientTroubleR\rclientTroubleB\x18\n" +
 	"\x16_ownerless_login_rules\"\x88\x01\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05fault\x18\x03 \x01(\bR\x05fault\x12:\n" +
-	"\tcondition\x18\x04 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"\xe7\x01\n" +
+	"\tcondition\x18\x04 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\"\xa9\x02\n" +
+	"\rClientTrouble\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12!\n" +
+	"\flast_seconds\x18\x03 \x01(\x01R\vlastSeconds\x12A\n" +
+	"\aclients\x18\x04 \x03(\v2'.conclave.debug.v1.ClientTrouble.ClientR\aclients\x12:\n" +
+	"\tcondition\x18\x05 \x01(\v2\x1c.conclave.debug.v1.ConditionR\tcondition\x1aL\n" +
+	"\x06Client\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\"\xe7\x01\n" +
 	"\tCondition\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x1a\n" +
 	"\bseverity\x18\x02 \x01(\tR\bseverity\x12\x18\n" +
@@ -2409,61 +2574,66 @@ func file_debug_proto_rawDescGZIP() []byte {
 	return file_debug_proto_rawDescData
 }
 
-var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_debug_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_debug_proto_goTypes = []any{
 	(*RaftReportRequest)(nil),    // 0: conclave.debug.v1.RaftReportRequest
 	(*RaftReport)(nil),           // 1: conclave.debug.v1.RaftReport
 	(*Notice)(nil),               // 2: conclave.debug.v1.Notice
-	(*Condition)(nil),            // 3: conclave.debug.v1.Condition
-	(*Conflict)(nil),             // 4: conclave.debug.v1.Conflict
-	(*AutopilotReport)(nil),      // 5: conclave.debug.v1.AutopilotReport
-	(*IntegrityReport)(nil),      // 6: conclave.debug.v1.IntegrityReport
-	(*CAReport)(nil),             // 7: conclave.debug.v1.CAReport
-	(*RaftMemory)(nil),           // 8: conclave.debug.v1.RaftMemory
-	(*BackupReport)(nil),         // 9: conclave.debug.v1.BackupReport
-	(*StoredBackup)(nil),         // 10: conclave.debug.v1.StoredBackup
-	(*ContinuousReport)(nil),     // 11: conclave.debug.v1.ContinuousReport
-	(*RaftLog)(nil),              // 12: conclave.debug.v1.RaftLog
-	(*RaftMembership)(nil),       // 13: conclave.debug.v1.RaftMembership
-	(*RaftServer)(nil),           // 14: conclave.debug.v1.RaftServer
-	(*RaftPeer)(nil),             // 15: conclave.debug.v1.RaftPeer
-	(*WatchesReportRequest)(nil), // 16: conclave.debug.v1.WatchesReportRequest
-	(*WatchesReport)(nil),        // 17: conclave.debug.v1.WatchesReport
-	(*WatchReport)(nil),          // 18: conclave.debug.v1.WatchReport
-	(*RaftInstall)(nil),          // 19: conclave.debug.v1.RaftInstall
-	(*RaftDisk)(nil),             // 20: conclave.debug.v1.RaftDisk
-	(*Condition_Remedy)(nil),     // 21: conclave.debug.v1.Condition.Remedy
+	(*ClientTrouble)(nil),        // 3: conclave.debug.v1.ClientTrouble
+	(*Condition)(nil),            // 4: conclave.debug.v1.Condition
+	(*Conflict)(nil),             // 5: conclave.debug.v1.Conflict
+	(*AutopilotReport)(nil),      // 6: conclave.debug.v1.AutopilotReport
+	(*IntegrityReport)(nil),      // 7: conclave.debug.v1.IntegrityReport
+	(*CAReport)(nil),             // 8: conclave.debug.v1.CAReport
+	(*RaftMemory)(nil),           // 9: conclave.debug.v1.RaftMemory
+	(*BackupReport)(nil),         // 10: conclave.debug.v1.BackupReport
+	(*StoredBackup)(nil),         // 11: conclave.debug.v1.StoredBackup
+	(*ContinuousReport)(nil),     // 12: conclave.debug.v1.ContinuousReport
+	(*RaftLog)(nil),              // 13: conclave.debug.v1.RaftLog
+	(*RaftMembership)(nil),       // 14: conclave.debug.v1.RaftMembership
+	(*RaftServer)(nil),           // 15: conclave.debug.v1.RaftServer
+	(*RaftPeer)(nil),             // 16: conclave.debug.v1.RaftPeer
+	(*WatchesReportRequest)(nil), // 17: conclave.debug.v1.WatchesReportRequest
+	(*WatchesReport)(nil),        // 18: conclave.debug.v1.WatchesReport
+	(*WatchReport)(nil),          // 19: conclave.debug.v1.WatchReport
+	(*RaftInstall)(nil),          // 20: conclave.debug.v1.RaftInstall
+	(*RaftDisk)(nil),             // 21: conclave.debug.v1.RaftDisk
+	(*ClientTrouble_Client)(nil), // 22: conclave.debug.v1.ClientTrouble.Client
+	(*Condition_Remedy)(nil),     // 23: conclave.debug.v1.Condition.Remedy
 }
 var file_debug_proto_depIdxs = []int32{
-	12, // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
-	13, // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
-	13, // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
-	15, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
-	19, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
-	20, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
-	9,  // 6: conclave.debug.v1.RaftReport.backup:type_name -> conclave.debug.v1.BackupReport
-	8,  // 7: conclave.debug.v1.RaftReport.memory:type_name -> conclave.debug.v1.RaftMemory
-	7,  // 8: conclave.debug.v1.RaftReport.cas:type_name -> conclave.debug.v1.CAReport
-	6,  // 9: conclave.debug.v1.RaftReport.integrity:type_name -> conclave.debug.v1.IntegrityReport
-	5,  // 10: conclave.debug.v1.RaftReport.autopilot:type_name -> conclave.debug.v1.AutopilotReport
-	4,  // 11: conclave.debug.v1.RaftReport.conflicts:type_name -> conclave.debug.v1.Conflict
+	13, // 0: conclave.debug.v1.RaftReport.log:type_name -> conclave.debug.v1.RaftLog
+	14, // 1: conclave.debug.v1.RaftReport.membership:type_name -> conclave.debug.v1.RaftMembership
+	14, // 2: conclave.debug.v1.RaftReport.agreed_membership:type_name -> conclave.debug.v1.RaftMembership
+	16, // 3: conclave.debug.v1.RaftReport.peers:type_name -> conclave.debug.v1.RaftPeer
+	20, // 4: conclave.debug.v1.RaftReport.install:type_name -> conclave.debug.v1.RaftInstall
+	21, // 5: conclave.debug.v1.RaftReport.disk:type_name -> conclave.debug.v1.RaftDisk
+	10, // 6: conclave.debug.v1.RaftReport.backup:type_name -> conclave.debug.v1.BackupReport
+	9,  // 7: conclave.debug.v1.RaftReport.memory:type_name -> conclave.debug.v1.RaftMemory
+	8,  // 8: conclave.debug.v1.RaftReport.cas:type_name -> conclave.debug.v1.CAReport
+	7,  // 9: conclave.debug.v1.RaftReport.integrity:type_name -> conclave.debug.v1.IntegrityReport
+	6,  // 10: conclave.debug.v1.RaftReport.autopilot:type_name -> conclave.debug.v1.AutopilotReport
+	5,  // 11: conclave.debug.v1.RaftReport.conflicts:type_name -> conclave.debug.v1.Conflict
 	2,  // 12: conclave.debug.v1.RaftReport.notices:type_name -> conclave.debug.v1.Notice
-	3,  // 13: conclave.debug.v1.Notice.condition:type_name -> conclave.debug.v1.Condition
-	21, // 14: conclave.debug.v1.Condition.remedies:type_name -> conclave.debug.v1.Condition.Remedy
-	3,  // 15: conclave.debug.v1.Conflict.condition:type_name -> conclave.debug.v1.Condition
-	11, // 16: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
-	10, // 17: conclave.debug.v1.BackupReport.stored:type_name -> conclave.debug.v1.StoredBackup
-	14, // 18: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
-	18, // 19: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
-	0,  // 20: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
-	16, // 21: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
-	1,  // 22: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
-	17, // 23: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
-	22, // [22:24] is the sub-list for method output_type
-	20, // [20:22] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	3,  // 13: conclave.debug.v1.RaftReport.client_trouble:type_name -> conclave.debug.v1.ClientTrouble
+	4,  // 14: conclave.debug.v1.Notice.condition:type_name -> conclave.debug.v1.Condition
+	22, // 15: conclave.debug.v1.ClientTrouble.clients:type_name -> conclave.debug.v1.ClientTrouble.Client
+	4,  // 16: conclave.debug.v1.ClientTrouble.condition:type_name -> conclave.debug.v1.Condition
+	23, // 17: conclave.debug.v1.Condition.remedies:type_name -> conclave.debug.v1.Condition.Remedy
+	4,  // 18: conclave.debug.v1.Conflict.condition:type_name -> conclave.debug.v1.Condition
+	12, // 19: conclave.debug.v1.BackupReport.continuous:type_name -> conclave.debug.v1.ContinuousReport
+	11, // 20: conclave.debug.v1.BackupReport.stored:type_name -> conclave.debug.v1.StoredBackup
+	15, // 21: conclave.debug.v1.RaftMembership.servers:type_name -> conclave.debug.v1.RaftServer
+	19, // 22: conclave.debug.v1.WatchesReport.watches:type_name -> conclave.debug.v1.WatchReport
+	0,  // 23: conclave.debug.v1.Debug.Raft:input_type -> conclave.debug.v1.RaftReportRequest
+	17, // 24: conclave.debug.v1.Debug.Watches:input_type -> conclave.debug.v1.WatchesReportRequest
+	1,  // 25: conclave.debug.v1.Debug.Raft:output_type -> conclave.debug.v1.RaftReport
+	18, // 26: conclave.debug.v1.Debug.Watches:output_type -> conclave.debug.v1.WatchesReport
+	25, // [25:27] is the sub-list for method output_type
+	23, // [23:25] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_debug_proto_init() }
@@ -2472,15 +2642,15 @@ func file_debug_proto_init() {
 		return
 	}
 	file_debug_proto_msgTypes[1].OneofWrappers = []any{}
-	file_debug_proto_msgTypes[6].OneofWrappers = []any{}
-	file_debug_proto_msgTypes[10].OneofWrappers = []any{}
+	file_debug_proto_msgTypes[7].OneofWrappers = []any{}
+	file_debug_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_debug_proto_rawDesc), len(file_debug_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,12 +9,13 @@
 package conclavepb
 
 import (
-	_ "google.golang.org/genproto/googleapis/api/annotations"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	_ "google.golang.org/genproto/googleapis/api/annotations"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -182,7 +183,9 @@ type ClusterStatus struct {
 	// Further facts, in the order in which to show them.
 	Details []*StatusDetail `protobuf:"bytes,12,rep,name=details,proto3" json:"details,omitempty"`
 	// Unlike cluster_id, it differs between any two clusters. Empty if it is unknown.
-	Incarnation   string `protobuf:"bytes,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Incarnation string `protobuf:"bytes,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// One entry for each cause. It never changes health. Members of versions up to 0.5.0 contribute nothing.
+	ClientTrouble []*ClientTrouble `protobuf:"bytes,14,rep,name=client_trouble,json=clientTrouble,proto3" json:"client_trouble,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +309,13 @@ func (x *ClusterStatus) GetIncarnation() string {
 		return x.Incarnation
 	}
 	return ""
+}
+
+func (x *ClusterStatus) GetClientTrouble() []*ClientTrouble {
+	if x != nil {
+		return x.ClientTrouble
+	}
+	return nil
 }
 
 // StatusReason is a problem, or something that could not be checked.
@@ -1096,7 +1106,7 @@ const file_overview_proto_rawDesc = "" +
 	"\bfindings\x18\x03 \x03(\v2%.conclave.overview.v1.OverviewFindingR\bfindings\x12!\n" +
 	"\fcluster_name\x18\x04 \x01(\tR\vclusterName\x12;\n" +
 	"\x06status\x18\x05 \x01(\v2#.conclave.overview.v1.ClusterStatusR\x06status\x127\n" +
-	"\ahistory\x18\x06 \x01(\v2\x1d.conclave.overview.v1.HistoryR\ahistory\"\xb1\x04\n" +
+	"\ahistory\x18\x06 \x01(\v2\x1d.conclave.overview.v1.HistoryR\ahistory\"\xfa\x04\n" +
 	"\rClusterStatus\x12\x16\n" +
 	"\x06health\x18\x01 \x01(\tR\x06health\x12\x1a\n" +
 	"\bheadline\x18\x02 \x01(\tR\bheadline\x12<\n" +
@@ -1112,7 +1122,8 @@ const file_overview_proto_rawDesc = "" +
 	" \x01(\x03H\x02R\brevision\x88\x01\x01\x12<\n" +
 	"\amembers\x18\v \x03(\v2\".conclave.overview.v1.MemberStatusR\amembers\x12<\n" +
 	"\adetails\x18\f \x03(\v2\".conclave.overview.v1.StatusDetailR\adetails\x12 \n" +
-	"\vincarnation\x18\r \x01(\tR\vincarnationB\x15\n" +
+	"\vincarnation\x18\r \x01(\tR\vincarnation\x12G\n" +
+	"\x0eclient_trouble\x18\x0e \x03(\v2 .conclave.debug.v1.ClientTroubleR\rclientTroubleB\x15\n" +
 	"\x13_failures_toleratedB\a\n" +
 	"\x05_keysB\v\n" +
 	"\t_revision\"\x90\x01\n" +
@@ -1221,8 +1232,9 @@ var file_overview_proto_goTypes = []any{
 	(*OverviewMember)(nil),   // 8: conclave.overview.v1.OverviewMember
 	(*MemberFigures)(nil),    // 9: conclave.overview.v1.MemberFigures
 	(*OverviewFinding)(nil),  // 10: conclave.overview.v1.OverviewFinding
-	(*Condition)(nil),        // 11: conclave.debug.v1.Condition
-	(*RaftReport)(nil),       // 12: conclave.debug.v1.RaftReport
+	(*ClientTrouble)(nil),    // 11: conclave.debug.v1.ClientTrouble
+	(*Condition)(nil),        // 12: conclave.debug.v1.Condition
+	(*RaftReport)(nil),       // 13: conclave.debug.v1.RaftReport
 }
 var file_overview_proto_depIdxs = []int32{
 	8,  // 0: conclave.overview.v1.OverviewResponse.members:type_name -> conclave.overview.v1.OverviewMember
@@ -1232,19 +1244,20 @@ var file_overview_proto_depIdxs = []int32{
 	3,  // 4: conclave.overview.v1.ClusterStatus.reasons:type_name -> conclave.overview.v1.StatusReason
 	4,  // 5: conclave.overview.v1.ClusterStatus.members:type_name -> conclave.overview.v1.MemberStatus
 	5,  // 6: conclave.overview.v1.ClusterStatus.details:type_name -> conclave.overview.v1.StatusDetail
-	11, // 7: conclave.overview.v1.StatusReason.condition:type_name -> conclave.debug.v1.Condition
-	11, // 8: conclave.overview.v1.StatusDetail.condition:type_name -> conclave.debug.v1.Condition
-	7,  // 9: conclave.overview.v1.History.points:type_name -> conclave.overview.v1.HistoryPoint
-	12, // 10: conclave.overview.v1.OverviewMember.raft:type_name -> conclave.debug.v1.RaftReport
-	9,  // 11: conclave.overview.v1.OverviewMember.figures:type_name -> conclave.overview.v1.MemberFigures
-	11, // 12: conclave.overview.v1.OverviewFinding.conditions:type_name -> conclave.debug.v1.Condition
-	0,  // 13: conclave.overview.v1.Overview.Show:input_type -> conclave.overview.v1.OverviewRequest
-	1,  // 14: conclave.overview.v1.Overview.Show:output_type -> conclave.overview.v1.OverviewResponse
-	14, // [14:15] is the sub-list for method output_type
-	13, // [13:14] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 7: conclave.overview.v1.ClusterStatus.client_trouble:type_name -> conclave.debug.v1.ClientTrouble
+	12, // 8: conclave.overview.v1.StatusReason.condition:type_name -> conclave.debug.v1.Condition
+	12, // 9: conclave.overview.v1.StatusDetail.condition:type_name -> conclave.debug.v1.Condition
+	7,  // 10: conclave.overview.v1.History.points:type_name -> conclave.overview.v1.HistoryPoint
+	13, // 11: conclave.overview.v1.OverviewMember.raft:type_name -> conclave.debug.v1.RaftReport
+	9,  // 12: conclave.overview.v1.OverviewMember.figures:type_name -> conclave.overview.v1.MemberFigures
+	12, // 13: conclave.overview.v1.OverviewFinding.conditions:type_name -> conclave.debug.v1.Condition
+	0,  // 14: conclave.overview.v1.Overview.Show:input_type -> conclave.overview.v1.OverviewRequest
+	1,  // 15: conclave.overview.v1.Overview.Show:output_type -> conclave.overview.v1.OverviewResponse
+	15, // [15:16] is the sub-list for method output_type
+	14, // [14:15] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_overview_proto_init() }

@@ -98,6 +98,9 @@ func memberRows(members []*conclavepb.MemberStatus) [][]string {
 // client's own.
 func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows [][]string, own []*conclavepb.StatusDetail) error {
 	errs := []error{term.Paragraph(w, term.Text{}, statusColor(s.GetHealth()).Text(s.GetHeadline()))}
+	for _, trouble := range s.GetClientTrouble() {
+		errs = append(errs, printCondition(w, app, term.Warn.Text("Warning: "), term.Plain, troubleCondition(trouble)))
+	}
 	for _, r := range s.GetReasons() {
 		c := received(r.GetCondition(), r.GetMessage())
 		errs = append(errs, printCondition(w, app, statusColor(r.GetHealth()).Text("  - "), term.Plain, c))

@@ -1,0 +1,58 @@
+package doctor
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// clients warns about the clients that members have recently refused.
+func clients(all []Member) (f Finding) {
+	var reports []*conclavepb.RaftReport
+	for _, m := range all {
+		sameMember := func(r *conclavepb.RaftReport) bool { return r.GetMemberId() == m.Raft.GetMemberId() }
+		if !slices.ContainsFunc(reports, sameMember) { // several endpoints may lead to one member
+			reports = append(reports, m.Raft)
+		}
+	}
+
+	for _, trouble := range clientTrouble(reports) {
+		f.Add(health.FromProto(trouble.GetCondition()))
+	}
+	return f
+}
+
+// clients adds the same warnings to a status, together with the clients' names.
+func (s *summary) clients() { s.status.ClientTrouble = clientTrouble(s.reports) }
+
+// clientTrouble returns one entry for each cause that any member reports.
+func clientTrouble(reports []*conclavepb.RaftReport) []*conclavepb.ClientTrouble {
+	var parts []*conclavepb.ClientTrouble
+	members := map[string][]string{} // by code
+	for _, r := range reports {
+		for _, part := range r.GetClientTrouble() {
+			parts = append(parts, part)
+			members[part.GetCode()] = append(members[part.GetCode()], printable(r.GetName()))
+		}
+	}
+
+	sums := conclavepb.MergeTrouble(parts)
+	for _, sum := range sums {
+		kind := health.Condition{Code: problem.Code(sum.GetCode())}.Kind()
+		if kind.Label != health.ClientsLabel {
+			kind = health.OtherClientTrouble
+		}
+
+		sum.Condition = kind.New(health.Args{
+			"members": strings.Join(slices.Sorted(slices.Values(members[sum.GetCode()])), ", "),
+			"times":   count(int(sum.GetCount()), "time"),
+			"age":     time.Duration(sum.GetLastSeconds()) * time.Second,
+			"code":    printable(sum.GetCode()),
+		}).Proto()
+	}
+	return sums
+}

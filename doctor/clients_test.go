@@ -1,0 +1,41 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
+)
+
+func TestClients_oneWarningForEachCause(t *testing.T) {
+	reporting := func(name string, codes ...string) Member {
+		r := &conclavepb.RaftReport{MemberId: name, Name: name}
+		for _, code := range codes {
+			r.ClientTrouble = append(r.ClientTrouble, &conclavepb.ClientTrouble{Code: code, Count: 2, LastSeconds: 61.5})
+		}
+		return Member{Raft: r}
+	}
+	m1 := reporting("m1", "connections-refused", "memory-refused", "streams-refused")
+	m2 := reporting("m2", "connections-refused", "stalled-clients-reset", "handshakes-closed", "of-a-newer-version")
+
+	f := clients([]Member{m2, m1, m1, {Err: "unreachable"}})
+
+	testhealth.Provoked(t, "connections-refused", f.Conditions...)
+	testhealth.Provoked(t, "handshakes-closed", f.Conditions...)
+	testhealth.Provoked(t, "memory-refused", f.Conditions...)
+	testhealth.Provoked(t, "other-client-trouble", f.Conditions...)
+	testhealth.Provoked(t, "stalled-clients-reset", f.Conditions...)
+	testhealth.Provoked(t, "streams-refused", f.Conditions...)
+	for _, c := range f.Conditions {
+		if c.Severity != health.Warning {
+			t.Errorf("%s has the severity %s", c.Code, c.Severity)
+		}
+	}
+
+	first := f.Conditions[0].Message
+	if !strings.HasPrefix(first, "m1, m2 ") || !strings.Contains(first, "4 times in the last 10 minutes, most recently 1m1s ago") {
+		t.Errorf("the sum of two members is %q", first)
+	}
+}
