@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/host/takeover"
 	"github.com/conclave-kv/conclave/internal/server/loadhistory"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -124,11 +125,21 @@ func (rep *reporter) listMembers() (list []host.ListedMember) {
 		for _, e := range m.View().Members.All() {
 			list = append(list, host.ListedMember{ID: e.ID, PeerURLs: e.PeerURLs, IsLearner: e.Learner, Name: e.Name, ClientURLs: e.ClientURLs})
 		}
+		if list == nil && rep.step.Action == start.Found {
+			// The first leader may fail before it commits the members. A late founder must then be able to start.
+			return rep.plannedMembers()
+		}
 		return list
 	}
+
 	if !rep.gate.founding.Load() {
 		return nil
 	}
+	return rep.plannedMembers()
+}
+
+// plannedMembers returns the members with which this one has started.
+func (rep *reporter) plannedMembers() (list []host.ListedMember) {
 	for _, m := range rep.host.ID.Members {
 		e := host.ListedMember{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: slices.Contains(rep.host.ID.Learners, m.ID)}
 		if m.ID == rep.host.ID.MemberID {

@@ -1,10 +1,12 @@
 package cluster_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/reset"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/memnet"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -272,5 +275,35 @@ func resetHost(t *testing.T, m *testcluster.Member, o reset.Options) {
 	o.Confirm = func(reset.Plan) error { return nil }
 	if _, err := reset.Run(t.Context(), m.Config(), o); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// Two founders elect a leader, which fails before it has committed anything. The third founder then
+// completes the quorum.
+func TestFounding_lateMemberReplacesFirstLeader(t *testing.T) {
+	for _, secure := range []bool{false, true} {
+		t.Run(fmt.Sprint("secure=", secure), func(t *testing.T) {
+			testcluster.Run(t, func(t *testing.T) {
+				log := &firstLog{text: "entering leader state", first: make(chan string, 1)}
+				c := testcluster.New(t, 3, testcluster.Options{Secure: secure, Log: log})
+				c.SetLinks(memnet.Link{Latency: 10 * time.Millisecond})
+				leader, follower, late := c.Members[0], c.Members[1], c.Members[2]
+				leader.Launch()
+				follower.Launch()
+
+				if <-log.first != leader.Name {
+					leader, follower = follower, leader
+				}
+				c.Isolate(leader.Index)
+
+				launchAll(late)
+				follower.AwaitReady()
+
+				c.Heal()
+				leader.AwaitReady()
+				putThrough(t, dialer(t, c)(late.ClientURL), "k", "v")
+				awaitEqualHistory(t, c)
+			})
+		})
 	}
 }
