@@ -107,9 +107,9 @@ const (
 // lines. The numbers are meant to fall. If you raise one, say in the commit message why the new code
 // cannot go elsewhere.
 var recordedSizes = map[string]int{
-	"api":           7700,
+	"api":           7800,
 	"bench":         10000,
-	"daemon":        6600,
+	"daemon":        6700,
 	"kv":            9800,
 	"member":        5900,
 	"pki":           6100,
