@@ -248,6 +248,7 @@ var memberDecisions = []decision{
 	{"half of the peers are foreign", leaderless, func(e *Evidence) { e.Running.Foreign = []string{"b"} }, Resume, "", 0},
 	{"certificate rejected", leaderless, func(e *Evidence) { e.Peers[0].Reach = Rejects }, Wait, Rejected, SetAside},
 	{"discovery lists another cluster", leaderless, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, theirs) }, Resume, OtherCluster, UnlistHosts},
+	{"that cluster may have replaced this one", leaderless, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, theirs) }, Resume, OtherCluster, SetAside},
 	{"the same cluster runs with other members", leaderless, func(e *Evidence) {
 		e.Running.HasLeader, e.Running.Voters, e.Discovery.URLs = true, abc, []string{urlB}
 		e.Peers[0] = serves(urlB, 4, ours)

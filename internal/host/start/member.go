@@ -223,7 +223,7 @@ func explainRejection(e Evidence) Step {
 			or(FixSettings, "check the expiry, the names and the issuer of --peer-cert-file, and the --peer-trusted-ca-file of all members").wait(0)
 	}
 	return because(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).at(rejecting...).
-		or(UnlistHosts, "if those hosts belong to another cluster, remove them from discovery, and start the members of this one").
+		or(UnlistHosts, "if those hosts belong to another cluster that has not replaced this one, remove them from discovery, and start the members of this one").
 		orReadmit(e, fmt.Sprintf("if \"conclave status\" on those hosts shows this cluster (%x) with a leader, stop this host, and give it the current cluster secret. Then",
 			e.Dir.Cluster.ClusterID)).wait(0)
 }
@@ -288,8 +288,7 @@ func (e Evidence) otherClusters() (all []Problem) {
 		first := others[0].Cluster
 		same := filter(others, func(p Peer) bool { return p.Is(first) })
 		others = filter(others, func(p Peer) bool { return !p.Is(first) })
-		all = append(all, because(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one", first.ClusterID, describe(same)).at(same...).
-			or(UnlistHosts, "remove those hosts from discovery"))
+		all = append(all, e.listedCluster(same))
 	}
 	// Each cluster has its own CAs, even if two share a secret. So another cluster usually rejects the
 	// request.
@@ -301,6 +300,22 @@ func (e Evidence) otherClusters() (all []Problem) {
 			or(FixSettings, "if they are meant to join this cluster and have no data, give them the current secret"))
 	}
 	return all
+}
+
+// listedCluster reports the members of another cluster in discovery. Unless this member's cluster serves, they
+// may have replaced it by a restore on new hosts.
+func (e Evidence) listedCluster(members []Peer) Problem {
+	p := because(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one",
+		members[0].ClusterID, describe(members)).at(members...)
+
+	serves := e.hasLeader() || slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Serving })
+	if serves {
+		return p.or(UnlistHosts, "remove those hosts from discovery")
+	}
+
+	return p.or(UnlistHosts, "only if that cluster has not replaced this one, remove those hosts from discovery").
+		orJoinAgain(e, "if this cluster was restored there, stop this member. To move it there", e.addCommand()).
+		then("keep the old data, which may have writes that the restored cluster lacks")
 }
 
 // contested names the members that run twice, if the cluster cannot stop either process.
