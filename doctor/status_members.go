@@ -2,10 +2,10 @@ package doctor
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -73,9 +73,6 @@ func currentLeader(r *conclavepb.RaftReport) string {
 	return r.GetLeader()
 }
 
-// timedOut matches the error of a member that did not respond in time, also in the words of 0.2.0.
-var timedOut = regexp.MustCompile(`^no (response|answer) within `)
-
 // running reports whether there is evidence that a member without a report is running. After a
 // timeout, a connection is not evidence: it stays open for a while if a host hangs or loses power.
 func (s *summary) running(id string) bool {
@@ -83,7 +80,7 @@ func (s *summary) running(id string) bool {
 		return true
 	}
 	silent := slices.ContainsFunc(s.Overview.GetMembers(), func(m *conclavepb.OverviewMember) bool {
-		return m.GetId() == id && timedOut.MatchString(m.GetError())
+		return m.GetId() == id && errcode.IsSilence(m.GetError())
 	})
 	return !silent && slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool {
 		return slices.ContainsFunc(r.GetPeers(), func(p *conclavepb.RaftPeer) bool {

@@ -105,6 +105,17 @@ func CertificateRefusal(err error) (reason string, ok bool) {
 // IsRepairing reports whether the reason in a response of /health, which has etcd's fields, is a repair.
 func IsRepairing(reason string) bool { return strings.HasPrefix(reason, "this member is repairing") }
 
+// RequiresLogin reports whether a response of etcd's JSON gateway shows that authentication is enabled.
+func RequiresLogin(body string) bool {
+	return strings.Contains(body, "user name is empty") || strings.HasPrefix(body, "CommonName of client")
+}
+
+// IsSilence reports whether the error in a member's overview says that a peer did not respond in time, also in
+// the words of 0.2.0.
+func IsSilence(text string) bool {
+	return strings.HasPrefix(text, "no response within ") || strings.HasPrefix(text, "no answer within ")
+}
+
 // These patterns find commands in the prose of older members, and of errors that are not a problem.Problem.
 var (
 	mention = regexp.MustCompile(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
@@ -195,7 +196,7 @@ func (e *Result) askEtcdAuthentication(ctx context.Context) (enabled, known bool
 		case err != nil:
 		case reply.Code == http.StatusOK:
 			return false, true
-		case strings.Contains(body, "user name is empty"), strings.HasPrefix(body, "CommonName of client"):
+		case errcode.RequiresLogin(body):
 			return true, true
 		}
 	}
