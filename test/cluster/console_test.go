@@ -87,7 +87,7 @@ func TestConsole_overviewTellsOfLostMember(t *testing.T) {
 				}
 			}
 			for _, f := range o.Findings {
-				told = told || strings.Contains(strings.Join(f.Problems, "\n"), "restart it")
+				told = told || strings.Contains(strings.Join(f.Problems, "\n"), "start that member if it is stopped")
 			}
 			if lost == 1 && told {
 				return
