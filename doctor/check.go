@@ -111,11 +111,16 @@ type Result struct {
 	Conditions []health.Condition `json:"conditions,omitempty"`
 }
 
-// Fail adds a problem.
-func (r *Result) Fail(c health.Condition) {
+// Add adds a problem, or a warning or note, to the result of a check that has run.
+func (r *Result) Add(c health.Condition) {
+	r.Conditions = append(r.Conditions, c)
+	if !c.Severity.FailsCheck() {
+		r.Note = strings.TrimPrefix(r.Note+"\n"+c.Error(), "\n")
+		return
+	}
+
 	r.State = Failed
 	r.Problems = append(r.Problems, c.Error())
-	r.Conditions = append(r.Conditions, c)
 }
 
 // All lists every check, except those that apply only before the takeover of an etcd.
@@ -202,7 +207,7 @@ func run(ctx context.Context, limit time.Duration, all []Check, reader Reader, p
 			timedOut = health.CheckTimedOut
 		}
 		results = append(results, Result{Check: c.Name, Group: c.Group})
-		results[at].Fail(timedOut.New(health.Args{"limit": limit})) // until its outcome arrives
+		results[at].Add(timedOut.New(health.Args{"limit": limit})) // until its outcome arrives
 		go func() { outcomes <- outcome{at, c.run(ctx, p)} }()
 	}
 	for range results {

@@ -66,7 +66,7 @@ func (s *summary) result(check Check) Result {
 		}
 	case check.Name == "feature-level": // an overview does not have the levels
 		for _, text := range f.GetProblems() {
-			r.Fail(health.UpgradeUnfinished.Text(text))
+			r.Add(health.UpgradeUnfinished.Text(text))
 		}
 	default:
 		var members []Member

@@ -8,6 +8,12 @@ var (
 		Message:  "a start would refuse the settings",
 		Remedies: remedies{do("correct the setting that the message names")},
 	})
+	FileMayBeDenied = declare(Kind{
+		Code:     "file-may-be-denied",
+		Severity: Warning,
+		Message:  "the member's user cannot open a file, but its service may have more groups, or may not use that file",
+		Remedies: remedies{do("if the member does not start, grant its user access")},
+	})
 	SettingIgnored = declare(Kind{
 		Code:     "setting-ignored",
 		Severity: Failure,

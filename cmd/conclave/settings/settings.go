@@ -33,6 +33,8 @@ type Settings struct {
 	Config   daemon.Config
 	given    map[string]string // flags set by any means, with their last values
 	Warnings []string          // see Report
+	// File is the configuration file, or "".
+	File string
 	// Hidden are the HiddenDirectories, if no setting names the data directory.
 	Hidden []string
 	// DataLoss is the one of Warnings that says which data a takeover would leave behind, or "".
@@ -68,6 +70,7 @@ func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 		return s
 	}
 	file, _ := configFile(flags, environ) // read has checked it
+	s.File = file
 	s.checkRestrictions()
 	s.readBitnami(environ, file != "")
 	s.refuse(s.chooseDirectory(defaults))

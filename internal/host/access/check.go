@@ -9,6 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
@@ -31,20 +32,44 @@ type need struct {
 }
 
 // Check returns a problem.Problem for the first file that the user could not open at a start with these settings.
+// If that depends on groups that only the service may have, the error is a warning of package health.
 func (u User) Check(c config.Config) error {
+	return u.check(slices.Concat(dataNeeds(c), logNeeds(c), credentialNeeds(c)))
+}
+
+// CheckConfigFile is Check for the configuration file, if there is one. A file outside /etc gets only a warning,
+// because it may be root's draft.
+func (u User) CheckConfigFile(path string) error {
+	err := u.check([]need{{flag: "config-file", path: path, wanted: read}})
+	if err != nil && !within("/etc", path) {
+		return health.FileMayBeDenied.From(err)
+	}
+	return err
+}
+
+func (u User) check(needs []need) error {
 	if u.uid == 0 {
 		return nil
 	}
 
-	for _, n := range slices.Concat(dataNeeds(c), logNeeds(c), credentialNeeds(c)) {
+	withUnitGroups := u
+	withUnitGroups.inAnyGroup = u.stopped
+
+	var warning error
+	for _, n := range needs {
 		if n.path == "" || u.getsFromUnit(n.path) {
 			continue
 		}
-		if path, info := u.obstacle(filepath.Clean(n.path), n.wanted); info != nil {
-			return u.denial(n, path, info)
+
+		path := filepath.Clean(n.path)
+		if at, info := withUnitGroups.obstacle(path, n.wanted); info != nil {
+			return u.denial(n, at, info)
+		}
+		if at, info := u.obstacle(path, n.wanted); info != nil && warning == nil {
+			warning = health.FileMayBeDenied.From(u.denial(n, at, info))
 		}
 	}
-	return nil
+	return warning
 }
 
 // dataNeeds omits the files that a start does not open, such as an operator's copy of the database.
@@ -151,7 +176,14 @@ func (u User) getsFromUnit(path string) bool {
 			given = true
 		}
 	}
-	return given && nameOf(u.uid) == "conclave"
+	return given && nameOf(u.uid) == "conclave" && unitInstalled()
+}
+
+func unitInstalled() bool {
+	return slices.ContainsFunc([]string{"/etc", "/usr/local/lib", "/usr/lib", "/lib"}, func(prefix string) bool {
+		_, err := os.Stat(prefix + "/systemd/system/conclave.service")
+		return err == nil
+	})
 }
 
 func (u User) owns(path string) bool {

@@ -8,16 +8,11 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // layOut creates a member's files in a new working directory. Their group may use all of them.
 func layOut(t *testing.T) config.Config {
@@ -25,11 +20,11 @@ func layOut(t *testing.T) config.Config {
 	t.Chdir(t.TempDir())
 
 	for _, path := range []string{"data/member/snap/db", "data/member/snap/db.old", "data/member/identity.json", "wal/1.wal", "log/other", "private/key", "host.key"} {
-		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		must(t, os.WriteFile(path, nil, 0o600))
+		testkit.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		testkit.Must(t, os.WriteFile(path, nil, 0o600))
 	}
-	must(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o770) }))
-	must(t, os.Symlink("private/key", "key"))
+	testkit.Must(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, _ error) error { return os.Chmod(path, 0o770) }))
+	testkit.Must(t, os.Symlink("private/key", "key"))
 
 	c := config.NewConfig()
 	c.DataDir = "data"
@@ -60,14 +55,14 @@ func TestCheck_modes(t *testing.T) {
 	} {
 		t.Run(tt.path, func(t *testing.T) {
 			c := layOut(t)
-			must(t, os.Chmod(tt.path, tt.mode))
+			testkit.Must(t, os.Chmod(tt.path, tt.mode))
 			info, err := os.Stat(tt.path)
-			must(t, err)
+			testkit.Must(t, err)
 			uid, gid := ownerOf(info)
 
 			err = User{uid: uid + 1, groups: []int{gid}}.Check(c)
 			if tt.flag == "" {
-				must(t, err)
+				testkit.Must(t, err)
 				return
 			}
 
@@ -87,14 +82,44 @@ func TestMemberUser_dataCopiedByRoot(t *testing.T) {
 	}
 
 	c := layOut(t)
-	must(t, os.Chmod(".", 0o711))
+	testkit.Must(t, os.Chmod(".", 0o711))
 	if u, known := MemberUser(c); known {
 		t.Errorf("root owns all files, but got %+v", u)
 	}
 
-	must(t, os.Chown(c.HostKeyFile, 12345, 12345))
+	testkit.Must(t, os.Chown(c.HostKeyFile, 12345, 12345))
 	u, _ := MemberUser(c)
 	if err := u.Check(c); err == nil || !strings.Contains(err.Error(), "chown -R -- 12345 data") {
 		t.Errorf("got %v", err)
 	}
+}
+
+// A unit can give a stopped member the group of a file, so that denial is only a warning.
+func TestCheck_groupOfAStoppedMember(t *testing.T) {
+	if os.Geteuid() != 0 {
+		testkit.SkipHost(t, "needs root")
+	}
+
+	c := layOut(t)
+	testkit.Must(t, os.Chown("log", 0, 54321))
+	u := User{uid: 12345, groups: []int{0}, stopped: true}
+	testhealth.Provoked(t, "file-may-be-denied", health.DirectoryUnusable.From(u.Check(c)))
+
+	testkit.Must(t, os.Chmod("host.key", 0o600))
+	if err := u.Check(c); !problem.Is(err, Denied) {
+		t.Errorf("the warning hides a certain denial: %v", err)
+	}
+}
+
+func TestCheckConfigFile_unreadable(t *testing.T) {
+	testkit.SkipUnlessLinux(t, "uses /etc/shadow as a file that only root can read")
+	layOut(t)
+	u := User{uid: os.Geteuid() + 12345}
+
+	testkit.Must(t, u.CheckConfigFile(""))
+	testkit.Must(t, u.CheckConfigFile("/etc/passwd"))
+	if err := u.CheckConfigFile("/etc/shadow"); !problem.Is(err, Denied) {
+		t.Errorf("a file in /etc: %v", err)
+	}
+	testhealth.Provoked(t, "file-may-be-denied", health.SettingsInvalid.From(u.CheckConfigFile("private/key")))
 }

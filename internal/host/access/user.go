@@ -23,6 +23,11 @@ type User struct {
 	uid    int
 	groups []int
 	source string // how it is known, as in "the owner of /var/lib/conclave"
+
+	// stopped: no process shows the groups, and a unit can add some with SupplementaryGroups=.
+	stopped bool
+	// inAnyGroup grants the permissions of every group except root's.
+	inAnyGroup bool
 }
 
 // MemberUser returns the user that runs the member with these settings, which have their defaults. For root, that is
@@ -48,7 +53,7 @@ func MemberUser(c config.Config) (u User, known bool) {
 			continue
 		}
 		if uid, gid := ownerOf(info); uid != 0 {
-			return User{uid: uid, groups: groupsOf(uid, gid), source: "the owner of " + path}, true
+			return User{uid: uid, groups: groupsOf(uid, gid), source: "the owner of " + path, stopped: true}, true
 		}
 	}
 	return User{}, false
@@ -140,6 +145,8 @@ func (u User) may(path string, info fs.FileInfo, wanted fs.FileMode) bool {
 		granted >>= 6
 	case slices.Contains(u.groups, gid):
 		granted >>= 3
+	case u.inAnyGroup && gid != 0:
+		granted |= granted >> 3
 	case hasACL(path):
 		granted |= granted >> 3 // the group's bits are the ACL's mask
 	}

@@ -41,7 +41,7 @@ func (s SRV) Check(ctx context.Context, members []doctor.Member) (r doctor.Resul
 		problems, r.Note = compareSRV(found, p)
 	}
 	for _, text := range problems {
-		r.Fail(health.SRVRecords.Text(text))
+		r.Add(health.SRVRecords.Text(text))
 	}
 	return r, true
 }

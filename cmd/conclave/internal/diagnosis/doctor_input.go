@@ -89,10 +89,16 @@ func bypassedEtcds(server *settings.Settings) (errs []error) {
 func (p *patient) withInput(results []doctor.Result, refusals []error) []doctor.Result {
 	if !p.Elsewhere {
 		refusals = append(refusals, bypassedEtcds(p.settings)...)
+
+		user, _ := access.MemberUser(p.settings.Config.WithDefaults()) // or else root
+		if err := user.CheckConfigFile(p.settings.File); err != nil {
+			refusals = append(refusals, err)
+		}
 	}
 	for _, err := range refusals {
-		results[0].Fail(health.SettingsInvalid.From(err))
+		results[0].Add(health.SettingsInvalid.From(err))
 	}
+
 	mistakes, notes := p.settings.Report()
 	if p.host.TakesOver() && p.settings.DataLoss == "" { // they do not stop the switch
 		mistakes, notes = nil, append(mistakes, notes...)
@@ -126,7 +132,7 @@ func asWrongUser(results []doctor.Result) []doctor.Result {
 	c := conditionOf(results[i], results[i].Problems[0])
 	c.Remedies = append(c.Remedies, problem.Do("most checks need this directory, so run the doctor as the user that runs etcd or conclave"))
 	results[i] = doctor.Result{Check: cause, Group: results[i].Group}
-	results[i].Fail(c)
+	results[i].Add(c)
 
 	return slices.DeleteFunc(slices.Clone(results), func(r doctor.Result) bool {
 		return r.Check != cause && (r.State == doctor.Unknown || denied(r))
