@@ -21,7 +21,9 @@ func clients(all []Member) (f Finding) {
 	}
 
 	for _, trouble := range clientTrouble(reports) {
-		f.Add(health.FromProto(trouble.GetCondition()))
+		c := health.FromProto(trouble.GetCondition())
+		c.Remedies = append(c.Remedies, health.ShowClients)
+		f.Add(c)
 	}
 	return f
 }

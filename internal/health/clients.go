@@ -10,7 +10,6 @@ var (
 		Message:  "{members} refused requests or connections for lack of memory" + recently,
 		Remedies: remedies{
 			do("give the members more memory, or make clients read in pages and close unused connections (docs/limits.md#memory)"),
-			findHeavyClients,
 		},
 	})
 	StreamsRefused = declare(Kind{
@@ -61,4 +60,5 @@ const ClientsLabel = "Clients"
 
 const recently = " ({times} in the last 10 minutes, most recently {age} ago)"
 
-var findHeavyClients = do("to see the busiest clients, as an administrator").Run("top")
+// ShowClients is the further remedy of doctor, which names no client.
+var ShowClients = do("to see which clients, as an administrator").Run("status")

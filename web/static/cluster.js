@@ -103,7 +103,7 @@ function healthBanner({health, headline, client_trouble: troubles = [], reasons 
 // Only an administrator gets the clients.
 function troubleItem({condition, clients = []}) {
   const name = ({user, address, count}) => `${user ? `user ${JSON.stringify(user)} at ` : ''}${address} (${count})`;
-  const affected = clients.length > 0 ? 'Most affected: ' + clients.map(name).join(', ') : 'Only an administrator can see which clients';
+  const affected = clients.length > 0 ? 'Most affected: ' + clients.map(name).join(', ') : 'Sign in as an administrator to see which clients';
   const message = `${condition.message}. ${affected}`;
   const line = [message, ...condition.remedies.map(r => r.text)].join('; ');
   return h('li', null, h('b', {class: 'warn'}, 'Warning: '), conditionView({...condition, message}, line));

@@ -42,7 +42,7 @@ func TestPrintStatus_conditions(t *testing.T) {
 
 func TestDoctorReport_warningBesideAFailure(t *testing.T) {
 	r := doctor.Result{Check: "notices", Note: sharedKey.Error(), Conditions: []health.Condition{sharedKey}}
-	r.Fail(notStarted)
+	r.Add(notStarted)
 	report := doctorReport(nil, []doctor.Result{r})
 
 	var screen, pipe strings.Builder

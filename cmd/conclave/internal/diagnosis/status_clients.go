@@ -12,7 +12,7 @@ import (
 func troubleCondition(trouble *conclavepb.ClientTrouble) health.Condition {
 	c := health.FromProto(trouble.GetCondition())
 	if len(trouble.GetClients()) == 0 {
-		c.Message += ". Only an administrator can see which clients"
+		c.Message += ". An administrator's status names the clients"
 		return c
 	}
 
