@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
@@ -61,10 +62,18 @@ func runDefrag(c *cli.Context) error {
 
 // explainDefrag explains a timeout. A defragmentation needs no leader, and does not stop when its caller leaves.
 func explainDefrag(err error) error {
-	u, ok := errors.AsType[*client.UnreachableError](err)
-	if !ok || !u.Unanswered {
+	u, unreachable := errors.AsType[*client.UnreachableError](err)
+
+	var failure string
+	switch {
+	case unreachable && u.Unanswered:
+		failure = u.Failure()
+	case !unreachable && errors.Is(err, rpctypes.ErrTimeout): // the member has noticed the deadline first
+		failure = err.Error()
+	default:
 		return err
 	}
-	return problem.New("defrag-continues", "%s; a defragmentation that has started continues on the member", u.Failure()).Wrap(err).With(
+
+	return problem.New("defrag-continues", "%s; a defragmentation that has started continues on the member", failure).Wrap(err).With(
 		problem.Do("the member logs the result; to wait for it next time, set a longer --command-timeout"))
 }
