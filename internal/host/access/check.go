@@ -52,12 +52,13 @@ func (u User) check(needs []need) error {
 		return nil
 	}
 
+	service := readUnit("/")
 	withUnitGroups := u
 	withUnitGroups.inAnyGroup = u.stopped
 
 	var warning error
 	for _, n := range needs {
-		if n.path == "" || u.getsFromUnit(n.path) {
+		if n.path == "" || u.getsFromUnit(service, n.path) {
 			continue
 		}
 
@@ -166,24 +167,17 @@ func filesIn(dir string, extensions ...string) (paths []string) {
 	return paths
 }
 
-// getsFromUnit reports whether the packaged conclave.service gives a file to the user before each start.
-func (u User) getsFromUnit(path string) bool {
-	given := path == config.DefaultClusterSecretFile || path == "/etc/conclave/host.key"
-
-	// systemd creates these, and changes the owner of their contents only if their own is wrong.
-	for _, dir := range []string{"/var/lib/conclave", "/var/log/conclave"} {
-		if within(dir, path) && !u.owns(dir) {
-			given = true
-		}
+// getsFromUnit reports whether conclave.service gives a file to the user before each start.
+func (u User) getsFromUnit(service unit, path string) bool {
+	if service.user() != nameOf(u.uid) {
+		return false
 	}
-	return given && nameOf(u.uid) == "conclave" && unitInstalled()
-}
 
-func unitInstalled() bool {
-	return slices.ContainsFunc([]string{"/etc", "/usr/local/lib", "/usr/lib", "/lib"}, func(prefix string) bool {
-		_, err := os.Stat(prefix + "/systemd/system/conclave.service")
-		return err == nil
-	})
+	// systemd changes the owner of a directory's contents only if the directory's own is wrong.
+	if dir := service.managedDirectory(path); dir != "" && !u.owns(dir) {
+		return true
+	}
+	return service.chowns(path)
 }
 
 func (u User) owns(path string) bool {

@@ -31,8 +31,8 @@ type User struct {
 }
 
 // MemberUser returns the user that runs the member with these settings, which have their defaults. For root, that is
-// the user of the running member, or else the owner of its files. known is false if root owns all of them.
-// Any other caller is taken for the member's user.
+// the user of the running member, the owner of its files, or the user of conclave.service. known is false if there
+// is none of these. Any other caller is taken for the member's user.
 func MemberUser(c config.Config) (u User, known bool) {
 	if os.Geteuid() != 0 {
 		groups, _ := os.Getgroups() // it cannot fail on Unix
@@ -56,7 +56,21 @@ func MemberUser(c config.Config) (u User, known bool) {
 			return User{uid: uid, groups: groupsOf(uid, gid), source: "the owner of " + path, stopped: true}, true
 		}
 	}
+
+	if within("/var/lib/conclave", c.DataDir) { // another directory may not be the service's
+		return userOfUnit(readUnit("/"))
+	}
 	return User{}, false
+}
+
+func userOfUnit(service unit) (u User, known bool) {
+	account, err := user.Lookup(service.user())
+	if err != nil {
+		return User{}, false
+	}
+
+	uid, _ := strconv.Atoi(account.Uid) // it is a number on Unix
+	return User{uid: uid, groups: groupsOf(uid, 0), source: "the user of conclave.service", stopped: true}, true
 }
 
 // userOfProcess returns the user of the process that has written its PID to a lock file, and still has that open.

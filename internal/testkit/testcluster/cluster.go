@@ -160,7 +160,7 @@ func (c *Cluster) Drop(m *Member) {
 	m.Stop()
 }
 
-// Start makes a cluster of n members and waits until all of them serve. In fake time, it also lets the
+// Start creates a cluster of n members and waits until all of them serve. In fake time, it also lets the
 // cluster settle. To test its first moments, use New, Launch and AwaitReady.
 func Start(t testing.TB, n int, opts Options) *Cluster {
 	t.Helper()

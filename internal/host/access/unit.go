@@ -1,0 +1,79 @@
+package access
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A unit has the values of each setting of conclave.service and its drop-in files, in order.
+type unit map[string][]string
+
+// readUnit returns the unit that is installed below root. It is empty if there is none.
+func readUnit(root string) unit {
+	const name = "systemd/system/conclave.service"
+
+	for _, prefix := range []string{"etc", "usr/local/lib", "usr/lib", "lib"} { // in systemd's order
+		u := unit{}
+		u.read(filepath.Join(root, prefix, name))
+		if len(u) == 0 {
+			continue
+		}
+
+		dropIns, _ := filepath.Glob(filepath.Join(root, "etc", name+".d", "*.conf")) // the pattern is valid
+		for _, path := range dropIns {
+			u.read(path)
+		}
+		return u
+	}
+	return nil
+}
+
+func (u unit) read(path string) {
+	text, _ := os.ReadFile(filepath.Clean(path)) // a missing file has no settings
+
+	for line := range strings.Lines(string(text)) {
+		key, value, found := strings.Cut(line, "=")
+		if !found {
+			continue
+		}
+
+		key = strings.TrimSpace(key)
+		value = strings.TrimSpace(value)
+		if value == "" { // resets the setting
+			delete(u, key)
+			continue
+		}
+		u[key] = append(u[key], value)
+	}
+}
+
+// user returns the value of User=, or "".
+func (u unit) user() string {
+	values := u["User"]
+	if len(values) == 0 {
+		return ""
+	}
+	return values[len(values)-1]
+}
+
+// managedDirectory returns the directory that contains path, if systemd creates it for the user, or "".
+func (u unit) managedDirectory(path string) string {
+	for setting, parent := range map[string]string{"StateDirectory": "/var/lib", "LogsDirectory": "/var/log"} {
+		for name := range strings.FieldsSeq(strings.Join(u[setting], " ")) {
+			if dir := filepath.Join(parent, name); within(dir, path) {
+				return dir
+			}
+		}
+	}
+	return ""
+}
+
+// chowns reports whether the unit changes the owner of a file before each start.
+func (u unit) chowns(path string) bool {
+	return slices.ContainsFunc(u["ExecStartPre"], func(command string) bool {
+		words := strings.Fields(command)
+		return strings.HasSuffix(words[0], "chown") && slices.Contains(words, path)
+	})
+}
