@@ -130,6 +130,7 @@ func asWrongUser(results []doctor.Result) []doctor.Result {
 	}
 
 	c := conditionOf(results[i], results[i].Problems[0])
+	c.Severity = health.Failure // a line without a condition has none
 	c.Remedies = append(c.Remedies, problem.Do("most checks need this directory, so run the doctor as the user that runs etcd or conclave"))
 	results[i] = doctor.Result{Check: cause, Group: results[i].Group}
 	results[i].Add(c)
