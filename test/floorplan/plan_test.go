@@ -69,7 +69,7 @@ var doors = []door{
 	{"github.com/prometheus/client_model", []string{"api", "raftstore"}, "reports read what a histogram has counted"},
 	{"go.yaml.in/yaml/v3", []string{"cmd/conclave/settings", "auth/wanted", "internal/client/transfer", "internal/pb/kubernetes", "test/releasecheck"},
 		"cmd parses the configuration file, members the users file, import its source, and the release check its table; Kubernetes objects are shown as YAML"},
-	{"golang.org/x/sys", []string{"internal/base/durable", "raftstore", "internal/storage/boltfile", "raftstore/wal", "internal/host/access", "internal/host/config", "internal/host/notice", "internal/host/probe", "bench/...", "internal/base/term"},
+	{"golang.org/x/sys", []string{"internal/base/durable", "raftstore", "internal/storage/boltfile", "raftstore/wal", "internal/host/access", "internal/host/config", "internal/host/notice", "internal/host/probe", "bench/...", "internal/base/term", "test/slowhost"},
 		"system calls stay where files, sockets and processes are"},
 	{"github.com/golang-jwt/jwt/v5", []string{"auth/token", "internal/server/oidc", "test/testissuer"}, "signed tokens are proofs of identity"},
 	{"github.com/go-jose/go-jose/v4", []string{"internal/server/oidc", "test/testissuer"}, "key sets are parsed where OIDC tokens are verified"},
