@@ -65,6 +65,8 @@ type Lessor struct {
 	leases     map[int64]*promise
 	byDeadline promiseQueue
 	renewals   []int64                 // renewals that wait for an entry
+	lastQueued *promise                // of the latest renewal that needed an entry
+	batchUntil time.Duration           // batchMemory after two renewals last overlapped
 	waiting    map[int64]chan struct{} // closed when one lease has changed
 	news       chan struct{}           // closed when all may have changed
 }
@@ -206,6 +208,7 @@ func (l *Lessor) replicateDeadline(t *promise) {
 // queueRenewal puts the renewal of a lease into the next entry. Held: mu.
 func (l *Lessor) queueRenewal(t *promise) {
 	if !t.renewing {
+		l.noteOverlap(t)
 		t.renewing = true
 		l.renewals = append(l.renewals, t.id)
 		wait.Signal(l.renewalDue)

@@ -18,6 +18,7 @@ const (
 	minPause = 10 * time.Millisecond
 	// renewalPause is how long after a commit renewals are collected for the next entry. A follower sends its
 	// next renewals only after the response to the previous ones. Without the pause, they would miss that entry.
+	// A lone renewal skips it: see linger.
 	renewalPause = 25 * time.Millisecond
 	// maxRenewals bounds the renewals of one entry.
 	maxRenewals = 4096
@@ -124,18 +125,18 @@ func (l *Lessor) ahead(clock int64) (ids []int64) {
 
 // ReplicateClock replicates the clock, and the renewals that wait for it, until ctx ends.
 func (l *Lessor) ReplicateClock(ctx context.Context) {
-	var last, done time.Time // when the last entry was proposed, and when it was committed
+	var last batching
 	var next <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-l.renewalDue:
-			if !wait.For(ctx, l.pause(renewalPause)-time.Since(done)) {
+			if !wait.For(ctx, l.linger(&last)) {
 				return
 			}
 		case <-l.clockDue:
-			if time.Since(last) < l.pause(maxClockInterval) {
+			if time.Since(last.proposed) < l.pause(maxClockInterval) {
 				continue
 			}
 		case <-next:
@@ -144,9 +145,10 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 		if !busy {
 			continue
 		}
-		last, next = time.Now(), time.After(l.pause(maxClockInterval))
+		last.proposed, last.renewals = time.Now(), len(ids)
+		next = time.After(l.pause(maxClockInterval))
 		err := l.host.ReplicateClock(ctx, term, clock, append(ids, l.ahead(clock)...))
-		done = time.Now()
+		last.committed = time.Now()
 		if err != nil {
 			l.requeueRenewals(term, ids)
 			if !wait.For(ctx, l.pause(retryAfter)) {

@@ -1,0 +1,53 @@
+package lease
+
+import "time"
+
+const (
+	// batchMemory is how long renewals are batched after two of them have overlapped.
+	batchMemory = time.Second
+	// maxUnbatched bounds the consecutive entries that skip renewalPause.
+	maxUnbatched = 8
+)
+
+// batching is what ReplicateClock remembers of its last entry.
+type batching struct {
+	proposed, committed time.Time
+	renewals            int
+	unbatched           int // consecutive entries that have skipped the pause
+}
+
+// linger returns how long to collect renewals for the next entry. A lone renewal gains nothing by waiting.
+func (l *Lessor) linger(last *batching) time.Duration {
+	pause := l.pause(renewalPause)
+	left := pause - time.Since(last.committed)
+	newLeader := pause < renewalPause // see minPause
+	othersExpected := newLeader || last.renewals > 1 || l.overlappedNear(last.proposed)
+
+	switch {
+	case left <= 0 || othersExpected:
+		last.unbatched = 0
+		return left
+	case last.unbatched == maxUnbatched:
+		// On a fast disk, even frequent renewals do not overlap unless one of them waits.
+		last.unbatched = 0
+		return pause
+	}
+
+	last.unbatched++
+	return 0
+}
+
+// noteOverlap records whether the previous renewal still waits when that of t is queued. Held: mu.
+func (l *Lessor) noteOverlap(t *promise) {
+	if previous := l.lastQueued; previous != nil && previous.renewing && !previous.gone {
+		l.batchUntil = l.since() + batchMemory
+	}
+	l.lastQueued = t
+}
+
+// overlappedNear reports whether renewals have overlapped after a time, or within batchMemory before it.
+func (l *Lessor) overlappedNear(at time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.since()-time.Since(at) < l.batchUntil
+}
