@@ -55,7 +55,7 @@ func (h defragHost) AskTurn(ctx context.Context, leader uint64, request []byte) 
 
 func (h defragHost) DiskBusy() bool {
 	slow := h.committer.last() > busyCommit || h.node.Stuck() > busyCommit
-	return slow || h.machine.Backlog() > busyBacklog || h.node.Full()
+	return slow || h.machine.Backlog() > busyBacklog || h.node.LowSpace()
 }
 
 func (h defragHost) SnapshotsRead() bool { return h.snapshots.Load() > 0 }

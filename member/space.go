@@ -16,9 +16,10 @@ const (
 )
 
 // space enforces the quota. The member is full when the used part of its state file plus its unwritten
-// changes reaches the quota, or when one of its disks is nearly full. It then raises the alarm NOSPACE, and
-// all members refuse requests that add data. Requests that free space, or that are needed to run the cluster,
-// always pass. The member clears the alarm when there has been space for a while.
+// changes reaches the quota, or when one of its disks is nearly full and the voters with space are not a
+// quorum. It then raises the alarm NOSPACE, and all members refuse requests that add data. Requests that free
+// space, or that are needed to run the cluster, always pass. The member clears the alarm when it has not been
+// full for a while.
 //
 // Each member decides for itself, because state files differ. The size of the file does not count, because a
 // compaction does not shrink it, and must help at once.
@@ -58,7 +59,7 @@ func (s *space) check(ctx context.Context, msg proto.Message) error {
 	case s.quota >= 0 && s.m.usedBytes()+n >= s.quota:
 		s.raise(ctx)
 		return ErrNoSpace
-	case s.m.node.Full(): // of other members too, before they have raised the alarm
+	case s.m.node.Full(): // before the full members have raised the alarm
 		return ErrNoSpace
 	}
 	return nil
@@ -109,7 +110,7 @@ func (s *space) raise(ctx context.Context) {
 
 // remedy tells an operator what to do about a full member.
 func (s *space) remedy() string {
-	if low := s.m.node.LowDisk(); low != "" {
+	if low := s.m.node.LowDisk(); low != "" && s.m.node.Full() {
 		return low + "; free up disk space"
 	}
 	return "the database has reached --quota-backend-bytes; delete unneeded keys and compact, or restart the members with a higher quota"

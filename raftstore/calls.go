@@ -22,6 +22,8 @@ const (
 	KindLevel mesh.Kind = 5
 	// KindHung tells a follower that its leader's disk hangs.
 	KindHung mesh.Kind = 7
+	// kindSpace asks the leader whether the voters with free disk space are a quorum.
+	kindSpace mesh.Kind = 54
 )
 
 func (n *Node) handleCalls() {
@@ -30,6 +32,7 @@ func (n *Node) handleCalls() {
 	n.cfg.Mesh.HandleQuickly(KindReadIndex, n.answerReadIndexAtOnce)
 	n.cfg.Mesh.Handle(KindReadIndex, n.answerReadIndex)
 	n.cfg.Mesh.Handle(KindLevel, n.handleProgress)
+	n.cfg.Mesh.Handle(kindSpace, n.handleSpace)
 	n.cfg.Mesh.Handle(kindLogStatus, n.answerLogStatus)
 	n.cfg.Mesh.Handle(kindLogEntries, n.answerLogEntries)
 	n.handlePulls()

@@ -139,7 +139,7 @@ type Node struct {
 	instances chan struct{}
 	current   atomic.Pointer[instance]
 	transfer  transferWatch
-	othersLow atomic.Bool                // see Full
+	space     spaceWatch                 // see Full
 	hung      atomic.Pointer[Leadership] // the last leader that reported a hanging disk; see leaderLoss
 	refused   atomic.Pointer[refusal]
 	// stateSpace watches the state file's disk, if that is not the log's.
@@ -196,6 +196,7 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 		return nil, err
 	}
 	n.guard = &commitGuard{node: n}
+	n.space.due = make(chan struct{}, 1)
 	n.watchState()
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.reads = newReadRounds(n)

@@ -10,11 +10,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/prom"
 )
 
-// nodeMetrics count slow and failed operations of a Node, under etcd's names.
+// nodeMetrics count slow and failed operations of a Node, under etcd's names, and show its free disk space.
 type nodeMetrics struct {
 	slowApplies prometheus.Counter
 	slowReads   prometheus.Counter
 	failedReads prometheus.Counter
+	diskFree    prometheus.Gauge
 	slowApply   time.Duration // Config.SlowApply
 	tell        func(took time.Duration)
 	log         zerolog.Logger
@@ -31,6 +32,10 @@ func newNodeMetrics(cfg *Config) *nodeMetrics {
 		slowApplies: count("slow_apply_total", "The total number of slow apply requests (likely overloaded from slow disk)."),
 		slowReads:   count("slow_read_indexes_total", "The total number of pending read indexes not in sync with leader's or timed out read index requests."),
 		failedReads: count("read_indexes_failed_total", "The total number of failed read indexes seen."),
+		diskFree: prom.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "conclave_disk_free_bytes",
+			Help: "Free space on the disk of the raft log or of the database, whichever has less.",
+		})),
 	}
 }
 

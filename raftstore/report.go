@@ -13,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
 // Names of roles and of kinds of members in a report.
@@ -155,6 +156,14 @@ func (n *Node) diskReport(stuck time.Duration) *conclavepb.RaftDisk {
 	r.SyncP50Seconds, r.SyncP99Seconds = quantile(n.logs.SyncTimes(), 0.5), quantile(n.logs.SyncTimes(), 0.99)
 	if stuck == 0 && n.cfg.Dir != "" {
 		r.FreeBytes, _ = durable.Free(n.cfg.Dir) // 0 where it is unknown
+	}
+
+	// A nearly full disk may raise no alarm, so report it during a write too, and if it has only the database.
+	if free, known := n.leastFree(); known && free < wal.LowSpaceBytes {
+		r.FreeBytes = free
+		if stuck > 0 {
+			r.FreeBytes = max(free, 1) // during a write, clients read 0 as not measured
+		}
 	}
 	return r
 }

@@ -1,9 +1,12 @@
 package raftstore
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -11,14 +14,37 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// spaceLook is how often a member asks the others about their free disk space. Even a fast disk takes longer
-// than that to fill the space that members keep free.
-const spaceLook = 2 * time.Second
+const (
+	// spaceLook is how often a member asks the voters about their free disk space, and how long it waits
+	// for a response.
+	spaceLook = 2 * time.Second
+	// lowSpaceLook replaces that interval while a member with a nearly full disk receives writes. Disks of
+	// the same size fill together, and writes must stop before they use up the rest.
+	lowSpaceLook = 250 * time.Millisecond
+	// handOverPause follows a failed transfer of leadership, because each attempt delays writes.
+	handOverPause = 10 * time.Second
+)
 
-// Full reports whether a disk of this member, or of another voter that responds, is nearly full. Writes
-// should then stop, because a member exits when it cannot write its log. A voter that is removed or has space
-// again stops counting within two seconds.
-func (n *Node) Full() bool { return n.LowSpace() || n.othersLow.Load() }
+// quorumHasSpace is the positive response to kindSpace.
+var quorumHasSpace = []byte{1}
+
+// spaceWatch is the state of followSpace.
+type spaceWatch struct {
+	full atomic.Bool   // the last result
+	due  chan struct{} // requests an early check
+}
+
+// Full reports whether a quorum depends on a voter whose disk is nearly full. Writes should then stop,
+// because a member exits when it cannot write its log. The result is at most a few seconds old.
+func (n *Node) Full() bool {
+	if n.LowSpace() {
+		wait.Signal(n.space.due)
+		if inEveryQuorum := n.votes() && len(n.otherVoters()) < 2; inEveryQuorum {
+			return true
+		}
+	}
+	return n.space.full.Load()
+}
 
 // LowSpace reports whether the disk of this member's log or state file is nearly full. It is
 // cheap. Its answer is at most a second old.
@@ -34,7 +60,18 @@ func (n *Node) LowDisk() string {
 	default:
 		return ""
 	}
-	return fmt.Sprintf("the disk of %s has %d bytes free, but a member needs at least %d to accept writes", dir, space.Left(), wal.LowSpaceBytes)
+	return fmt.Sprintf("the disk of %s has %d bytes free, but a member needs at least %d", dir, space.Left(), wal.LowSpaceBytes)
+}
+
+// leastFree returns the free bytes on the fuller of this member's disks at the last check, and whether
+// they are known. It never waits for a disk.
+func (n *Node) leastFree() (free int64, known bool) {
+	for _, disk := range []*wal.Space{n.logs.Space(), n.stateSpace} {
+		if disk.Known() && (!known || disk.Left() < free) {
+			free, known = disk.Left(), true
+		}
+	}
+	return free, known
 }
 
 // watchState watches the disk of the state file, unless that is also the log's.
@@ -49,31 +86,143 @@ func (n *Node) watchState() {
 	n.stateSpace = wal.WatchSpace(dir)
 }
 
-// followSpace asks the other voters about the space on their disks until the node stops.
+// followSpace checks the disk space of the voters until the node stops. If this member leads with a
+// nearly full disk, it transfers leadership.
 func (n *Node) followSpace() {
-	for range wait.Every(n.ctx, spaceLook) {
-		low := n.anyLow(n.otherVoters())
-		if was := n.othersLow.Swap(low); low != was {
-			n.cfg.Log.Warn().Bool("low", low).Msg("disk space status of another member changed")
+	ticker := time.NewTicker(spaceLook)
+	defer ticker.Stop()
+
+	var wasLow bool
+	var nextHandOver time.Time
+	for {
+		if free, known := n.leastFree(); known {
+			n.metrics.diskFree.Set(float64(free))
+		}
+		if !n.awaitSpaceCheck(ticker.C, wasLow) {
+			return
+		}
+
+		disk := n.LowDisk()
+		low := disk != ""
+		if low && !wasLow {
+			n.cfg.Log.Warn().Msg(disk + "; free up disk space, because this member exits when it cannot write")
+		}
+		wasLow = low
+
+		count := n.countSpace()
+		n.setFull(n.lacksSpace(count))
+
+		// A full member may exit when it stores the next term, so the others must be a quorum.
+		if low && count.enough() && time.Now().After(nextHandOver) {
+			if err := n.handOver(); err != nil && !errors.Is(err, ErrBadTransferee) {
+				n.cfg.Log.Warn().Err(err).Msg("failed to transfer leadership to a member with free disk space; retrying")
+				nextHandOver = time.Now().Add(handOverPause)
+			}
 		}
 	}
 }
 
-// anyLow asks members, all at the same time, whether their disks are nearly full. It reports
-// whether any is.
-func (n *Node) anyLow(ids []uint64) bool {
+// awaitSpaceCheck waits until the next check is due. It returns false when the node stops.
+func (n *Node) awaitSpaceCheck(tick <-chan time.Time, wasLow bool) bool {
+	select {
+	case <-tick:
+		return true
+	case <-n.space.due:
+		return !wasLow || wait.For(n.ctx, lowSpaceLook)
+	case <-n.ctx.Done():
+		return false
+	}
+}
+
+func (n *Node) setFull(full bool) {
+	switch was := n.space.full.Swap(full); {
+	case full && !was:
+		n.cfg.Log.Warn().Bool("low", true).Msg("rejecting writes: the reachable voters with free disk space are not a quorum")
+	case was && !full:
+		n.cfg.Log.Info().Bool("low", false).Msg("the quorum no longer depends on a nearly full disk")
+	}
+}
+
+// spaceCount counts the voters, and those that have reported enough or too little disk space.
+type spaceCount struct{ voters, free, low int }
+
+// enough reports whether the voters with space are a quorum.
+func (c spaceCount) enough() bool { return c.free > c.voters/2 }
+
+// tooManyLow reports whether every quorum includes a voter without space.
+func (c spaceCount) tooManyLow() bool { return c.low > 0 && c.voters-c.low <= c.voters/2 }
+
+// countSpace asks all voters concurrently. It returns as soon as further responses cannot change the outcome.
+func (n *Node) countSpace() spaceCount {
+	type response struct{ received, low bool }
+	ids := voters(n.configuration())
+	responses := make(chan response, len(ids))
+	for _, id := range ids {
+		n.work.Go(func() {
+			ctx, cancel := context.WithTimeout(n.ctx, spaceLook)
+			defer cancel()
+			progress, err := n.Progress(ctx, id)
+			responses <- response{received: err == nil, low: progress.LowSpace}
+		})
+	}
+
+	count := spaceCount{voters: len(ids)}
+	for range ids {
+		switch r := <-responses; {
+		case r.low:
+			count.low++
+		case r.received:
+			count.free++
+		}
+		if count.enough() || count.tooManyLow() {
+			break
+		}
+	}
+	return count
+}
+
+// lacksSpace decides whether writes must stop.
+func (n *Node) lacksSpace(count spaceCount) bool {
+	switch {
+	case count.enough():
+		return false
+	case count.tooManyLow():
+		return true
+	case count.free+count.low <= count.voters/2: // this member has no quorum, whatever the disks hold
+		return false
+	}
+	return !n.leaderFindsSpace()
+}
+
+// leaderFindsSpace asks the leader, which may reach voters that this member does not. Leaders up to
+// version 0.5.0 reject the request.
+func (n *Node) leaderFindsSpace() bool {
+	leader := n.leadership().Leader
+	if leader == 0 || leader == n.cfg.Self {
+		return false
+	}
+
 	ctx, cancel := context.WithTimeout(n.ctx, spaceLook)
 	defer cancel()
-	answers := make(chan bool, len(ids))
-	for _, id := range ids {
-		go func() {
-			l, err := n.Progress(ctx, id)
-			answers <- err == nil && l.LowSpace
-		}()
+	response, err := n.cfg.Mesh.Call(ctx, leader, kindSpace, nil)
+	return err == nil && bytes.Equal(response, quorumHasSpace)
+}
+
+func (n *Node) handleSpace(context.Context, uint64, []byte) ([]byte, error) {
+	if n.Full() {
+		return nil, nil
 	}
-	low := false
-	for range ids {
-		low = <-answers || low
+	return quorumHasSpace, nil
+}
+
+// canTakeOver reports whether a voter responds, has all entries up to bound, and has disk space. Space is
+// not required while writes are rejected, so that a damaged or departing leader can still be replaced.
+func (n *Node) canTakeOver(ctx context.Context, id, bound uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout/2)
+	defer cancel()
+	progress, err := n.Progress(ctx, id)
+	if err != nil || progress.LastIndex < bound {
+		return false
 	}
-	return low
+	return !progress.LowSpace || n.space.full.Load()
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrBadTransferee: the member that should take over has no vote, is not connected, or lacks
-// entries.
+// entries or disk space.
 var ErrBadTransferee = errors.New("raftstore: member cannot take over leadership")
 
 // MoveLeader transfers leadership to a voter, and returns when another member leads. The voter
@@ -25,7 +25,7 @@ func (n *Node) MoveLeader(ctx context.Context, to uint64) error {
 	if to == n.cfg.Self {
 		return nil
 	}
-	if slices.Contains(n.otherVoters(), to) && n.caughtUp(ctx, to, n.CommitIndex()) {
+	if slices.Contains(n.otherVoters(), to) && n.canTakeOver(ctx, to, n.CommitIndex()) {
 		return n.transferTo(ctx, to)
 	}
 	return fmt.Errorf("%w: %x", ErrBadTransferee, to)
@@ -53,7 +53,7 @@ func (n *Node) transferTo(ctx context.Context, to uint64) error {
 	}
 }
 
-// handOver transfers leadership, before a stop, to any member that can take over. It returns nil
+// handOver transfers leadership to any member that can take over. It returns nil
 // if this member does not lead or is the only voter.
 func (n *Node) handOver() error {
 	others := n.otherVoters()
@@ -73,8 +73,8 @@ func (n *Node) otherVoters() []uint64 {
 	return slices.DeleteFunc(voters(n.configuration()), func(id uint64) bool { return id == n.cfg.Self })
 }
 
-// firstCaughtUp asks all members in ids at the same time. It returns the first one that has all
-// committed entries, 0 if none answers so in time.
+// firstCaughtUp asks all members in ids at the same time. It returns the first one that can
+// take over, 0 if none answers so in time.
 func (n *Node) firstCaughtUp(ctx context.Context, ids []uint64) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout/2)
 	defer cancel()
@@ -82,7 +82,7 @@ func (n *Node) firstCaughtUp(ctx context.Context, ids []uint64) uint64 {
 	found := make(chan uint64, len(ids))
 	for _, id := range ids {
 		go func() {
-			if !n.caughtUp(ctx, id, bound) {
+			if !n.canTakeOver(ctx, id, bound) {
 				id = 0
 			}
 			found <- id

@@ -52,6 +52,29 @@ groups:
           summary: "The p99 WAL fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           description: A leader with a disk this slow may have to step down. Find out what else uses the disk, or use a faster one.
 
+      - alert: ConclaveDiskNearlyFull
+        expr: conclave_disk_free_bytes < 2^30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free"
+          description: Free space on the disk, or enlarge it. Do not delete files in the data directory. See docs/space.md.
+
+      - alert: ConclaveDiskFillingUp
+        expr: predict_linear(conclave_disk_free_bytes[6h], 86400) < 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "At the current rate, the disk of {{ $labels.instance }} will be full within a day"
+          description: Find out what is filling the disk, or enlarge it. Do not delete files in the data directory. See docs/space.md.
+
+      - alert: ConclaveDiskFull
+        expr: conclave_disk_free_bytes < 128 * 2^20
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
+          description: The member may exit, and writes need a quorum without it. Free space outside the data directory before you restart any other member.
+
       - alert: ConclaveQuotaNearlyFull
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.8
         for: 10m

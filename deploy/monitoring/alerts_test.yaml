@@ -15,6 +15,7 @@ tests:
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{instance="m1"}', values: 7x3000}
       - {series: 'etcd_server_quota_backend_bytes{instance="m1"}', values: 10x3000}
       - {series: 'etcd_debugging_server_alarms{server_id="1", alarm_type="NOSPACE"}', values: 0x3000}
+      - {series: 'conclave_disk_free_bytes{instance="m1"}', values: 8000000000-100000x3000}
       - {series: 'os_fd_used{instance="m1"}', values: 7x3000}
       - {series: 'os_fd_limit{instance="m1"}', values: 10x3000}
       - {series: 'conclave_certificate_expiration_timestamp_seconds{instance="m1", port="client"}', values: 864000x3000}
@@ -90,6 +91,28 @@ tests:
           - {labels: '{alertname="ConclaveDiskFailing"}', value: 1}
           - {labels: '{alertname="ConclaveUnreadableValues"}', value: 1}
           - {labels: '{alertname="ConclaveScrubOverdue"}', value: 1}
+
+  - name: a disk fills within 50 hours
+    interval: 1m
+    input_series:
+      - {series: 'conclave_disk_free_bytes{instance="m1"}', values: 30000000000-10000000x3000}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 25h, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 28h
+        exp_samples:
+          - {labels: '{alertname="ConclaveDiskFillingUp"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 49h
+        exp_samples:
+          - {labels: '{alertname="ConclaveDiskFillingUp"}', value: 1}
+          - {labels: '{alertname="ConclaveDiskNearlyFull"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50h
+        exp_samples:
+          - {labels: '{alertname="ConclaveDiskFillingUp"}', value: 1}
+          - {labels: '{alertname="ConclaveDiskNearlyFull"}', value: 1}
+          - {labels: '{alertname="ConclaveDiskFull"}', value: 1}
 
   - name: automatic backups succeed, and later fail
     interval: 1m

@@ -5,7 +5,7 @@ var (
 	DiskLow = declare(Kind{
 		Code:     "disk-low",
 		Severity: Degraded,
-		Message:  "the disk of {member} has {free} free, but writes require {required}",
+		Message:  "the disk of {member} has {free} free, but it needs {required} to count toward the quorum for writes",
 		Remedies: remedies{do("free space on it")},
 	})
 	DiskFull = declare(Kind{

@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/override"
 )
 
 const (
-	// LowSpaceBytes is how much space must be free on the log's disk for members to accept
-	// writes. That is room for two segments of 64 MiB. The next one is reserved as a whole when
+	// LowSpaceBytes is how much space must be free on the log's disk for a member to count toward
+	// the quorum for writes. That is room for two segments of 64 MiB. The next one is reserved as a whole when
 	// one is full, and the one after it may be reserved before a truncation frees any.
 	LowSpaceBytes = 128 << 20
 	// lowSpaceEvery is how often the free space is checked at most.
@@ -23,16 +24,27 @@ type Space struct {
 	looking atomic.Bool
 	looked  atomic.Int64 // nanoseconds from base, plus one; 0: never
 	low     atomic.Bool
+	known   atomic.Bool
 	left    atomic.Int64 // bytes that were free at the last check
 }
 
 // WatchSpace returns a Space for the disk that a directory is on. The zero Space has no disk,
 // and is never low.
 func WatchSpace(dir string) *Space {
-	w := &Space{base: time.Now(), free: func() (int64, error) { return durable.Free(dir) }}
+	w := &Space{base: time.Now(), free: func() (int64, error) { return freeBytes(dir) }}
 	w.Low() // callers that arrive during a check get the previous result, so there must be one
 	return w
 }
+
+func freeBytes(dir string) (int64, error) {
+	if free, set := override.FreeBytes(dir); set {
+		return free, nil
+	}
+	return durable.Free(dir)
+}
+
+// Known reports whether the last check succeeded.
+func (w *Space) Known() bool { return w.known.Load() }
 
 // Left returns how many bytes were free at the last check.
 func (w *Space) Left() int64 { return w.left.Load() }
@@ -49,6 +61,7 @@ func (w *Space) Low() bool {
 	defer w.looking.Store(false)
 	free, err := w.free()
 	w.left.Store(free)
+	w.known.Store(err == nil)
 	w.low.Store(err == nil && free < LowSpaceBytes)
 	w.looked.Store(now)
 	return w.low.Load()
@@ -57,8 +70,7 @@ func (w *Space) Low() bool {
 // Space returns the Space of the log's disk.
 func (s *Log) Space() *Space { return s.space }
 
-// LowSpace reports whether the log's disk is nearly full. Then no more requests should be
-// proposed, because the process exits when it cannot write the log. LowSpace is cheap. While the
+// LowSpace reports whether the log's disk is nearly full. It is cheap. While the
 // disk hangs it returns the last result, because a check might hang too.
 func (s *Log) LowSpace() bool {
 	if s.watch.stuck() > lowSpaceEvery {

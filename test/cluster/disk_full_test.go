@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -22,14 +23,16 @@ import (
 // and a state file that grows by doubling.
 const fullDisk = 512 << 20
 
-// One member's disk runs full. Writes are refused, as etcd refuses them, while
+// Two of three disks run full. Writes are refused, as etcd refuses them, while
 // there is still room; reads and deletes go on, nobody ends, and when there is
 // room again writes do too, without anybody having to say so.
 func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
 	small := g.AwaitLeader()
+	second := g.other(small)
 	g.disk(small, "space", fullDisk)
+	g.disk(second, "space", fullDisk)
 	value := strings.Repeat("x", 1<<20)
 	var acked []string
 	var refusal error
@@ -62,7 +65,7 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	}
 	testkit.UntilNoError(t, 20*time.Second, "an alarm that etcd's tools show", func() error {
 		resp, err := client.AlarmList(ctx)
-		if err == nil && (len(resp.Alarms) != 1 || resp.Alarms[0].Alarm != etcdserverpb.AlarmType_NOSPACE) {
+		if err == nil && (len(resp.Alarms) != 2 || resp.Alarms[0].Alarm != etcdserverpb.AlarmType_NOSPACE) {
 			err = fmt.Errorf("alarms: %v", resp.Alarms)
 		}
 		return err
@@ -71,10 +74,42 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		t.Errorf("%s does not say which disk is full, and how full", small.Name)
 	}
 	g.disk(small, "space", "off")
+	g.disk(second, "space", "off")
 	testkit.UntilNoError(t, serveTimeout, "writes on a disk with room again", func() error {
 		return put(t, client, "after", "x")
 	})
 	sameOnDisk(t, g.group)
+}
+
+// The leader's disk has no free byte left. It exits while the others accept writes, and catches up later.
+func TestDiskRoot_fullMinorityExitsAndReturns(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3, false)
+	dirs := map[*member]string{}
+	for _, m := range g.Members {
+		dirs[m] = mountSmallDisk(m, 1024)
+	}
+	g.Launch()
+	g.AwaitReady()
+	full := g.AwaitLeader()
+	others := g.Others(full)
+	awaitSettledDisk(t, full)
+
+	filler := leaveFree(t, dirs[full], 0)
+	load := g.StartLoad(10*time.Millisecond, others...)
+	refusal(t, full.Proc, "the disk is full")
+	load.AwaitWrites(t, serveTimeout, 100)
+
+	testkit.Must(t, os.Remove(filler))
+	full.Launch()
+	full.AwaitReady()
+	load.Stop()
+
+	load.Acknowledged().Verify(t, "the member that was full", full.Client())
+	t.Logf("failed writes: %v", load.Failures())
+	if err := errors.Join(load.Failures()...); errors.Is(err, rpctypes.ErrNoSpace) {
+		t.Errorf("writes were rejected: %v", err)
+	}
 }
 
 func put(t *testing.T, client *clientv3.Client, key, value string) error {

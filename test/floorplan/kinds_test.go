@@ -17,7 +17,7 @@ var kinds = map[string]uint32{
 	"Confirm": 1, "ReadIndex": 2, "Claim": 3, "Forward": 4, "Level": 5, "Change": 6, "Hung": 7,
 	"DefragTurn": 8, "HashKV": 9, "LeaseRenew": 10, "LeaseTTL": 11, "Connected": 12, "Backup": 13, "Join": 14, "Fingerprint": 56,
 	"Values": 40, "RepairStatus": 44, "PullOpen": 45, "PullRead": 46, "Merge": 48,
-	"LogStatus": 52, "LogEntries": 53, "Segments": 60, "TakeBackup": 61, "Start": 64,
+	"LogStatus": 52, "LogEntries": 53, "Space": 54, "Segments": 60, "TakeBackup": 61, "Start": 64,
 	"AdoptionReport": 68, "CloseOldPeers": 69, "Adopt": 70, "Locate": 72,
 
 	"Append": 0x1000000, "Commit": 0x1000001, "Vote": 0x1000002, "PreVote": 0x1000003, "TimeoutNow": 0x1000004,

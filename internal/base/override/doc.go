@@ -14,3 +14,6 @@ var (
 // BeforeLogSync is called with the directory of a Raft log, before the log writes and syncs entries, the
 // term or the vote. No mutex is held, so it can sleep in fake time to simulate a slow disk.
 var BeforeLogSync = func(string) {}
+
+// FreeBytes can replace the free space that a member measures for the directory of its Raft log.
+var FreeBytes = func(string) (free int64, set bool) { return 0, false }

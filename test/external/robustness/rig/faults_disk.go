@@ -146,15 +146,22 @@ func slowDisk(ctx context.Context, c *Cluster) error {
 	return errors.Join(sleep(ctx, delay), c.hold(ctx), m.tell("release"))
 }
 
-// fullDisk leaves too little space, so that the member raises the NOSPACE alarm.
+// fullDisk leaves too little space on one member, which alone stops no writes. It then does so on the
+// others, so that they raise the NOSPACE alarm.
 func fullDisk(ctx context.Context, c *Cluster) error {
 	m, err := c.victim(ctx)
 	if err != nil {
 		return err
 	}
-	if err := m.tell("space", 100<<20); err != nil {
+	if err := errors.Join(m.tell("space", 100<<20), c.hold(ctx)); err != nil {
 		return err
 	}
+	for _, other := range c.others(m) {
+		if err := other.tell("space", 100<<20); err != nil {
+			return err
+		}
+	}
+
 	err = await(ctx, "the NOSPACE alarm", func(ctx context.Context) error {
 		alarms, err := m.alarms(ctx)
 		if err == nil && len(alarms) == 0 {
@@ -166,8 +173,13 @@ func fullDisk(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
-	// A member checks its free space once a second, and would raise the alarm again before that.
-	if err := errors.Join(c.hold(ctx), m.tell("release"), sleep(ctx, 1100*time.Millisecond)); err != nil {
+
+	err = c.hold(ctx)
+	for _, full := range c.members() {
+		err = errors.Join(err, full.tell("release"))
+	}
+	// A member checks its free space once a second, and that of the others every two seconds.
+	if err := errors.Join(err, sleep(ctx, 3100*time.Millisecond)); err != nil {
 		return err
 	}
 	return await(ctx, "the alarm to be disarmed", func(ctx context.Context) error {

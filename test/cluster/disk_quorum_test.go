@@ -1,0 +1,131 @@
+package cluster_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+)
+
+const (
+	littleSpace, ampleSpace = 100 << 20, 100 << 30
+	// The longest times until members notice a change of disk space, and until they clear their alarms.
+	spaceNoticed, spaceAlarmCleared = 6 * time.Second, 15 * time.Second
+)
+
+// wantSpaceAlarms checks the number of alarms, and that each member accepts a put only if there is none.
+func wantSpaceAlarms(t *testing.T, alarms int, members ...*testcluster.Member) {
+	t.Helper()
+	var want error
+	if alarms > 0 {
+		want = rpctypes.ErrNoSpace
+	}
+
+	for _, m := range members {
+		cl := client(t, m.ClientURL)
+		if _, err := cl.Put(within(t), "k", "v"); !errors.Is(err, want) {
+			t.Fatalf("a put through %s: %v, want %v", m.Name, err, want)
+		}
+		if list, err := cl.AlarmList(within(t)); err != nil || len(list.Alarms) != alarms {
+			t.Fatalf("the alarms of %s: %v, %v, want %d", m.Name, list, err, alarms)
+		}
+	}
+}
+
+func TestFullDisks_stopWritesOnlyWithoutAQuorum(t *testing.T) {
+	for voters, tolerated := range map[int]int{1: 0, 2: 0, 3: 1, 4: 1, 5: 2} {
+		testcluster.Run(t, func(t *testing.T) {
+			c := testcluster.Start(t, voters, testcluster.Options{})
+			for _, m := range c.Members[:tolerated] {
+				m.SetFreeSpace(littleSpace)
+			}
+			time.Sleep(spaceNoticed)
+			wantSpaceAlarms(t, 0, c.Members...)
+
+			c.Members[tolerated].SetFreeSpace(littleSpace)
+			time.Sleep(spaceNoticed)
+			wantSpaceAlarms(t, tolerated+1, c.Members...)
+
+			c.Members[0].SetFreeSpace(ampleSpace)
+			time.Sleep(spaceAlarmCleared)
+			wantSpaceAlarms(t, 0, c.Members...)
+		})
+	}
+}
+
+func TestFullDisks_leaderHandsOver(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		full := c.Members[c.AwaitLeader()]
+		full.SetFreeSpace(littleSpace)
+		time.Sleep(spaceNoticed)
+
+		leader := c.Members[c.AwaitLeader()]
+		if leader == full {
+			t.Fatal("the full member still leads")
+		}
+		wantSpaceAlarms(t, 0, c.Members...)
+		awaitStatus(t, leader, "to count toward the quorum")
+
+		cl := client(t, leader.ClientURL)
+		status, err := client(t, full.ClientURL).Get(within(t), "k")
+		testkit.Must(t, err)
+		if _, err := cl.MoveLeader(within(t), status.Header.MemberId); !errors.Is(err, rpctypes.ErrBadLeaderTransferee) {
+			t.Errorf("a transfer to the full member: %v", err)
+		}
+	})
+}
+
+func TestFullDisks_oneFullAndOneDown(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		leader := c.AwaitLeader()
+		full, down := c.Members[(leader+1)%3], c.Members[(leader+2)%3]
+		full.SetFreeSpace(littleSpace)
+		down.Stop()
+		time.Sleep(spaceNoticed)
+		wantSpaceAlarms(t, 1, c.Members[leader], full)
+
+		launchAll(down)
+		time.Sleep(spaceAlarmCleared)
+		wantSpaceAlarms(t, 0, c.Members...)
+	})
+}
+
+// What the full member can reach does not matter while the leader has a quorum with space.
+func TestFullDisks_partitionedMemberRaisesNoAlarm(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		leader := c.AwaitLeader()
+		full, other := (leader+1)%3, (leader+2)%3
+		c.Members[full].SetFreeSpace(littleSpace)
+		c.Cut(full, other)
+		time.Sleep(spaceNoticed)
+		wantSpaceAlarms(t, 0, c.Members...)
+
+		c.Isolate(full)
+		time.Sleep(spaceNoticed)
+		c.Heal()
+		time.Sleep(spaceNoticed)
+		wantSpaceAlarms(t, 0, c.Members...)
+	})
+}
+
+func TestFullDisks_learnerDoesNotCount(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 1, testcluster.Options{})
+		voter, learner := c.Members[0], addLearner(t, c)
+		learner.SetFreeSpace(littleSpace)
+		time.Sleep(spaceNoticed)
+		wantSpaceAlarms(t, 0, voter)
+
+		learner.SetFreeSpace(ampleSpace)
+		voter.SetFreeSpace(littleSpace)
+		time.Sleep(spaceNoticed)
+		wantSpaceAlarms(t, 1, voter)
+	})
+}
