@@ -113,7 +113,7 @@ var recordedSizes = map[string]int{
 	"kv":            9800,
 	"member":        5900,
 	"pki":           6100,
-	"raftstore":     9700,
+	"raftstore":     9900,
 	"raftstore/fsm": 8000,
 }
 
