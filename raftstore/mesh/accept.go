@@ -120,7 +120,10 @@ func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 	}
 	if err != nil {
 		_ = m.replyToHello(s.conn, h, refused)
-		if p := m.Peer(h.from); p != nil && !p.hasInbound() {
+		if errors.Is(err, errNoControl) {
+			return errNotOurs
+		}
+		if p := m.Peer(h.from); p != nil && !h.bulk && !p.hasInbound() {
 			p.noteFailure(err)
 		}
 		return err

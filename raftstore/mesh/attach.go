@@ -12,13 +12,22 @@ import (
 // attach gives a session whose hello was accepted to its peer. It refuses the session
 // while another process runs under the same id.
 func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
+	s.inbound, s.instance, s.nonce, s.pair = inbound, h.instance, h.nonce, h.pair
+	s.renews, s.expires, s.shown, s.skew = h.renews, h.expires, h.shown, h.skew
+	s.incarnation, s.starts = h.incarnation, h.starts
+	if h.bulk {
+		s.peer = m.Peer(h.from)
+		if s.peer == nil {
+			return errNoControl
+		}
+		return s.peer.attachBulk(s)
+	}
+
 	p, err := m.peerOrNew(h.from)
 	if err != nil {
 		return err
 	}
-	s.peer, s.inbound, s.instance, s.nonce = p, inbound, h.instance, h.nonce
-	s.renews, s.expires, s.shown, s.skew = h.renews, h.expires, h.shown, h.skew
-	s.incarnation, s.starts = h.incarnation, h.starts
+	s.peer = p
 	for {
 		duplicates, err := p.attach(s)
 		if len(duplicates) == 0 {
@@ -58,6 +67,9 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	slot := p.slot(s)
 	old := *slot
 	*slot = s
+	if s.pair != 0 {
+		s.bulk = emptyBulkSlot()
+	}
 	p.instance, p.starts = s.instance, s.starts
 	p.skew = s.skew
 	back := p.since.IsZero()
@@ -68,6 +80,9 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 		p.lastErr = nil
 	}
 	handedOver := old != nil && s.renews && old.retire()
+	if handedOver && old.bulk.session != nil && !old.bulk.session.retire() {
+		p.failPendingLocked() // it has just broken
+	}
 	if !handedOver && (old != nil || !s.inbound) {
 		p.failPendingLocked()
 	}
@@ -93,6 +108,10 @@ func (p *Peer) slot(s *session) **session {
 // detach removes a closed session, and is idempotent. Pending requests fail, including those sent on the
 // other connection, because their response may have been on this one.
 func (p *Peer) detach(s *session, cause error) {
+	if s.isBulk() {
+		p.detachBulk(s)
+		return
+	}
 	p.mu.Lock()
 	slot := p.slot(s)
 	if *slot != s {

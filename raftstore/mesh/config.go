@@ -122,7 +122,8 @@ type Times struct {
 	// Silence closes a connection on which nothing was heard for that long: five
 	// seconds, or an election timeout if that is more.
 	Silence time.Duration
-	// Write is how long sending 256 KiB may take: five seconds.
+	// Write replaces a longer Silence while a write is blocked. It also bounds the wait of a response
+	// for room in the queue: five seconds.
 	Write time.Duration
 	// Handshake bounds the time from connecting to the hello's answer: five seconds.
 	Handshake time.Duration

@@ -132,33 +132,56 @@ func (m *Mesh) dialWith(ctx context.Context, p *Peer, target string, via transpo
 		defer stop()
 		return m.cfg.Dial(ctx, network, addr)
 	}
-	return m.dialOver(ctx, p, target, via, connect, Hint{})
+	return m.dialControl(ctx, p, dialPlan{target: target, via: via, connect: connect})
 }
 
 type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// dialOver opens a session on a connection from connect. TLS verifies target, wherever that connection leads.
-func (m *Mesh) dialOver(ctx context.Context, p *Peer, target string, via transport, connect dialFunc, hint Hint) (*session, error) {
+// A dialPlan says how to open one connection. TLS verifies target, wherever connect leads.
+type dialPlan struct {
+	target  string
+	via     transport
+	connect dialFunc
+	hint    Hint
+	control *session // nil unless the connection is a bulk connection
+}
+
+// dialControl opens a control connection and starts it. Its bulk connection follows in the background.
+func (m *Mesh) dialControl(ctx context.Context, p *Peer, plan dialPlan) (*session, error) {
+	s, err := m.dialSession(ctx, p, plan)
+	if err != nil {
+		return nil, err
+	}
+
+	m.wg.Go(s.run)
+	if s.pair != 0 {
+		m.wg.Go(func() { s.dialBulkLoop(plan.via) })
+	}
+	return s, nil
+}
+
+// dialSession opens and attaches a session, which the caller must run.
+func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.times.Handshake)
 	defer cancel()
-	network, addr, secure, err := dialTarget(target)
+	network, addr, secure, err := dialTarget(plan.target)
 	if err != nil {
 		return nil, err
 	}
-	settings, err := m.dialSettings(p.id, secure, via)
+	settings, err := m.dialSettings(p.id, secure, plan.via)
 	if err != nil {
 		return nil, err
 	}
-	raw, err := connect(ctx, network, addr)
+	raw, err := plan.connect(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
 	noDelay(raw)
 	raw = newDirectConn(raw)
-	s, h, err := m.openSession(ctx, raw, settings, p, addr, via == oldTransport)
+	s, h, err := m.openSession(ctx, raw, settings, p, addr, plan)
 	if err == nil {
-		s.target, s.renewAt = target, renewal(time.Now(), h, m.times.Renewal)
-		s.hint = hint
+		s.target, s.renewAt = plan.target, renewal(time.Now(), h, m.times.Renewal)
+		s.hint = plan.hint
 		err = m.attach(s, h, false)
 	}
 	if err != nil {
@@ -166,7 +189,6 @@ func (m *Mesh) dialOver(ctx context.Context, p *Peer, target string, via transpo
 		m.old.remove(raw)
 		return nil, handshakeError{err}
 	}
-	m.wg.Go(s.run)
 	return s, nil
 }
 
@@ -186,7 +208,8 @@ func renewal(now time.Time, h handshake, before time.Duration) time.Time {
 }
 
 // openSession makes a dialled connection a session that can be attached.
-func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Config, p *Peer, addr string, old bool) (*session, handshake, error) {
+func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Config, p *Peer, addr string, plan dialPlan) (*session, handshake, error) {
+	old := plan.via == oldTransport
 	if old {
 		if err := m.old.add(raw); err != nil {
 			return nil, handshake{}, err
@@ -213,9 +236,9 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 		conn, state = secured, &now
 	}
 	s := newSession(m, raw, conn, nil)
-	s.old = old
+	s.old, s.control = old, plan.control
 	s.br = newFrameReader(s.conn)
-	h, err := m.sendHello(s.conn, s.br, s.mainState(state), p.id, p.hasOutbound())
+	h, err := m.sendHello(s, s.mainState(state), p)
 	if err != nil {
 		if settings == nil && errors.Is(err, io.EOF) {
 			return nil, handshake{}, errors.New("closed by the peer before the handshake; check whether the peer listens on https")

@@ -3,7 +3,6 @@ package mesh
 import (
 	"bytes"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"sync"
@@ -170,50 +169,6 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 		f, err := readFrame(r)
 		if err != nil || f.ID != id || !bytes.Equal(f.Payload, payload) {
 			t.Fatalf("frame %d: %d, %v", id, f.ID, err)
-		}
-	}
-}
-
-// passDeadline moves the write deadline of a session into the past. A short Times.Write would
-// also end the writes that a busy machine delays.
-func passDeadline(t *testing.T, s *session) {
-	t.Helper()
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	s.conn.deadline = time.Now().Add(-time.Second)
-	if err := s.conn.SetWriteDeadline(s.conn.deadline); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// A write deadline that passed while nothing was written ends nothing.
-func TestSession_directWriteAfterALongRest(t *testing.T) {
-	quiet := func(c *Config) {
-		c.Times = Times{Ping: time.Hour, Silence: time.Hour}
-	}
-	a, urlA := tcpMesh(t, 1, quiet)
-	b, urlB := tcpMesh(t, 2, quiet)
-	a.SetPeers(map[uint64][]string{2: {urlB}})
-	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
-	awaitBoth(t, b, 1)
-	in, out := sessionsWith(a, 2)
-	theirIn, theirOut := sessionsWith(b, 1)
-	for range 3 {
-		if err := call(t, a, 2, string(make([]byte, 1<<20)), patience); err != nil { // with a deadline
-			t.Fatal(err)
-		}
-		for _, s := range []*session{in, out, theirIn, theirOut} {
-			passDeadline(t, s)
-		}
-		time.Sleep(2 * directPause) // at rest, so that it is written directly
-		if err := call(t, a, 2, "small", patience); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, s := range []*session{in, out} {
-		if cause := s.endCause(); cause != nil && !errors.Is(cause, errRetired) {
-			t.Errorf("ended for %v", cause)
 		}
 	}
 }

@@ -45,8 +45,9 @@ const (
 	frameOneWay  // a request without a response
 	framePing
 	framePong
-	frameEnd  // nothing follows: another connection has taken over
-	frameLast = frameEnd
+	frameEnd      // nothing follows: another connection has taken over
+	frameProgress // data has arrived on the bulk connection of the pair in id; unknown up to 0.5.0
+	frameLast     = frameProgress
 )
 
 var (
@@ -169,6 +170,18 @@ func readFrame(r *bufio.Reader) (Frame, error) {
 	f.Payload = bytes.Clone(f.Payload) // the buffer is reused for the next frames
 	_, err = r.Discard(size)
 	return f, err
+}
+
+// peekType waits for the next frame, and returns its type without consuming or verifying it.
+func peekType(r *bufio.Reader) (frameType, error) {
+	head, err := r.Peek(4 + 1)
+	if err == nil {
+		return frameType(head[4]), nil
+	}
+	if len(head) > 0 {
+		err = noEOF(err)
+	}
+	return 0, err
 }
 
 // parseFrame reads what follows the length, whose checksum is given.

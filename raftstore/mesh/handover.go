@@ -79,11 +79,26 @@ func (s *session) endIsLeaving() bool {
 	return s.cause == nil && sendingEnd && s.handover.heard
 }
 
-// overdue says whether the handover takes longer than a write may.
-func (s *session) overdue(now time.Time) bool {
+func (s *session) isRetired() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.handover.retired && now.Sub(s.handover.since) > s.mesh.times.Write
+	return s.handover.retired
+}
+
+// bulkHandover bounds the handover of a bulk connection that is not silent. It allows for a full queue
+// at 100 kB/s.
+const bulkHandover = 5 * time.Minute
+
+// overdue says whether the handover takes too long.
+func (s *session) overdue(now time.Time) bool {
+	limit := s.mesh.times.Write
+	if s.isBulk() {
+		limit = bulkHandover
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.handover.retired && now.Sub(s.handover.since) > limit
 }
 
 // probe pings; the result is closed when the answer comes.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"time"
 	"unicode"
@@ -43,6 +42,9 @@ type handshake struct {
 
 	incarnation string // of the other side; empty if it knew none
 	starts      string // of the other side
+
+	pair uint64 // see session.pair
+	bulk bool   // it is the bulk connection of that pair
 }
 
 func writeHello(w io.Writer, msg proto.Message) error {
@@ -77,24 +79,31 @@ func readHello(r *bufio.Reader, msg proto.Message) error {
 	return proto.Unmarshal(body, msg)
 }
 
-// sendHello sends the hello on a connection dialed to peer, and checks the response.
-func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionState, peer uint64, renews bool) (handshake, error) {
+// sendHello sends the hello on a connection dialed to p, and checks the response.
+func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (handshake, error) {
+	peer := p.id
 	if state != nil {
 		if err := m.verifyCertificate(*state, peer); err != nil {
 			return handshake{}, err
 		}
 	}
+
+	pair, renews := randomID(), p.hasOutbound()
+	if s.isBulk() {
+		pair, renews = s.control.pair, false
+	}
 	sent := time.Now()
-	err := writeHello(conn, &conclavepb.PeerHello{
+	err := writeHello(s.conn, &conclavepb.PeerHello{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, From: m.cfg.Self, To: peer,
 		Instance: m.cfg.Instance, UnixNanos: sent.UnixNano(), Plan: printable(m.cfg.Plan),
 		Nonce: m.nonce, Renews: renews, Incarnation: m.incarnation(), Starts: m.cfg.Starts,
+		Pair: pair, Bulk: s.isBulk(),
 	})
 	if err != nil {
 		return handshake{}, err
 	}
 	var reply conclavepb.PeerHelloReply
-	if err := readHello(br, &reply); err != nil {
+	if err := readHello(s.br, &reply); err != nil {
 		return handshake{}, err
 	}
 	half := time.Since(sent) / 2
@@ -124,7 +133,7 @@ func (m *Mesh) sendHello(conn net.Conn, br *bufio.Reader, state *tls.ConnectionS
 		return handshake{}, err
 	}
 	h := handshake{
-		from: peer, instance: reply.Instance, nonce: reply.Nonce, renews: renews,
+		from: peer, instance: reply.Instance, nonce: reply.Nonce, renews: renews, pair: reply.Pair, bulk: s.isBulk(),
 		skew: time.Unix(0, reply.UnixNanos).Sub(sent.Add(half)), incarnation: reply.Incarnation, starts: reply.Starts,
 	}
 	if reply.Expires != 0 { // by the other side's clock
@@ -142,7 +151,7 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 	}
 	h := handshake{
 		from: hello.From, instance: hello.Instance, nonce: hello.Nonce, renews: hello.Renews, incarnation: hello.Incarnation,
-		skew: time.Until(time.Unix(0, hello.UnixNanos)), starts: hello.Starts,
+		skew: time.Until(time.Unix(0, hello.UnixNanos)), starts: hello.Starts, pair: hello.Pair, bulk: hello.Bulk,
 	}
 	if hello.From == m.cfg.Self && hello.ClusterId == m.cfg.ClusterID {
 		m.reportOwnCopy(h, state)
@@ -179,7 +188,7 @@ func (m *Mesh) replyToHello(w io.Writer, h handshake, refused *RefusedError) err
 	msg := &conclavepb.PeerHelloReply{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, MemberId: m.cfg.Self,
 		Instance: m.cfg.Instance, UnixNanos: time.Now().UnixNano(), Plan: printable(m.cfg.Plan),
-		Nonce: m.nonce, Incarnation: m.incarnation(), Starts: m.cfg.Starts,
+		Nonce: m.nonce, Incarnation: m.incarnation(), Starts: m.cfg.Starts, Pair: h.pair,
 	}
 	if !h.expires.IsZero() {
 		msg.Expires = h.expires.UnixNano()

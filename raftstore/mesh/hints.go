@@ -87,13 +87,16 @@ func (p *Peer) followHints(ctx context.Context, target string) {
 }
 
 func (p *Peer) dialHint(ctx context.Context, target string, hint Hint) error {
-	connect := func(ctx context.Context, network, _ string) (net.Conn, error) {
+	_, err := p.mesh.dialControl(ctx, p, dialPlan{target: target, via: byScheme, connect: p.mesh.hintDialer(hint), hint: hint})
+	return err
+}
+
+func (m *Mesh) hintDialer(hint Hint) dialFunc {
+	return func(ctx context.Context, network, _ string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, hintTimeout)
 		defer cancel()
-		return p.mesh.cfg.Dial(ctx, network, hint.Addr)
+		return m.cfg.Dial(ctx, network, hint.Addr)
 	}
-	_, err := p.mesh.dialOver(ctx, p, target, byScheme, connect, hint)
-	return err
 }
 
 // hints returns the addresses at which this member and the others are connected to the peer.

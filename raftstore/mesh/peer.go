@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
 )
 
-// Peer is another member: the pair of connections with it, and the requests that wait for its responses. They
+// Peer is another member: the connections with it, and the requests that wait for its responses. They
 // belong to the Peer and not to a connection, because a request and its response may use different ones.
 type Peer struct {
 	mesh *Mesh
@@ -35,7 +35,8 @@ type Peer struct {
 	stopDial  context.CancelFunc // nil: not dialled
 	stopGrace context.CancelFunc // ends the grace of a former peer; nil: none
 	removed   bool
-	in, out   *session // dialled by the peer, dialled by us
+	in, out   *session  // control connections: dialled by the peer, dialled by us
+	progress  time.Time // see BulkProgress
 	instance  string
 	starts    string
 	since     time.Time
@@ -108,7 +109,7 @@ func (p *Peer) dialAt(urls []string) {
 	p.mesh.wg.Go(func() { p.dialLoop(ctx, urls) })
 }
 
-// close ends the dialling and both connections.
+// close ends the dialling and all connections.
 func (p *Peer) close() {
 	p.mu.Lock()
 	p.removed = true
@@ -200,11 +201,15 @@ func (p *Peer) logConnected(direction string) {
 // flapping is how often a peer may reconnect within a minute before that is only counted, and not logged.
 const flapping = 10
 
-// route returns the connection that a frame to the peer travels on: the one that the peer
+// route returns the control connection that a frame to the peer travels on: the one that the peer
 // dialled or, only while there is none, the one that we dialled.
 func (p *Peer) route() *session {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.routeLocked()
+}
+
+func (p *Peer) routeLocked() *session {
 	if p.in != nil {
 		return p.in
 	}
@@ -215,13 +220,13 @@ func (p *Peer) route() *session {
 // error is definite: f was not and will not be sent.
 func (p *Peer) send(ctx context.Context, l Lane, f *outFrame) error {
 	for {
-		s := p.route()
-		if s == nil {
+		s, err := p.awaitRoute(ctx, l)
+		if err != nil {
 			f.release()
 			p.sendFailures.Inc()
-			return p.unreachable()
+			return err
 		}
-		err := s.send(ctx, l, f)
+		err = s.send(ctx, l, f)
 		if err == nil {
 			return nil
 		}
@@ -233,20 +238,22 @@ func (p *Peer) send(ctx context.Context, l Lane, f *outFrame) error {
 	}
 }
 
-// sendOrDrop queues f if there is room, and drops it otherwise.
+// sendOrDrop queues f if there is room, and drops it otherwise. It does not wait for a bulk connection.
 func (p *Peer) sendOrDrop(l Lane, f *outFrame) bool {
-	if p.trySend(l, f) {
-		return true
+	if s, _ := p.routeLane(l); s != nil {
+		if queued, _ := s.enqueue(l, f); queued {
+			return true
+		}
 	}
 	f.release()
 	p.sendFailures.Inc()
 	return false
 }
 
-// trySend queues f if there is room.
+// trySend queues f if send would not have to wait.
 func (p *Peer) trySend(l Lane, f *outFrame) bool {
-	s := p.route()
-	if s == nil {
+	s, opening := p.routeLane(l)
+	if s == nil || opening != nil {
 		return false
 	}
 	queued, _ := s.enqueue(l, f)

@@ -6,7 +6,7 @@ type Lane uint8
 const (
 	// Urgent is sent first. It is for small, latency-sensitive frames such as pings.
 	Urgent Lane = iota
-	// Bulk is for large frames.
+	// Bulk is for large frames, and for those that must stay in order with them. It has its own connection.
 	Bulk
 	// Latest holds one frame: the next one takes its place.
 	Latest
@@ -19,8 +19,9 @@ const (
 	laneFrames = 4096
 	// batchBytes is how much of Bulk is sent before Urgent is checked again.
 	batchBytes = 256 << 10
-	// smallCall is the largest call that may go ahead of Bulk.
-	smallCall = 16 << 10
+	// smallCall is the largest call that may go ahead of Bulk. It is a few packets, because heartbeats
+	// wait for the retransmission of each.
+	smallCall = 4 << 10
 )
 
 func laneOf(size int) Lane {
@@ -74,7 +75,7 @@ func (q *sendQueue) popSingle() *outFrame {
 	if len(lane.frames) == 0 {
 		lane = &q.bulk
 	}
-	if q.latest != nil || len(q.urgent.frames)+len(q.bulk.frames) != 1 || lane.bytes > smallCall {
+	if q.latest != nil || len(q.urgent.frames)+len(q.bulk.frames) != 1 || lane.bytes > smallFrame {
 		return nil
 	}
 	f := lane.frames[0]

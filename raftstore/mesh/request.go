@@ -25,8 +25,8 @@ type Answer struct {
 }
 
 // Request sends a request and returns its id. It waits only while the peer's queue has
-// no room. Then exactly one Answer goes to answers, which must have room, unless Cancel
-// comes first. After an error nothing was sent.
+// no room, or its bulk connection is being opened. Then exactly one Answer goes to answers,
+// which must have room, unless Cancel comes first. After an error nothing was sent.
 func (p *Peer) Request(r Request, answers chan Answer) (id uint64, err error) {
 	return p.request(r, &pendingRequest{answers: answers})
 }

@@ -42,8 +42,12 @@ func (p *Peer) receiveRequest(s *session, f Frame) {
 	})
 }
 
-// respondOn is TryRespond on the connection of the request, as long as that takes frames.
+// respondOn is TryRespond on the control connection of the request, as long as that takes frames.
 func (p *Peer) respondOn(s *session, f Frame, payload []byte) {
+	if s.isBulk() || laneOf(len(payload)) == Bulk {
+		p.TryRespond(f, payload)
+		return
+	}
 	if !f.Answered() {
 		return
 	}
@@ -60,7 +64,7 @@ func (p *Peer) TryRespond(f Frame, payload []byte) {
 		return
 	}
 	if out := newResponse(f.ID, payload); out != nil {
-		p.sendOrDrop(Urgent, out)
+		p.sendOrDrop(laneOf(len(payload)), out)
 	}
 }
 
@@ -76,8 +80,8 @@ func (p *Peer) Refuse(f Frame, code uint32, text string) {
 	}
 }
 
-// Respond answers a request with a payload or an error, waiting for room as long as one
-// write may take. An answer that cannot be sent is dropped: the caller learns of the lost
+// Respond answers a request with a payload or an error, waiting for room for up to
+// Times.Write. An answer that cannot be sent is dropped: the caller learns of the lost
 // connection, or its deadline passes.
 func (p *Peer) Respond(id uint64, payload []byte, err error) {
 	if err == nil && len(payload) > MaxPayload {

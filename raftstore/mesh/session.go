@@ -25,12 +25,12 @@ var (
 	errExpired       = errors.New("the peer's certificate expired")
 )
 
-// session is one open connection with a peer.
+// session is one open connection with a peer: a control connection, or the bulk connection of one.
 //
 // Two goroutines serve it: run reads, and writeLoop writes the queued frames. The goroutine that queues a
 // small frame writes it itself if the queue is empty, the connection is idle and the write does not block,
-// because waking writeLoop would cost more. So a peer that reads nothing delays only its own queue, and for
-// at most Times.Write. Mesh.keepaliveLoop pings and detects silence.
+// because waking writeLoop would cost more. So a peer that reads nothing delays only its own queue.
+// Mesh.keepaliveLoop pings and detects silence.
 type session struct {
 	mesh     *Mesh
 	peer     *Peer
@@ -49,6 +49,11 @@ type session struct {
 	skew     time.Duration
 
 	incarnation, starts string // in the peer's hello
+
+	pair      uint64      // shared by a control connection and its bulk connection; 0 if the peer has none
+	bulk      bulkSlot    // of a control connection
+	control   *session    // of a bulk connection; otherwise nil
+	reportDue atomic.Bool // reportProgress is scheduled
 
 	hint    Hint        // zero unless it was dialed at a hinted address
 	noHints atomic.Bool // the peer does not know kindLocate
@@ -71,7 +76,7 @@ type session struct {
 }
 
 func newSession(m *Mesh, raw, conn net.Conn, br *bufio.Reader) *session {
-	timed := &timedConn{Conn: conn, limit: m.times.Write, start: m.start}
+	timed := &timedConn{Conn: conn, start: m.start}
 	timed.direct, _ = raw.(*directConn)
 	s := &session{
 		mesh: m, raw: raw, br: br, conn: timed,
@@ -117,7 +122,6 @@ func (s *session) endCause() error {
 // run serves an attached session until it ends.
 func (s *session) run() {
 	s.conn.count(s.peer)
-	s.conn.deadline = time.Time{} // the handshake's deadline was cleared
 	s.writing.Unlock()
 	stop := context.AfterFunc(s.mesh.ctx, func() { s.raw.SetWriteDeadline(time.Now().Add(farewell)) })
 	defer stop()
@@ -125,11 +129,11 @@ func (s *session) run() {
 	defer s.mesh.stopKeepalive(s)
 	var writer sync.WaitGroup
 	writer.Go(s.writeLoop)
-	if !s.inbound {
+	if !s.inbound && !s.isBulk() {
 		s.ping() // measures the round trip
 	}
 	for {
-		f, err := readFrame(s.br)
+		f, err := s.nextFrame()
 		if s.old && s.mesh.old.isClosed() {
 			err = errOldClosed // frames may still be buffered
 		}
@@ -150,6 +154,7 @@ func (s *session) run() {
 		s.peer.noteLoss()
 	}
 	s.peer.detach(s, cause)
+	s.closeBulk(cause)
 	close(s.ended)
 }
 
@@ -168,13 +173,15 @@ func (s *session) handleFrame(f Frame) {
 			s.enqueueOrDrop(Urgent, pong)
 		}
 	case framePong:
-		if len(f.Payload) == 16 {
+		if len(f.Payload) == 16 && !s.isBulk() { // there it would measure the queue
 			sent := time.Duration(binary.BigEndian.Uint64(f.Payload))
 			s.receivePong(sent)
 			trip := time.Since(s.mesh.start) - sent
 			theirs := time.Unix(0, int64(binary.BigEndian.Uint64(f.Payload[8:])))
 			s.peer.noteRoundTrip(trip, time.Until(theirs)+trip/2)
 		}
+	case frameProgress:
+		s.peer.receiveProgress(f.ID)
 	case frameEnd:
 		s.receiveEnd()
 	}

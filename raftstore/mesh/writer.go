@@ -33,6 +33,9 @@ func (s *session) flush() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	defer func() { s.wrote = time.Now() }()
+	s.conn.inWrite.Store(true)
+	defer s.conn.inWrite.Store(false)
+
 	if err := s.conn.finish(); err != nil {
 		return err
 	}
@@ -70,7 +73,7 @@ func (s *session) writeNow() bool {
 	if f == nil {
 		return false
 	}
-	left, err := s.conn.writeNow(f.b, now)
+	left, err := s.conn.writeNow(f.b)
 	f.release()
 	s.wrote = now
 	if err != nil {
@@ -80,27 +83,35 @@ func (s *session) writeNow() bool {
 	return !left
 }
 
-// timedConn gives each piece of a write its own deadline, counts bytes, and
-// notes when something was last heard.
+// timedConn counts bytes, and notes when something was last heard.
+//
+// A write has no deadline until the Mesh closes. The kernel wakes a writer only when much of the socket's
+// buffer is free, which can take many seconds on a slow link that works. A peer that receives nothing
+// closes the connection or falls silent, and keepalive detects that.
 type timedConn struct {
 	net.Conn
 	direct   *directConn // below Conn; nil unless it is a TCP connection
-	limit    time.Duration
 	start    time.Time
 	heard    atomic.Int64 // nanoseconds since start
+	inWrite  atomic.Bool  // a write that may block is in progress
 	peer     atomic.Pointer[Peer]
-	deadline time.Time // of writes; zero for none; session.writing is held
+	reporter *session // reports each read as progress; may be nil; only the reader uses it
 }
 
-// writePiece is how many bytes must be written within Times.Write.
+// writePiece is how many bytes are written and counted at a time.
 const writePiece = 256 << 10
+
+func (c *timedConn) noteHeard() { c.heard.Store(int64(time.Since(c.start))) }
 
 func (c *timedConn) count(p *Peer) { c.peer.Store(p) }
 
 func (c *timedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.heard.Store(int64(time.Since(c.start)))
+		c.noteHeard()
+		if c.reporter != nil {
+			c.reporter.noteProgress()
+		}
 		if peer := c.peer.Load(); peer != nil {
 			peer.received.Add(float64(n))
 		}
@@ -126,18 +137,12 @@ func (c *timedConn) Write(p []byte) (int, error) {
 	return done, nil
 }
 
-// limitWrite sets the deadline of the next piece. Resetting a timer costs about as much as a small write, so
-// a deadline that still has most of the limit left is kept.
+// limitWrite sets the deadline of the next piece, if the Mesh is closing.
 func (c *timedConn) limitWrite() error {
-	now := time.Now()
-	if c.closing() {
-		return c.SetWriteDeadline(now.Add(farewell))
-	}
-	if c.deadline.Sub(now) >= c.limit*3/4 {
+	if !c.closing() {
 		return nil
 	}
-	c.deadline = now.Add(c.limit)
-	return c.SetWriteDeadline(c.deadline)
+	return c.SetWriteDeadline(time.Now().Add(farewell))
 }
 
 func (c *timedConn) closing() bool {
@@ -146,13 +151,7 @@ func (c *timedConn) closing() bool {
 }
 
 // writeNow writes without blocking; left says that finish has to write a rest.
-func (c *timedConn) writeNow(p []byte, now time.Time) (left bool, err error) {
-	if !c.deadline.IsZero() && !now.Before(c.deadline.Add(-time.Second)) {
-		c.deadline = time.Time{} // an expired deadline would fail the write
-		if err := c.SetWriteDeadline(time.Time{}); err != nil {
-			return false, err
-		}
-	}
+func (c *timedConn) writeNow(p []byte) (left bool, err error) {
 	c.direct.setNonblocking(true)
 	n, err := c.Conn.Write(p)
 	c.direct.setNonblocking(false)

@@ -131,7 +131,11 @@ type PeerHello struct {
 	// The incarnation ID of the dialling member's cluster; empty while it knows none.
 	Incarnation string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// The latest start IDs of its data directory, comma-separated and oldest first; empty up to 0.3.0.
-	Starts        string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
+	Starts string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
+	// Random ID that a control connection shares with its bulk connection; 0 up to 0.5.0.
+	Pair uint64 `protobuf:"fixed64,12,opt,name=pair,proto3" json:"pair,omitempty"`
+	// This is the bulk connection of that pair. Set only after a reply has confirmed the pair.
+	Bulk          bool `protobuf:"varint,13,opt,name=bulk,proto3" json:"bulk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -243,6 +247,20 @@ func (x *PeerHello) GetStarts() string {
 	return ""
 }
 
+func (x *PeerHello) GetPair() uint64 {
+	if x != nil {
+		return x.Pair
+	}
+	return 0
+}
+
+func (x *PeerHello) GetBulk() bool {
+	if x != nil {
+		return x.Bulk
+	}
+	return false
+}
+
 // PeerHelloReply is the answer; without a refusal the session is open.
 type PeerHelloReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -259,8 +277,10 @@ type PeerHelloReply struct {
 	// side's certificate expires, in nanoseconds since 1970; 0 for never.
 	Expires int64 `protobuf:"varint,9,opt,name=expires,proto3" json:"expires,omitempty"`
 	// As in PeerHello.
-	Incarnation   string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Starts        string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
+	Incarnation string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Starts      string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
+	// The pair of the hello; 0 up to 0.5.0, which accepts no bulk connections.
+	Pair          uint64 `protobuf:"fixed64,12,opt,name=pair,proto3" json:"pair,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -370,6 +390,13 @@ func (x *PeerHelloReply) GetStarts() string {
 		return x.Starts
 	}
 	return ""
+}
+
+func (x *PeerHelloReply) GetPair() uint64 {
+	if x != nil {
+		return x.Pair
+	}
+	return 0
 }
 
 // PeerRefusal says why a session is not opened.
@@ -1383,7 +1410,7 @@ var File_peer_proto protoreflect.FileDescriptor
 const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"peer.proto\x12\x10conclave.peer.v1\"\xa1\x02\n" +
+	"peer.proto\x12\x10conclave.peer.v1\"\xc9\x02\n" +
 	"\tPeerHello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x1d\n" +
 	"\n" +
@@ -1398,7 +1425,9 @@ const file_peer_proto_rawDesc = "" +
 	"\x06renews\x18\t \x01(\bR\x06renews\x12 \n" +
 	"\vincarnation\x18\n" +
 	" \x01(\tR\vincarnation\x12\x16\n" +
-	"\x06starts\x18\v \x01(\tR\x06starts\"\xda\x02\n" +
+	"\x06starts\x18\v \x01(\tR\x06starts\x12\x12\n" +
+	"\x04pair\x18\f \x01(\x06R\x04pair\x12\x12\n" +
+	"\x04bulk\x18\r \x01(\bR\x04bulk\"\xee\x02\n" +
 	"\x0ePeerHelloReply\x127\n" +
 	"\arefusal\x18\x01 \x01(\v2\x1d.conclave.peer.v1.PeerRefusalR\arefusal\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x1d\n" +
@@ -1413,7 +1442,8 @@ const file_peer_proto_rawDesc = "" +
 	"\aexpires\x18\t \x01(\x03R\aexpires\x12 \n" +
 	"\vincarnation\x18\n" +
 	" \x01(\tR\vincarnation\x12\x16\n" +
-	"\x06starts\x18\v \x01(\tR\x06starts\"\x8f\x02\n" +
+	"\x06starts\x18\v \x01(\tR\x06starts\x12\x12\n" +
+	"\x04pair\x18\f \x01(\x06R\x04pair\"\x8f\x02\n" +
 	"\vPeerRefusal\x126\n" +
 	"\x04code\x18\x01 \x01(\x0e2\".conclave.peer.v1.PeerRefusal.CodeR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\xb3\x01\n" +
