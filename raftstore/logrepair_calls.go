@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +20,9 @@ const (
 	// kindLogEntries asks a member for the entries of an entriesRequest.
 	kindLogEntries mesh.Kind = 53
 )
+
+// entriesTimeout allows for a response of appendBytes at 100 kB/s.
+const entriesTimeout = 45 * time.Second
 
 var errTermChanged = errors.New("raftstore: the term changed during the request")
 
@@ -197,7 +201,12 @@ func (r *LogRepair) entries(ctx context.Context, peer uint64, req entriesRequest
 }
 
 func (r *LogRepair) call(ctx context.Context, peer uint64, kind mesh.Kind, payload []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	timeout := appendTimeout
+	if kind == kindLogEntries {
+		timeout = entriesTimeout
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return r.Mesh.Call(ctx, peer, kind, payload)
 }
