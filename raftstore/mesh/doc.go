@@ -15,6 +15,24 @@
 // Only the response of a QuickHandler returns on the connection of its request. It then also carries TCP's
 // acknowledgement, so a read costs two packets between members instead of four.
 //
+// # Control and bulk connections
+//
+// TCP delivers in order, so a heartbeat would wait for every lost packet of the entries before it. Each
+// connection above is therefore a control connection, and its dialer opens a bulk connection beside it. That
+// carries the lane Bulk, which includes calls and responses above 4 KiB. Frames keep their order only within
+// a lane, and only while the connection stays the same.
+//
+// A bulk connection passes the same checks as any other, in its hello and at each ping. It must also have the
+// process and the transport of its control connection, and is replaced and closed with it. If it breaks
+// alone, pending requests fail and it is dialed again, but PeerStatus does not change. Frames wait two
+// seconds for it, and then use the control connection. So do all frames to versions up to 0.5.0, whose hello
+// offers no bulk connection.
+//
+// # Slow is not dead
+//
+// An open connection times out after Times.Silence without a sign of life, however long a frame takes. The
+// receiver of bulk data reports its progress, which is such a sign for the sender: see Peer.BulkProgress.
+//
 // # Who may open a session
 //
 // The first message on a connection, the hello, decides. The ID of a removed member is refused permanently,
@@ -70,10 +88,11 @@
 //	duplicate.go  two processes under one id     former.go    members that left
 //	copies.go     copies of a data directory     old.go       a second transport
 //	hints.go      addresses that DNS does not have yet
+//	bulk.go       the second connection          progress.go  reports of what has arrived
 //	session.go    one connection                 writer.go, direct.go  writing to it
 //	queue.go      frames that wait               handover.go  one connection replaces another
 //	keepalive.go  pings and silence              clock.go     clocks that differ
-//	peer.go       both connections with a peer   status.go    what is known about it
+//	peer.go       all connections with a peer    status.go    what is known about it
 //	frame.go      the wire format                handler.go   the handler for each kind
 //	call.go, request.go  sending requests        respond.go   sending responses
 //	http.go       HTTP on the peer port          metrics.go, errors.go
@@ -83,5 +102,6 @@
 // A Mesh owns one goroutine for each listener, for each accepted connection until its hello, for each call
 // that a Handler serves, and for each removed peer until its connections close. It also owns a dialer for
 // each peer, a reader and a writer for each session, one goroutine that pings all sessions, and the HTTP
-// server. A dialer waits for the goroutines that ask for hints and follow them.
+// server. A dialer waits for the goroutines that ask for hints and follow them. The reader of a dialed
+// bulk connection is also its dialer.
 package mesh
