@@ -24,7 +24,17 @@ func (h *handlers) serveReadyz(w http.ResponseWriter, r *http.Request) {
 // service gives the checks access to the client API of this member.
 type service struct {
 	StatusBackend
-	h *handlers
+	h        *handlers
+	liveness bool
+}
+
+// Stuck returns how long a write to the log has been blocked. The liveness probe ignores a stall that the other
+// members share, because a supervisor would then restart all of them.
+func (s service) Stuck() time.Duration {
+	if member, ok := s.StatusBackend.(interface{ Hung() time.Duration }); ok && s.liveness {
+		return member.Hung()
+	}
+	return s.StatusBackend.Stuck()
 }
 
 func (s service) Read(ctx context.Context, serializable bool) error {
@@ -55,7 +65,7 @@ func (h *handlers) probe(w http.ResponseWriter, r *http.Request, kind string, ch
 	var report strings.Builder
 	failed := false
 	for _, c := range checks {
-		err := c.Service(ctx, service{h.opts.Backend, h})
+		err := c.Service(ctx, service{StatusBackend: h.opts.Backend, h: h, liveness: kind == "livez"})
 		h.health.record(kind, c.Name, err)
 		if err == nil {
 			fmt.Fprintf(&report, "[+]%s ok\n", c.Name)

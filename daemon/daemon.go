@@ -159,7 +159,8 @@ func (d *Daemon) Alive(ctx context.Context) bool {
 	if !a.isReady() || a.stopping.Load() {
 		return true
 	}
-	return a.member.Stuck() < maxLogStall && a.server.Alive(ctx) || a.stopping.Load()
+	working := a.member.Hung() < maxLogStall && a.server.Alive(ctx)
+	return working || a.stopping.Load()
 }
 
 // KeepFilesPrivate sets the umask, so that other users cannot access any file that this process creates. The

@@ -39,8 +39,7 @@ func noCorruption(_ context.Context, s Service) error {
 }
 
 // serializableRead checks whether this member works at all. Reads come from memory and succeed
-// even if the disk hangs, so it checks the disk too. A member whose write takes longer than an
-// election has stopped leading, and soon exits.
+// even if the disk hangs, so it checks the disk too.
 func serializableRead(ctx context.Context, s Service) error {
 	if stuck := s.Stuck(); stuck > s.Patience() {
 		return fmt.Errorf("a write to the log has been stalled for %v", stuck.Round(100*time.Millisecond))

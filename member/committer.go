@@ -14,7 +14,7 @@ const (
 	// commitInterval is how long after the first change a commit begins, so that one
 	// transaction writes all changes in between.
 	commitInterval = 100 * time.Millisecond
-	// commitStuck is how long one commit may take before the process exits, so that its supervisor notices
+	// commitStuck is how long one commit may hang before the process exits, so that its supervisor notices
 	// the hanging disk. A healthy disk can take half as long while the kernel writes gigabytes of other
 	// files. The log has its own, shorter limit.
 	commitStuck = time.Minute
@@ -101,7 +101,7 @@ func (c *committer) run() {
 	}
 }
 
-// commit writes what was applied. A hanging write cannot be canceled, so a timer ends the process.
+// commit writes what was applied.
 func (c *committer) commit() error {
 	// The backlog includes what another goroutine is committing. write waits for that, too.
 	if c.m.machine.Backlog() == 0 {
@@ -110,10 +110,12 @@ func (c *committer) commit() error {
 	if c.lowSpace() {
 		c.m.machine.EndBackups("the disk of this member is nearly full, and snapshots keep space")
 	}
-	hangs := time.AfterFunc(c.stuck, func() {
-		c.m.cfg.Fatal(fmt.Errorf("a write to the state file %s has been blocked for %v: the disk is not responding; repair it, then restart this member", c.m.machine.Path(), c.stuck))
-	})
-	defer hangs.Stop()
+
+	writing, done := context.WithCancel(context.Background())
+	defer done()
+	slow := time.AfterFunc(c.stuck/2, func() { c.exitIfHung(writing) })
+	defer slow.Stop()
+
 	start := time.Now()
 	err := c.write()
 	took := time.Since(start)
@@ -123,6 +125,21 @@ func (c *committer) commit() error {
 		c.m.compactions.committed(took)
 	}
 	return err
+}
+
+// exitIfHung ends the process if a slow commit, which cannot be canceled, stays blocked although the other
+// members can write. It waits out a stall that they share. writing is canceled when the commit returns.
+func (c *committer) exitIfHung(writing context.Context) {
+	othersCanCommit := func() bool { return c.m.started.Load() && c.m.node.OthersCanCommit(writing) }
+
+	for couldBefore := othersCanCommit(); wait.For(writing, c.stuck/2); {
+		can := othersCanCommit()
+		if couldBefore && can {
+			c.m.cfg.Fatal(fmt.Errorf("a write to the state file %s has been blocked for %v: the disk is not responding; repair it, then restart this member", c.m.machine.Path(), c.stuck))
+			return
+		}
+		couldBefore = can
+	}
 }
 
 // lowSpace reports whether the disk is nearly full.

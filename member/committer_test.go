@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -81,23 +82,48 @@ func TestCommitter_dueCommitsAtOnce(t *testing.T) {
 	}
 }
 
+// hangCommits starts a cluster in which the commits of the first member never return. It returns the channel of
+// that member's fatal error.
+func hangCommits(t *testing.T, members int) <-chan error {
+	t.Helper()
+	all := newFixturesWith(t, members, steadyElection)
+	fatal := make(chan error, 1)
+	entered := make(chan struct{}, 1)
+	release := make(chan struct{})
+
+	all[0].cfg.Fatal = func(err error) { fatal <- err }
+	all[0].committer.stuck = 20 * time.Millisecond
+	all[0].committer.write = func() error {
+		wait.Signal(entered)
+		<-release
+		return nil
+	}
+	for _, f := range all {
+		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
+		f.begin(t)
+	}
+	t.Cleanup(func() { close(release) })
+
+	<-entered
+	return fatal
+}
+
 // A commit that hangs ends the process, because nothing can end the commit.
 func TestCommitter_hangEndsTheProcess(t *testing.T) {
-	f := newFixtures(t, 1)[0]
-	configure(f.Member, f.conf)
-	fatal := make(chan error, 1)
-	f.cfg.Fatal = func(err error) { fatal <- err }
-	release := make(chan struct{})
-	f.committer.stuck = 20 * time.Millisecond
-	f.committer.write = func() error { <-release; return nil }
-	runCommitter(t, f.Member)
 	select {
-	case err := <-fatal:
+	case err := <-hangCommits(t, 3):
 		t.Log(err)
 	case <-time.After(time.Minute):
-		t.Error("nothing happened")
+		t.Error("the member keeps running")
 	}
-	close(release)
+}
+
+func TestCommitter_waitsIfNoQuorumCouldContinue(t *testing.T) {
+	select {
+	case err := <-hangCommits(t, 1):
+		t.Errorf("the only member exits: %v", err)
+	case <-time.After(200 * time.Millisecond):
+	}
 }
 
 // While the state file is far behind, a member delays requests before they take memory, and refuses

@@ -55,3 +55,6 @@ func (m *Member) ReportBackups(report func() *conclavepb.BackupReport) { m.backu
 
 // Stuck returns how long the write to the log in progress has taken so far, 0 if there is none.
 func (m *Member) Stuck() time.Duration { return m.node.Stuck() }
+
+// Hung returns how long that write has been blocked although the other members can continue without this one.
+func (m *Member) Hung() time.Duration { return m.node.Hung() }

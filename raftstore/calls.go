@@ -20,10 +20,12 @@ const (
 	KindClaim mesh.Kind = 3
 	// KindLevel asks a member for its Progress.
 	KindLevel mesh.Kind = 5
-	// KindHung tells a follower that its leader's disk hangs.
+	// KindHung tells a follower that its leader cannot write or deliver entries.
 	KindHung mesh.Kind = 7
 	// kindSpace asks the leader whether the voters with free disk space are a quorum.
 	kindSpace mesh.Kind = 54
+	// kindStanding tells a voter that the sender will soon ask for votes in a term.
+	kindStanding mesh.Kind = 82
 )
 
 func (n *Node) handleCalls() {
@@ -31,6 +33,9 @@ func (n *Node) handleCalls() {
 	n.cfg.Mesh.HandleQuickly(KindHung, n.answerHung)
 	n.cfg.Mesh.HandleQuickly(KindReadIndex, n.answerReadIndexAtOnce)
 	n.cfg.Mesh.Handle(KindReadIndex, n.answerReadIndex)
+	n.cfg.Mesh.HandleQuickly(kindStanding, n.answerStanding)
+	n.cfg.Mesh.Handle(kindProbeLog, n.probeHandler(n.logs.Probe))
+	n.cfg.Mesh.Handle(kindProbeState, n.probeHandler(n.probeState))
 	n.cfg.Mesh.Handle(KindLevel, n.handleProgress)
 	n.cfg.Mesh.Handle(kindSpace, n.handleSpace)
 	n.cfg.Mesh.Handle(kindLogStatus, n.answerLogStatus)

@@ -11,7 +11,8 @@
 //	bootstrap.go     the first entry of a log     firststart.go     a majority records a first start
 //	claims.go        which IDs have started       firstleader.go    the first election of a new cluster
 //	leadership.go    who leads, in which term     leader_loss.go    replacing a lost leader at once
-//	transfer.go      handing leadership over      watchdog.go, hung.go   a leader whose disk hangs
+//	transfer.go      handing leadership over      resign.go         a leader that cannot replicate
+//	watchdog*.go     telling hung disks from slow   timeouts.go     waiting longer on slow disks and links
 //	reads.go         linearizable reads           confirm.go        a majority confirms a leader's term
 //	membership.go    changes of the membership    pending.go        added voters that have no vote yet
 //	configuration.go the membership as raft has it   space.go       disks that are nearly full
@@ -43,8 +44,9 @@
 // reached the index. A follower's request to the leader counts as such a message. Concurrent reads share a
 // round. A leader serves no read until the first command of its own term is applied.
 //
-// In a pipeline, the library sends a follower up to 16 entries whenever a new one is appended. Without new
-// entries it sends 16 at each CommitTimeout, however many the follower lacks. The transport closes such a
+// The library limits an append to 16 entries, so the transport fills it up to 4 MiB (extendAppend). In a
+// pipeline, the library sends one append for each new entry. Without new entries it sends one at each
+// CommitTimeout, however many the follower lacks. The transport closes such a
 // pipeline (errBehind), and the follower catches up without one. After a rejected append the library reads no
 // further response but continues sending, and would block forever once the pipeline is full. So a rejection
 // closes the pipeline too (errRefused).
@@ -57,6 +59,10 @@
 // own randomized timer has not fired yet (SilentLeader). A leader whose process has exited is replaced at
 // once (followLeaderLoss). After a split vote the next timer is twice as long, so a member that has granted a
 // pre-vote waits before it asks for votes itself (campaign).
+//
+// Slow is not dead. The timeouts grow with the measured round trip and sync time, and after failed elections
+// (timeoutsFor). Heartbeats do not wait for late responses, and a leader does not step down while a majority
+// responds outside raft's loop (Transport.heartbeat). A term and its vote are usually one write (voteStore).
 //
 // The leader's transport sends each new commit index (Mesh.PushCommit): at once to a follower
 // whose clients wait for it, and to the others with the next append or after commitDelay.
@@ -78,9 +84,10 @@
 // stored. Membership entries are written at once. A failed write ends the process.
 //
 // A leader whose disk hangs would stay the leader (503). When a write takes longer than a quarter of the
-// election timeout, the member stops sending as a leader, and grants no pre-vote (mayLead). After half of the
-// timeout it tells the others, which stand for election one after the other (tellHung). After ten seconds the
-// process exits (followDisk).
+// election timeout, a member asks the other voters for a test write. Its own write is hung only if a quorum of
+// them is much faster (diskWatch). The member then sends nothing as a leader or candidate (mayLead), tells the
+// others to stand for election (resign), and exits after ten seconds. A leader also resigns if its heartbeats
+// arrive while its entries do not (followDelivery).
 //
 // A transfer of leadership can get stuck, for later terms too (696). It goes only to a
 // voter that is connected and up to date, and has a deadline. If raft still refuses proposals
@@ -110,8 +117,9 @@
 // complete, or may report success for an entry that was not applied. So every wait has a deadline, and a
 // success is checked against the Machine.
 //
-// The transport sets its own timeouts: an election timeout for votes and heartbeats, five seconds for
-// appends, and ten seconds without progress for installs.
+// The transport sets its own timeouts: an election timeout for heartbeats, the length of an election for
+// votes, five seconds and the time of the transfer for appends (appendTimeLeft),
+// and ten seconds without progress for installs.
 //
 // Each entry records the commit index of the leader that wrote it. Open replays the log up
 // to the highest one recorded before anything is served. So revisions never appear to go
@@ -147,8 +155,8 @@
 // A crash between any two of these writes leaves a valid state. TestCrashAtEveryWrite,
 // TestInstall_crashAnywhere and the tests of package wal crash between them.
 //
-//   - The term precedes the vote, the entries and a state of that term. The vote's term and
-//     candidate are one write.
+//   - The term precedes the entries and a state of that term. It precedes the vote, or is written
+//     with it. The vote's term and candidate are one write.
 //   - Conflicting entries are removed before their replacements are written. None was committed.
 //   - An entry is durable before it is applied, so the state file never passes the end of the log.
 //   - Truncation: the state file, the term history, then the removal of entries.
@@ -163,6 +171,7 @@
 //
 // A Node owns raft's own goroutines, the writer of the log, and one goroutine each for truncation, installs
 // and the current round of reads. One more watches each of these: leadership, the first election, leader
-// loss, exclusion, pending members, removal, a hanging disk, and free space. A Transport has three goroutines
+// loss, exclusion, pending members, removal, the timeouts, the delivery of entries, a hanging disk,
+// and free space. A Transport has three goroutines
 // for each peer and one for each pipeline.
 package raftstore

@@ -24,12 +24,17 @@ type instance struct {
 	end       context.CancelFunc
 	stopping  sync.Once
 	stopped   error // set by stopping
+
+	// voteRequest is the last request for a vote that raft has begun to handle. Only its main loop uses it.
+	voteRequest raft.RequestVoteRequest
 }
 
 // start starts the next instance with the log and the Machine as they are.
 func (n *Node) start() error {
 	in := &instance{transport: n.cfg.Mesh.Transport(local{n.logs, n}), quit: make(chan struct{})}
-	in.transport.guard, in.transport.awaited = n.guard, n.cfg.CommitAwaited
+	in.transport.node = n
+	in.transport.guard = n.guard
+	in.transport.awaited = n.cfg.CommitAwaited
 	in.ended, in.end = context.WithCancel(context.Background())
 	fsm := &applier{
 		machine:   n.cfg.Machine,
@@ -45,7 +50,12 @@ func (n *Node) start() error {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	in.Raft = r
-	in.observer = raft.NewObserver(nil, false, n.leaders.observe)
+	in.observer = raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if request, ok := o.Data.(raft.RequestVoteRequest); ok {
+			in.voteRequest = request
+		}
+		return n.leaders.observe(o)
+	})
 	r.RegisterObserver(in.observer)
 	n.current.Store(in)
 	in.transport.serve()
@@ -87,7 +97,7 @@ func (l local) Term() uint64 {
 // its leader.
 func (l local) SilentLeader() raft.ServerAddress {
 	r := l.node.raft()
-	if r == nil || r.State() == raft.Leader || time.Since(r.LastContact()) < l.node.cfg.ElectionTimeout/2 {
+	if r == nil || r.State() == raft.Leader || time.Since(r.LastContact()) < r.transport.timeouts().silence {
 		return ""
 	}
 	leader, _ := r.LeaderWithID()

@@ -59,7 +59,7 @@ func (n *Node) followLeaderLoss() {
 // leaderLoss returns nil unless the cluster certainly has no working leader. There are three such
 // cases:
 //   - The leader's process is gone: both connections to it have ended, and its port refuses new ones.
-//   - The leader has reported that its disk hangs.
+//   - The leader has resigned, because its disk hangs or its entries do not arrive.
 //   - This member has refused a candidate because of its log. The candidate has ended the last
 //     leader's term, and cannot win.
 func (n *Node) leaderLoss(lead Leadership, last uint64) *leaderLoss {
@@ -73,8 +73,8 @@ func (n *Node) leaderLoss(lead Leadership, last uint64) *leaderLoss {
 		}
 		return &leaderLoss{"a candidate's log is behind this member's", []uint64{r.candidate, last}}
 	}
-	if hung := n.hung.Load(); hung != nil && *hung == lead {
-		return &leaderLoss{"the leader's disk is not responding", []uint64{lead.Leader}}
+	if resigned := n.resigned.Load(); resigned != nil && *resigned == lead {
+		return &leaderLoss{"the leader cannot write or deliver entries", []uint64{lead.Leader}}
 	}
 	for _, p := range n.cfg.Mesh.Peers() {
 		if p.ID == lead.Leader && !connected(p) && errors.Is(p.LastError, syscall.ECONNREFUSED) {
@@ -111,6 +111,10 @@ func (n *Node) awaitElectionSlot(lead Leadership, v *leaderLoss, changed <-chan 
 	for {
 		select {
 		case <-timer.C:
+			if left := n.raft().transport.campaign.rivalTimeLeft(lead.Term + 1); left > 0 {
+				timer.Reset(left)
+				continue
+			}
 			return n.leadership() == lead && n.leaderLoss(lead, lead.Leader) != nil
 		case <-changed:
 			var now Leadership

@@ -59,6 +59,10 @@ func (l *leadership) wake() { wait.Signal(l.events) }
 func (l *leadership) run() {
 	for {
 		now := l.refresh()
+		if now.Leader != 0 {
+			l.node.raft().transport.campaign.ended()
+		}
+
 		mustOpen := now.Leader == l.node.cfg.Self && l.node.openTerm.Load() != now.Term && l.node.votes()
 		if mustOpen && l.openingTerm.CompareAndSwap(false, true) {
 			l.opening.Go(func() { l.openTerm(now.Term) })

@@ -59,7 +59,9 @@ func (n *Node) newRaft(in *instance, fsm raft.FSM) (r *raft.Raft, err error) {
 			panic(cause)
 		}
 	}()
-	return raft.NewRaft(n.raftConfig(), fsm, guardedLog{n.logs, n.guard}, termStore{&voteStore{Log: n.logs}}, n.snapshotStore(in.quit), in.transport)
+
+	votes := &voteStore{Log: n.logs, beginTerm: func(term uint64) []byte { return n.beginTerm(in, term) }}
+	return raft.NewRaft(n.raftConfig(), fsm, guardedLog{n.logs, n.guard}, termStore{votes}, n.snapshotStore(in.quit), in.transport)
 }
 
 // checkStoredTerm returns wal.ErrCorrupt if the log has an entry from a later term than the stored one.

@@ -33,7 +33,7 @@ var (
 )
 
 // Limits of raft's own batching. Each entry is already a batch of requests, so a few of them
-// fill a message.
+// can fill a message. The transport adds more if they are small (extendAppend).
 const (
 	maxAppendEntries = 16
 	// minCommitTimeout is the least commit timeout. Followers normally learn of commits by
@@ -78,7 +78,8 @@ type Config struct {
 	// OpenTerm makes the command that opens a leader's term.
 	OpenTerm func(term uint64) []byte
 	// ElectionTimeout bounds how long a cluster waits for a silent leader before it elects
-	// another one. A follower starts an election after half to all of it.
+	// another one. A follower starts an election after half to all of it. Slow disks and links
+	// extend it; see timeoutsFor.
 	ElectionTimeout time.Duration
 	// RequestTimeout bounds one round of confirming reads.
 	RequestTimeout time.Duration
@@ -135,12 +136,15 @@ type Node struct {
 	confirmFirst atomic.Uint64
 	confirmLate  wait.SharedTimer
 
+	hungFor      atomic.Int64               // see Hung
+	resignedTerm atomic.Uint64              // the last term in which this member has resigned
+	resigned     atomic.Pointer[Leadership] // the last other leader that has resigned; see leaderLoss
+
 	// instances has room for one. It is held while one instance of raft replaces another.
 	instances chan struct{}
 	current   atomic.Pointer[instance]
 	transfer  transferWatch
-	space     spaceWatch                 // see Full
-	hung      atomic.Pointer[Leadership] // the last leader that reported a hanging disk; see leaderLoss
+	space     spaceWatch // see Full
 	refused   atomic.Pointer[refusal]
 	// stateSpace watches the state file's disk, if that is not the log's.
 	stateSpace *wal.Space
@@ -210,7 +214,8 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 	n.namePeers(n.configuration())
 	n.installs = newInstaller(n)
 	for _, run := range []func(){
-		n.leaders.run, n.beginLeading, n.followLeaderLoss, n.followExcluded, n.followPending, n.followRemoval, n.followDisk, n.followSpace, n.installs.run, n.truncateLog,
+		n.leaders.run, n.beginLeading, n.followLeaderLoss, n.followExcluded, n.followPending, n.followRemoval,
+		n.followConditions, n.followDelivery, n.followDisk, n.followSpace, n.installs.run, n.truncateLog,
 	} {
 		n.work.Go(run)
 	}

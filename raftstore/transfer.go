@@ -33,7 +33,7 @@ func (n *Node) MoveLeader(ctx context.Context, to uint64) error {
 
 // transferTo starts a transfer of leadership in raft, and waits until another member leads.
 func (n *Node) transferTo(ctx context.Context, to uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*n.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*n.electionTime())
 	defer cancel()
 	r := n.raft()
 	future := r.LeadershipTransferToServer(serverID(to), raft.ServerAddress(serverID(to)))
@@ -60,7 +60,7 @@ func (n *Node) handOver() error {
 	if n.raft().State() != raft.Leader || len(others) == 0 || n.guard.err() != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, n.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(n.ctx, n.electionTime())
 	defer cancel()
 	heir := n.firstCaughtUp(ctx, others)
 	if heir == 0 {
@@ -124,7 +124,7 @@ func (w *transferWatch) stuck(err error, limit time.Duration) bool {
 // noteTransfer records the result of a proposal. It restarts raft if a transfer has been
 // in progress for longer than any can take.
 func (n *Node) noteTransfer(err error) {
-	if !n.transfer.stuck(err, 2*n.cfg.ElectionTimeout) {
+	if !n.transfer.stuck(err, 2*n.electionTime()) {
 		return
 	}
 	n.work.Go(func() { _ = n.restart("leadership transfer is stuck", nil) })

@@ -3,8 +3,8 @@ package raftstore
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -27,15 +27,6 @@ const (
 	kindSnapshotCompare mesh.Kind = 0x1000008
 )
 
-const (
-	// appendTimeout bounds an append with entries, from sending to answer.
-	appendTimeout = 5 * time.Second
-	// byteTime is added to that for each byte outside a pipeline, so that a member catches up over a slow link.
-	byteTime = 8 * time.Microsecond
-	// appendBytes bounds the entries of one append. A single larger entry may always be sent.
-	appendBytes = 4 << 20
-)
-
 var (
 	errTransportClosed = errors.New("raftstore: transport is closed")
 	errSteppedDown     = errors.New("raftstore: this member is no longer the leader of that term")
@@ -49,11 +40,14 @@ var (
 type Transport struct {
 	mesh     *Mesh
 	local    replica
+	node     *Node        // nil if another program runs raft
 	guard    *commitGuard // nil without a Node
 	awaited  func() bool  // Config.CommitAwaited; may be nil
 	consumer chan raft.RPC
 	commits  commitPusher
 	campaign campaign
+	contacts contacts
+	adapted  atomic.Pointer[timeouts] // see followConditions
 	done     chan struct{}
 	leaving  chan struct{} // closed by abandon
 	wg       sync.WaitGroup
@@ -102,7 +96,7 @@ func (m *Mesh) Transport(local replica) *Transport {
 		done:     make(chan struct{}),
 		inbox:    map[uint64]*inbox{},
 		leaving:  make(chan struct{}),
-		campaign: campaign{self: m.cfg.Self, window: m.cfg.ElectionTimeout / campaignShare},
+		campaign: campaign{self: m.cfg.Self, election: m.cfg.ElectionTimeout},
 	}
 	t.commits = commitPusher{send: t.sendCommit, followers: map[uint64]*ackedBy{}, log: m.cfg.Log}
 	return t
@@ -176,104 +170,12 @@ func (t *Transport) DecodePeer(id []byte) raft.ServerAddress { return raft.Serve
 // (hashicorp/raft issue 695).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries sends one append and waits for its answer: five seconds or more with entries, up
-// to an election timeout without.
-func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	t.pauseIfAbandoned()
-	p, err := t.peer(id)
-	if err != nil {
-		return err
-	}
-	if err := t.awaitConnection(p, args); err != nil {
-		return err
-	}
-	if err := t.checkTerm(args.Term); err != nil {
-		return err
-	}
-	t.boundAppend(args)
-	lane, timeout := mesh.Bulk, appendTimeout+time.Duration(appendSize(args))*byteTime
-	if len(args.Entries) == 0 {
-		lane, timeout = mesh.Urgent, t.mesh.cfg.ElectionTimeout
-	}
-	t.commits.sent(p.ID(), args)
-	payload, err := t.call(p, mesh.Request{
-		Kind: kindAppend, Lane: lane, Timeout: timeout, Size: appendSize(args), Encode: t.appendEncoder(args),
-	})
-	canWait := false
-	if err == nil {
-		canWait, err = decodeAppendReply(payload, resp)
-	}
-	t.commits.answered(p.ID(), args, resp, canWait, err)
-	return err
-}
-
-// checkTerm returns an error if this member has left the term in which raft built a message. The
-// library's replication keeps reading the log for a moment after a leader has stepped down. If the
-// next leader replaces entries meanwhile, an append can join a previous entry of the old log to
-// entries of the new one, and a follower that accepts it has a log that no leader ever had. Raft
-// raises the term before it replaces entries, so a message that passes this check is consistent.
-func (t *Transport) checkTerm(term uint64) error {
-	if t.local.Term() > term {
-		return errSteppedDown
-	}
-	return nil
-}
-
-// appendEncoder returns the function that encodes an append, with the time of its previous entry.
-func (t *Transport) appendEncoder(args *raft.AppendEntriesRequest) func([]byte) []byte {
-	prevTime := t.guard.appendedAt(args.PrevLogEntry, args.PrevLogTerm)
-	return func(b []byte) []byte { return putUint(encodeAppend(b, args), fieldPrevTime, uint64(prevTime)) }
-}
-
-// awaitConnection waits until the peer is connected, or until the append is pointless, because
-// the peer was removed or the term has ended. An append to an unconnected peer would fail. After
-// failed appends raft pauses, up to ten seconds, even if the peer is back and answers
-// heartbeats. Heartbeats do not wait here, because raft notices by them that the peer is back.
-func (t *Transport) awaitConnection(p *mesh.Peer, args *raft.AppendEntriesRequest) error {
-	if p.Connected() || args.PrevLogEntry == 0 && len(args.Entries) == 0 {
-		return nil
-	}
-	look := time.NewTicker(t.mesh.cfg.ElectionTimeout)
-	defer look.Stop()
-	for {
-		changed := t.mesh.Changed()
-		if p.Connected() || t.mesh.Peer(p.ID()) != p || t.local.Term() > args.Term {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-look.C:
-		case <-t.leaving:
-			return errTransportClosed
-		}
-	}
-}
-
-// boundAppend removes entries beyond appendBytes. Raft sends them next, because it continues
-// after the last entry in args. boundAppend also lowers the commit index in args to two bounds:
-//   - The last entry sent. In the paper the follower does that (figure 2), but the library's follower
-//     commits up to the end of its own log without a check.
-//   - The last entry that this member has on stable storage, because raft also counts entries that
-//     are still being written.
-func (t *Transport) boundAppend(args *raft.AppendEntriesRequest) {
-	size := 0
-	for i, e := range args.Entries {
-		size += entryOverhead + len(e.Data) + len(e.Extensions)
-		if i > 0 && size > appendBytes {
-			args.Entries = slices.Clone(args.Entries[:i]) // frees the others
-			break
-		}
-	}
-	last, _ := lastOf(args)
-	args.LeaderCommitIndex = min(args.LeaderCommitIndex, last, t.local.Durable())
-}
-
-// RequestVote asks a peer for its vote. It waits at most an election timeout for the answer.
+// RequestVote asks a peer for its vote. It waits for the answer as long as the election can last.
 func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if err := t.mesh.maySend(kindVote); err != nil {
 		return err // no vote was requested, so campaign need not know
 	}
-	t.campaign.recordVoting()
+	t.campaign.recordVoting(t.timeouts().election)
 	err := t.callMessage(id, kindVote, voteMessage(args), func(b []byte) error { return decodeVoteReply(b, resp) })
 	if err == nil {
 		t.campaign.voted(resp.Granted)
@@ -288,7 +190,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, args 
 	if err := t.mesh.maySend(kindPreVote); err != nil {
 		return err
 	}
-	if err := t.campaign.awaitTurn(t.leaving); err != nil {
+	if err := t.campaign.awaitTurn(args.Term, t.leaving); err != nil {
 		return err
 	}
 	err := t.callMessage(id, kindPreVote, preVoteMessage(args), func(b []byte) error { return decodePreVoteReply(b, resp) })
@@ -316,7 +218,8 @@ func (t *Transport) peer(id raft.ServerID) (*mesh.Peer, error) {
 	return p, nil
 }
 
-// call sends a raft message and waits for its answer.
+// call sends a raft message and waits for its answer. An append with entries may exceed r.Timeout; see
+// appendTimeLeft.
 func (t *Transport) call(p *mesh.Peer, r mesh.Request) ([]byte, error) {
 	timer := time.NewTimer(r.Timeout)
 	defer timer.Stop()
@@ -325,16 +228,30 @@ func (t *Transport) call(p *mesh.Peer, r mesh.Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case a := <-answers:
-		return a.Payload, a.Err
-	case <-timer.C:
-		err = fmt.Errorf("no response from %v within %v", p, r.Timeout)
-	case <-t.leaving:
-		err = errTransportClosed
+	defer p.Cancel(id)
+
+	for began := time.Now(); ; {
+		select {
+		case a := <-answers:
+			return a.Payload, a.Err
+		case <-t.leaving:
+			return nil, errTransportClosed
+		case <-timer.C:
+		}
+
+		if r.Kind != kindAppend || r.Lane != mesh.Bulk {
+			return nil, noResponse(p, r.Timeout)
+		}
+		left := t.appendTimeLeft(p, r.Size, time.Since(began))
+		if left <= 0 {
+			return nil, noResponse(p, time.Since(began).Round(time.Second))
+		}
+		timer.Reset(left)
 	}
-	p.Cancel(id)
-	return nil, err
+}
+
+func noResponse(p *mesh.Peer, waited time.Duration) error {
+	return fmt.Errorf("no response from %v within %v", p, waited)
 }
 
 // request sends a raft message, unless the watchdog holds it back.

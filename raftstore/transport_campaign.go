@@ -8,36 +8,46 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// campaignShare divides the election timeout. The result is how long a granted pre-vote binds a member, and
-// how long an election is assumed to take.
+// campaignShare divides the election timeout. The result is how long a granted pre-vote binds a member.
 const campaignShare = 4
+
+// backoffMemory is after how many election timeouts a member forgets its failed elections.
+const backoffMemory = 20
 
 // errYielded: another member asks for votes at the same time. Raft gets this error when this member
 // lets the other one go first. A peer gets it when this member refuses it a pre-vote.
 var errYielded = errors.New("raftstore: another member is campaigning at the same time")
 
 // campaign prevents split votes. Members whose timers end at nearly the same time would each vote
-// for themselves, and all would wait for another timer, twice as long. There are three rules
+// for themselves, and all would wait for another timer, twice as long. There are four rules
 // against that:
 //
 //   - A member that has promised its vote waits before it asks for votes itself.
 //   - If two members ask each other for a pre-vote at the same time, the one with the lower id
 //     continues.
 //   - A member that asks for votes promises none.
+//   - A member waits for a candidate that has announced itself, and is still writing its term to a slow disk.
 //
-// The rules only withhold pre-votes, as a lost message would. So elections stay as safe as before.
+// The rules only withhold pre-votes, as a lost message would, or delay an election.
+// So elections stay as safe as before.
 type campaign struct {
-	self   uint64
-	window time.Duration
+	self     uint64
+	election time.Duration // the configured timeout
 
 	mu       sync.Mutex
 	promised time.Time // when this member last promised a vote
 	asked    time.Time // when it last asked for a pre-vote
-	voting   time.Time // when it last asked for a vote
+	voting   time.Time // until when its request for votes may be pending
 	yielded  bool      // whether it has yielded to another member since asked
+
+	rivalTerm  uint64    // the newest term for which another member has announced that it stands
+	rivalUntil time.Time // how long to wait for that member's request
+
+	stood    time.Time // when this member last stood for election
+	attempts int       // how often it has stood since it last knew a leader
 }
 
-func (c *campaign) recent(at time.Time) bool { return time.Since(at) < c.window }
+func (c *campaign) recent(at time.Time) bool { return time.Since(at) < c.election/campaignShare }
 
 // recordReply records that this member promised its vote, if the reply says so.
 func (c *campaign) recordReply(reply raft.RPCResponse) {
@@ -49,17 +59,20 @@ func (c *campaign) recordReply(reply raft.RPCResponse) {
 }
 
 // awaitTurn is called before this member asks for a pre-vote. It waits while a pre-vote that this member has
-// granted still binds it.
-func (c *campaign) awaitTurn(quit <-chan struct{}) error {
+// granted still binds it, and for a candidate that stands in the same term.
+func (c *campaign) awaitTurn(term uint64, quit <-chan struct{}) error {
 	c.mu.Lock()
-	wait := time.NewTimer(time.Until(c.promised.Add(c.window)))
+	bound := time.Until(c.promised.Add(c.election / campaignShare))
 	c.mu.Unlock()
-	defer wait.Stop()
-	select {
-	case <-wait.C:
-	case <-quit:
-		return errTransportClosed
+
+	for left := max(bound, c.rivalTimeLeft(term)); left > 0; left = c.rivalTimeLeft(term) {
+		select {
+		case <-time.After(left):
+		case <-quit:
+			return errTransportClosed
+		}
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.recent(c.asked) { // a new election; each one asks every peer
@@ -92,11 +105,11 @@ func (c *campaign) voted(granted bool) {
 	}
 }
 
-// recordVoting is called when this member asks for votes.
-func (c *campaign) recordVoting() {
+// recordVoting is called when this member asks for votes, with the time that they may take.
+func (c *campaign) recordVoting(limit time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.voting = time.Now()
+	c.voting = time.Now().Add(limit)
 }
 
 // mayPromise returns an error if a peer's request for a pre-vote must not get to raft.
@@ -104,7 +117,7 @@ func (c *campaign) mayPromise(peer uint64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.recent(c.voting):
+	case time.Now().Before(c.voting):
 		return errYielded
 	case !c.recent(c.asked) || c.yielded:
 		return nil
@@ -113,4 +126,50 @@ func (c *campaign) mayPromise(peer uint64) error {
 	}
 	c.yielded = true
 	return nil
+}
+
+// recordRival is called when another member announces that it stands for election.
+func (c *campaign) recordRival(term uint64, limit time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if term > c.rivalTerm {
+		c.rivalTerm = term
+		c.rivalUntil = time.Now().Add(limit)
+	}
+}
+
+// rivalTimeLeft returns how much longer this member should wait before it stands in a term.
+func (c *campaign) rivalTimeLeft(term uint64) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if term > c.rivalTerm {
+		return 0
+	}
+	return max(time.Until(c.rivalUntil), 0)
+}
+
+// began is called when this member stands for election.
+func (c *campaign) began() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stood = time.Now()
+	c.attempts++
+}
+
+// ended is called when this member knows a leader.
+func (c *campaign) ended() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.attempts = 0
+	c.voting = time.Time{}
+}
+
+// failures returns how often this member has recently stood for election without a leader as the result.
+func (c *campaign) failures() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.stood) > backoffMemory*c.election {
+		c.attempts = 0
+	}
+	return c.attempts
 }

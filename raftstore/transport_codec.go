@@ -26,12 +26,18 @@ const entryOverhead = 64
 
 // appendSize returns an upper bound of what encodeAppend appends, in bytes.
 func appendSize(a *raft.AppendEntriesRequest) int {
-	size := 128 + len(a.ID) + len(a.Addr)
-	for _, e := range a.Entries {
-		size += entryOverhead + len(e.Data) + len(e.Extensions)
+	return 128 + len(a.ID) + len(a.Addr) + entriesSize(a.Entries)
+}
+
+func entriesSize(entries []*raft.Log) (size int) {
+	for _, e := range entries {
+		size += entryBound(e)
 	}
 	return size
 }
+
+// entryBound returns an upper bound of an entry's encoded size.
+func entryBound(e *raft.Log) int { return entryOverhead + len(e.Data) + len(e.Extensions) }
 
 func encodeAppend(b []byte, a *raft.AppendEntriesRequest) []byte {
 	b = putHeader(b, 1, a.RPCHeader)

@@ -173,6 +173,14 @@ func (c *commitPusher) acked(id uint64) uint64 {
 	return 0
 }
 
+// matches reports whether a follower has acknowledged the log up to where an append begins.
+func (c *commitPusher) matches(id uint64, args *raft.AppendEntriesRequest) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.followers[id]
+	return f != nil && f.term == args.Term && f.index >= args.PrevLogEntry
+}
+
 // follow removes all acknowledgements of earlier terms. It is called before raft gets a message
 // from the leader of a term, because that message may remove acknowledged entries from this
 // member's log.

@@ -46,6 +46,7 @@ type pendingReply struct {
 	id    uint64
 	size  int
 	vote  uint64 // the term in which a vote is asked for, 0 for none
+	prev  uint64 // the entry that an append follows
 	reply <-chan raft.RPCResponse
 }
 
@@ -131,7 +132,7 @@ func (in *inbox) feed() {
 			answers = in.stored
 		}
 		select {
-		case answers <- pendingReply{a.ID, len(a.Payload), voteTerm(rpc.Command), reply}:
+		case answers <- pendingReply{a.ID, len(a.Payload), voteTerm(rpc.Command), previousEntry(rpc.Command), reply}:
 		case <-t.done:
 			return
 		}
@@ -239,6 +240,24 @@ func voteTerm(command any) uint64 {
 	return 0
 }
 
+// previousEntry returns the index of the entry that an append follows, 0 for other messages.
+func previousEntry(command any) uint64 {
+	if args, ok := command.(*raft.AppendEntriesRequest); ok {
+		return args.PrevLogEntry
+	}
+	return 0
+}
+
+// skipConflicts makes the leader continue after this member's committed entries, if the reply rejects an append
+// because this member has another entry at prev. The leader would otherwise go back one entry in each round trip.
+func (t *Transport) skipConflicts(reply raft.RPCResponse, prev uint64) {
+	r, ok := reply.Response.(*raft.AppendEntriesResponse)
+	mismatch := ok && !r.Success && r.NoRetryBackoff
+	if mismatch && prev <= r.LastLog && t.guard != nil {
+		r.LastLog = min(r.LastLog, t.guard.index())
+	}
+}
+
 // stores reports whether the answer to a message says that entries are stored.
 func stores(command any) bool {
 	args, ok := command.(*raft.AppendEntriesRequest)
@@ -261,6 +280,7 @@ func (in *inbox) respond(answers <-chan pendingReply, settled func() error) {
 				return // the log has failed, or the transport is closed
 			}
 			t.campaign.recordReply(reply)
+			t.skipConflicts(reply, pending.prev)
 			if r, ok := reply.Response.(*raft.RequestVoteResponse); ok && !r.Granted && r.Term == pending.vote {
 				t.local.Refused(in.peer, r.Term)
 			}

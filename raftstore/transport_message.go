@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// callMessage sends one of the rare messages, and waits up to an election timeout for the answer.
+// callMessage sends one of the rare messages, and waits for the answer.
 func (t *Transport) callMessage(id raft.ServerID, kind mesh.Kind, msg proto.Message, decode func([]byte) error) error {
 	p, err := t.peer(id)
 	if err != nil {
@@ -20,8 +20,13 @@ func (t *Transport) callMessage(id raft.ServerID, kind mesh.Kind, msg proto.Mess
 	if err != nil {
 		return err
 	}
+
+	timeout := t.mesh.cfg.ElectionTimeout
+	if kind == kindVote { // the peer writes to its disk first
+		timeout = 2 * t.timeouts().election
+	}
 	answer, err := t.call(p, mesh.Request{
-		Kind: kind, Lane: mesh.Urgent, Timeout: t.mesh.cfg.ElectionTimeout, Size: len(body),
+		Kind: kind, Lane: mesh.Urgent, Timeout: timeout, Size: len(body),
 		Encode: func(b []byte) []byte { return append(b, body...) },
 	})
 	if err != nil {

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -23,18 +22,15 @@ const (
 	// pipelineBytes bounds the entries of these appends, in bytes. A single append may always be
 	// sent.
 	pipelineBytes = 16 << 20
-	// pipelineLag is how many entries a follower may lack while no new ones come.
-	pipelineLag = 4 * maxAppendEntries
 )
 
 // pipelineLimit is pipelineBytes for this member's memory. An inbox does not shrink, because the leader may have
 // more memory.
 var pipelineLimit = int(max(budget.Scaled(pipelineBytes), appendBytes))
 
-// errBehind ends a pipeline whose follower lacks many entries. In a pipeline raft sends one
-// append for each new entry, and without new ones only one after each CommitTimeout. So the
-// follower would get a few entries at a time, for minutes. Without a pipeline raft sends one
-// append after the other.
+// errBehind ends a pipeline whose follower lacks more than fits in an append. In a pipeline raft sends one
+// append for each new entry, and without new ones only one after each CommitTimeout. Without a
+// pipeline it sends one append after the other.
 var errBehind = errors.New("raftstore: the follower is far behind and the log is idle; replicating without a pipeline")
 
 // errRefused ends a pipeline whose follower has refused an append, or knows a newer term. Raft
@@ -58,6 +54,7 @@ type pipeline struct {
 	err   error
 	sent  []*appendFuture // without an answer, or waiting for an earlier one's; oldest first
 	bytes int             // of their entries
+	moved time.Time       // when an append was last completed
 	freed chan struct{}   // with room for one; signals that sent has become shorter
 }
 
@@ -84,8 +81,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 // AppendEntries sends args. It waits while the pipeline is full. One goroutine at a time may
 // call it.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.transport.boundAppend(args)
-	if p.creeps(args) {
+	p.transport.extendAppend(args)
+	if trimmed := p.transport.boundAppend(args); trimmed && p.quiet() {
 		return nil, errBehind
 	}
 	defer func() { p.idle = time.Now() }() // after the wait for room, which is not idle time
@@ -123,12 +120,9 @@ func (p *pipeline) send(f *appendFuture) (id uint64, err error) {
 	}, func(a mesh.Answer) { p.receive(f, a) })
 }
 
-// creeps reports whether the follower would catch up too slowly: it lacks many entries after those in args,
-// and raft sends args only because its CommitTimeout has expired.
-func (p *pipeline) creeps(args *raft.AppendEntriesRequest) bool {
-	quiet := time.Since(p.idle) >= commitTimeout(p.transport.mesh.cfg.ElectionTimeout)
-	last, _ := lastOf(args)
-	return quiet && p.transport.local.Durable() > last+pipelineLag
+// quiet reports whether raft sends the next append only because its CommitTimeout has expired.
+func (p *pipeline) quiet() bool {
+	return time.Since(p.idle) >= commitTimeout(p.transport.mesh.cfg.ElectionTimeout)
 }
 
 // reserve waits until the pipeline has room, and adds f to the appends in progress.
@@ -182,6 +176,7 @@ func (p *pipeline) completeOldest(f *appendFuture) {
 	p.sent[0] = nil // so that its entries can be freed
 	p.sent = p.sent[1:]
 	p.bytes -= f.size
+	p.moved = time.Now()
 	p.transport.commits.answered(p.peer.ID(), f.args, f.resp, canWait, nil)
 	f.finish(nil)
 	p.yielded <- f // never blocks: it has room for all appends in progress
@@ -215,9 +210,12 @@ func (p *pipeline) timeout() time.Duration {
 	if len(p.sent) == 0 {
 		return appendTimeout
 	}
-	left := time.Until(p.sent[0].start.Add(appendTimeout))
+
+	oldest := p.sent[0]
+	waited := min(time.Since(oldest.start), time.Since(p.moved)) // without the time behind earlier appends
+	left := p.transport.appendTimeLeft(p.peer, oldest.size, waited)
 	if left <= 0 {
-		p.failLocked(fmt.Errorf("no response from %v within %v", p.peer, appendTimeout))
+		p.failLocked(noResponse(p.peer, waited.Round(time.Second)))
 	}
 	return left
 }
@@ -268,7 +266,7 @@ func (f *appendFuture) finish(err error) {
 	close(f.done)
 }
 
-// Error waits for the answer, at most five seconds.
+// Error waits for the answer, or until the pipeline fails.
 func (f *appendFuture) Error() error {
 	<-f.done
 	return f.err

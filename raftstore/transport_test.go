@@ -29,7 +29,7 @@ func transportPair(t *testing.T) (net *faultNet, a, b *Transport) {
 		meshes[id].Handle(kindEcho, echo)
 		meshes[id].SetPeers(memPeers(id, 1, 2))
 	}
-	a, b = servingTransport(meshes[1], shortLog{}), servingTransport(meshes[2], shortLog{})
+	a, b = servingTransport(meshes[1], allDurable{}), servingTransport(meshes[2], allDurable{})
 	t.Cleanup(func() {
 		a.Close()
 		b.Close()
@@ -431,12 +431,6 @@ func (allDurable) Term() uint64                     { return 0 }
 func (allDurable) Begin() uint64                    { return 0 }
 func (allDurable) Voter(wanted string) string       { return wanted }
 func (allDurable) Refused(_, _ uint64)              {}
-
-// shortLog is a log with so few entries that a follower never lacks many, however slowly a test
-// runs.
-type shortLog struct{ allDurable }
-
-func (shortLog) Durable() uint64 { return pipelineLag }
 
 // Over a slow link, a full append takes longer than appendTimeout. If it failed, raft would repeat it forever.
 func TestTransport_largeAppendGetsMoreTime(t *testing.T) {

@@ -94,3 +94,25 @@ func TestTransport_sendsNothingForAnEndedTerm(t *testing.T) {
 		}
 	})
 }
+
+// Raft may reject the candidate whose vote was stored with the term, and vote for another one.
+func TestVoteStore_replacesAnExpectedVote(t *testing.T) {
+	logs := openSim(t, newSimDisk(1))
+	store := &voteStore{Log: logs, current: 1, beginTerm: func(uint64) []byte { return []byte(serverID(7)) }}
+	if err := store.SetUint64(keyCurrentTerm, 2); err != nil {
+		t.Fatal(err)
+	}
+	if term, _ := store.GetUint64(keyLastVoteTerm); term == 2 {
+		t.Error("raft sees a vote that it has not cast")
+	}
+
+	if err := errors.Join(store.SetUint64(keyLastVoteTerm, 2), store.Set(keyLastVoteCand, []byte(serverID(8)))); err != nil {
+		t.Fatal(err)
+	}
+	if id, term := votedFor(logs); id != hexID(8) || term != 2 {
+		t.Errorf("the stored vote is for %s in term %d", id, term)
+	}
+	if term, _ := store.GetUint64(keyLastVoteTerm); term != 2 {
+		t.Error("raft could vote twice")
+	}
+}

@@ -8,60 +8,130 @@ import (
 )
 
 const (
-	// stuckShare divides the election timeout. When a write to the log takes longer than that,
-	// this member sends no more messages as the leader, and the followers elect a new one. Raft
-	// itself would send heartbeats forever (hashicorp/raft issue 503).
+	// stuckShare divides the election timeout. When a write to the log takes longer than that, this member
+	// probes the disks of the other voters.
 	stuckShare = 4
-	// stuckLimit is how long a write to the log may take before the process exits. So a
-	// supervisor of the process notices that the disk hangs.
-	stuckLimit = 10 * time.Second
+	// hungShare divides the election timeout. A write that takes less than that is never considered hung.
+	hungShare = 2
+	// hungFactor is how many times longer than the others' probes a write must take to be hung. One write can
+	// need several syncs, for example to start a new file.
+	hungFactor = 8
+	// hungLimit is how long a write to the log may hang before the process exits, so that its supervisor notices.
+	hungLimit = 10 * time.Second
 	// stuckLooks is how often the running write is checked in one election timeout.
 	stuckLooks = 8
 )
 
-// mayLead is the mesh's watchdog: it reports whether this member may send messages as a leader or
-// candidate.
-func (n *Node) mayLead() bool {
-	return n.logs.Stuck() < n.cfg.ElectionTimeout/stuckShare && n.guard.err() == nil
+// diskWatch decides whether a blocked write is hung, which means that a quorum of the other voters can write
+// while this member cannot. Only then does it help to stop leading or to exit. If all disks are slow or paused,
+// the best that a member can do is to wait.
+type diskWatch struct {
+	election time.Duration
+
+	checked   time.Time     // the last call of observe
+	nextProbe time.Time     // no probe starts earlier, because probes add to the load of a slow disk
+	evidence  *diskProbe    // shows that the others could write during the blocked write; nil: nothing does
+	hung      time.Duration // how long the write has been hung
 }
 
-// diskHang measures how long a write hangs while this process runs. Time in which the process or
-// its machine was stopped does not count, although the write was in progress.
-type diskHang struct {
-	last    time.Time
-	gap     time.Duration // the most that counts between two checks
-	counted time.Duration
+// deadline returns by when a disk that is as healthy as the probed ones has completed its write.
+func (w *diskWatch) deadline(p diskProbe) time.Time {
+	return p.began.Add(max(hungFactor*p.took, w.election/stuckLooks))
 }
 
-// observe is called at each check with the time that a write has been in progress. It returns how
-// much of that counts.
-func (h *diskHang) observe(now time.Time, stuck time.Duration) time.Duration {
-	h.counted = min(h.counted+min(now.Sub(h.last), h.gap), stuck)
-	h.last = now
-	return h.counted
+// wantsProbe reports whether to probe the others' disks, given how long the current write has taken.
+func (w *diskWatch) wantsProbe(now time.Time, stuck time.Duration) bool {
+	return stuck >= w.election/stuckShare && !now.Before(w.nextProbe)
 }
 
-// followDisk tells the other members when the log's disk hangs while this one leads. It ends the
-// process if the disk hangs for longer than stuckLimit.
+// record adds the result of a probe.
+func (w *diskWatch) record(now time.Time, p diskProbe) {
+	if !p.succeeded {
+		w.evidence = nil
+		w.nextProbe = p.began.Add(w.election)
+		return
+	}
+
+	if w.evidence == nil || w.deadline(p).Before(w.deadline(*w.evidence)) {
+		w.evidence = &p
+	}
+	w.nextProbe = now.Add(min(max(hungFactor*p.took, w.election/stuckShare), 2*w.election))
+}
+
+// observe is called regularly with the time that the current write has taken. It returns how long that write
+// has been hung, or 0. Time in which this process was stopped does not count.
+func (w *diskWatch) observe(now time.Time, stuck time.Duration) time.Duration {
+	running := min(now.Sub(w.checked), w.election/2)
+	w.checked = now
+
+	if w.evidence != nil && now.Sub(w.evidence.began) > stuck {
+		w.evidence = nil // it was about an earlier write
+	}
+
+	overdue := w.evidence != nil && !now.Before(w.deadline(*w.evidence))
+	switch {
+	case !overdue || stuck < w.election/hungShare:
+		w.hung = 0
+	case w.hung == 0:
+		w.hung = w.election / hungShare
+	default:
+		w.hung += running
+	}
+	return w.hung
+}
+
+// Hung returns how long the write to the log in progress has been blocked although a quorum of the other voters
+// can write. Unlike Stuck, it is 0 during a stall that the members share.
+func (n *Node) Hung() time.Duration {
+	hung := time.Duration(n.hungFor.Load())
+	if hung == 0 || n.logs.Stuck() < n.cfg.ElectionTimeout/hungShare { // the write may have ended since
+		return 0
+	}
+	return hung
+}
+
+// mayLead is the mesh's watchdog: it reports whether this member may send messages as a leader or candidate.
+// Raft itself would send heartbeats forever while its disk hangs (hashicorp/raft issue 503).
+func (n *Node) mayLead() bool { return n.Hung() == 0 && n.guard.err() == nil }
+
+// followDisk gives up the leadership when the log's disk hangs, and ends the process after hungLimit.
 func (n *Node) followDisk() {
-	var told Leadership
-	hung := diskHang{last: time.Now(), gap: n.cfg.ElectionTimeout / 2}
+	watch := diskWatch{election: n.cfg.ElectionTimeout}
+	var probing chan diskProbe // nil unless a probe is running
+
 	for range wait.Every(n.ctx, n.cfg.ElectionTimeout/stuckLooks) {
+		now := time.Now()
 		stuck := n.logs.Stuck()
-		if stuck >= n.cfg.ElectionTimeout/hungShare {
-			if lead := n.leadership(); lead.Leader == n.cfg.Self && lead != told {
-				told = lead
-				n.tellHung(lead)
-			}
+
+		select {
+		case result := <-probing:
+			probing = nil
+			watch.record(now, result)
+		default:
 		}
-		if hung.observe(time.Now(), stuck) >= stuckLimit {
-			err := fmt.Errorf("a write to the log in %s has been blocked for %v: the disk is not responding; repair it, then restart this member",
-				n.cfg.Dir, stuck.Round(time.Second))
-			n.cfg.Log.Error().Err(err).Msg("exiting because the disk is not responding")
-			if n.cfg.Fatal != nil {
-				n.cfg.Fatal(err)
-			}
+		if probing == nil && watch.wantsProbe(now, stuck) {
+			result := make(chan diskProbe, 1)
+			probing = result
+			n.work.Go(func() { result <- n.probeOthers(n.ctx, kindProbeLog) })
+		}
+
+		hung := watch.observe(now, stuck)
+		n.hungFor.Store(int64(hung))
+		if hung > 0 {
+			n.resign("its disk is not responding")
+		}
+		if hung >= hungLimit {
+			n.exitHung(stuck)
 			return
 		}
+	}
+}
+
+func (n *Node) exitHung(stuck time.Duration) {
+	err := fmt.Errorf("a write to the log in %s has been blocked for %v: the disk is not responding; repair it, then restart this member",
+		n.cfg.Dir, stuck.Round(time.Second))
+	n.cfg.Log.Error().Err(err).Msg("exiting because the disk is not responding")
+	if n.cfg.Fatal != nil {
+		n.cfg.Fatal(err)
 	}
 }

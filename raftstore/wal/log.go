@@ -85,6 +85,7 @@ type Log struct {
 	// log the one after which it continues. The entries between them are queued.
 	durable, last atomic.Uint64
 	watch         stuckWatch
+	syncs         recentSyncs
 	space         *Space
 	stables       slowLock // one change of the stable store at a time
 	changes       slowLock // one removal at a time

@@ -174,6 +174,9 @@ func (s *Log) SetUint64(key []byte, value uint64) error {
 // panics if it cannot store a vote or term.
 func (s *Log) Set(key, value []byte) error { return s.SetAll(Setting{key, value}) }
 
+// settingSyncs is how many syncs it takes to store settings: one for the new file, and one for its directory.
+const settingSyncs = 2
+
 // Setting is one value of the stable store.
 type Setting struct{ Key, Value []byte }
 
@@ -194,9 +197,12 @@ func (s *Log) SetAll(settings ...Setting) error {
 		return ErrClosed
 	}
 	s.watch.begin(watchStable)
-	override.BeforeLogSync(s.dir)
+	for range settingSyncs {
+		override.BeforeLogSync(s.dir)
+	}
 	err := setAll(s.disk, settings)
-	s.watch.end(watchStable)
+	took := s.watch.end(watchStable)
+	s.syncs.add(took / settingSyncs)
 	if err != nil {
 		return s.fail(fmt.Errorf("write raft's settings: %w", err))
 	}

@@ -164,3 +164,16 @@ func WriteAt(f *os.File, b []byte, at int64) error {
 	}
 	return f.Sync()
 }
+
+// Probe writes a small file at path, syncs it and removes it. It returns once the disk has accepted a write.
+func Probe(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+
+	if _, err = f.WriteString("probe\n"); err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close(), os.Remove(path))
+}
