@@ -375,7 +375,7 @@
   run: go test -C test/external/robustness -timeout 0 -rounds $ROUNDS -at-once $ROUNDS_AT_ONCE
   sizes: {ROUNDS: 300, ROUNDS_AT_ONCE: 2}
   # One round for each fault.
-  check: {lane: main, limit: 25m, sizes: {ROUNDS: 27, ROUNDS_AT_ONCE: 3}}
+  check: {lane: main, limit: 30m, sizes: {ROUNDS: 33, ROUNDS_AT_ONCE: 3}}
 
 - name: robustness-control
   group: soak

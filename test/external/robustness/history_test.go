@@ -82,6 +82,7 @@ func TestHistory(t *testing.T) {
 func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	pace := &pacer{Provider: identity.NewIDProvider(), limiter: rate.NewLimiter(fullRate, 30), budget: float64(operations) * p.values}
 	rec := &recorder{profile: p, pace: pace, clients: client.NewSet(pace, time.Now()), finish: make(chan struct{})}
+	rec.large = r.fault.PoorLinks
 	options := r.options()
 	options.Compact = func(ctx context.Context, revision int64) error {
 		_, err := rec.own.Compact(ctx, revision)
@@ -151,6 +152,7 @@ func keepLogs(t *testing.T, c *rig.Cluster, dir string) {
 // A recorder runs the clients of one round.
 type recorder struct {
 	profile   profile
+	large     bool // one more client puts large values
 	endpoints []string
 	pace      *pacer
 	clients   *client.ClientSet
@@ -195,6 +197,9 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 	}
 	run(&rec.writers, rec.endpoints, func(c *client.RecordingClient) { longValues(ctx, c, p, rec.profile.key) })
 	run(&rec.writers, rec.endpoints, func(c *client.RecordingClient) { rec.leases.run(ctx, c, p) })
+	if rec.large {
+		run(&rec.writers, rec.endpoints, func(c *client.RecordingClient) { largeValues(ctx, c, p) })
+	}
 	return errors.Join(err,
 		traffic.SimulateKeyValueTraffic(ctx, &rec.writers, &kv, rec.endpoints, rec.clients, mix, p),
 		traffic.SimulateWatchTraffic(ctx, &rec.writers, &watch, rec.endpoints, rec.clients, mix, traffic.RunWatchLoopParam{

@@ -192,6 +192,21 @@ func longValue(id int) string {
 	return b.String()
 }
 
+// largeValues puts a few values of 100 KB to 1 MB, which occupy a poor link while small messages follow.
+func largeValues(ctx context.Context, c *client.RecordingClient, p traffic.RunTrafficLoopParam) {
+	const puts = 12
+	for i := 0; i < puts && ctx.Err() == nil && sleep(p.Finish, time.Second); i++ {
+		value := make([]byte, 100_000+rand.IntN(900_000))
+		for j := range value {
+			value[j] = '0' + rand.N[byte](64)
+		}
+
+		putCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		c.Put(putCtx, "large", string(value)) // the history has the outcome
+		cancel()
+	}
+}
+
 // shortLeases grants leases with the lowest TTL, attaches keys, and reads them while they expire.
 type shortLeases struct {
 	base    time.Time

@@ -16,6 +16,9 @@ func Build(t testing.TB, faults ...Fault) {
 	t.Helper()
 	for _, f := range append([]Fault{{}}, faults...) {
 		firstBinary(t, f)
+		if f.mixed {
+			released.Latest.Binary(t)
+		}
 		if f.NeedsRoot {
 			if _, err := faultfsBinary(); err != nil {
 				t.Fatal(err)
@@ -39,6 +42,15 @@ func firstBinary(t testing.TB, f Fault) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// mixVersions gives the latest release to at least one member, but not to all.
+func (c *Cluster) mixVersions() {
+	old := 1 + c.random.IntN(len(c.slots)-1)
+	for _, i := range c.random.Perm(len(c.slots))[:old] {
+		c.slots[i].Program = released.Latest.Binary(c.t)
+		c.t.Logf("%s runs %s", c.slots[i].Name, released.Latest.Version)
+	}
 }
 
 var faultfsBinary = sync.OnceValues(func() (string, error) { return testproc.Build("test/external/faultfs", nil) })

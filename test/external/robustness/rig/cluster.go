@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/test/slowhost"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -54,6 +56,7 @@ type Cluster struct {
 	root      identity
 	relays    *relays
 	links     links
+	quality   atomic.Pointer[slowhost.Link] // of poor links; nil while they are perfect
 	endpoints []string
 	all       []*member // including the removed ones
 	logs      []string
@@ -104,6 +107,9 @@ func (c *Cluster) start(ctx context.Context) error {
 			return err
 		}
 		c.slots = append(c.slots, m)
+	}
+	if c.o.Fault.mixed {
+		c.mixVersions()
 	}
 	for i, m := range c.slots {
 		m.Args = append(m.Args, "--initial-cluster", initialCluster(c.slots))

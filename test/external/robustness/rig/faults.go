@@ -22,6 +22,7 @@ type Fault struct {
 	NeedsRoot  bool // and /dev/fuse
 	OnEtcd     bool // it also works with Options.Etcd
 	Compacts   bool // it compacts the history; see Options.Compact
+	PoorLinks  bool // it slows the links; the caller should also write large values
 
 	inject func(context.Context, *Cluster) error
 
@@ -30,6 +31,7 @@ type Fault struct {
 	links    bool // relays between them
 	clock    bool // a wall clock of their own
 	released bool // the latest released binary
+	mixed    bool // that binary on some members, but not all
 }
 
 var (
@@ -67,6 +69,12 @@ var Faults = []Fault{
 	{Name: "install-kill-leader", MinMembers: 3, NeedsRoot: true, flags: shortLog, inject: installKillLeader},
 	{Name: "rotate-ca", MinMembers: 1, inject: rotateCA},
 	{Name: "upgrade", MinMembers: 1, released: true, inject: upgrade},
+	{Name: "pause-disk", MinMembers: 3, NeedsRoot: true, inject: pauseDisk},
+	{Name: "pause-disk-all", MinMembers: 1, NeedsRoot: true, inject: pauseAllDisks},
+	{Name: "poor-links", MinMembers: 3, PoorLinks: true, inject: poorLinks},
+	{Name: "poor-links-mixed", MinMembers: 3, PoorLinks: true, mixed: true, inject: poorLinks},
+	{Name: "poor-conditions", MinMembers: 3, NeedsRoot: true, PoorLinks: true, inject: poorConditions},
+	{Name: "poor-conditions-mixed", MinMembers: 3, NeedsRoot: true, PoorLinks: true, mixed: true, inject: poorConditions},
 }
 
 // FaultNamed returns a fault of Faults.
@@ -79,11 +87,15 @@ func FaultNamed(name string) (Fault, bool) {
 
 // Available returns why the fault cannot be injected on this machine, or nil.
 func (f Fault) Available() error {
+	if f.released || f.mixed {
+		if err := released.Latest.Check(); err != nil {
+			return err
+		}
+	}
+
 	switch {
 	case f.NeedsRoot:
 		return faultdisk.Available()
-	case f.released:
-		return released.Latest.Check()
 	case f.clock && runtime.GOARCH != "amd64":
 		return errors.New("clock jumps are implemented only for amd64")
 	}

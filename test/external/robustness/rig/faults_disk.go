@@ -65,10 +65,8 @@ func hangSyncs(ctx context.Context, members []*member) error {
 		}
 		before[m] = n
 	}
-	for _, m := range members {
-		if err := m.tell("hang", "sync"); err != nil {
-			return err
-		}
+	if err := tellEach(members, "hang", "sync"); err != nil {
+		return err
 	}
 	deadline := time.Now().Add(2 * ElectionTimeout)
 	return awaitEach(ctx, "to write", members, func(ctx context.Context, m *member) error {
@@ -130,20 +128,24 @@ func slowDisk(ctx context.Context, c *Cluster) error {
 	if err := m.tell("delay", "sync", delay); err != nil {
 		return err
 	}
-	err = await(ctx, "a slow write", func(ctx context.Context) error {
+	if err := m.awaitSlowWrite(ctx, delay); err != nil {
+		return err
+	}
+	return errors.Join(sleep(ctx, delay), c.hold(ctx), m.tell("release"))
+}
+
+// awaitSlowWrite waits until a write through the member succeeds after at least the delay.
+func (m *member) awaitSlowWrite(ctx context.Context, delay time.Duration) error {
+	return await(ctx, "a slow write", func(ctx context.Context) error {
 		start := time.Now()
 		if err := m.disarm(ctx, noMember); err != nil {
 			return err
 		}
 		if took := time.Since(start); took < delay {
-			return fmt.Errorf("a write through %s took %v, and a sync should take %v", m.Name, took, delay)
+			return fmt.Errorf("a write through %s took %v, and should take at least %v", m.Name, took, delay)
 		}
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	return errors.Join(sleep(ctx, delay), c.hold(ctx), m.tell("release"))
 }
 
 // fullDisk leaves too little space on one member, which alone stops no writes. It then does so on the

@@ -46,16 +46,16 @@ func (c *Cluster) newMember() (*member, error) {
 	switch f := c.o.Fault; {
 	case f.NeedsRoot:
 		m.DataDir, err = m.mount()
-	case f.links:
-		var relay string
-		relay, err = c.link(m, strings.TrimPrefix(m.PeerURL, "https://"))
-		m.ListenPeerURL, m.PeerURL = m.PeerURL, "https://"+relay
 	case f.clock:
 		err = m.addClock()
 	}
 	if err != nil {
 		return nil, err
 	}
+	if err := c.addRelay(m); err != nil {
+		return nil, err
+	}
+
 	m.Args = append(m.Args, "--bcrypt-cost", "4", "--client-cert-auth",
 		"--election-timeout", fmt.Sprint(ElectionTimeout.Milliseconds()), "--heartbeat-interval", fmt.Sprint(ElectionTimeout.Milliseconds()/10))
 	if c.o.Etcd == "" {
@@ -68,6 +68,23 @@ func (c *Cluster) newMember() (*member, error) {
 	m.Args = slices.Concat(m.Args, c.o.Fault.flags, c.o.Flags)
 	m.conn, err = c.connect(m, &c.root)
 	return m, err
+}
+
+// addRelay puts a relay in front of the member's peer port, if the fault needs one.
+func (c *Cluster) addRelay(m *member) (err error) {
+	peer := strings.TrimPrefix(m.PeerURL, "https://")
+	var relay string
+	switch f := c.o.Fault; {
+	case f.links:
+		relay, err = c.link(m, peer)
+	case f.PoorLinks:
+		relay, err = c.poorLink(peer)
+	default:
+		return nil
+	}
+
+	m.ListenPeerURL, m.PeerURL = m.PeerURL, "https://"+relay
+	return err
 }
 
 func initialCluster(members []*member) string {
