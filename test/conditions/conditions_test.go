@@ -148,16 +148,19 @@ func (r *run) impair() {
 
 // play runs the clients, and meanwhile the row's action and pauses.
 func (r *run) play() {
+	if r.row.action == rollingRestart {
+		r.interrupt(r.selected(follower)[0], r.writeBacklog)
+	}
+
 	end := time.Now().Add(rowTime)
 	r.load.startSmallRequests()
 	if r.row.large {
 		r.load.startLargePuts()
 	}
-	time.Sleep(calmTime)
-
-	if r.row.action == rollingRestart {
-		r.interrupt(r.selected(follower)[0], r.writeBacklog)
+	if !r.row.idle {
+		time.Sleep(calmTime)
 	}
+
 	if r.row.action != "" {
 		r.interrupt(r.selected(r.row.stopped)[0], func() { time.Sleep(downTime) })
 	}

@@ -50,15 +50,17 @@ type row struct {
 
 	action  action
 	stopped target
+	idle    bool // no puts or gets precede the action
 }
 
 var namedRows = []row{
 	{name: "lossy-large", link: slowhost.Link{RoundTrip: 20 * ms, LossPercent: 1}, large: true},
 	{name: "far-lossy", link: slowhost.Link{RoundTrip: 150 * ms, LossPercent: 2}},
 	{name: "narrow-large", link: slowhost.Link{RoundTrip: 20 * ms, Mbit: 10}, large: true},
-	{name: "catch-up", link: slowhost.Link{RoundTrip: 80 * ms}, distant: true, action: rollingRestart, stopped: followers},
+	{name: "catch-up", link: slowhost.Link{RoundTrip: 80 * ms}, distant: true, action: rollingRestart, stopped: followers, idle: true},
 	{name: "slow-syncs", syncTime: 400 * ms, slow: all},
 	{name: "slow-kill", syncTime: 250 * ms, slow: all, action: kill, stopped: leader},
+	{name: "slow-kill-idle", syncTime: 400 * ms, slow: all, action: kill, stopped: leader, idle: true},
 	{name: "pause-leader", pause: 5 * time.Second, pauses: 1, paused: leader},
 	{name: "pause-follower", pause: 5 * time.Second, pauses: 1, paused: follower},
 	{name: "pause-all-short", pause: 700 * ms, pauses: 4, paused: all},
@@ -109,6 +111,7 @@ func (r row) String() string {
 	addIf(r.link.Mbit > 0, "%d Mbit/s", r.link.Mbit)
 	addIf(r.large, "1 MB values")
 	addIf(r.syncTime > 0, "%d ms syncs on %s", r.syncTime.Milliseconds(), r.slow)
+	addIf(r.idle, "idle at first")
 	addIf(r.action != "", "%s of %s", r.action, r.stopped)
 	addIf(r.action == rollingRestart, "%d missed writes", backlogWrites)
 	addIf(r.pauses == 1, "disk pause of %g s on %s", r.pause.Seconds(), r.paused)

@@ -221,6 +221,7 @@
   about: On slow disks and poor links, conclave is not clearly worse than etcd; ROWS selects rows (root, 12 minutes)
   run: |
     make interop-programs
+    go test ./test/slowhost -hosts
     go test ./test/conditions -timeout 0 -run '^TestConditions$' -parallel $ROWS_AT_ONCE \
       -rows "$ROWS" -seed $SEED -size $SIZE -logs "${LOGS:+$(realpath -m "$LOGS")}"
   sizes: {ROWS: ".*", SEED: 1, SIZE: 12, ROWS_AT_ONCE: 1, LOGS: ""}
