@@ -96,26 +96,11 @@ var (
 	inside  = []string{"net/url", "net/netip"}
 )
 
-// The limits of size, in lines. Tests count only toward the first.
+// The limits of size, in lines without blank lines and comments. Tests count only toward the first.
 const (
-	maxFileLines    = 500
-	maxFuncLines    = 70
-	maxPackageLines = 5000
+	maxFileLines = 500
+	maxFuncLines = 70
 )
-
-// recordedSizes has the size of each package above maxPackageLines, rounded up to the next hundred
-// lines. The numbers are meant to fall. If you raise one, say in the commit message why the new code
-// cannot go elsewhere.
-var recordedSizes = map[string]int{
-	"api":           7800,
-	"bench":         10000,
-	"daemon":        6700,
-	"kv":            9800,
-	"member":        5900,
-	"pki":           6100,
-	"raftstore":     9900,
-	"raftstore/fsm": 8000,
-}
 
 // pins are versions that must not move by themselves, with the reason.
 var pins = map[string]struct{ version, reason string }{

@@ -1,8 +1,6 @@
 package floorplan
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"go/ast"
 	"go/parser"
@@ -22,7 +20,7 @@ import (
 type source struct {
 	name  string // slash-separated, from the module's root
 	test  bool
-	lines int
+	lines []string
 	set   *token.FileSet
 	ast   *ast.File
 }
@@ -110,10 +108,7 @@ func parse(name string, text []byte) (source, error) {
 	if err != nil {
 		return source{}, err
 	}
-	lines := 0
-	for scan := bufio.NewScanner(bytes.NewReader(text)); scan.Scan(); {
-		lines++
-	}
+	lines := strings.Split(string(text), "\n")
 	return source{name: name, test: strings.HasSuffix(name, "_test.go"), lines: lines, set: set, ast: f}, nil
 }
 
