@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// recoveryCases has a test for each row of the table in docs/recovery.md, with the sizes of the
+// recoveryCases has a test for each row of the table in docs/reference/recovery.md, with the sizes of the
 // clusters that it starts with.
 var recoveryCases = map[string]struct {
 	sizes []int
@@ -42,7 +42,7 @@ var recoveryCases = map[string]struct {
 // recoveryRows returns the conclave commands in each row of the table, by the name of its case.
 func recoveryRows(t *testing.T) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "recovery.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "recovery.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,11 +68,11 @@ func recoveryRows(t *testing.T) map[string][]string {
 func TestRecovery_everyRowHasATest(t *testing.T) {
 	rows, tests := slices.Sorted(maps.Keys(recoveryRows(t))), slices.Sorted(maps.Keys(recoveryCases))
 	if !slices.Equal(rows, tests) {
-		t.Errorf("docs/recovery.md has the rows\n%v\nand the tests are\n%v", rows, tests)
+		t.Errorf("docs/reference/recovery.md has the rows\n%v\nand the tests are\n%v", rows, tests)
 	}
 }
 
-// Each row of docs/recovery.md works, and its test runs every command that the row names.
+// Each row of docs/reference/recovery.md works, and its test runs every command that the row names.
 func TestRecovery_rows(t *testing.T) {
 	t.Parallel()
 	for name, commands := range recoveryRows(t) {

@@ -108,7 +108,7 @@ done
 for n in 0 1 2; do
 	[ $n = 0 ] || cp "$HOSTS"/infra{0,$n}/backup.db
 	on infra$n bash -c 'mkdir /var/lib/old && mv /var/lib/conclave/* /var/lib/old'
-	typed infra$n restore.md 'conclave snapshot restore backup.db --data-dir /var/lib/conclave --name m1 \
+	typed infra$n reference/restore.md 'conclave snapshot restore backup.db --data-dir /var/lib/conclave --name m1 \
   --initial-cluster m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380 \
   --initial-advertise-peer-urls https://10.0.0.1:2380' \
 		"--name m1=--name infra$n" "-urls https://10.0.0.1=-urls https://10.0.1.1$n" \

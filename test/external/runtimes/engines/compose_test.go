@@ -39,7 +39,7 @@ func TestCompose_fixedMembers(t *testing.T) {
 
 	h.Run("docker compose down; docker compose up --wait")
 	expect(t, h, read, "hello")
-	h.Run(documented(t, "docs/reset.md", "docker compose stop", "m3 reset", "m3 reset --yes"))
+	h.Run(documented(t, "docs/membership.md", "docker compose stop", "m3 reset", "m3 reset --yes"))
 	h.Run("ls -d /var/lib/docker/volumes/conclave_m3/_data/before-reset-*")
 
 	for _, command := range []string{"cert issue root", "join-token create --user root"} {
