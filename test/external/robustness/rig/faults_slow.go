@@ -54,7 +54,7 @@ func poorConditions(ctx context.Context, c *Cluster) error {
 	}
 
 	slow := c.oneOrAll()
-	delay := oneOf[time.Duration](c, 10, 50, 100, 250, 400) * time.Millisecond
+	delay := time.Duration(oneOf(c, 10, 50, 100, 250, 400)) * time.Millisecond
 	c.t.Logf("syncs take %v on %d members", delay, len(slow))
 	if err := tellEach(slow, "delay", "sync", delay); err != nil {
 		return err
@@ -84,7 +84,7 @@ func (c *Cluster) oneOrAll() []*member {
 // impairLinks gives all links delay, loss and a limited bandwidth, and verifies the delay.
 func (c *Cluster) impairLinks(ctx context.Context) error {
 	link := slowhost.Link{
-		RoundTrip:   oneOf[time.Duration](c, 20, 80, 150) * time.Millisecond,
+		RoundTrip:   time.Duration(oneOf(c, 20, 80, 150)) * time.Millisecond,
 		LossPercent: oneOf(c, 0, 0.5, 1, 2),
 		Mbit:        oneOf(c, 10, 100, 1000),
 	}
@@ -134,7 +134,11 @@ func pauseDisk(ctx context.Context, c *Cluster) error {
 
 // pauseAllDisks is a pause of shared storage. No member may exit.
 func pauseAllDisks(ctx context.Context, c *Cluster) error {
-	return c.pauseDisks(ctx, oneOf(c, shortPause, mediumPause, longPause), c.members()...)
+	duration := oneOf(c, shortPause, mediumPause, longPause)
+	if c.o.BriefStalls {
+		duration = min(duration, mediumPause)
+	}
+	return c.pauseDisks(ctx, duration, c.members()...)
 }
 
 // pauseDisks blocks the members' syncs for a while, and verifies that a write through one of them does
