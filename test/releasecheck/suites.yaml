@@ -221,9 +221,10 @@
   about: On slow disks and poor links, conclave is not clearly worse than etcd; ROWS selects rows (root, 12 minutes)
   run: |
     make interop-programs
+    logs=${LOGS:+$(realpath -m "$LOGS")}
     go test ./test/slowhost -hosts
     go test ./test/conditions -timeout 0 -run '^TestConditions$' -parallel $ROWS_AT_ONCE \
-      -rows "$ROWS" -seed $SEED -size $SIZE -logs "${LOGS:+$(realpath -m "$LOGS")}"
+      -rows "$ROWS" -seed $SEED -size $SIZE -logs "$logs"
   sizes: {ROWS: ".*", SEED: 1, SIZE: 12, ROWS_AT_ONCE: 1, LOGS: ""}
   # It measures how long clients wait, so it runs alone.
   check: {lane: first, limit: 20m, sizes: {SIZE: 4, ROWS_AT_ONCE: 2}}
