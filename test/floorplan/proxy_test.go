@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// docs/security.md promises that proxy variables are ignored. Go's default HTTP client and every
+// docs/reference/security.md promises that proxy variables are ignored. Go's default HTTP client and every
 // gRPC client use them unless told otherwise.
 func TestClients_ignoreProxyVariables(t *testing.T) { report(t, proxyUsers(house(t))) }
 

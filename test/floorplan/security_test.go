@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// advisories are mistakes that were made in etcd, as docs/security.md begins their lines,
+// advisories are mistakes that were made in etcd, as docs/reference/security.md begins their lines,
 // and the tests that keep conclave from repeating them.
 var advisories = map[string][]string{
 	"CVE-2020-15106, CVE-2020-15112":          {"TestCVE202015106And202015112_craftedLogRecords", "FuzzDecodeEntry", "FuzzFrame", "FuzzAppend"},
@@ -49,7 +49,7 @@ var protections = []string{
 
 func TestSecurity_promisesAreTested(t *testing.T) {
 	root := filepath.Join("..", "..")
-	doc, err := os.ReadFile(filepath.Join(root, "docs", "security.md"))
+	doc, err := os.ReadFile(filepath.Join(root, "docs", "reference", "security.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,10 +76,10 @@ func TestSecurity_promisesAreTested(t *testing.T) {
 	for what, names := range advisories {
 		there(what, names)
 		if !strings.Contains(string(doc), "\n| "+what) {
-			t.Errorf("docs/security.md has no line on %s", what)
+			t.Errorf("docs/reference/security.md has no line on %s", what)
 		}
 	}
 	if lines := strings.Count(string(doc), "\n| CVE-") + strings.Count(string(doc), "\n| GHSA-") + strings.Count(string(doc), "\n| PR "); lines > len(advisories)+1 {
-		t.Errorf("docs/security.md has %d advisories, of which %d have tests", lines, len(advisories))
+		t.Errorf("docs/reference/security.md has %d advisories, of which %d have tests", lines, len(advisories))
 	}
 }

@@ -241,13 +241,13 @@ func TestRefusedFlags_defaultsAccepted(t *testing.T) {
 
 // The page about flags has every one that is not honoured.
 func TestRefusedFlags_documented(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "configuration.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference", "settings.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range refusedFlags {
 		if !strings.Contains(string(page), "`--"+r.name+"`") {
-			t.Errorf("docs/configuration.md says nothing about --%s", r.name)
+			t.Errorf("docs/reference/settings.md says nothing about --%s", r.name)
 		}
 		if flag, ok := Named(r.name); !ok || !flag.meaningless {
 			t.Errorf("--%s is honoured, too", r.name)

@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// These tests try each row of the two tables about web pages in docs/security.md:
+// These tests try each row of the two tables about web pages in docs/reference/security.md:
 //
 //	a form or plain text, JSON, a WebSocket, reading answers            TestOrigins_strangersGetNothing
 //	its own name made to point at a member                              TestOrigins_rebinding
@@ -67,7 +67,7 @@ func (p *page) onlyAsked(urls ...string) {
 }
 
 // TestOrigins_strangersGetNothing loads a page of another origin, which tries what
-// docs/security.md lists. The browser presents root's certificate without asking.
+// docs/reference/security.md lists. The browser presents root's certificate without asking.
 func TestOrigins_strangersGetNothing(t *testing.T) {
 	a := newAuthority(t)
 	m, _ := a.launchMember()

@@ -42,7 +42,7 @@
 //	has the cluster's name typed before dangerous acts                   TestAccess_*, TestKeys_deletionUndone, TestLeases_*
 //	works with the keyboard alone, and has names for screen readers      TestKeyboard_alone, TestViews_named
 //	fits a phone, and the dark                                           TestPictures
-//	withstands what docs/security.md lists                               attacks_test.go
+//	withstands what docs/reference/security.md lists                               attacks_test.go
 //	is right although a clock is off                                     TestClocks_off
 //	asks a member for nothing while nobody looks                         TestMember_idle
 package console

@@ -81,7 +81,7 @@ again registered
 # audit.md: a record's hash is that of its line
 again typed infra0 audit.md 'conclave audit verify /var/log/conclave/audit-*.log /var/log/conclave/audit.log' \
 	'/var/log/conclave/audit-*.log =' '/var/log/conclave/audit.log=audit.log --endpoints 127.0.0.1:2379'
-sum=$(typed infra0 audit.md "sed -n 17p audit.log | sed 's/,\"hash\":.*//' | tr -d '\\n' | sha256sum" 17p=3p)
+sum=$(typed infra0 reference/audit.md "sed -n 17p audit.log | sed 's/,\"hash\":.*//' | tr -d '\\n' | sha256sum" 17p=3p)
 sed -n 3p "$HOSTS/infra0/audit.log" | expect "\"hash\":\"${sum%% *}\""
 
 typed infra0 audit.md "$(grep '^jq -r' "$DOCS/audit.md")"

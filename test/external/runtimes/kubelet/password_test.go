@@ -35,7 +35,7 @@ func (r *release) as(user, password, command string) string {
 	return r.login(user, password) + conclave + "--endpoints " + r.url("conclave") + " " + command
 }
 
-// A shop is a release of the parent chart in docs/kubernetes.md.
+// A shop is a release of the parent chart in docs/kubernetes-passwords.md.
 type shop struct {
 	*release
 	told struct{ URL, User, PasswordSecret, PasswordKey, TLSSecret string } // see testdata/application.yaml

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/external/runtimes/hosts"
 )
 
@@ -61,10 +62,15 @@ func (r *release) logPods() {
 	r.t.Log(out)
 }
 
-// documented returns the block of docs/kubernetes.md that contains text, for the release's namespace.
+// documented returns the block of the pages on Kubernetes that contains text, for the release's namespace.
 func (r *release) documented(text string) string {
 	r.t.Helper()
-	return strings.ReplaceAll(hosts.Commands(r.t, "docs/kubernetes.md", text), ".default.svc", "."+r.namespace+".svc")
+	pages := testkit.ReadPage(r.t, hosts.Repository(), "docs", "kubernetes.md")
+	for _, name := range []string{"kubernetes-backup.md", "kubernetes-passwords.md", "kubernetes-argocd.md"} {
+		pages.Text += testkit.ReadPage(r.t, hosts.Repository(), "docs", name).Text
+	}
+
+	return strings.ReplaceAll(pages.BlockWith(text), ".default.svc", "."+r.namespace+".svc")
 }
 
 // expect checks a script's output, without the surrounding space.
