@@ -49,6 +49,7 @@ type ackedBy struct {
 	indexTerm uint64
 	stored    uint64 // last entry that it reported to be on stable storage
 	told      uint64 // newest commit index sent to it, by append or push
+	delivered uint64 // the same, without appends that may still be on their way
 	awaited   uint64 // commits up to this index are pushed at once
 }
 
@@ -71,6 +72,9 @@ func (c *commitPusher) await(id, index uint64) {
 	defer c.mu.Unlock()
 	if f := c.followers[id]; f != nil {
 		f.awaited = max(f.awaited, index)
+		if f.delivered < index { // a read must not wait behind large entries
+			f.told = f.delivered
+		}
 		c.pushTo(id, f)
 	}
 }
@@ -110,6 +114,7 @@ func (c *commitPusher) pushNow(id uint64, f *ackedBy) {
 		PrevLogEntry: f.index, PrevLogTerm: f.indexTerm, LeaderCommitIndex: commit,
 	}) {
 		f.told = commit
+		f.delivered = commit
 	}
 }
 
@@ -132,6 +137,7 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 	if err != nil || !resp.Success {
 		if f != nil && f.term == args.Term {
 			f.told = 0 // the commit index in it may never have arrived
+			f.delivered = 0
 			if err == nil && resp.LastLog < f.stored {
 				c.log.Error().Str("peer", hexID(id)).Uint64("acknowledged-index", f.stored).Uint64("last-index", resp.LastLog).
 					Msg("a follower has lost entries that it had acknowledged; sending them again. " +
@@ -153,6 +159,7 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 		return
 	}
 	f.index, f.indexTerm = last, lastTerm
+	f.delivered = max(f.delivered, min(args.LeaderCommitIndex, last))
 	if len(args.Entries) > 0 {
 		f.stored = last
 	}

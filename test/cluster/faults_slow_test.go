@@ -83,3 +83,31 @@ func TestSlowSyncs_oneFollowerDelaysNoPut(t *testing.T) {
 		wantPutTime(t, c, "v", 0)
 	})
 }
+
+// The large entry carries the commit index of the small one, which the read needs.
+func TestSlowLinks_readDoesNotWaitForALargePut(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		leader := c.AwaitLeader()
+		writer := dialer(t, c)(c.Members[leader].ClientURL)
+		reader := dialer(t, c)(c.Members[(leader+1)%3].ClientURL)
+		c.SetLinks(memnet.Link{Latency: time.Millisecond, BytesPerSecond: 250_000})
+
+		putThrough(t, writer, "small", "v")
+		written := make(chan error, 1)
+		go func() {
+			_, err := writer.Put(within(t), "large", strings.Repeat("x", 1_000_000))
+			written <- err
+		}()
+		time.Sleep(5 * time.Millisecond)
+
+		start := time.Now()
+		_, err := reader.Get(within(t), "small")
+		if took := time.Since(start); err != nil || took > time.Second {
+			t.Errorf("the read took %v: %v", took, err)
+		}
+		if err := <-written; err != nil {
+			t.Error(err)
+		}
+	})
+}
