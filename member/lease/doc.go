@@ -1,5 +1,6 @@
 // Package lease runs the lease timers while this member leads. It acknowledges a renewal at once if the next
-// leader would honor it anyway, and replicates it first otherwise; [Lessor] explains why that is safe. When a
+// leader would honor it anyway, and replicates it first otherwise; [Lessor] explains why that is safe, and pin.go
+// what happens if commits are slow. When a
 // lease expires, and the other members confirm that this one still leads, it revokes the lease.
 //
 // Package kv replicates a lease's TTL, keys and deadline. The deadline is on a lease clock that only the

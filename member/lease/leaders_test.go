@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,7 @@ type group struct {
 	lessors []*Lessor
 	level   uint32        // set it before the first term
 	slow    time.Duration // what the disk adds to a commit; likewise
+	cutOff  atomic.Bool   // no term is confirmed
 
 	mu      sync.Mutex
 	store   *kv.Store
@@ -169,7 +171,7 @@ func (h groupHost) Term() (uint64, <-chan struct{}) {
 func (h groupHost) ConfirmTerm(_ context.Context, term uint64) bool {
 	time.Sleep(commitTime)
 	now, _ := h.Term()
-	return now == term
+	return now == term && !h.cutOff.Load()
 }
 
 func (h groupHost) ReplicateClock(_ context.Context, term uint64, clock int64, renewed []int64) error {

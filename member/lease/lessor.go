@@ -40,7 +40,7 @@ var ErrNotLessor = errors.New("member: leases are looked after by another member
 //     starts at a replicated time, which is not later than this clock at that moment. From then
 //     on both clocks advance equally fast.
 //   - So if a lease has the replicated deadline D, the next leader does not revoke it before this
-//     clock shows D + slack. This member promises nothing beyond that.
+//     clock shows D + slack. This member promises nothing beyond that, except as pin.go explains.
 //   - Only a gap in this member's own time could break the argument. After a gap it promises
 //     nothing until its leadership is confirmed again.
 type Lessor struct {
@@ -67,6 +67,8 @@ type Lessor struct {
 	renewals   []int64                 // renewals that wait for an entry
 	lastQueued *promise                // of the latest renewal that needed an entry
 	batchUntil time.Duration           // batchMemory after two renewals last overlapped
+	proposed   int64                   // the clock of the newest entry, which may not be committed
+	pinned     map[*promise]int64      // with the clock of the last entry that may lack the lease; see pin.go
 	waiting    map[int64]chan struct{} // closed when one lease has changed
 	news       chan struct{}           // closed when all may have changed
 }
@@ -124,6 +126,8 @@ func (l *Lessor) beginTerm(term uint64, view func() *kv.View) {
 	l.clock, l.ticked = v.LeaseClock(), l.since()
 	l.leases, l.byDeadline, l.renewals = make(map[int64]*promise, v.LeaseCount()), nil, nil
 	l.waiting = map[int64]chan struct{}{}
+	l.proposed = l.clock
+	l.pinned = map[*promise]int64{}
 	v.Leases(func(e kv.Lease) bool {
 		deadline := e.Deadline + slack
 		t := &promise{id: e.ID, ttl: e.TTL, replicated: e.Deadline, promised: deadline, checkAt: deadline}
@@ -143,6 +147,7 @@ func (l *Lessor) EndTerm() {
 	}
 	l.term, l.confirmed = 0, false
 	l.leases, l.byDeadline, l.renewals, l.waiting = nil, nil, nil, nil
+	l.pinned = nil
 	l.notifyAll()
 }
 
@@ -303,8 +308,8 @@ func (l *Lessor) cancelExpiry(term uint64, ids []int64) {
 	l.notifyAll()
 }
 
-// nextRenewals returns at most n renewals for the next entry, with the clock that the entry
-// sets. busy is false when there is nothing to replicate.
+// nextRenewals returns at most n renewals and the pinned leases for the next entry, with the clock that
+// the entry sets. busy is false when there is nothing to replicate.
 func (l *Lessor) nextRenewals(n int) (term uint64, clock int64, ids []int64, busy bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -315,7 +320,10 @@ func (l *Lessor) nextRenewals(n int) (term uint64, clock int64, ids []int64, bus
 	} else {
 		wait.Signal(l.renewalDue)
 	}
-	return l.term, l.now(), ids, l.term != 0 && len(l.leases) > 0
+
+	l.proposed = l.now()
+	ids = append(ids, l.stillPinned(l.proposed)...)
+	return l.term, l.proposed, ids, l.term != 0 && len(l.leases) > 0
 }
 
 // requeueRenewals puts the renewals of a failed entry back into the queue.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -89,24 +90,18 @@ func (l *Lessor) newsOf(id int64) <-chan struct{} {
 	return ch
 }
 
-// awaitAnswer calls ask, which is renewSince or grantCovered, until it has an answer.
-func awaitAnswer(ctx context.Context, ask func() (int64, <-chan struct{}, <-chan struct{}, error)) (int64, error) {
-	for {
-		ttl, news, all, err := ask()
-		if all == nil {
-			return ttl, err
-		}
-		if err := awaitNews(ctx, news, all); err != nil {
-			return 0, err
-		}
-	}
-}
-
 // AwaitRenewal renews a lease, and waits for an entry of the log if the renewal needs one. The
 // argument asked is the value of Clock when the client asked. It returns the TTL in seconds.
 // Errors: kv.ErrLeaseNotFound, ErrNotLessor, that of ctx.
 func (l *Lessor) AwaitRenewal(ctx context.Context, id, asked int64) (ttl int64, err error) {
-	return awaitAnswer(ctx, func() (int64, <-chan struct{}, <-chan struct{}, error) { return l.renewSince(id, asked) })
+	switch ttl := l.awaitRenewals(ctx, []int64{id}, asked)[0]; ttl {
+	case 0:
+		return 0, kv.ErrLeaseNotFound
+	case Unanswered:
+		return 0, cmp.Or(ctx.Err(), ErrNotLessor)
+	default:
+		return ttl, nil
+	}
 }
 
 // AwaitRenewals renews several leases and returns their TTLs in seconds: 0 for a lease that does not exist,
@@ -114,47 +109,69 @@ func (l *Lessor) AwaitRenewal(ctx context.Context, id, asked int64) (ttl int64, 
 // that one entry renews them together. That matters for a new leader, which replicates nothing until it is
 // confirmed: with one entry for each lease, some would expire before their turn.
 func (l *Lessor) AwaitRenewals(ctx context.Context, ids []int64) []int64 {
-	asked := l.Clock()
-	ttls := slices.Repeat([]int64{Unanswered}, len(ids))
-	left := make([]int, len(ids)) // indexes of ids without an answer
-	for i := range left {
-		left[i] = i
-	}
-	for len(left) > 0 {
-		var news, all <-chan struct{} // of the first that has to wait
-		left = slices.DeleteFunc(left, func(i int) bool {
-			ttl, n, a, err := l.renewSince(ids[i], asked)
-			switch {
-			case a == nil && !errors.Is(err, ErrNotLessor):
-				ttls[i] = ttl
-			case all == nil:
-				news, all = n, a
-			}
-			return a == nil
-		})
-		if len(left) > 0 && awaitNews(ctx, news, all) != nil {
-			break
-		}
-	}
-	return ttls
+	return l.awaitRenewals(ctx, ids, l.Clock())
 }
 
-// awaitNews waits for either channel of renewSince. news may be nil.
-func awaitNews(ctx context.Context, news, all <-chan struct{}) error {
-	select {
-	case <-news:
-		return nil
-	case <-all:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+func (l *Lessor) awaitRenewals(ctx context.Context, ids []int64, asked int64) []int64 {
+	began := time.Now()
+	slow := time.NewTicker(pinAfter)
+	defer slow.Stop()
+
+	ttls := slices.Repeat([]int64{Unanswered}, len(ids))
+	for {
+		news, all := l.renewUnanswered(ids, ttls, asked)
+		if all == nil {
+			return ttls
+		}
+
+		select {
+		case <-news:
+		case <-all:
+		case <-slow.C:
+			l.renewPinned(ctx, ids, ttls, time.Since(began))
+		case <-ctx.Done():
+			return ttls
+		}
 	}
+}
+
+// renewUnanswered calls renewSince for the leases whose TTL in ttls is Unanswered, and stores the results there.
+// It returns the channels of the first lease that has to wait.
+func (l *Lessor) renewUnanswered(ids, ttls []int64, asked int64) (news, all <-chan struct{}) {
+	for i, id := range ids {
+		if ttls[i] != Unanswered {
+			continue
+		}
+
+		ttl, leaseNews, allNews, err := l.renewSince(id, asked)
+		switch {
+		case errors.Is(err, ErrNotLessor):
+			return nil, nil
+		case allNews == nil:
+			ttls[i] = ttl
+		case all == nil:
+			news, all = leaseNews, allNews
+		}
+	}
+	return news, all
 }
 
 // AwaitGrant waits until the next leader would keep a new lease for its TTL, and returns how many seconds are
 // left. It returns the same errors as AwaitRenewal.
 func (l *Lessor) AwaitGrant(ctx context.Context, id int64) (left int64, err error) {
-	return awaitAnswer(ctx, func() (int64, <-chan struct{}, <-chan struct{}, error) { return l.grantCovered(id) })
+	for {
+		left, news, all, err := l.grantCovered(id)
+		if all == nil {
+			return left, err
+		}
+
+		select {
+		case <-news:
+		case <-all:
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
 }
 
 // Clock returns the lease clock in milliseconds.
