@@ -14,16 +14,21 @@ var maxApplyLag = budget.Scaled(64 << 20)
 // applyLagPoll is how often a delayed acknowledgement checks the lag.
 const applyLagPoll = 2 * time.Millisecond
 
-// Flush waits until the stored entries may be acknowledged; see replica.
-func (l local) Flush(quit <-chan struct{}) error {
-	for l.node.applyLag() > maxApplyLag {
+// awaitStored waits until the entries up to last may be acknowledged: they are on stable storage, and the Machine
+// is not far behind. If it also waited for later entries, a busy follower would send one response for each sync.
+func (t *Transport) awaitStored(last uint64) error {
+	if t.node == nil {
+		return t.local.Flush(t.done)
+	}
+
+	for t.node.applyLag() > maxApplyLag {
 		select {
 		case <-time.After(applyLagPoll):
-		case <-quit:
+		case <-t.done:
 			return errTransportClosed
 		}
 	}
-	return l.Log.Flush(quit)
+	return t.node.logs.FlushUpTo(last, t.done)
 }
 
 // applyLag returns about how many bytes of entries are committed and not applied. Uncommitted entries must not

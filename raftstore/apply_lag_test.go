@@ -22,7 +22,7 @@ func (m *pausedMachine) Command(index, term uint64, data []byte) {
 	m.toyMachine.Command(index, term, data)
 }
 
-func TestLocal_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
+func TestTransport_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
 	machine := &pausedMachine{resume: make(chan struct{})}
 	resume := sync.OnceFunc(func() { close(machine.resume) })
 	defer resume()
@@ -36,19 +36,19 @@ func TestLocal_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
 		}
 		testkit.Until(t, "the commit", func() bool { return min(n.raft().CommitIndex(), n.logs.Durable()) >= want })
 	}
-	member, noWait := local{n.logs, n}, make(chan struct{})
-	close(noWait)
+	closed := &Transport{node: n, done: make(chan struct{})} // it fails instead of waiting
+	close(closed.done)
 
 	commit(4)
-	if err := member.Flush(noWait); err != nil {
+	if err := closed.awaitStored(n.logs.Durable()); err != nil {
 		t.Fatalf("with a small lag: %v", err)
 	}
 	commit(6)
-	if err := member.Flush(noWait); !errors.Is(err, errTransportClosed) {
+	if err := closed.awaitStored(n.logs.Durable()); !errors.Is(err, errTransportClosed) {
 		t.Fatalf("with a lag of %d bytes: %v", n.applyLag(), err)
 	}
 	resume()
-	if err := member.Flush(nil); err != nil || n.applyLag() > maxApplyLag {
+	if err := n.raft().transport.awaitStored(n.logs.Durable()); err != nil || n.applyLag() > maxApplyLag {
 		t.Fatalf("with a lag of %d bytes: %v", n.applyLag(), err)
 	}
 }

@@ -87,7 +87,7 @@ func TestNode_leaderWhoseEntriesAreLostIsReplaced(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		old, term := s.level(t)
 		s.net.setFilter(func(m *raft.AppendEntriesRequest) bool {
-			return len(m.Entries) == 0 || string(m.ID) != memberText(old.id)
+			return isHeartbeat(m) || string(m.ID) != memberText(old.id) // in TCP, nothing passes a lost entry
 		})
 
 		began := time.Now()

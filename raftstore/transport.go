@@ -68,8 +68,8 @@ var (
 type replica interface {
 	// Durable returns the newest index on stable storage.
 	Durable() uint64
-	// Flush waits until all entries stored before the call are on stable storage, and the Machine is not
-	// far behind. It returns an error after a failed write, or when quit is closed.
+	// Flush waits until all entries stored before the call are on stable storage.
+	// It returns an error after a failed write, or when quit is closed.
 	Flush(quit <-chan struct{}) error
 	// Begin returns the index of the first entry of the log, or of the next one if the log is
 	// empty. All entries before it are committed, and on stable storage in the state.

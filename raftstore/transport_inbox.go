@@ -47,6 +47,7 @@ type pendingReply struct {
 	size  int
 	vote  uint64 // the term in which a vote is asked for, 0 for none
 	prev  uint64 // the entry that an append follows
+	last  uint64 // the entry at which it ends
 	reply <-chan raft.RPCResponse
 }
 
@@ -95,8 +96,8 @@ func (t *Transport) inboxOf(peer uint64) *inbox {
 		}
 		t.inbox[peer] = in
 		t.wg.Go(in.feed)
-		t.wg.Go(func() { in.respond(in.stored, func() error { return t.local.Flush(t.done) }) })
-		t.wg.Go(func() { in.respond(in.answers, func() error { return nil }) })
+		t.wg.Go(func() { in.respond(in.stored, t.awaitStored) })
+		t.wg.Go(func() { in.respond(in.answers, func(uint64) error { return nil }) })
 	}
 	return in
 }
@@ -127,12 +128,18 @@ func (in *inbox) feed() {
 			in.bytes.Add(-int64(len(a.Payload)))
 			continue
 		}
+
+		pending := pendingReply{id: a.ID, size: len(a.Payload), vote: voteTerm(rpc.Command), reply: reply}
 		answers := in.answers
-		if stores(rpc.Command) {
-			answers = in.stored
+		if args, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+			pending.prev = args.PrevLogEntry
+			pending.last, _ = lastOf(args)
+			if len(args.Entries) > 0 {
+				answers = in.stored
+			}
 		}
 		select {
-		case answers <- pendingReply{a.ID, len(a.Payload), voteTerm(rpc.Command), previousEntry(rpc.Command), reply}:
+		case answers <- pending:
 		case <-t.done:
 			return
 		}
@@ -240,14 +247,6 @@ func voteTerm(command any) uint64 {
 	return 0
 }
 
-// previousEntry returns the index of the entry that an append follows, 0 for other messages.
-func previousEntry(command any) uint64 {
-	if args, ok := command.(*raft.AppendEntriesRequest); ok {
-		return args.PrevLogEntry
-	}
-	return 0
-}
-
 // skipConflicts makes the leader continue after this member's committed entries, if the reply rejects an append
 // because this member has another entry at prev. The leader would otherwise go back one entry in each round trip.
 func (t *Transport) skipConflicts(reply raft.RPCResponse, prev uint64) {
@@ -258,14 +257,8 @@ func (t *Transport) skipConflicts(reply raft.RPCResponse, prev uint64) {
 	}
 }
 
-// stores reports whether the answer to a message says that entries are stored.
-func stores(command any) bool {
-	args, ok := command.(*raft.AppendEntriesRequest)
-	return ok && len(args.Entries) > 0
-}
-
 // respond sends raft's answers in order. It calls settled before each, and ends if that fails.
-func (in *inbox) respond(answers <-chan pendingReply, settled func() error) {
+func (in *inbox) respond(answers <-chan pendingReply, settled func(last uint64) error) {
 	t := in.transport
 	for {
 		var pending pendingReply
@@ -276,7 +269,7 @@ func (in *inbox) respond(answers <-chan pendingReply, settled func() error) {
 		}
 		select {
 		case reply := <-pending.reply:
-			if settled() != nil {
+			if settled(pending.last) != nil {
 				return // the log has failed, or the transport is closed
 			}
 			t.campaign.recordReply(reply)

@@ -2,8 +2,11 @@ package cluster_test
 
 import (
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/memnet"
@@ -108,6 +111,32 @@ func TestSlowLinks_readDoesNotWaitForALargePut(t *testing.T) {
 		}
 		if err := <-written; err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// A put waits for the sync in progress and for its own, however many entries arrive after it.
+func TestSlowSyncs_steadyPutsTakeTwoSyncs(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		const syncTime = 400 * time.Millisecond
+		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
+		var puts sync.WaitGroup
+		defer puts.Wait()
+
+		var clients []*clientv3.Client
+		for _, m := range c.Members {
+			clients = append(clients, dialer(t, c)(m.ClientURL))
+			m.SlowSyncs(syncTime)
+		}
+		for i := range 60 {
+			puts.Go(func() {
+				start := time.Now()
+				_, err := clients[i%3].Put(within(t), "k", "v")
+				if took := time.Since(start); err != nil || took > 2*syncTime+100*time.Millisecond {
+					t.Errorf("put %d took %v: %v", i, took, err)
+				}
+			})
+			time.Sleep(70 * time.Millisecond)
 		}
 	})
 }
