@@ -84,9 +84,6 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	rec := &recorder{profile: p, pace: pace, clients: client.NewSet(pace, time.Now()), finish: make(chan struct{})}
 	rec.large = r.fault.PoorLinks
 	options := r.options()
-	// etcd's clients keep writing as long as reads succeed. After a long stall, too many concurrent writes have
-	// unknown outcomes for the search to finish.
-	options.BriefStalls = true
 	options.Compact = func(ctx context.Context, revision int64) error {
 		_, err := rec.own.Compact(ctx, revision)
 		return err

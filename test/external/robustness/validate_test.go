@@ -80,6 +80,7 @@ func (h *history) validate(l limits) (v *verdict) {
 	expiries, err := h.expiries()
 	v.results[checkExpiry] = err
 	reports := append(h.withKnownOutcomes(), expiries)
+	pinToRevisions(reports, h.Log)
 	inversion := orderByRevision(reports)
 
 	searching.Lock()

@@ -38,8 +38,6 @@ type Options struct {
 	Flags []string
 	// Hold is the minimum time between the moment a fault has taken effect and its healing.
 	Hold time.Duration
-	// BriefStalls limits a pause of all disks to three seconds.
-	BriefStalls bool
 	// Dir, if set, is an existing directory for the members' output.
 	Dir string
 	// Compact, if set, replaces the rig's own request, so that the caller can record it.

@@ -135,9 +135,6 @@ func pauseDisk(ctx context.Context, c *Cluster) error {
 // pauseAllDisks is a pause of shared storage. No member may exit.
 func pauseAllDisks(ctx context.Context, c *Cluster) error {
 	duration := oneOf(c, shortPause, mediumPause, longPause)
-	if c.o.BriefStalls {
-		duration = min(duration, mediumPause)
-	}
 	return c.pauseDisks(ctx, duration, c.members()...)
 }
 
