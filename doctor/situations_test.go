@@ -210,6 +210,7 @@ var situations = map[string]situation{
 	"disk low":               func(s *scene) { s.m2.Disk.FreeBytes = 3 << 20 },
 	"disk full":              func(s *scene) { s.m2.Disk.FreeBytes = 0 },
 	"disk stalled":           func(s *scene) { s.m2.Disk.StuckSeconds = 4 },
+	"two disks stalled":      func(s *scene) { s.m1.Disk.StuckSeconds, s.m2.Disk.StuckSeconds = 8, 8 },
 	"disk below quota":       func(s *scene) { s.members[1].Figures.Quota = 2 << 30 },
 	"database fills disk":    func(s *scene) { s.members[1].Figures = &pb.MemberFigures{Size: 9e8, InUse: 8e8, Quota: 2e9} },
 	"near quota":             func(s *scene) { s.members[1].Figures.InUse = 1 << 28 },

@@ -110,12 +110,16 @@ func (s *summary) totals() {
 // quorum finds out whether the voters can commit writes, and how many of them may fail.
 func (s *summary) quorum() {
 	var voters, working, serving, unknown int
-	var down []string
+	var down, stalled []string
 	for _, m := range s.status.GetMembers() {
 		if m.GetRole() == roleLearner {
 			continue
 		}
 		voters++
+		if s.diskStalled(m.GetId()) {
+			stalled = append(stalled, m.GetName())
+			continue
+		}
 		switch m.GetState() {
 		case Healthy, stateLagging:
 			working, serving = working+1, serving+1
@@ -133,6 +137,8 @@ func (s *summary) quorum() {
 		return
 	case up < required:
 		s.writesFail(fmt.Sprintf("no quorum (%d of %d voters, %d required)", up, voters, required), noQuorum(voters, down))
+	case up-len(stalled) < required:
+		s.writesFail("disks are stalled", health.QuorumStalled.New(health.Args{"members": strings.Join(stalled, ", ")}))
 	case s.status.GetLeaderId() == "":
 		s.writesFail("no leader", health.NoLeader.New(nil))
 	case unknown > 0:

@@ -33,6 +33,9 @@ const (
 // moment, so a busy cluster always shows some lag.
 const maxLag = 1000
 
+// maxStallSeconds is how long a member may make no progress before its clients' requests time out.
+const maxStallSeconds = 5
+
 // members fills in the leader and the members.
 func (s *summary) members() {
 	s.status.LeaderId = s.leader()
@@ -153,10 +156,29 @@ func (s *summary) state(m *conclavepb.OverviewMember, lag int64) string {
 		return stateStarting
 	case s.status.GetLeaderId() == "" || currentLeader(r) != s.status.GetLeaderId():
 		return stateNoLeader
-	case lag > maxLag:
+	case lag > maxLag, lag > 0 && s.unacknowledged(m.GetId()):
 		return stateLagging
 	}
 	return Healthy
+}
+
+// unacknowledged reports whether the leader has long been waiting for a member to acknowledge entries.
+func (s *summary) unacknowledged(id string) bool {
+	for _, r := range s.reports {
+		for _, peer := range r.GetPeers() {
+			if peer.GetId() == id && peer.GetBehindSeconds() > maxStallSeconds {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// diskStalled reports whether a write to a member's log has long been blocked.
+func (s *summary) diskStalled(id string) bool {
+	return slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool {
+		return r.GetMemberId() == id && r.GetDisk().GetStuckSeconds() > maxStallSeconds
+	})
 }
 
 // memberProblems adds a reason for each member that is not healthy.

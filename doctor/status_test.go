@@ -79,6 +79,10 @@ func TestSummarize_health(t *testing.T) {
 		{"starting", func(o *observed) { o.member("2").Raft.Ready = false }, oneLost, "member-starting"},
 		{"never started", func(o *observed) { o.stop("2"); o.member("2").Name = "" }, oneLost, "member-not-started"},
 		{"small lag", func(o *observed) { o.member("2").Raft.AppliedIndex -= maxLag }, fine, ""},
+		{"small lag that lasts", func(o *observed) {
+			o.member("2").Raft.AppliedIndex--
+			o.member("1").Raft.Peers = []*conclavepb.RaftPeer{{Id: "2", Inbound: true, Outbound: true, BehindSeconds: 6}}
+		}, "Degraded: 2 of 3 members, tolerates 1 failure", "member-lagging"},
 		{"large lag", func(o *observed) { o.member("2").Raft.AppliedIndex = 1 }, "Degraded: 2 of 3 members, tolerates 1 failure", "member-lagging"},
 		{"connected leader without a report", func(o *observed) {
 			o.stop("1")

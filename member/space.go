@@ -31,8 +31,9 @@ type space struct {
 	times   spaceTimes
 
 	// Of watch.
-	roomy time.Time            // since when there has been space; zero: there is none
-	away  map[uint64]time.Time // since when members with an alarm are away
+	diskFull bool                 // the cause of this member's alarm is its disk
+	roomy    time.Time            // since when there has been space; zero: there is none
+	away     map[uint64]time.Time // since when members with an alarm are away
 }
 
 func newSpace(m *Member) *space {

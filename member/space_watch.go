@@ -43,11 +43,15 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	case !is || self.Learner || self.Pending: // a member without a vote does not stop writes
 	case full:
 		s.roomy = time.Time{}
+		s.diskFull = s.m.node.LowSpace()
 		if !raised {
 			s.raise(ctx)
 		}
 	case !roomy || !raised || !alarm.Own:
+		s.diskFull = false
 		s.roomy = time.Time{}
+	case s.diskFull: // etcd has no such alarm, so no script expects to disarm it
+		s.clear(ctx, id, "the voters with free disk space are a quorum again")
 	case s.roomy.IsZero():
 		s.roomy = now
 	case now.Sub(s.roomy) >= s.times.roomy:
@@ -91,10 +95,20 @@ func (s *space) lookAfterOthers(ctx context.Context, view *fsm.View, now time.Ti
 		since, noted := s.away[a.Member]
 		if !noted {
 			s.away[a.Member] = now
-		} else if now.Sub(since) >= s.times.away {
+		} else if now.Sub(since) >= s.awayLimit() {
 			s.clear(ctx, a.Member, "the member is unreachable")
 		}
 	}
+}
+
+// awayLimit returns how long the alarm of a disconnected member stays. Far below the quota, its cause was that
+// member's disk, which does not matter while a quorum has space.
+func (s *space) awayLimit() time.Duration {
+	farBelowQuota := s.quota < 0 || s.m.usedBytes() < s.quota/2
+	if farBelowQuota && !s.m.node.Full() {
+		return s.times.look
+	}
+	return s.times.away
 }
 
 func (s *space) clear(ctx context.Context, member uint64, why string) {

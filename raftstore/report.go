@@ -74,7 +74,12 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 	}
 	peers := n.cfg.Mesh.Peers()
 	for _, p := range peers {
-		r.Peers = append(r.Peers, peerReport(p, in.transport.commits.acked(p.ID)))
+		peer := peerReport(p, in.transport.commits.acked(p.ID))
+		if lead.Leader == n.cfg.Self && peer.AckedIndex < r.CommitIndex {
+			waited := min(time.Since(in.transport.commits.ackedAt(p.ID)), time.Since(since))
+			peer.BehindSeconds = min(waited.Seconds(), peer.ConnectedSeconds)
+		}
+		r.Peers = append(r.Peers, peer)
 	}
 	r.Troubles = troubles(r, peers, n.cfg.ElectionTimeout)
 	return r

@@ -12,7 +12,7 @@ import (
 
 // undeliveredTimeouts is for how many election timeouts no byte of an entry may reach a quorum before the
 // leader resigns. It leaves TCP time for several retransmissions.
-const undeliveredTimeouts = 4
+const undeliveredTimeouts = 2
 
 // resign asks the voters to elect another leader, if this member leads. Unlike a transfer of leadership, that
 // needs neither this member's disk nor the delivery of its entries. The request may be lost, so callers repeat it.

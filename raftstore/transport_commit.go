@@ -47,10 +47,11 @@ type ackedBy struct {
 	term      uint64 // of the leader
 	index     uint64 // last entry acknowledged
 	indexTerm uint64
-	stored    uint64 // last entry that it reported to be on stable storage
-	told      uint64 // newest commit index sent to it, by append or push
-	delivered uint64 // the same, without appends that may still be on their way
-	awaited   uint64 // commits up to this index are pushed at once
+	at        time.Time // of the last acknowledgement; an idle follower repeats it at each CommitTimeout
+	stored    uint64    // last entry that it reported to be on stable storage
+	told      uint64    // newest commit index sent to it, by append or push
+	delivered uint64    // the same, without appends that may still be on their way
+	awaited   uint64    // commits up to this index are pushed at once
 }
 
 // push sends a new commit index to all followers.
@@ -159,6 +160,7 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 		return
 	}
 	f.index, f.indexTerm = last, lastTerm
+	f.at = time.Now()
 	f.delivered = max(f.delivered, min(args.LeaderCommitIndex, last))
 	if len(args.Entries) > 0 {
 		f.stored = last
@@ -178,6 +180,16 @@ func (c *commitPusher) acked(id uint64) uint64 {
 		return f.index
 	}
 	return 0
+}
+
+// ackedAt returns when a follower last acknowledged the log, or zero.
+func (c *commitPusher) ackedAt(id uint64) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.followers[id]; f != nil {
+		return f.at
+	}
+	return time.Time{}
 }
 
 // matches reports whether a follower has acknowledged the log up to where an append begins.

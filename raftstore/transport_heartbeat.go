@@ -68,14 +68,15 @@ func (t *Transport) heartbeat(p *mesh.Peer, args *raft.AppendEntriesRequest, res
 }
 
 // seemsAlive reports whether a follower has recently responded. If it has not done so for a while, seemsAlive
-// also asks for its term, to which a member responds even while raft's main loop is blocked.
+// also asks for its Progress, to which a member responds even while raft's main loop is blocked. KindConfirm would
+// not do: its response uses another connection than raft's responses, and would hide that these are lost.
 func (t *Transport) seemsAlive(p *mesh.Peer, term uint64) bool {
 	last := t.contacts.get(p.ID(), term)
 	silent := time.Since(last.alive)
 	limit := t.timeouts().silence
 
 	if silent > limit/2 {
-		request := mesh.Request{Kind: KindConfirm, Encode: func(b []byte) []byte { return append(b, confirmation(term)...) }}
+		request := mesh.Request{Kind: KindLevel, Encode: func(b []byte) []byte { return b }}
 		// If the request cannot be sent, the follower stays silent.
 		_ = t.sendUrgent(p, request, func(a mesh.Answer) { t.contacts.recordTerm(p.ID(), term, a) })
 	}
@@ -149,10 +150,10 @@ func (c *contacts) recordHeartbeat(peer, term uint64, a mesh.Answer) {
 	})
 }
 
-// recordTerm records the response to a request for a follower's term. An older term counts, because the
+// recordTerm records the response to a request for a follower's Progress. An older term counts, because the
 // follower may still be storing the leader's.
 func (c *contacts) recordTerm(peer, term uint64, a mesh.Answer) {
-	var theirs conclavepb.Confirm
+	var theirs conclavepb.Level
 	if a.Err == nil && proto.Unmarshal(a.Payload, &theirs) == nil && theirs.Term <= term {
 		c.update(peer, term, func(last *contact) { last.alive = time.Now() })
 	}

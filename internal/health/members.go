@@ -59,7 +59,7 @@ var (
 		Code:     "member-lagging",
 		Severity: Degraded,
 		Message:  "{member} is {entries} entries behind",
-		Remedies: remedies{do("if the lag does not shrink, check its disk and network")},
+		Remedies: remedies{do("if the lag does not shrink, check its disk and network, including the MTU")},
 	})
 	MemberNoLeader = declare(Kind{
 		Code:     "member-no-leader",

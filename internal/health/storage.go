@@ -20,6 +20,12 @@ var (
 		Message:  "a disk write on {member} has been stalled for {seconds} s",
 		Remedies: remedies{do("check the kernel log on that host, and replace the disk if the problem persists")},
 	})
+	QuorumStalled = declare(Kind{
+		Code:     "quorum-stalled",
+		Severity: Unavailable,
+		Message:  "writes wait for the stalled disks of {members}",
+		Remedies: remedies{do("check the storage of these hosts, and leave the members running: they continue when it responds")},
+	})
 	DiskFailing = declare(Kind{
 		Code:     "disk-failing",
 		Severity: Degraded,

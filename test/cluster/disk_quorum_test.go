@@ -91,7 +91,7 @@ func TestFullDisks_oneFullAndOneDown(t *testing.T) {
 		wantSpaceAlarms(t, 1, c.Members[leader], full)
 
 		launchAll(down)
-		time.Sleep(spaceAlarmCleared)
+		time.Sleep(spaceNoticed)
 		wantSpaceAlarms(t, 0, c.Members...)
 	})
 }
@@ -127,5 +127,22 @@ func TestFullDisks_learnerDoesNotCount(t *testing.T) {
 		voter.SetFreeSpace(littleSpace)
 		time.Sleep(spaceNoticed)
 		wantSpaceAlarms(t, 1, voter)
+	})
+}
+
+func TestFullDisks_alarmOfAStoppedMemberIsCleared(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		leader := c.AwaitLeader()
+		stopped, freed := c.Members[(leader+1)%3], c.Members[(leader+2)%3]
+		stopped.SetFreeSpace(littleSpace)
+		freed.SetFreeSpace(littleSpace)
+		time.Sleep(spaceNoticed)
+		wantSpaceAlarms(t, 2, c.Members...)
+
+		stopped.Stop()
+		freed.SetFreeSpace(1 << 40)
+		time.Sleep(spaceNoticed)
+		wantSpaceAlarms(t, 0, c.Members[leader], freed)
 	})
 }

@@ -1707,7 +1707,10 @@ type RaftPeer struct {
 	// How far its clock is ahead.
 	ClockSkewSeconds float64 `protobuf:"fixed64,7,opt,name=clock_skew_seconds,json=clockSkewSeconds,proto3" json:"clock_skew_seconds,omitempty"`
 	// The newest entry it acknowledged to this leader in this term.
-	AckedIndex    uint64 `protobuf:"varint,8,opt,name=acked_index,json=ackedIndex,proto3" json:"acked_index,omitempty"`
+	AckedIndex uint64 `protobuf:"varint,8,opt,name=acked_index,json=ackedIndex,proto3" json:"acked_index,omitempty"`
+	// For how long this leader has waited for it to acknowledge the next committed entry.
+	// Versions up to 0.5.0 leave it out.
+	BehindSeconds float64 `protobuf:"fixed64,9,opt,name=behind_seconds,json=behindSeconds,proto3" json:"behind_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1794,6 +1797,13 @@ func (x *RaftPeer) GetClockSkewSeconds() float64 {
 func (x *RaftPeer) GetAckedIndex() uint64 {
 	if x != nil {
 		return x.AckedIndex
+	}
+	return 0
+}
+
+func (x *RaftPeer) GetBehindSeconds() float64 {
+	if x != nil {
+		return x.BehindSeconds
 	}
 	return 0
 }
@@ -2510,7 +2520,7 @@ const file_debug_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x03 \x03(\tR\bpeerUrls\x12\x1a\n" +
-	"\bsuffrage\x18\x04 \x01(\tR\bsuffrage\"\x90\x02\n" +
+	"\bsuffrage\x18\x04 \x01(\tR\bsuffrage\"\xb7\x02\n" +
 	"\bRaftPeer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\ainbound\x18\x02 \x01(\bR\ainbound\x12\x1a\n" +
@@ -2520,7 +2530,8 @@ const file_debug_proto_rawDesc = "" +
 	"\x12round_trip_seconds\x18\x06 \x01(\x01R\x10roundTripSeconds\x12,\n" +
 	"\x12clock_skew_seconds\x18\a \x01(\x01R\x10clockSkewSeconds\x12\x1f\n" +
 	"\vacked_index\x18\b \x01(\x04R\n" +
-	"ackedIndex\"(\n" +
+	"ackedIndex\x12%\n" +
+	"\x0ebehind_seconds\x18\t \x01(\x01R\rbehindSeconds\"(\n" +
 	"\x14WatchesReportRequest\x12\x10\n" +
 	"\x03all\x18\x01 \x01(\bR\x03all\"\xab\x01\n" +
 	"\rWatchesReport\x12\x1b\n" +
