@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"time"
 
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -27,10 +26,11 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		a.post(n)
 	}
 	names := a.watchNames()
+	dns := a.watchPeerNames()
 	secret := notice.NewSecret(a.host.Config.ClusterSecretFile, a.host.Dir.Path)
 	a.background(secret.Run)
 	return func() []*notice.Notice {
-		all := a.board.All()
+		all := append(dns.Notices(), a.board.All()...)
 		if !a.isReady() { // the membership and the certificate may be out of date
 			return all
 		}
@@ -40,11 +40,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		if a.security.hasAdoption() {
 			all = append(all, a.security.adoption.Notices()...)
 		}
-		for _, p := range a.mesh.Peers() {
-			if p.Hint.Addr != "" {
-				all = append(all, notice.Hinted(p.Hint.Named, p.Hint.Addr, time.Since(p.Hint.Since)))
-			}
-		}
+		all = append(all, a.hintNotices(dns)...)
 		all = append(all, secret.Notices()...)
 		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)
 		return append(all, a.size().Notices()...)

@@ -47,9 +47,7 @@ func queryMembers[T any](ctx context.Context, rep *reporter, entries []fsm.Membe
 	defer client.Close()
 	links := rep.mesh.Peers()
 	for _, p := range links {
-		if p.Hint.Addr != "" {
-			client.Reroute(p.Hint.Named, p.Hint.Addr)
-		}
+		rep.followLink(client, p)
 	}
 	slots := make(chan struct{}, host.MaxParallelRequests)
 	var wait sync.WaitGroup

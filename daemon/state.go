@@ -63,6 +63,7 @@ func (a *attempt) startMesh(context.Context) error {
 		Rejected:        a.gate.rejectCopy,
 		Copy:            a.gate.sawCopy,
 		Addresses:       a.mover.moreAddresses,
+		Remembered:      a.rememberAddresses(),
 		Plaintext:       a.mover.mayDialPlain,
 		Dial:            a.host.Dialer(),
 		HTTP:            http.HandlerFunc(a.reporter.peerHTTP),

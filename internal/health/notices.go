@@ -88,6 +88,15 @@ var (
 			"no secret",
 		Remedies: remedies{do("for the next steps, on that host and with the member's flags").RunOnHost("conclave", "doctor")},
 	})
+	PeerLookupFails = declare(Kind{
+		Code:     "peer-lookup",
+		Severity: Warning,
+		Message:  "DNS fails for a peer ({error})",
+		Remedies: remedies{
+			do("check the name server and the record"),
+			do("until then, avoid restarts if peers use http, or your own certificates without IP addresses"),
+		},
+	})
 	PeerMoved = declare(Kind{
 		Code:     "peer-address",
 		Severity: Note,

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"net"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -73,6 +74,9 @@ type Config struct {
 	// none. It must not block. A copy may answer at an added address, so a refusal from there
 	// never matches ErrRemoved, and does not count toward Duplicate.
 	Addresses func(id uint64, urls []string) []string
+	// Remembered returns an earlier PeerStatus.Verified of a peer as a hint, or an invalid address. It must not
+	// block, and may be nil.
+	Remembered func(id uint64) netip.Addr
 	// Plaintext says whether a peer may be dialled without TLS, where its URL is
 	// http. It must not block. Nil: all may.
 	Plaintext func(id uint64) bool

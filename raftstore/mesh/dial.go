@@ -51,7 +51,7 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 				pause = p.mesh.times.Removed
 			}
 			if !p.wasReached(err) {
-				p.followHints(ctx, target)
+				p.followHints(ctx, target, failedAddr(err))
 			}
 		}
 		wait.For(ctx, wait.Jitter(pause))

@@ -60,8 +60,9 @@
 //
 // A DNS cache may return a peer's old address for a while. If a host name in an https URL fails or is slow, the
 // dialer therefore also tries the IP addresses at which this member or another one is connected to the peer, with the
-// URL's port. TLS and the hello verify such a connection like any other, and a refusal from there is ignored. Hints
-// are never stored. The dialer keeps trying the name, and replaces the connection when that works.
+// URL's port. TLS and the hello verify such a connection like any other, and a refusal from there is ignored. The last
+// hint is Config.Remembered, with which members restart while DNS is down. It is never passed on to other members.
+// The dialer keeps trying the name, and replaces the connection when that works.
 //
 // # Replacing a connection
 //
@@ -87,7 +88,7 @@
 //	hello.go      the first message              attach.go    a session becomes a peer's
 //	duplicate.go  two processes under one id     former.go    members that left
 //	copies.go     copies of a data directory     old.go       a second transport
-//	hints.go      addresses that DNS does not have yet
+//	hints.go      addresses that DNS does not provide
 //	bulk.go       the second connection          progress.go  reports of what has arrived
 //	session.go    one connection                 writer.go, direct.go  writing to it
 //	queue.go      frames that wait               handover.go  one connection replaces another

@@ -22,7 +22,7 @@ const (
 	hintInterval = 250 * time.Millisecond
 	// locateTimeout bounds the wait for the other members' hints, and hintTimeout the TCP connection to each.
 	locateTimeout, hintTimeout = 500 * time.Millisecond, time.Second
-	// maxHints bounds the addresses that one round tries.
+	// maxHints bounds the addresses of open connections that one round tries.
 	maxHints = 3
 )
 
@@ -53,7 +53,7 @@ func (p *Peer) followHintsMeanwhile(ctx context.Context, target string) (stop fu
 	var following sync.WaitGroup
 	following.Go(func() {
 		for wait.For(ctx, hintInterval) {
-			p.followHints(ctx, target)
+			p.followHints(ctx, target, netip.Addr{})
 		}
 	})
 	return func() {
@@ -68,15 +68,39 @@ func (p *Peer) wasReached(err error) bool {
 	return ok && (refused.Peer.From == p.id || errors.Is(err, ErrDuplicate))
 }
 
-// followHints tries to open a session at each hinted address, unless there is an outbound one. It ignores failures
-// and refusals, because a copy may answer there.
-func (p *Peer) followHints(ctx context.Context, target string) {
+// failedAddr returns the address at which a dial has failed. It is invalid if the error has none.
+func failedAddr(err error) netip.Addr {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		if tcp, ok := op.Addr.(*net.TCPAddr); ok {
+			return tcp.AddrPort().Addr().Unmap()
+		}
+	}
+	return netip.Addr{}
+}
+
+// needsOutbound reports whether there is no outbound session, or one of its certificates is about to expire.
+func (p *Peer) needsOutbound() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.out == nil {
+		return true
+	}
+	return !p.out.renewAt.IsZero() && !time.Now().Before(p.out.renewAt)
+}
+
+// followHints tries each hinted address if an outbound session is needed, except the one to which the name has just
+// led. It ignores failures and refusals, because a copy may answer there.
+func (p *Peer) followHints(ctx context.Context, target string, tried netip.Addr) {
 	named, ok := hintable(target)
-	if !ok || p.hasOutbound() {
+	if !ok || !p.needsOutbound() {
 		return
 	}
 	_, port, _ := net.SplitHostPort(named)
 	for _, ip := range p.hints(ctx) {
+		if ip == tried {
+			continue
+		}
+
 		hint := Hint{Named: named, Addr: net.JoinHostPort(ip.String(), port), Since: time.Now()}
 		if p.dialHint(ctx, target, hint) == nil {
 			p.mesh.cfg.Log.Info().Str("remote-peer-id", p.text).Str("peer-url", target).Str("address", hint.Addr).
@@ -99,7 +123,8 @@ func (m *Mesh) hintDialer(hint Hint) dialFunc {
 	}
 }
 
-// hints returns the addresses at which this member and the others are connected to the peer.
+// hints returns the addresses at which this member and the others are connected to the peer, and then the
+// remembered one.
 func (p *Peer) hints(ctx context.Context) (hints []netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
@@ -120,7 +145,21 @@ func (p *Peer) hints(ctx context.Context) (hints []netip.Addr) {
 			hints = append(hints, ip)
 		}
 	}
-	return hints[:min(len(hints), maxHints)]
+	return p.addRemembered(hints[:min(len(hints), maxHints)])
+}
+
+// addRemembered accepts a loopback address too, because this host has dialed it itself.
+func (p *Peer) addRemembered(hints []netip.Addr) []netip.Addr {
+	if p.mesh.cfg.Remembered == nil {
+		return hints
+	}
+
+	ip := p.mesh.cfg.Remembered(p.id)
+	routable := ip.IsGlobalUnicast() || ip.IsLoopback()
+	if !routable || slices.Contains(hints, ip) {
+		return hints
+	}
+	return append(hints, ip)
 }
 
 // locate asks this peer for the address of another one. The result is invalid if it has none.
@@ -147,11 +186,4 @@ func (m *Mesh) answerLocate(_ uint64, payload []byte) ([]byte, bool) {
 		return nil, true
 	}
 	return p.status().Addr.AsSlice(), true
-}
-
-func (p *Peer) hintLocked() Hint {
-	if p.out == nil {
-		return Hint{}
-	}
-	return p.out.hint
 }

@@ -167,6 +167,42 @@ func TestHints_olderMemberIsNotAskedAgain(t *testing.T) {
 	testkit.Until(t, "rounds pass without a request", func() bool { return asked.Load() > 0 && w.named.Load() > asked.Load()+3 })
 }
 
+// withoutDNS resolves no name, and remembers each peer at the loopback address.
+func withoutDNS(c *Config) {
+	settings := c.ClientTLS
+	c.ClientTLS = func(id uint64) *tls.Config {
+		named := settings(id).Clone()
+		named.ServerName = "127.0.0.1"
+		return named
+	}
+	c.Remembered = func(uint64) netip.Addr { return netip.MustParseAddr("127.0.0.1") }
+	c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if strings.HasPrefix(addr, "127.0.0.1:") {
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+}
+
+func TestHints_rememberedAddressConnectsAndRenews(t *testing.T) {
+	ca := newTestCA(t)
+	_, url := tcpMesh(t, 2, ca.secured(t, 2, time.Hour))
+	m, _ := tcpMesh(t, 1, func(c *Config) {
+		ca.secured(t, 1, time.Hour)(c)
+		withoutDNS(c)
+	})
+	m.SetPeers(map[uint64][]string{2: {strings.Replace(url, "http://127.0.0.1", "https://m2", 1)}})
+	testkit.Until(t, "the address is verified", func() bool { return statusOf(m, 2).Verified.IsLoopback() })
+
+	p := m.Peer(2)
+	p.mu.Lock()
+	first := p.out
+	first.renewAt = time.Now()
+	p.mu.Unlock()
+	testkit.Until(t, "the connection is handed over", first.isRetired)
+}
+
 func TestHintable(t *testing.T) {
 	for url, want := range map[string]bool{
 		"https://m1:2380": true, "http://m1:2380": false, "unixs://m1:2380": false,

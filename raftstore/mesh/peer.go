@@ -280,11 +280,21 @@ func (p *Peer) noteRoundTrip(trip, skew time.Duration) {
 func (p *Peer) status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return PeerStatus{
+	status := PeerStatus{
 		ID: p.id, URLs: slices.Clone(p.urls), Instance: p.instance, Starts: p.starts,
-		Inbound: p.in != nil, Outbound: p.out != nil, Addr: p.addrLocked(), Hint: p.hintLocked(),
+		Inbound: p.in != nil, Outbound: p.out != nil, Addr: p.addrLocked(),
 		Since: p.since, LastError: p.lastErr, RTT: p.rtt, Skew: p.skew,
 	}
+	if p.out == nil {
+		return status
+	}
+
+	status.Target, status.Hint = p.out.target, p.out.hint
+	_, isTCP := p.out.raw.RemoteAddr().(*net.TCPAddr) // otherwise Addr is that of the inbound connection
+	if _, ok := hintable(status.Target); ok && isTCP {
+		status.Verified = status.Addr
+	}
+	return status
 }
 
 func (p *Peer) addrLocked() netip.Addr {

@@ -21,6 +21,11 @@ type PeerStatus struct {
 	// Addr is the address at which it was dialled or, without a connection to it,
 	// the one from which it called; invalid while it is not connected.
 	Addr netip.Addr
+	// Target is the URL of the outbound connection, or empty.
+	Target string
+	// Verified is the address of the outbound connection, if Target is an https URL with a host name. Otherwise it
+	// is invalid.
+	Verified netip.Addr
 	// Hint is zero unless the outbound connection uses a hinted address.
 	Hint Hint
 	// Since is the time since which the peer is connected, in either direction;

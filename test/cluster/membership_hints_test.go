@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -81,5 +84,47 @@ func TestHints_keepTheQuorum(t *testing.T) {
 		stale.Store(false)
 		c.Members[0].Launch()
 		awaitHealthyWithNote(t, cl, "until DNS caches expire", false)
+	})
+}
+
+func TestHints_allMembersRestartWithoutDNS(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		var silent atomic.Bool
+		c := testcluster.New(t, 3, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
+			dial := cfg.Dial
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				host, port, _ := net.SplitHostPort(addr)
+				if silent.Load() && host == "localhost" {
+					wait.For(ctx, 5*time.Second)
+					return nil, &net.OpError{Op: "dial", Err: errors.New("lookup timed out")}
+				}
+				return dial(ctx, network, "127.0.0.1:"+port)
+			}
+		}})
+		for _, m := range c.Members {
+			m.PeerURL = strings.Replace(m.PeerURL, "127.0.0.1", "localhost", 1)
+		}
+		for _, m := range c.Members {
+			m.Launch()
+		}
+		for _, m := range c.Members {
+			m.AwaitReady()
+			testkit.Until(t, "both addresses are saved", func() bool {
+				saved, _ := os.ReadFile(filepath.Join(m.Dir, "member", "addresses.json"))
+				return strings.Count(string(saved), "127.0.0.1") == 2
+			})
+		}
+
+		silent.Store(true)
+		for _, m := range c.Members {
+			m.Stop()
+		}
+		for _, m := range c.Members {
+			m.Launch()
+		}
+		for _, m := range c.Members {
+			m.AwaitReady()
+			putThrough(t, dialer(t, c)(m.ClientURL), "k", "v")
+		}
 	})
 }

@@ -62,6 +62,8 @@ func flipSmallFiles(t *testing.T, dir string) map[string][]byte {
 		switch {
 		case err == nil && (d.Name() == "wal" || d.Name() == "snap"):
 			return fs.SkipDir
+		case err == nil && d.Name() == "addresses.json": // a cache
+			return nil
 		case err != nil || d.IsDir() || strings.HasPrefix(d.Name(), ".") || d.Name() == "repairs.json":
 			return err
 		}

@@ -72,6 +72,9 @@ func (d *Dir) MarkTicketUsed() error {
 // RepairsPath returns the file with the history of repairs and scrubs.
 func (d *Dir) RepairsPath() string { return d.in("repairs.json") }
 
+// AddressesPath returns the path of the cache of the peers' addresses.
+func (d *Dir) AddressesPath() string { return d.in("addresses.json") }
+
 // StatePath returns the state file.
 func (d *Dir) StatePath() string { return d.in("snap", "db") }
 

@@ -3,5 +3,5 @@
 // Package health declares the conditions. Any user can read a notice, so it contains no secret. It does not name
 // its member, so that package doctor can combine equal ones.
 //
-// The package must not know the running member. It owns no goroutine; the daemon calls Names.Run and Secret.Run.
+// The package must not know the running member. It owns no goroutine; the daemon calls each Run method.
 package notice

@@ -10,7 +10,7 @@ import (
 const maxDNSCache = 5 * time.Minute
 
 // Hinted returns the notice for a peer that has been dialed at addr for some time, because named does not lead to
-// it. That becomes a fault if it lasts, because members that restart together have only the names.
+// it. That becomes a fault if it lasts, because new members have only the names.
 func Hinted(named, addr string, lasted time.Duration) *Notice {
 	args := health.Args{"name": named, "address": addr}
 	if lasted < maxDNSCache {
