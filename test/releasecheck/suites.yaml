@@ -161,6 +161,15 @@
     go test ./test/login -kubernetes "$kubernetes" -node-modules "$PWD/bin/oidc-provider/node_modules"
   check: {lane: waits, limit: 15m}
 
+- name: dns
+  group: interop
+  about: The README's cluster behind systemd-resolved and dnsmasq, and with failed name servers (Debian 12, root)
+  run: |
+    .ci/install bind9-dnsutils libsystemd-shared libdbus-1-3 nftables
+    test/interop/debian-resolvers.sh
+    go test -tags interop ./test/cluster -parallel 7 -run '^TestResolversRoot_' -resolvers "$PWD/bin/resolvers"
+  check: {lane: waits, limit: 15m}
+
 - name: etcd-settings
   group: interop
   about: etcd and conclave with each server and client setting on which they have differed
