@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/dnswait"
 )
 
 const (
@@ -22,6 +24,10 @@ const (
 // every call. It tries all addresses, and starts each attempt a moment after the one before.
 // network is tcp, tcp4, tcp6 or unix.
 func (r *Resolver) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	return r.dial(ctx, network, addr, r.LookupHost)
+}
+
+func (r *Resolver) dial(ctx context.Context, network, addr string, lookup lookupFunc[netip.Addr]) (net.Conn, error) {
 	var dialer net.Dialer
 	if !strings.HasPrefix(network, "tcp") {
 		return dialer.DialContext(ctx, network, addr)
@@ -34,7 +40,12 @@ func (r *Resolver) DialContext(ctx context.Context, network, addr string) (net.C
 	if err != nil {
 		return nil, err
 	}
-	addrs, err := r.LookupHost(ctx, host)
+
+	if _, err := netip.ParseAddr(host); err != nil {
+		dnswait.Report(ctx, r.unanswered(host))
+	}
+	addrs, err := lookup(ctx, host)
+	dnswait.Report(ctx, err)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}

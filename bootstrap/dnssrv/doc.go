@@ -3,6 +3,7 @@
 //   - [Resolver] sends DNS queries: to the system's servers and hosts file, or to the one server
 //     of --discovery-srv-server. It also dials, so that every later connection to a peer
 //     resolves names in the same way.
+//   - [System] adds the operating system's names, for clients and for checks of certificates.
 //   - [Source] is the bootstrap.Source behind --discovery-srv; [ClientEndpoints] does the same
 //     for clients.
 //   - [Server] is a small authoritative server for one zone.
@@ -12,6 +13,7 @@
 // certificate.
 //
 // Goroutines: those of a lookup (at most maxResolving) and of a dial (at most maxDials) end before
-// the call returns. A Server has a UDP loop and a TCP server (at most maxConns connections); Close
+// the call returns, except that a query to a silent server runs until its timeout.
+// A Server has a UDP loop and a TCP server (at most maxConns connections); Close
 // waits for both.
 package dnssrv

@@ -7,6 +7,9 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/dnswait"
 )
 
 // Endpoints are the client URLs a domain publishes, in the records' order.
@@ -42,7 +45,16 @@ func ClientEndpoints(ctx context.Context, r *Resolver, domain, name string) (End
 func endpointsIn(ctx context.Context, r *Resolver, domain, name string) (Endpoints, error) {
 	var found Endpoints
 	var errTLS, errPlain error
+
+	begun := time.Now()
 	found.TLS, errTLS = endpoints(ctx, r, domain, serviceFor("etcd-client", true, name), "https")
+	if errTLS == nil {
+		// Plaintext records are then usually absent. Their denial waits only a little longer than a server
+		// that knows the domain has just taken, or every command would wait for a silent one.
+		patience := time.Since(begun) + serverStagger
+		ctx = dnswait.WithDeadline(ctx, time.Now().Add(2*patience))
+	}
+
 	found.Plain, errPlain = endpoints(ctx, r, domain, serviceFor("etcd-client", false, name), "http")
 	if errTLS == nil || errPlain == nil {
 		return found, nil

@@ -39,6 +39,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
+const timedOut = "timed out"
+
 // brief cuts a network error down to what happened: addresses and operation
 // are named by the text around it.
 func brief(err error) string {
@@ -47,7 +49,7 @@ func brief(err error) string {
 	case errors.Is(err, context.Canceled):
 		return "canceled"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return "timed out"
+		return timedOut
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Err != nil {
 		return op.Err.Error()

@@ -128,6 +128,11 @@ func (p policy) names(host string) []string {
 func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
+	hasAddresses, markFound := context.WithCancel(context.Background())
+	defer markFound()
+	p.found = hasAddresses.Done()
+
 	type result struct {
 		records []dns.RR
 		err     error
@@ -138,6 +143,7 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 		go func() {
 			records, err := p.records(ctx, name, qtype)
 			if err == nil && (!p.strict || qtype == dns.TypeA) {
+				markFound()
 				time.AfterFunc(addrGrace, cancel) // harmless once the lookup is over
 			}
 			results <- result{records, err, p.strict && qtype == dns.TypeA}

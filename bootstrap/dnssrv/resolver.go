@@ -40,6 +40,7 @@ type Resolver struct {
 	conf   *watchedFile[*resolvConf]
 	hosts  *watchedFile[hostsFile]
 	turn   atomic.Uint32 // of the servers, with the option rotate
+	silent *silentServers
 }
 
 // NewResolver makes a Resolver. It fails on a malformed Server only; files are
@@ -48,8 +49,9 @@ func NewResolver(opts ResolverOptions) (*Resolver, error) {
 	opts.ConfFile = cmp.Or(opts.ConfFile, "/etc/resolv.conf")
 	opts.HostsFile = cmp.Or(opts.HostsFile, "/etc/hosts")
 	r := &Resolver{
-		conf:  &watchedFile[*resolvConf]{path: opts.ConfFile, parse: parseConf},
-		hosts: &watchedFile[hostsFile]{path: opts.HostsFile, parse: parseHosts},
+		conf:   &watchedFile[*resolvConf]{path: opts.ConfFile, parse: parseConf},
+		hosts:  &watchedFile[hostsFile]{path: opts.HostsFile, parse: parseHosts},
+		silent: new(silentServers),
 	}
 	if opts.Server != "" {
 		server, err := parseServer(opts.Server)
@@ -93,6 +95,9 @@ type policy struct {
 	// as in Resolver.search. AAAA records do not replace A records that are unknown, because a
 	// member would take its IPv6 address permanently.
 	strict bool
+	silent *silentServers
+	// found is closed when the other query for a host has addresses, so that a denial need not wait. It may be nil.
+	found <-chan struct{}
 }
 
 func (r *Resolver) policy(ctx context.Context) (policy, error) {
@@ -105,6 +110,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 		timeout:  conf.timeout,
 		attempts: conf.attempts,
 		conf:     conf,
+		silent:   r.silent,
 	}
 	if r.server == "" {
 		if conf.rotate {
@@ -120,7 +126,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 		return p, nil
 	}
 	// The server's own name can only be known to the system.
-	addrs, err := (&Resolver{conf: r.conf, hosts: r.hosts}).LookupHost(ctx, host)
+	addrs, err := (&Resolver{conf: r.conf, hosts: r.hosts, silent: r.silent}).LookupHost(ctx, host)
 	if err != nil {
 		return policy{}, &LookupError{Name: host, Err: ErrUnavailable,
 			Reason: fmt.Sprintf("the host of --discovery-srv-server %s does not resolve: %s", r.server, reason(err))}
@@ -132,44 +138,41 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 	return p, nil
 }
 
-// query puts one question to the servers, each in turn and in as many rounds as
+// query puts one question to the servers, in as many rounds as
 // the policy says, until one settles it.
 func (p policy) query(ctx context.Context, name string, qtype uint16) (*dns.Msg, string, error) {
-	faults := make(map[string]string, len(p.servers)) // the last of each server
-	declined := make(map[string]bool, len(p.servers))
+	failed := make(map[string]outcome, len(p.servers)) // the last failure of each server
 	for range p.attempts {
-		for i, server := range p.servers {
-			turn := p
-			if end, ok := ctx.Deadline(); ok { // a silent server must leave time for the others
-				turn.timeout = min(p.timeout, time.Until(end)/time.Duration(len(p.servers)-i))
-			}
-			reply, err := exchange(ctx, server, name, qtype, turn)
-			if err == nil {
-				ok, fault := usable(reply)
-				if ok {
-					return reply, server, nil
-				}
-				faults[server] = fault
-				if reply.Rcode == dns.RcodeRefused || reply.Rcode == dns.RcodeSuccess { // the latter is a referral
-					declined[server] = true
-				}
-			} else if ctx.Err() == nil || faults[server] == "" {
-				faults[server] = brief(err)
-			}
-			if ctx.Err() != nil {
-				ended := fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
-				return nil, "", &LookupError{Name: bare(name), Reason: p.faults(faults), Err: ended}
-			}
+		if result := p.round(ctx, name, qtype, failed); result.reply != nil {
+			return result.reply, result.server, nil
+		}
+
+		if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+			<-ctx.Done() // a socket may notice the deadline first
+		}
+		if ctx.Err() != nil {
+			ended := fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+			return nil, "", &LookupError{Name: bare(name), Reason: p.faults(failed), Err: ended}
 		}
 	}
-	return nil, "", &LookupError{Name: bare(name), Reason: p.faults(faults), Err: ErrUnavailable,
-		declined: !slices.ContainsFunc(p.servers, func(server string) bool { return !declined[server] })}
+
+	declined := !slices.ContainsFunc(p.servers, func(server string) bool { return !failed[server].declined })
+	return nil, "", &LookupError{Name: bare(name), Reason: p.faults(failed), Err: ErrUnavailable, declined: declined}
 }
 
-func (p policy) faults(faults map[string]string) string {
+// unanswered returns the error for a lookup that is still in progress when its caller gives up.
+func (r *Resolver) unanswered(host string) error {
+	servers := r.server
+	if conf, err := r.conf.get(); err == nil && servers == "" {
+		servers = strings.Join(conf.servers, " or ")
+	}
+	return &LookupError{Name: bare(host), Reason: "DNS server " + servers + ": " + timedOut, Err: ErrUnavailable}
+}
+
+func (p policy) faults(failed map[string]outcome) string {
 	var parts []string
 	for _, server := range p.servers {
-		if fault := faults[server]; fault != "" {
+		if fault := failed[server].fault; fault != "" {
 			parts = append(parts, fmt.Sprintf("DNS server %s: %s", server, fault))
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -63,7 +64,7 @@ const (
 
 // The stages of a connection that has not failed for a definite reason.
 var (
-	dialing = &cause{reason: "no response", hint: "the host or its DNS server is down, or a firewall drops the traffic", provisional: true}
+	dialing = &cause{reason: "no response", hint: "the host is down, or a firewall drops the traffic", provisional: true}
 	// unresponsive describes a server that has accepted the connection but sent nothing.
 	unresponsive = &cause{reason: "connected, but the server does not respond", provisional: true,
 		hint: "a starting member responds only once it has a quorum: see its log, or run conclave doctor on its host"}
@@ -71,6 +72,12 @@ var (
 )
 
 func (h hints) dialFailed(address string, err error) *cause {
+	if lookup, ok := errors.AsType[*dnssrv.LookupError](err); ok {
+		if errors.Is(lookup, dnssrv.ErrUnavailable) {
+			return &cause{reason: lookup.Error(), hint: "check the name, and that the DNS servers are running and accept queries from this host"}
+		}
+		return &cause{reason: lookup.Error(), hint: "correct the name in --endpoints or in DNS"}
+	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if strings.HasPrefix(dns.Name, "tcp/") { // the port name is unknown
 			return &cause{reason: dns.Err, hint: addressHint(address), permanent: true}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/base/dnswait"
 	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 )
@@ -46,6 +47,7 @@ type endpointState struct {
 	up        bool   // the server has responded with HTTP/2
 	listening bool   // a dial has succeeded
 	cause     *cause // why it is down; nil if unknown
+	lookup    dnswait.Lookup
 }
 
 // cause is the reason for a connection failure, and its remedy.
@@ -122,7 +124,7 @@ func (m *Monitor) dial(ctx context.Context, dial DialFunc, address string) (net.
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
 		network, address = "unix", strings.TrimPrefix(path, "//")
 	}
-	conn, err := dial(ctx, network, address)
+	conn, err := dial(to.lookup.Watch(ctx), network, address)
 	if err != nil {
 		m.recordResult(to, m.hints.dialFailed(address, err))
 		return nil, err
@@ -337,9 +339,14 @@ func (m *Monitor) summary(onlyPermanent bool) (up, down, hint []string) {
 		case to.up:
 			up = append(up, address)
 		case to.cause != nil && (to.cause.permanent || !onlyPermanent):
-			down = append(down, fmt.Sprintf("%s (%s)", address, to.cause.reason))
-			if to.cause.hint != "" && !slices.Contains(hint, to.cause.hint) {
-				hint = append(hint, to.cause.hint)
+			why := to.cause
+			if err := to.lookup.Err(); err != nil && why == dialing {
+				why = m.hints.dialFailed(address, err)
+			}
+
+			down = append(down, fmt.Sprintf("%s (%s)", address, why.reason))
+			if why.hint != "" && !slices.Contains(hint, why.hint) {
+				hint = append(hint, why.hint)
 			}
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/internal/base/dnswait"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/filetls"
 )
@@ -44,7 +46,7 @@ type Options struct {
 	MaxSendBytes     int           // 0: 2 MiB
 	MaxRecvBytes     int           // 0: 2 GiB
 
-	Dialer      DialFunc // for TCP; nil: the system's resolver
+	Dialer      DialFunc // for TCP; nil: dnssrv.System
 	DialOptions []grpc.DialOption
 	Debug       bool           // enables the log of etcd's client
 	Stderr      io.Writer      // for warnings; nil discards them
@@ -132,10 +134,19 @@ func (o *Options) Dial(ctx context.Context, network, address string) (net.Conn, 
 	if o.BeforeDial != nil {
 		o.BeforeDial()
 	}
+
+	for _, timeout := range []time.Duration{o.CommandTimeout, o.DialTimeout} {
+		needed := time.Now().Add(timeout)
+		deadline, ok := dnswait.Deadline(ctx)
+		if earlier := !ok || needed.Before(deadline); earlier && timeout > 0 {
+			ctx = dnswait.WithDeadline(ctx, needed)
+		}
+	}
+
 	if o.Dialer != nil && network == "tcp" {
 		return o.Dialer(ctx, network, address)
 	}
-	return new(net.Dialer).DialContext(ctx, network, address)
+	return dnssrv.System{}.DialContext(ctx, network, address)
 }
 
 // Config reads the certificate files and returns the configuration of etcd's client. Its error

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/server/listener"
@@ -45,11 +46,11 @@ func (a *Admin) NeededAt(ctx context.Context, address string) bool {
 		return false
 	}
 
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := dnssrv.System{}.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return false
 	}
 
 	name, _, _ := net.SplitHostPort(address) // it was dialed
-	return memberAt(ctx, conn, name, a.TLS) == id.MemberID && listener.RejectsPlaintext(ctx, address)
+	return memberAt(ctx, conn, name, a.TLS) == id.MemberID && listener.RejectsPlaintext(ctx, conn.RemoteAddr().String())
 }

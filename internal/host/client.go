@@ -17,6 +17,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/dnswait"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -190,11 +191,16 @@ func (c *Client) send(ctx context.Context, method, peerURL, path string, content
 		peerURL = config.SecureURL(peerURL)
 	}
 	client, peerURL := overSocket(c.http, peerURL)
-	req, err := http.NewRequestWithContext(ctx, method, peerURL+path, content)
+
+	var lookup dnswait.Lookup
+	req, err := http.NewRequestWithContext(lookup.Watch(ctx), method, peerURL+path, content)
 	if err != nil {
 		return Reply{}, err
 	}
 	resp, err := client.Do(req)
+	if unresolved := lookup.Err(); unresolved != nil && errors.Is(err, context.DeadlineExceeded) {
+		return Reply{}, &net.OpError{Op: "dial", Net: "tcp", Err: unresolved}
+	}
 	if err != nil {
 		return Reply{}, err
 	}

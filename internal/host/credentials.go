@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
@@ -105,7 +106,11 @@ func (h *Host) fileOptions() (filetls.Options, error) {
 	if err != nil {
 		return filetls.Options{}, err
 	}
+
+	names := dnssrv.System{Resolver: h.Resolver}
 	options := filetls.Options{
+		LookupHost:       names.LookupHost,
+		LookupAddr:       names.LookupAddr,
 		Peer:             filePort(h.Config.PeerTLS),
 		Client:           h.clientPort(),
 		SkipPeerSANCheck: h.Config.PeerTLS.SkipClientSANVerify,

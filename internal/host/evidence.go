@@ -3,6 +3,7 @@ package host
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -115,6 +116,7 @@ func Listed(c config.Config, answer bootstrap.Answer, err error) start.Discovery
 	d := start.Discovery{Flag: strings.TrimSpace("--" + config.PeerSourceOf(c).Flag + " " + config.SharedDomain(c))}
 	if err != nil {
 		d.Failure = err.Error()
+		d.DNSFails = errors.Is(err, dnssrv.ErrUnavailable)
 	}
 	for _, p := range answer.Peers {
 		d.URLs = append(d.URLs, p.PeerURLs...)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -37,7 +38,7 @@ func ListenAddresses(listen config.URLs, scheme string) (addresses []string) {
 func LocalDialer(ctx context.Context, member config.Config, secure *tls.Config) func(context.Context, string, string) (net.Conn, error) {
 	dial := member.Dial
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = dnssrv.System{}.DialContext
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)

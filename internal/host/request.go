@@ -125,6 +125,7 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 		p.Reach = start.Mute
 	case errors.As(err, new(*dnssrv.LookupError)):
 		p.Reach = start.Unresolved
+		p.DNSFails = errors.Is(err, dnssrv.ErrUnavailable)
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOENT): // ENOENT is for socket files
 		p.Reach = start.Closed
 	default:

@@ -10,6 +10,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -222,20 +224,57 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	var failed []error
-	for _, name := range cert.DNSNames {
-		ok, err := f.leadsTo(ctx, name, host, ip)
-		if ok {
-			return nil
-		}
-		failed = append(failed, err)
+
+	found, lookup := f.anyLeadsTo(ctx, cert.DNSNames, host, ip)
+	if found {
+		return nil
 	}
+
 	err = wording.Refuse(certificate.ErrWrongHolder, "peer connects from %s, which is not among the names of its certificate (%s): add it to the certificate, or set --peer-skip-client-san-verification",
 		host, certificate.HostsIn(cert))
-	if lookup := errors.Join(failed...); lookup != nil {
+	if lookup != nil {
 		err = fmt.Errorf("%w (%w)", err, lookup)
 	}
 	return err
+}
+
+// anyLeadsTo is leadsTo for several names. A slow lookup does not use up the time of the names after it.
+func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip net.IP) (bool, error) {
+	const stagger = 100 * time.Millisecond
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	var found atomic.Bool
+	var lookups sync.WaitGroup
+	failed := make([]error, len(names))
+	for i, name := range names {
+		done := make(chan struct{})
+		lookups.Go(func() {
+			defer close(done)
+
+			ok, err := f.leadsTo(ctx, name, host, ip)
+			failed[i] = err
+			if ok {
+				found.Store(true)
+				cancel()
+			}
+		})
+
+		select {
+		case <-done:
+		case <-time.After(stagger):
+		}
+		if found.Load() {
+			break
+		}
+	}
+
+	lookups.Wait()
+	if found.Load() {
+		return true, nil
+	}
+	return false, errors.Join(failed...)
 }
 
 // leadsTo reports whether a DNS name in a certificate belongs to the address.

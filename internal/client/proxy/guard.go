@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/client"
 )
@@ -52,7 +53,7 @@ func rejectLoop(ctx context.Context, listener net.Addr, addresses []string) erro
 		if tcp, ok := listener.(*net.TCPAddr); err != nil || !ok || port != tcp.Port {
 			continue
 		}
-		ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name) // it may resolve later
+		ips, _ := dnssrv.System{}.LookupNetIP(ctx, name) // it may resolve later
 		if slices.ContainsFunc(ips, func(ip netip.Addr) bool { return leadsTo(netip.AddrPortFrom(ip, uint16(port)), listener) }) {
 			return client.ConfigErrorf("endpoint %s is the proxy's own listen address: choose another --listen-addr, or remove it from --endpoints", address)
 		}

@@ -38,7 +38,11 @@ func (e *Result) Hosts(ctx context.Context) (failed []error) {
 			if host == "" || e.TakesOver() && e.etcd.isLearner(u) {
 				continue
 			}
-			if _, err := e.host.Resolver.LookupHost(ctx, host); err != nil {
+
+			switch _, err := e.host.Resolver.LookupHost(ctx, host); {
+			case errors.Is(err, dnssrv.ErrUnavailable):
+				failed = append(failed, fmt.Errorf("%s of %s does not resolve on this host: %w; check that the DNS servers are running and accept queries from this host, or add the name to /etc/hosts", host, m.Name, err))
+			case err != nil:
 				failed = append(failed, fmt.Errorf("%s of %s does not resolve on this host: %w; correct the name, or publish its address in DNS or /etc/hosts", host, m.Name, err))
 			}
 		}

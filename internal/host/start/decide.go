@@ -42,7 +42,7 @@ func Decide(e Evidence) Step {
 		rules = blankRules
 	}
 	if s := firstOf(rules, e); s.Action != undecided {
-		return e.suspectFirewall(s)
+		return e.blameDNS(e.suspectFirewall(s))
 	}
 	panic("start: the last rule must always apply")
 }

@@ -359,3 +359,17 @@ func TestDecide_longSilenceSuggestsFirewall(t *testing.T) {
 		}
 	}
 }
+
+func TestDecide_failingDNSSuggestsNoRestore(t *testing.T) {
+	const failure = "lookup m2: DNS server 192.0.2.53:53: timed out"
+	e := blank()
+	e.Record = &Record{Cluster: ours}
+	for i, p := range e.Peers {
+		e.Peers[i] = Peer{URL: p.URL, Reach: Unresolved, Failure: failure, DNSFails: true}
+	}
+
+	text := Decide(e).Problem.Error()
+	if !strings.Contains(text, failure) || strings.Contains(text, "restore") {
+		t.Error(text)
+	}
+}

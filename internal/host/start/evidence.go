@@ -150,6 +150,8 @@ type Discovery struct {
 	URLs []string
 	// Failure is why the answer is missing or incomplete, or "".
 	Failure string
+	// DNSFails is set if the failure is that no name server gave a usable answer.
+	DNSFails bool
 	// Plan is the cluster that the listed hosts would form. With Settings.Consent, it describes only this host.
 	Plan bootstrap.Plan
 	// Differs: the members in a restored directory are not those of Plan.
@@ -174,7 +176,9 @@ type Peer struct {
 	URL   string
 	Reach Reach
 	// Failure is why there is no Answer, and SilentFor how long the address has been silent.
-	Failure   string
+	Failure string
+	// DNSFails is set if the failure is that no name server gave a usable answer.
+	DNSFails  bool
 	SilentFor time.Duration
 	Answer
 	// Seat is the member that the peer's cluster lists at this host's peer URLs. Its ID is 0 if there is no

@@ -1,0 +1,191 @@
+package dnssrv
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/conclave-kv/conclave/internal/base/dnswait"
+)
+
+const (
+	// serverStagger is how long a server may take before the next one is asked too.
+	serverStagger = 200 * time.Millisecond
+	// probeInterval is the least time between two checks of whether a silent server responds again.
+	probeInterval = time.Second
+)
+
+// silentServers remembers which servers have timed out, and not responded since.
+type silentServers struct {
+	mu     sync.Mutex
+	probed map[string]time.Time
+}
+
+func (s *silentServers) add(server string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.probed == nil {
+		s.probed = map[string]time.Time{}
+	}
+	if _, known := s.probed[server]; !known {
+		s.probed[server] = time.Time{}
+	}
+}
+
+func (s *silentServers) remove(server string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	delete(s.probed, server)
+}
+
+// order moves the silent servers to the end, and returns those of them that the caller should probe.
+func (s *silentServers) order(servers []string) (ordered, due []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	var last []string
+	for _, server := range servers {
+		if _, silent := s.probed[server]; silent {
+			last = append(last, server)
+		} else {
+			ordered = append(ordered, server)
+		}
+	}
+	ordered = append(ordered, last...)
+
+	for _, server := range last {
+		if server != ordered[0] && time.Since(s.probed[server]) >= probeInterval {
+			s.probed[server] = time.Now()
+			due = append(due, server)
+		}
+	}
+	return ordered, due
+}
+
+// outcome is the result of asking one server.
+type outcome struct {
+	server   string
+	reply    *dns.Msg // nil unless it is usable
+	fault    string
+	declined bool
+}
+
+// ask queries one server, and records whether it is silent.
+func (p policy) ask(ctx context.Context, server, name string, qtype uint16) outcome {
+	if len(p.servers) > 1 {
+		// Silence shows only after the timeout, when another server has long answered.
+		ctx = context.WithoutCancel(ctx)
+	}
+
+	reply, err := exchange(ctx, server, name, qtype, p)
+	if err != nil {
+		fault := brief(err)
+		if fault == timedOut {
+			p.silent.add(server)
+		}
+		return outcome{server: server, fault: fault}
+	}
+	p.silent.remove(server)
+
+	if ok, fault := usable(reply); !ok {
+		referral := reply.Rcode == dns.RcodeSuccess
+		return outcome{server: server, fault: fault, declined: referral || reply.Rcode == dns.RcodeRefused}
+	}
+	return outcome{server: server, reply: reply}
+}
+
+// patience is how long a denial waits for earlier servers. It leaves the caller half of its time.
+func (p policy) patience(ctx context.Context) time.Duration {
+	deadline, ok := dnswait.Deadline(ctx)
+	if !ok {
+		return p.timeout
+	}
+	return min(p.timeout, time.Until(deadline)/2)
+}
+
+// round asks each server at most once, serverStagger apart, and adds their failures to failed. The first records
+// win. A denial waits for the servers before it, because a public fallback does not know private names.
+// The result has no reply if no server settled the question.
+func (p policy) round(ctx context.Context, name string, qtype uint16, failed map[string]outcome) outcome {
+	servers, due := p.silent.order(p.servers)
+	for _, server := range due {
+		go p.ask(ctx, server, name, qtype)
+	}
+
+	results := make(chan outcome, len(servers))
+	unasked := servers
+	var pending []string // in order
+	var stagger <-chan time.Time
+	askNext := func() {
+		if len(unasked) == 0 {
+			return
+		}
+
+		server := unasked[0]
+		unasked = unasked[1:]
+		pending = append(pending, server)
+		stagger = time.After(serverStagger)
+		go func() { results <- p.ask(ctx, server, name, qtype) }()
+	}
+
+	var denial outcome
+	var overdue <-chan time.Time
+	var unneeded <-chan struct{}
+	limit := time.Now().Add(p.patience(ctx))
+
+	askNext()
+	for len(pending) > 0 {
+		select {
+		case <-stagger:
+			askNext()
+
+		case result := <-results:
+			i := slices.Index(pending, result.server)
+			switch {
+			case i < 0: // an earlier server has denied the name
+			case result.reply == nil:
+				failed[result.server] = result
+				pending = slices.Delete(pending, i, i+1)
+				askNext()
+			case denies(result.reply, name, qtype):
+				denial = result
+				pending = pending[:i]
+				unasked = nil
+				overdue = time.After(time.Until(limit))
+				unneeded = p.found
+			default:
+				return result
+			}
+
+		case <-unneeded:
+			return denial
+
+		case <-overdue:
+			for _, server := range pending {
+				p.silent.add(server)
+			}
+			return denial
+
+		case <-ctx.Done():
+			for _, server := range pending {
+				if _, known := failed[server]; !known {
+					failed[server] = outcome{fault: brief(ctx.Err())}
+				}
+			}
+			return outcome{}
+		}
+	}
+	return denial
+}
+
+// denies reports whether a reply says that the name, or its records of that type, do not exist.
+func denies(reply *dns.Msg, name string, qtype uint16) bool {
+	found, _, aliases := follow(reply.Answer, name, qtype)
+	empty := len(found) == 0 && aliases == 0
+	return empty || reply.Rcode == dns.RcodeNameError
+}

@@ -1,0 +1,106 @@
+package dnssrv
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/conclave-kv/conclave/internal/base/dnswait"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+)
+
+func TestResolver_silentServerIsNotAwaited(t *testing.T) {
+	t.Parallel()
+	good := misbehave(t, says(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1", "1.2.0.192.in-addr.arpa. 5 IN PTR m.example.com."))
+	r := configured(t, "", "options timeout:10\n", misbehave(t, silent).addr, good.addr)
+	begun := time.Now()
+
+	if _, err := r.LookupHost(t.Context(), "m.example.com"); err != nil {
+		t.Error(err)
+	}
+	if names, err := r.lookupPTR(t.Context(), "192.0.2.1"); !slices.Equal(names, []string{"m.example.com."}) {
+		t.Errorf("got %v, %v", names, err)
+	}
+	if took := time.Since(begun); took >= 10*time.Second {
+		t.Errorf("took %s", took)
+	}
+}
+
+func TestResolver_denialWaitsOnce(t *testing.T) {
+	t.Parallel()
+	var back atomic.Bool
+	answer := says(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
+	private := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+		if back.Load() && wait.For(t.Context(), 2*serverStagger) {
+			answer(w, query)
+		}
+	})
+	r := configured(t, "", "options timeout:3\n", private.addr, misbehave(t, says(t, dns.RcodeNameError)).addr)
+
+	for _, waits := range []bool{true, false} {
+		begun := time.Now()
+		_, err := r.LookupHost(t.Context(), "m.example.com.")
+		if took := time.Since(begun); !errors.Is(err, ErrNotFound) || waits != (took >= 3*time.Second) {
+			t.Fatalf("should wait: %t; got %v after %s", waits, err, took)
+		}
+	}
+
+	back.Store(true)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	for wait.For(ctx, 50*time.Millisecond) {
+		if _, err := r.LookupHost(ctx, "m.example.com."); err == nil {
+			return
+		}
+	}
+	t.Error("the first server responds again, but is ignored")
+}
+
+func TestResolver_searchFitsTheRequest(t *testing.T) {
+	t.Parallel()
+	good := serve(t, Record{Host: "m.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
+	r := configured(t, "", "search a.example.com b.example.com example.com\noptions timeout:10\n", misbehave(t, silent).addr, good.Addr())
+	begun := time.Now()
+
+	_, err := r.LookupHost(dnswait.WithDeadline(t.Context(), begun.Add(4*time.Second)), "m")
+	if took := time.Since(begun); err != nil || took >= 10*time.Second {
+		t.Errorf("got %v after %s", err, took)
+	}
+}
+
+func TestWithHeadStart(t *testing.T) {
+	after := func(delay time.Duration, found ...string) lookupFunc[string] {
+		return func(ctx context.Context, _ string) ([]string, error) {
+			if !wait.For(ctx, delay) || len(found) == 0 {
+				return nil, ErrNotFound
+			}
+			return found, nil
+		}
+	}
+
+	for name, c := range map[string]struct {
+		system, own lookupFunc[string]
+		took        time.Duration
+	}{
+		"they differ":           {after(time.Millisecond, "right"), after(0, "wrong"), time.Millisecond},
+		"only the system knows": {after(time.Second, "right"), after(0), time.Second},
+		"DNS is silent":         {after(time.Second, "right"), after(time.Hour), time.Second},
+		"the system is stuck":   {after(time.Hour), after(0, "right"), serverStagger},
+		"the system fails":      {after(0), after(0, "right"), 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			begun := time.Now()
+			got, err := withHeadStart(t.Context(), "m", c.system, c.own)
+			if took := time.Since(begun); !slices.Equal(got, []string{"right"}) || took != c.took {
+				t.Errorf("%s: got %v, %v after %s", name, got, err, took)
+			}
+		})
+	}
+}
