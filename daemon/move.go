@@ -121,6 +121,7 @@ func (mv *mover) commitMove(ctx context.Context) error {
 	}
 	return mv.host.Record(func(id *datadir.Identity) {
 		id.PeerURLs, id.LeavesPlaintext, id.Moving = mv.host.ID.PeerURLs, mv.host.ID.LeavesPlaintext, false
+		id.PeerFlag = mv.host.ID.PeerFlag
 		if id.OldPeersClosed {
 			id.PeerURLs = config.SecureURLs(id.PeerURLs)
 		}

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"net/url"
 
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -27,6 +28,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	}
 	names := a.watchNames()
 	dns := a.watchPeerNames()
+	records := a.watchRecords(names)
 	secret := notice.NewSecret(a.host.Config.ClusterSecretFile, a.host.Dir.Path)
 	a.background(secret.Run)
 	return func() []*notice.Notice {
@@ -36,6 +38,9 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		}
 		if names != nil {
 			all = append(all, names.Notices()...)
+		}
+		if records != nil {
+			all = append(all, records.Notices()...)
 		}
 		if a.security.hasAdoption() {
 			all = append(all, a.security.adoption.Notices()...)
@@ -63,6 +68,26 @@ func (a *attempt) watchNames() *notice.Names {
 	}, port, sec.renewer != nil)
 	a.background(names.Run)
 	return names
+}
+
+// watchRecords returns nil unless the cluster is published in SRV records.
+func (a *attempt) watchRecords(names *notice.Names) *notice.Records {
+	if a.host.Config.DiscoverySRV == "" {
+		return nil
+	}
+
+	records := notice.NewRecords(func(ctx context.Context) []url.URL {
+		var clientURLs []string
+		for _, m := range a.machine.View().Members.All() {
+			if len(m.ClientURLs) == 0 {
+				return nil // it has not started, and any record may be its own
+			}
+			clientURLs = append(clientURLs, m.ClientURLs...)
+		}
+		return a.host.UnmatchedRecords(ctx, clientURLs)
+	}, names)
+	a.background(records.Run)
+	return records
 }
 
 func (a *attempt) size() notice.Size {

@@ -29,8 +29,11 @@ func LookupServices(ctx context.Context, r *Resolver, domain, name string) (foun
 		var result error = &LookupError{Name: full, Reason: "no SRV records of etcd", Err: ErrNotFound}
 		for service, s := range services {
 			_, err := endpoints(ctx, r, full, service, "")
-			if err != nil && !errors.Is(err, ErrNotFound) {
+			if err != nil && !isAbsent(err) {
 				return err
+			}
+			if result != nil && errors.Is(err, ErrUnavailable) {
+				result = err // a refusal matters only if nothing is published
 			}
 			*s = Service{Name: serviceName(service, full), Published: err == nil}
 			if s.Published {

@@ -51,7 +51,7 @@ func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []en
 	switch {
 	case len(matched) == 0:
 		return bootstrap.Unknown, fmt.Sprintf("no record of %s matches this member (--initial-advertise-peer-urls %s); "+
-			"the records are %s; publish a record for it, or correct the flag", s.service(), stated, list(entries)), nil
+			"the records are %s; publish a record for it, or correct the flag%s", s.service(), stated, list(entries), s.explainShadowed(entries)), nil
 	case len(matched) > 1:
 		return 0, "", bootstrap.Refusef("--initial-advertise-peer-urls %s matches %d records of %s: %s; "+
 			"a member must match exactly one, so specify the host and port as they appear in its record", stated, len(matched), s.service(), list(pick(entries, matched)))
@@ -115,7 +115,8 @@ func (s *Source) findByHost(entries []entry) (int, string, error) {
 		return matched[0], "", nil
 	case 0:
 		return bootstrap.Unknown, fmt.Sprintf("no record of %s resolves to an address of this host (%s; loopback is ignored); "+
-			"the records are %s; publish a record for this host, or set --initial-advertise-peer-urls", s.service(), cmp.Or(join(local), "none found"), list(entries)), nil
+			"the records are %s; publish a record for this host, or set --initial-advertise-peer-urls%s",
+			s.service(), cmp.Or(join(local), "none found"), list(entries), s.explainShadowed(entries)), nil
 	}
 	return 0, "", bootstrap.Refusef("%d records of %s resolve to addresses of this host: %s; "+
 		"set --name and --initial-advertise-peer-urls to select this member", len(matched), s.service(), list(pick(entries, matched)))
@@ -145,18 +146,23 @@ func (s *Source) localAddrs() ([]netip.Addr, error) {
 
 // LookupPublished returns the addresses by which others know a host. Many systems list their
 // own name in the hosts file with a loopback address (Debian: 127.0.1.1). In that case it uses
-// the answer of DNS. Unlike LookupHost, it does not continue with other search domains, or with only
+// the answer of DNS, from behind a local resolver if that repeats the file.
+// Unlike LookupHost, it does not continue with other search domains, or with only
 // the AAAA records, after a timeout or SERVFAIL.
 func (r *Resolver) LookupPublished(ctx context.Context, host string) ([]netip.Addr, error) {
 	addrs, err := r.lookupHost(ctx, host, true)
-	if err != nil || host == "localhost" || !allLoopback(addrs) {
+	if err != nil || !r.isShadowed(host, addrs) {
 		return addrs, err
 	}
-	hosts, err := r.hosts.get()
-	if err != nil || len(hosts[bare(host)]) == 0 {
-		return addrs, nil // a literal, or DNS's own answer
-	}
+
 	if published, err := r.lookupDNS(ctx, host, true); err == nil {
+		addrs = published
+	}
+	if !slices.ContainsFunc(addrs, netip.Addr.IsLoopback) { // dnsmasq adds the zone's AAAA records to the file's address
+		return addrs, nil
+	}
+
+	if published := r.lookupUpstream(ctx, host); len(published) > 0 {
 		return published, nil
 	}
 	return addrs, nil

@@ -47,7 +47,7 @@ type entry struct {
 	host  string
 	port  uint16
 	addrs []netip.Addr // empty while the host does not resolve
-	fault string       // then why
+	fault error        // then why
 }
 
 // place is host:port, as the operator reads it.
@@ -80,12 +80,12 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 	if err != nil {
 		return bootstrap.Answer{}, err
 	}
-	s.resolve(ctx, entries)
+	s.resolve(ctx, s.service(), entries)
 	answer := bootstrap.Answer{Self: bootstrap.Unknown, ClientURLs: slices.Clone(self.ClientURLs)}
 	for _, e := range entries {
-		if e.fault != "" {
+		if e.fault != nil {
 			answer.Missing = append(answer.Missing, fmt.Sprintf(
-				"%s, listed in %s, does not resolve (%s); publish its address or remove the record", e.host, s.service(), e.fault))
+				"%s, listed in %s, does not resolve (%s); publish its address or remove the record", e.host, s.service(), reason(e.fault)))
 		}
 	}
 	own, missing, err := s.find(ctx, self, entries)
@@ -98,7 +98,7 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 	answer.Self = own
 	answer.Peers = s.peers(entries, own, self.Name)
 	if own != bootstrap.Unknown && len(self.ClientURLs) == 0 {
-		answer.ClientURLs, err = s.clientURLs(ctx, entries[own].host)
+		answer.ClientURLs, err = s.clientURLs(ctx, entries, own)
 		if err != nil {
 			answer.Missing = append(answer.Missing, err.Error())
 		}
@@ -159,20 +159,23 @@ func (s *Source) entries(records []SRV) ([]entry, error) {
 	return entries, nil
 }
 
-// resolve fills in the addresses of all entries, or why there are none.
-func (s *Source) resolve(ctx context.Context, entries []entry) {
+// resolve fills in the addresses of the entries of an SRV name, or why there are none.
+func (s *Source) resolve(ctx context.Context, service string, entries []entry) {
 	var wait sync.WaitGroup
 	slots := make(chan struct{}, maxResolving)
 	for i := range entries {
 		slots <- struct{}{}
 		wait.Go(func() {
 			defer func() { <-slots }()
-			addrs, err := s.Resolver.LookupPublished(ctx, entries[i].host)
-			if err != nil {
-				entries[i].fault = reason(err)
+
+			e := &entries[i]
+			e.addrs, e.fault = s.Resolver.LookupPublished(ctx, e.host)
+			if !s.Resolver.isShadowed(e.host, e.addrs) {
 				return
 			}
-			entries[i].addrs = addrs
+			if addrs := s.Resolver.lookupAdditional(ctx, service, e.host); len(addrs) > 0 {
+				e.addrs = addrs
+			}
 		})
 	}
 	wait.Wait()
@@ -216,12 +219,13 @@ func (s *Source) peers(entries []entry, own int, ownName string) []bootstrap.Pee
 }
 
 // clientURLs finds this member's URLs for clients: the client records with its
-// target, else the usual port there.
-func (s *Source) clientURLs(ctx context.Context, host string) ([]string, error) {
+// target, else the only one at an address of this host, else the usual port at its target.
+func (s *Source) clientURLs(ctx context.Context, peers []entry, own int) ([]string, error) {
+	host := peers[own].host
 	scheme := map[bool]string{true: "https", false: "http"}[s.ClientSecure]
 	service := serviceFor("etcd-client", s.ClientSecure, s.Name)
 	records, err := s.Resolver.LookupSRV(ctx, service, s.Domain)
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	if err != nil && !isAbsent(err) {
 		return nil, fmt.Errorf("client port of %s: SRV %w", host, err)
 	}
 	var urls []string
@@ -230,11 +234,66 @@ func (s *Source) clientURLs(ctx context.Context, host string) ([]string, error) 
 			urls = append(urls, scheme+"://"+net.JoinHostPort(host, strconv.Itoa(int(record.Port))))
 		}
 	}
-	if len(urls) == 0 {
-		urls = []string{scheme + "://" + net.JoinHostPort(host, strconv.Itoa(defaultClientPort))}
+	if len(urls) > 0 {
+		slices.Sort(urls)
+		return slices.Compact(urls), nil
 	}
-	slices.Sort(urls)
-	return slices.Compact(urls), nil
+
+	local, err := s.localRecords(ctx, serviceName(service, s.Domain), records, peers, own)
+	if err != nil {
+		return nil, fmt.Errorf("client address of %s: %w", host, err)
+	}
+	if len(local) == 1 {
+		return []string{scheme + "://" + local[0].place()}, nil
+	}
+	return []string{scheme + "://" + net.JoinHostPort(host, strconv.Itoa(defaultClientPort))}, nil
+}
+
+// localRecords returns the client records that lead only to this host, and cannot be those of another peer.
+func (s *Source) localRecords(ctx context.Context, service string, records []SRV, peers []entry, own int) ([]entry, error) {
+	var candidates []entry
+	for _, record := range records[:min(len(records), bootstrap.MaxPeers)] {
+		host, err := hostName(record.Target)
+		isPeer := slices.ContainsFunc(peers, func(p entry) bool { return p.host == host })
+		if err == nil && record.Port != 0 && !isPeer {
+			candidates = append(candidates, entry{host: host, port: record.Port})
+		}
+	}
+	if len(candidates) == 0 {
+		return nil, nil
+	}
+
+	local, err := s.localAddrs()
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range peers {
+		if i != own && intersect(p.addrs, local) {
+			return nil, nil // several members share this host
+		}
+	}
+
+	s.resolve(ctx, service, candidates)
+	isRemote := func(a netip.Addr) bool { return !slices.Contains(local, a) }
+
+	var matched []entry
+	for _, e := range candidates {
+		if undecided(e.fault) {
+			return nil, e.fault
+		}
+		if len(e.addrs) > 0 && !slices.ContainsFunc(e.addrs, isRemote) {
+			matched = append(matched, e)
+		}
+	}
+	return matched, nil
+}
+
+// isAbsent reports whether the error of a lookup of optional records means that there are none. A server without
+// recursion, such as dnsmasq without an upstream server, returns REFUSED for all names that it lacks.
+func isAbsent(err error) bool {
+	lookup, ok := errors.AsType[*LookupError](err)
+	declined := ok && lookup.declined
+	return declined || errors.Is(err, ErrNotFound)
 }
 
 // list names entries with their addresses for an error's text.

@@ -125,6 +125,16 @@ var (
 			do("then restart the member"),
 		},
 	})
+	ClientRecordUnmatched = declare(Kind{
+		Code:     "client-record-unmatched",
+		Severity: Warning,
+		Message:  "an SRV record sends clients to {url}, which no member advertises",
+		Remedies: remedies{
+			do("if it is a member, add the URL to its --advertise-client-urls"),
+			do("if it is a load balancer, add its name to --server-cert-hosts or your own certificates on every member, or without TLS its URL to --advertise-client-urls"),
+			do("otherwise correct the record"),
+		},
+	})
 	PortClosed = declare(Kind{
 		Code:     "port",
 		Severity: Degraded,

@@ -30,7 +30,8 @@ type Host struct {
 	StartID  string            // identifies this process; see package copies
 	ACME     *acme.Certificate // the certificate for clients from an ACME server, or nil
 
-	oldPeersClosed atomic.Bool // by CloseOldPeers
+	oldPeersClosed    atomic.Bool // by CloseOldPeers
+	peerFlagUndecided bool        // by inferPeerFlag
 
 	mu       sync.Mutex
 	recorded datadir.Identity // the identity in the data directory

@@ -78,6 +78,9 @@ func (h *Host) RecordStart() {
 	h.TryRecord(func(id *datadir.Identity) {
 		id.Starts, id.StartCount, id.Discovery, id.WALDir = h.ID.Starts, id.StartCount+1, h.ID.Discovery, h.Dir.ExternalLog()
 		id.RenamedTo = h.ID.RenamedTo
+		if slices.Equal(id.PeerURLs, h.ID.PeerURLs) { // a move records the flag when it is committed
+			id.PeerFlag = h.ID.PeerFlag
+		}
 	}, "cannot record this start in the data directory")
 }
 
@@ -156,6 +159,7 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 		MemberID:     plan.Self,
 		Name:         plan.Name,
 		PeerURLs:     plan.PeerURLs,
+		PeerFlag:     h.peerFlag(),
 		ClientURLs:   plan.ClientURLs,
 		Token:        plan.Token,
 		Members:      plan.Members,
@@ -211,20 +215,25 @@ func (h *Host) Resume() error {
 		}
 	}
 	h.ID.Name, h.ID.PeerURLs = h.resumesAs()
+	if !h.peerFlagUndecided {
+		h.ID.PeerFlag = h.peerFlag()
+	}
 	if h.secretProtectsPeers() && !config.AllSecure(h.ID.PeerURLs) {
 		return h.plaintextMemberError()
 	}
-	h.Config.ListenPeerURLs, h.Config.ListenClientURLs = h.Given.ListenPeerURLs, h.Given.ListenClientURLs
+
+	// A member that keeps a name in place of the flag's address listens as it did at its first start.
+	given := h.Given.AdvertisePeerURLs.Strings()
+	if len(given) == 0 || bootstrap.SpelledAlike(given, h.ID.PeerURLs) {
+		h.Config.ListenPeerURLs = h.Given.ListenPeerURLs
+	}
+	h.Config.ListenClientURLs = h.Given.ListenClientURLs
 	return h.fillURLs()
 }
 
 // resumesAs returns the name and the peer URLs that the settings give an existing member.
 func (h *Host) resumesAs() (name string, peerURLs []string) {
-	peerURLs = h.Given.AdvertisePeerURLs.Strings()
-	if len(peerURLs) == 0 || bootstrap.SpelledAlike(peerURLs, h.ID.PeerURLs) {
-		peerURLs = h.ID.PeerURLs
-	}
-	return cmp.Or(h.Given.Name, h.ID.Name), peerURLs
+	return cmp.Or(h.Given.Name, h.ID.Name), h.resumedPeerURLs()
 }
 
 // checkNewScheme checks the peer URLs with which a member is restarted.

@@ -33,7 +33,7 @@ func DNSName(urls []string) string {
 // followName gives the client URLs that came from discovery the new name in this member's peer URL. The name
 // reaches the certificates, so only an operator chooses it. Discovery can only hold it back.
 func (h *Host) followName(ctx context.Context) {
-	if given := DNSName(h.Given.AdvertisePeerURLs.Strings()); given != "" && given != DNSName(h.ID.PeerURLs) {
+	if given := DNSName(h.resumedPeerURLs()); given != "" && given != DNSName(h.ID.PeerURLs) {
 		h.ID.RenamedTo = given
 	}
 	source := config.PeerSourceOf(h.Config)
@@ -76,19 +76,27 @@ func (h *Host) PublishedNames(ctx context.Context, peerURLs []string) (names []s
 		return nil
 	}
 	own := h.addressesOf(ctx, peerURLs...)
-	isOwn := func(a netip.Addr) bool { return slices.Contains(own, a) }
+	own = append(own, h.clientInterfaces()...)
 	for _, text := range found.TLS[:min(len(found.TLS), bootstrap.MaxPeers)] {
 		u, err := url.Parse(text)
 		if err != nil {
 			continue
 		}
 		listens := slices.ContainsFunc(h.Config.ListenClientURLs, func(l url.URL) bool { return l.Port() == u.Port() })
-		if listens && slices.ContainsFunc(h.addressesOf(ctx, text), isOwn) {
+		if listens && overlap(h.addressesOf(ctx, text), own) {
 			names = append(names, u.Hostname())
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// clientInterfaces returns the addresses at which this member listens for clients, without loopback.
+func (h *Host) clientInterfaces() []netip.Addr {
+	return slices.DeleteFunc(config.LocalNetwork().Addrs, func(addr netip.Addr) bool {
+		covers := func(u url.URL) bool { return config.IsWildcard(u.Hostname()) || u.Hostname() == addr.String() }
+		return addr.IsLoopback() || !slices.ContainsFunc(h.Config.ListenClientURLs, covers)
+	})
 }
 
 func (h *Host) addressesOf(ctx context.Context, urls ...string) (all []netip.Addr) {

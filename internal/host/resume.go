@@ -95,6 +95,10 @@ func (h *Host) inheritRecord() error {
 // CompleteURLs gets the URLs of a restored, renamed or moved member from discovery. It precedes Resume, and
 // writes nothing.
 func (h *Host) CompleteURLs(ctx context.Context, waiting func(string)) error {
+	if h.ID.Started || h.Config.DiscoverySRV != "" {
+		h.inferPeerFlag(ctx)
+	}
+
 	source := config.PeerSourceOf(h.Config)
 	onlySourceKnows := len(h.Given.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
 	switch {

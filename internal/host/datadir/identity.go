@@ -83,6 +83,9 @@ type Identity struct {
 	Corrupt       bool     `json:"corrupt,omitempty"`
 	// Moving: the member may have proposed other peer URLs than PeerURLs, so its next start must publish its own.
 	Moving bool `json:"moving,omitempty"`
+	// PeerFlag is the value of --initial-advertise-peer-urls that belongs to PeerURLs. It is nil after a restore,
+	// a takeover, or a start with version 0.5.0 or older.
+	PeerFlag *string `json:"peer_flag,omitempty"`
 	// RenamedTo is the host name in the member's peer URL, if an operator has changed it.
 	RenamedTo string `json:"renamed_to,omitempty"`
 	// LeavesPlaintext: the member changed from http to https, and others may not have done so

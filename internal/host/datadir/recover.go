@@ -99,7 +99,7 @@ func (d *Dir) Successor(id Identity, forced bool) Identity {
 		Format: max(Format, id.Format), Instance: NewInstance(), Name: id.Name, Token: "recovered-" + NewInstance(),
 		PeerURLs: id.PeerURLs, ClientURLs: id.ClientURLs, Started: true, Forced: id.Forced,
 		WALDir: d.ExternalLog(), Ancestors: id.Cluster().Lineage(), Discovery: id.Discovery,
-		BuiltInCA: id.BuiltInCA, OldPeersClosed: id.OldPeersClosed,
+		BuiltInCA: id.BuiltInCA, OldPeersClosed: id.OldPeersClosed, PeerFlag: id.PeerFlag,
 		Recovered: &Succession{Member: id.MemberID, At: now, Kept: d.unusedKeptName(id.ClusterID)},
 	}
 	if id.Recovered != nil {

@@ -77,6 +77,7 @@ func runRecover(c *cli.Context) error {
 		"Start it with its usual flags. Keep the other hosts stopped, and add them one at a time:\n"+
 		"  1. conclave member add NAME --peer-urls=URL\n"+
 		"  2. Run conclave reset on that host. Start it with --initial-cluster-state existing, and the --initial-cluster that step 1 prints.\n"+
+		"     That flag replaces --discovery-srv or any other discovery flag, which you must omit for this start.\n"+
 		"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size.\n"+
 		"Do not start them with --initial-cluster-state new, which is the default: they could bootstrap a second, empty cluster.\n",
 		r.Name, r.MemberID, r.ClusterID, r.Kept)
