@@ -109,7 +109,7 @@ func (a *attempt) hintNotices(dns *notice.DNS) (all []*notice.Notice) {
 	for _, p := range a.mesh.Peers() {
 		name, _, err := net.SplitHostPort(p.Hint.Named)
 		if err == nil && !dns.Fails(name) {
-			all = append(all, notice.Hinted(p.Hint.Named, p.Hint.Addr, time.Since(p.Hint.Since)))
+			all = append(all, notice.Hinted(p.Hint.Named, p.Hint.Addr, dns.Unexplained(name, p.Hint.Since)))
 		}
 	}
 	return all

@@ -38,11 +38,14 @@ type DNS struct {
 	lookUp bootstrap.HostLookup
 	log    zerolog.Logger
 	failed atomic.Pointer[map[string]*Notice] // by host
+
+	mu       sync.Mutex
+	failedAt map[string]time.Time // the last failure, by host
 }
 
 // NewDNS returns a DNS that has found no failure yet.
 func NewDNS(names func() []PeerName, lookUp bootstrap.HostLookup, log zerolog.Logger) *DNS {
-	d := &DNS{names: names, lookUp: lookUp, log: log}
+	d := &DNS{names: names, lookUp: lookUp, log: log, failedAt: map[string]time.Time{}}
 	d.failed.Store(new(map[string]*Notice))
 	return d
 }
@@ -90,6 +93,13 @@ func (d *DNS) check(ctx context.Context) map[string]*Notice {
 
 // publish replaces the result, and logs the start and the end of a failure.
 func (d *DNS) publish(failed map[string]*Notice) {
+	d.mu.Lock()
+	maps.DeleteFunc(d.failedAt, func(_ string, at time.Time) bool { return time.Since(at) > maxDNSCache })
+	for host := range failed {
+		d.failedAt[host] = time.Now()
+	}
+	d.mu.Unlock()
+
 	before := *d.failed.Swap(&failed)
 	for host, n := range failed {
 		if before[host] == nil {
@@ -105,6 +115,14 @@ func (d *DNS) publish(failed map[string]*Notice) {
 // Fails reports whether Notices has a warning for a host.
 func (d *DNS) Fails(host string) bool {
 	return (*d.failed.Load())[host] != nil
+}
+
+// Unexplained returns for how long a hint for a host has been in use since its lookups last failed. Otherwise the
+// name would look stale at the end of a long outage, until the next dial.
+func (d *DNS) Unexplained(host string, hintedAt time.Time) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return min(time.Since(hintedAt), time.Since(d.failedAt[host]))
 }
 
 // Notices returns a warning for each name whose last lookup failed.

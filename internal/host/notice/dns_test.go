@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -27,6 +28,11 @@ func TestDNS_warnsWhileLookupsFail(t *testing.T) {
 		t.Fatalf("notices %v, log %s", found, &log)
 	}
 	testhealth.Provoked(t, "peer-lookup", health.FromNotice(found[0]))
+
+	longAgo := time.Now().Add(-time.Hour)
+	if d.Unexplained(peer.Host, longAgo) >= maxDNSCache || d.Unexplained("other.test", longAgo) < time.Hour {
+		t.Error("the outage must explain the hint for this name, and no other")
+	}
 
 	failure.Err = dnssrv.ErrNotFound
 	for _, inUse := range []bool{true, false} {
