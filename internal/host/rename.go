@@ -62,8 +62,12 @@ func (h *Host) isForClients(ctx context.Context, name string) bool {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
 	found, err := dnssrv.ClientEndpoints(ctx, h.Resolver, h.Config.DiscoverySRV, h.Config.DiscoverySRVName)
+	if errors.Is(err, dnssrv.ErrUnavailable) { // the server may refuse only the names that it lacks
+		services, err := dnssrv.LookupServices(ctx, h.Resolver, h.Config.DiscoverySRV, h.Config.DiscoverySRVName)
+		return err == nil && !services.Client.Published && !services.ClientTLS.Published
+	}
 	if err != nil {
-		return errors.Is(err, dnssrv.ErrNotFound) && !errors.Is(err, dnssrv.ErrUnavailable)
+		return errors.Is(err, dnssrv.ErrNotFound)
 	}
 	return slices.ContainsFunc(slices.Concat(found.TLS, found.Plain), func(u string) bool { return DNSName([]string{u}) == name })
 }
