@@ -1,5 +1,3 @@
-// Package dnswait connects a request with the name lookup of its dial. net/http and gRPC dial in the background, so the
-// lookup does not see the request's deadline, and a request that times out does not see the lookup's error.
 package dnswait
 
 import (

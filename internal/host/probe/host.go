@@ -32,6 +32,8 @@ func (e *Result) Hosts(ctx context.Context) (failed []error) {
 	if err != nil {
 		return nil
 	}
+
+	var results []chan error
 	for _, m := range known.Members {
 		for _, u := range m.PeerURLs {
 			host := doctor.HostOf(u)
@@ -39,15 +41,37 @@ func (e *Result) Hosts(ctx context.Context) (failed []error) {
 				continue
 			}
 
-			switch _, err := e.host.Resolver.LookupHost(ctx, host); {
-			case errors.Is(err, dnssrv.ErrUnavailable):
-				failed = append(failed, fmt.Errorf("%s of %s does not resolve on this host: %w; check that the DNS servers are running and accept queries from this host, or add the name to /etc/hosts", host, m.Name, err))
-			case err != nil:
-				failed = append(failed, fmt.Errorf("%s of %s does not resolve on this host: %w; correct the name, or publish its address in DNS or /etc/hosts", host, m.Name, err))
-			}
+			result := make(chan error, 1)
+			results = append(results, result)
+			go func() { result <- e.resolve(ctx, host, m.Name) }()
+		}
+	}
+
+	for _, result := range results {
+		if err := <-result; err != nil {
+			failed = append(failed, err)
 		}
 	}
 	return failed
+}
+
+// resolve looks up the host of a member. It gives up before the check does, so that its error names the DNS servers.
+func (e *Result) resolve(ctx context.Context, host, member string) error {
+	const timeout = 8 * time.Second
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+
+	_, err := e.host.Resolver.LookupHost(ctx, host)
+	if err == nil {
+		return nil
+	}
+
+	advice := "correct the name, or publish its address in DNS or /etc/hosts"
+	if errors.Is(err, dnssrv.ErrUnavailable) {
+		advice = "check that the DNS servers are running and accept queries from this host, or add the name to /etc/hosts"
+	}
+	return fmt.Errorf("%s of %s does not resolve on this host: %w; %s", host, member, err, advice)
 }
 
 // Ports implements doctor.Host. It opens none of the ports: otherwise a start at the same time
