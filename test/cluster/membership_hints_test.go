@@ -89,8 +89,10 @@ func TestHints_keepTheQuorum(t *testing.T) {
 
 func TestHints_allMembersRestartWithoutDNS(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
+		const lifetime = time.Minute
 		var silent atomic.Bool
 		c := testcluster.New(t, 3, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
+			cfg.CertificateLifetime = lifetime
 			dial := cfg.Dial
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				host, port, _ := net.SplitHostPort(addr)
@@ -124,6 +126,10 @@ func TestHints_allMembersRestartWithoutDNS(t *testing.T) {
 		}
 		for _, m := range c.Members {
 			m.AwaitReady()
+		}
+
+		wait.For(t.Context(), 2*lifetime) // every certificate must be renewed
+		for _, m := range c.Members {
 			putThrough(t, dialer(t, c)(m.ClientURL), "k", "v")
 		}
 	})
