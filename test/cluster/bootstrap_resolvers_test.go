@@ -74,7 +74,7 @@ func (c *srvCluster) formRestartAndEmpty() {
 
 func TestResolversRoot_outage(t *testing.T) {
 	inDNSSuite(t)
-	newSRVCluster(t).outliveNameServers()
+	newSRVCluster(t).outliveNameServers(firstNameServer)
 }
 
 func TestResolversRoot_outageBehindResolved(t *testing.T) {
@@ -84,11 +84,12 @@ func TestResolversRoot_outageBehindResolved(t *testing.T) {
 		h.startResolved(t)
 	}
 
-	c.outliveNameServers()
+	c.outliveNameServers("127.0.0.53")
 }
 
 // outliveNameServers restarts all members without DNS, before and after their addresses change.
-func (c *srvCluster) outliveNameServers() {
+// The status must name the server that the members ask.
+func (c *srvCluster) outliveNameServers(server string) {
 	c.followReadme()
 	ids := c.awaitVoters(c.members...)
 	load := c.startWriter()
@@ -100,7 +101,7 @@ func (c *srvCluster) outliveNameServers() {
 	c.killMembers()
 	c.startMembers(c.members...)
 	c.awaitServing("with silent name servers", c.members...)
-	c.awaitStatusText("during the outage", "DNS", c.hub,
+	c.awaitStatusText("during the outage", server+":53", c.hub,
 		"--discovery-srv", "example.com", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem")
 
 	// The members start with remembered addresses that are all wrong, and must recover without a restart.
@@ -151,6 +152,7 @@ func TestResolversRoot_addressOfAnotherCluster(t *testing.T) {
 
 	c.startMembers(stayed...)
 	c.awaitServing("beside the other cluster", stayed...)
+	other.procs[stranger].AwaitOutput(srvTimeout, "rejected connection on peer endpoint")
 
 	c.startMembers(moved)
 	c.startNameServers()
