@@ -16,12 +16,20 @@ const (
 	serverStagger = 200 * time.Millisecond
 	// probeInterval is the least time between two checks of whether a silent server responds again.
 	probeInterval = time.Second
+	// aliveFor is how long after a response a server is expected to respond again.
+	aliveFor = time.Minute
 )
 
 // silentServers remembers which servers have timed out, and not responded since.
 type silentServers struct {
 	mu     sync.Mutex
 	probed map[string]time.Time
+	heard  map[string]lastResponse
+}
+
+type lastResponse struct {
+	at   time.Time
+	took time.Duration
 }
 
 func (s *silentServers) add(server string) {
@@ -36,11 +44,36 @@ func (s *silentServers) add(server string) {
 	}
 }
 
-func (s *silentServers) remove(server string) {
+func (s *silentServers) remove(server string, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	delete(s.probed, server)
+	if s.heard == nil {
+		s.heard = map[string]lastResponse{}
+	}
+	s.heard[server] = lastResponse{time.Now(), took}
+}
+
+// alive reports whether a server has recently responded, and not timed out since.
+func (s *silentServers) alive(server string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	_, silent := s.probed[server]
+	return !silent && time.Since(s.heard[server].at) < aliveFor
+}
+
+// stagger returns how long a server may take before the next one is asked too. A server that is known to be slow
+// gets more time, because the next one may have other records for the same name.
+func (s *silentServers) stagger(server string) time.Duration {
+	if !s.alive(server) {
+		return serverStagger
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return serverStagger + 2*s.heard[server].took
 }
 
 // order moves the silent servers to the end, and returns those of them that the caller should probe.
@@ -82,6 +115,7 @@ func (p policy) ask(ctx context.Context, server, name string, qtype uint16) outc
 		ctx = context.WithoutCancel(ctx)
 	}
 
+	began := time.Now()
 	reply, err := exchange(ctx, server, name, qtype, p)
 	if err != nil {
 		fault := brief(err)
@@ -90,7 +124,7 @@ func (p policy) ask(ctx context.Context, server, name string, qtype uint16) outc
 		}
 		return outcome{server: server, fault: fault}
 	}
-	p.silent.remove(server)
+	p.silent.remove(server, time.Since(began))
 
 	if ok, fault := usable(reply); !ok {
 		referral := reply.Rcode == dns.RcodeSuccess
@@ -129,7 +163,7 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 		server := unasked[0]
 		unasked = unasked[1:]
 		pending = append(pending, server)
-		stagger = time.After(serverStagger)
+		stagger = time.After(p.silent.stagger(server))
 		go func() { results <- p.ask(ctx, server, name, qtype) }()
 	}
 
@@ -166,6 +200,9 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 			return denial
 
 		case <-overdue:
+			if slices.ContainsFunc(pending, p.silent.alive) {
+				continue // it is only slow, so it gets its whole timeout
+			}
 			for _, server := range pending {
 				p.silent.add(server)
 			}

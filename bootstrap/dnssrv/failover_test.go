@@ -63,6 +63,24 @@ func TestResolver_denialWaitsOnce(t *testing.T) {
 	t.Error("the first server responds again, but is ignored")
 }
 
+func TestResolver_denialWaitsForASlowServer(t *testing.T) {
+	t.Parallel()
+	answer := says(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
+	slow := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
+		if wait.For(t.Context(), 3*serverStagger) {
+			answer(w, query)
+		}
+	})
+	r := configured(t, "", "options timeout:10\n", slow.addr, misbehave(t, says(t, dns.RcodeNameError)).addr)
+
+	for _, needed := range []time.Duration{time.Minute, 4 * serverStagger} {
+		ctx := dnswait.WithDeadline(t.Context(), time.Now().Add(needed))
+		if _, err := r.LookupHost(ctx, "m.example.com."); err != nil {
+			t.Errorf("needed within %v: %v", needed, err)
+		}
+	}
+}
+
 func TestResolver_searchFitsTheRequest(t *testing.T) {
 	t.Parallel()
 	good := serve(t, Record{Host: "m.example.com", Addr: netip.MustParseAddr("192.0.2.1")})

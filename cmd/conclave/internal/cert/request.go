@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/pki"
@@ -48,7 +49,7 @@ func runCertRequest(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 	job := &certJob{c: c, request: certificate.Request{Profile: certificate.ProfileClient, CN: token.User()}, out: certificate.OutputPaths(c.String("out"), token.User())}
-	ask := pki.JoinRequest{Token: token}
+	ask := pki.JoinRequest{Token: token, Dial: dnssrv.System{}.DialContext}
 	if c.IsSet("endpoints") {
 		for _, e := range c.StringSlice("endpoints") {
 			if e = strings.TrimSpace(e); !strings.Contains(e, "://") {
