@@ -76,6 +76,19 @@ func (s *silentServers) stagger(server string) time.Duration {
 	return serverStagger + 2*s.heard[server].took
 }
 
+// remark names the first silent server, for the message about a name that another one does not know.
+func (s *silentServers) remark(servers []string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, server := range servers {
+		if _, silent := s.probed[server]; silent {
+			return ", while DNS server " + server + " is not responding"
+		}
+	}
+	return ""
+}
+
 // order moves the silent servers to the end, and returns those of them that the caller should probe.
 func (s *silentServers) order(servers []string) (ordered, due []string) {
 	s.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -49,6 +50,9 @@ func TestResolver_denialWaitsOnce(t *testing.T) {
 		_, err := r.LookupHost(t.Context(), "m.example.com.")
 		if took := time.Since(begun); !errors.Is(err, ErrNotFound) || waits != (took >= 3*time.Second) {
 			t.Fatalf("should wait: %t; got %v after %s", waits, err, took)
+		}
+		if !waits && !strings.Contains(err.Error(), private.addr+" is not responding") {
+			t.Errorf("the silent server is not named: %v", err)
 		}
 	}
 

@@ -193,7 +193,7 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 			return found, nil
 		}
 		if n == 0 || reply.Rcode == dns.RcodeNameError {
-			return nil, notFound(name, end, qtype, reply.Rcode, server)
+			return nil, notFound(name, end, qtype, reply.Rcode, server+p.silent.remark(p.servers))
 		}
 		// An alias whose end the server did not include: ask for that.
 		owner, hops = end, hops+n
