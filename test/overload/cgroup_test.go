@@ -25,7 +25,7 @@ var hierarchies = []struct {
 
 // newCgroup creates a child of the test's cgroup with memoryLimit, for a process that writes to dataDir, and
 // removes it when the test ends. It changes no other cgroup, so with v2 the parent must already delegate memory.
-func newCgroup(t *testing.T, dataDir string) (string, error) {
+func newCgroup(t *testing.T, dataDir string, memoryLimit int) (string, error) {
 	const tmpfsMagic = 0x01021994 // statfs(2)
 	var fs syscall.Statfs_t
 	if syscall.Statfs(dataDir, &fs) == nil && fs.Type == tmpfsMagic {

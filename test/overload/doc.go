@@ -1,4 +1,4 @@
-// Package overload checks that no client can take a member down.
+// Package overload checks that no client can take a member down, and that a member serves the clients that fit.
 //
 // An ordinary user with one prefix runs the loads of loads.go in rounds, five at a time, against the leader
 // and the followers. A seed decides the mix, but not the timing within a round. The first rounds contain every
@@ -21,4 +21,10 @@
 //
 // The loads share encoded requests and discard responses as they arrive, so their own memory is bounded. History is
 // compacted after each round. Run waits for all goroutines that it starts.
+//
+// A Fleet is the opposite test: thousands of well-behaved clients, none of which may be locked out. Its tests fail
+// without real cgroups, and give the members as many descriptors as the test has:
+//
+//	make fleets                     each kind of fleet is served in full, before and after a failover
+//	make capacity SYSTEM=etcd       how many clients one member serves with 512 MiB and with 1 GiB
 package overload

@@ -20,10 +20,9 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-const (
-	memoryLimit     = 512 << 20
-	descriptorLimit = 1024
-)
+type limits struct{ memory, descriptors int }
+
+var overloadLimits = limits{memory: 512 << 20, descriptors: 1024}
 
 // member is a process with limits, which is restarted when it exits.
 type member struct {
@@ -31,20 +30,22 @@ type member struct {
 	t       *testing.T
 	output  string // the beginning of the paths of its log and its profiles
 	cgroup  string // empty if the memory limit is not enforced
+	limits  limits
 	nearing chan struct{}
+	cancel  context.CancelFunc // ends supervise
 	running sync.WaitGroup
 
 	// These are valid when nothing is running.
 	exits, peakMemory, peakDescriptors int
 }
 
-func newMember(t *testing.T, name, outputDir string) *member {
+func newMember(t *testing.T, name, outputDir string, l limits) *member {
 	host, err := testproc.NewHost(name, t.TempDir(), "https")
 	testkit.Must(t, err)
-	m := &member{Host: host, t: t, output: filepath.Join(outputDir, name), nearing: make(chan struct{}, 1)}
+	m := &member{Host: host, t: t, limits: l, output: filepath.Join(outputDir, name), nearing: make(chan struct{}, 1)}
 	m.Log = m.output + ".log"
 	if *enforce {
-		if m.cgroup, err = newCgroup(t, m.Home); err != nil {
+		if m.cgroup, err = newCgroup(t, m.Home, l.memory); err != nil {
 			m.logf("gets GOMEMLIMIT instead of a cgroup: %v", err)
 		}
 	}
@@ -61,12 +62,24 @@ func (m *member) setCommand(argv []string) {
 	limitMemory := `echo $$ >"$CGROUP/cgroup.procs" && unset GOMEMLIMIT`
 	if m.cgroup == "" {
 		// Go's limit is soft, so it must be below the one that the test enforces. A member chooses the same for a cgroup.
-		limitMemory = fmt.Sprint("export GOMEMLIMIT=", memoryLimit/8*7)
+		limitMemory = fmt.Sprint("export GOMEMLIMIT=", m.limits.memory/8*7)
 	}
-	script := fmt.Sprintf(`%s && ulimit -n %d && exec "$@"`, limitMemory, descriptorLimit)
+	script := fmt.Sprintf(`%s && ulimit -n %d && exec "$@"`, limitMemory, m.limits.descriptors)
 	m.Program = "sh"
 	m.Args = append([]string{"-c", script, m.Name}, argv...)
 	m.Env = append(m.Env, "CGROUP="+m.cgroup)
+}
+
+// start runs the program until ctx is done or kill is called.
+func (m *member) start(ctx context.Context) {
+	ctx, m.cancel = context.WithCancel(ctx)
+	m.running.Go(func() { m.supervise(ctx) })
+}
+
+// kill kills the program. It is not restarted, and that does not count as an exit.
+func (m *member) kill() {
+	m.cancel()
+	m.running.Wait()
 }
 
 // supervise keeps the program running until ctx is done.
@@ -89,7 +102,7 @@ func (m *member) supervise(ctx context.Context) {
 // monitor returns an error as soon as the process exits or passes its memory limit.
 func (m *member) monitor(ctx context.Context, p *testproc.Process) error {
 	memory := 0
-	profileAt := memoryLimit * 7 / 10
+	profileAt := m.limits.memory * 7 / 10
 	for range wait.Every(ctx, 25*time.Millisecond) {
 		if !p.Running() {
 			return fmt.Errorf("exited (%v) after it had used %d MiB", p.Cmd.ProcessState, memory>>20)
@@ -97,11 +110,11 @@ func (m *member) monitor(ctx context.Context, p *testproc.Process) error {
 		memory = max(memory, anonymousMemory(p.Pid()))
 		m.peakMemory = max(m.peakMemory, memory)
 		m.peakDescriptors = max(m.peakDescriptors, openDescriptors(p.Pid()))
-		if memory > memoryLimit {
+		if memory > m.limits.memory {
 			return fmt.Errorf("passed its limit with %d MiB, and was killed", memory>>20)
 		}
 		if memory > profileAt {
-			profileAt = memory + memoryLimit/20
+			profileAt = memory + m.limits.memory/20
 			wait.Signal(m.nearing)
 		}
 	}

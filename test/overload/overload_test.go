@@ -53,8 +53,11 @@ func TestOverload(t *testing.T) {
 	interruptible, restoreSignals := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(interruptible, restoreSignals) // a second signal kills the test
 
-	output := newOutputDir(t)
-	members := []*member{newMember(t, "m1", output), newMember(t, "m2", output), newMember(t, "m3", output)}
+	output := newOutputDir(t, *system)
+	var members []*member
+	for _, name := range []string{"m1", "m2", "m3"} {
+		members = append(members, newMember(t, name, output, overloadLimits))
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	stop := func() {
 		cancel()
@@ -88,11 +91,11 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-// newOutputDir replaces the directory of the system's previous run.
-func newOutputDir(t *testing.T) string {
+// newOutputDir replaces the directory of the previous run with that name.
+func newOutputDir(t *testing.T, name string) string {
 	top, err := testproc.Repository()
 	testkit.Must(t, err)
-	dir := filepath.Join(top, "bin", "overload", *system)
+	dir := filepath.Join(top, "bin", "overload", name)
 	testkit.Must(t, os.RemoveAll(dir))
 	testkit.Must(t, os.MkdirAll(dir, 0o755))
 	t.Logf("logs and heap profiles are in %s", dir)
@@ -113,7 +116,7 @@ func formatTable(members []*member, result *overload.Result) string {
 	var table strings.Builder
 	fmt.Fprintf(&table, "| | %s |\n|---|---|\n", *system)
 	fmt.Fprintf(&table, "| Exits of members | %d |\n", exits)
-	fmt.Fprintf(&table, "| Peak anonymous memory (%s of %d MiB) | %d MiB |\n", limit, memoryLimit>>20, memory>>20)
+	fmt.Fprintf(&table, "| Peak anonymous memory (%s of %d MiB) | %d MiB |\n", limit, overloadLimits.memory>>20, memory>>20)
 	fmt.Fprintf(&table, "| Peak file descriptors | %d |\n", descriptors)
 	for _, row := range result.Rows() {
 		fmt.Fprintf(&table, "| %s | %v |\n", row.Title, row.Count)

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -33,7 +34,7 @@ func launch(ctx context.Context, members []*member, command ...string) (urls []t
 	initial := testproc.InitialCluster(members, (*member).Peer)
 	for _, m := range members {
 		m.setCommand(slices.Concat(command, []string{"--initial-cluster", initial, "--enable-pprof"}))
-		m.running.Go(func() { m.supervise(ctx) })
+		m.start(ctx)
 		urls = append(urls, m.URLs)
 	}
 	return urls
@@ -92,7 +93,8 @@ func startEtcd(ctx context.Context, t *testing.T, members []*member) overload.Ta
 	caFile := pkitest.WriteFile(t, "ca.pem", caPEM)
 	certFile := pkitest.WriteFile(t, "etcd.pem", certificate.EncodeCertificates(server.Leaf))
 	keyFile := pkitest.WriteFile(t, "etcd-key.pem", keyPEM)
-	urls := launch(ctx, members, "env", "GOMEMLIMIT=410MiB", testproc.Tool(t, "etcd"),
+	goLimit := fmt.Sprintf("GOMEMLIMIT=%.0fMiB", 0.8*float64(members[0].limits.memory>>20))
+	urls := launch(ctx, members, "env", goLimit, testproc.Tool(t, "etcd"),
 		"--snapshot-count", "50", "--snapshot-catchup-entries", "50", "--log-level", "error",
 		"--client-cert-auth", "--trusted-ca-file", caFile, "--cert-file", certFile, "--key-file", keyFile,
 		"--peer-client-cert-auth", "--peer-trusted-ca-file", caFile, "--peer-cert-file", certFile, "--peer-key-file", keyFile)

@@ -225,6 +225,14 @@
   sizes: {SEED: 1}
   check: {lane: ci, limit: 15m}
 
+- name: fleets
+  group: soak
+  about: Members with 512 MiB serve 4,000 agents or JSON watches, also after a failover (memory cgroups)
+  run: go test ./test/overload -timeout 15m -run '^TestFleet$' -system conclave -fleet $CLIENTS
+  sizes: {CLIENTS: 4000}
+  # Its reconnects keep all processors busy, so it runs alone.
+  check: {lane: first, limit: 15m}
+
 - name: conditions
   group: soak
   about: On slow disks and poor links, conclave is not clearly worse than etcd; ROWS selects rows (root, 12 minutes)
@@ -454,6 +462,14 @@
   run: |
     make interop-programs build
     go run ./bench failover
+
+- name: capacity
+  group: bench
+  about: How many agents or JSON watches one member serves with 512 MiB and 1 GiB; SYSTEM=etcd compares (memory cgroups)
+  run: |
+    [ "$SYSTEM" != etcd ] || make interop-programs
+    go test ./test/overload -timeout 0 -run '^TestCapacity$' -system $SYSTEM -fleet $MAX_CLIENTS
+  sizes: {SYSTEM: conclave, MAX_CLIENTS: 15000}
 
 - name: bench-test
   group: bench
