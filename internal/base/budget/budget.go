@@ -52,6 +52,7 @@ type Budget struct {
 
 	mu     sync.Mutex
 	own    int64 // the server's own data, as last measured
+	proven int64 // the part of own that connections and streams cannot explain, even at twice their holds
 	used   int64 // by all holds
 	peak   int64 // of used, since the last measurement
 	kinds  [Kinds]kindState
@@ -68,6 +69,8 @@ type kindState struct {
 	waiting  int
 	refused  time.Time
 }
+
+func (k *kindState) justRefused() bool { return time.Since(k.refused) < contentionPeriod }
 
 // An account is the unit of fairness.
 type account struct {
@@ -117,7 +120,12 @@ func (b *Budget) Measured(alive int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	// Holds are upper bounds, so clients had between nothing and b.peak of these bytes.
-	b.own = min(max(b.own, alive-b.peak), alive)
+	least, lasting := alive-b.peak, b.lasting()
+	b.proven = min(max(b.proven, least-lasting), alive)
+	// A fleet keeps alive high for as long as it stays. That must not make a past peak of own permanent.
+	most := max(alive-lasting, b.proven)
+	b.own = min(max(b.own, least), most)
+
 	b.peak = b.used
 	b.serveWaiters()
 }
@@ -149,25 +157,49 @@ func (b *Budget) Contended(kinds ...Kind) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, kind := range kinds {
-		if k := &b.kinds[kind]; k.waiting > 0 || time.Since(k.refused) < contentionPeriod {
+		if k := &b.kinds[kind]; k.waiting > 0 || k.justRefused() {
 			return true
 		}
 	}
 	return false
 }
 
-// Constrained reports whether clients wait for memory while the server's own data, as last measured, reduces
+// Constrained reports whether clients lack memory while the server's own data, as last measured, reduces
 // their capacity. A new measurement may then let them through.
 func (b *Budget) Constrained() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.turns) > 0 && b.capacity() < b.limit/2
+
+	lacking := len(b.turns) > 0 || b.kinds[Connections].justRefused() || b.kinds[Streams].justRefused()
+	return lacking && b.room() < b.ceiling()
 }
 
-// capacity returns the memory for all clients. They always get some, so that they can delete data. b.mu is held.
-func (b *Budget) capacity() int64 {
+// lasting returns what connections and streams hold. b.mu is held.
+func (b *Budget) lasting() int64 { return b.kinds[Connections].shared + b.kinds[Streams].shared }
+
+// capacity returns the memory for all clients. b.mu is held.
+func (b *Budget) capacity() int64 { return min(b.room(), b.ceiling()) }
+
+// room returns what the server's own data leaves. Clients always get some, so that they can delete data. b.mu is held.
+func (b *Budget) room() int64 {
 	garbage := b.limit / 8 // with less room, the collector would run all the time
-	return min(max(b.HeapLimit()-garbage-b.own, b.limit/16), b.limit/2)
+	return max(b.HeapLimit()-garbage-b.own, b.limit/16)
+}
+
+// ceiling returns the capacity of a server without data. Only connections raise it above half of the limit, so
+// a few clients that leak streams cannot take the memory that the data may need later. b.mu is held.
+func (b *Budget) ceiling() int64 { return b.limit/2 + b.kinds[Connections].shared }
+
+// Overdrawn reports whether connections and streams have grown so far beyond the capacity, through Hold.Force,
+// that they endanger the process. A nil Budget is never overdrawn.
+func (b *Budget) Overdrawn() bool {
+	if b == nil {
+		return false
+	}
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.lasting() > max(b.room()+b.limit/32, b.limit/4)
 }
 
 // share returns how much an account may hold, by the first two rules of the package comment. b.mu is held.
@@ -175,11 +207,13 @@ func (b *Budget) share(a account) int64 {
 	capacity, k := b.capacity(), &b.kinds[a.kind]
 	otherKinds := b.used - k.shared
 	otherAccounts := k.shared - b.held[a]
+	least := min(capacity, b.limit/2) / 16
+
 	if a.kind.lasts() {
-		ofKind := max((capacity-otherKinds)/16*15, capacity/16)
+		ofKind := max((capacity-otherKinds)/16*15, least)
 		return (ofKind - otherAccounts) / 8 * 7
 	}
-	ofKind := max((capacity-otherKinds)/2, capacity/16)
+	ofKind := max((capacity-otherKinds)/2, least)
 	if a.kind == Responses || a.kind == Events || a.kind == Elements {
 		ofKind = min(ofKind, maxOutgoing)
 	}

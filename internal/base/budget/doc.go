@@ -3,10 +3,10 @@
 //
 // # How memory is divided
 //
-// Clients together get half of the limit, or less if the server's own data needs more than the rest (see
-// Budget.Measured). Three rules divide this capacity:
+// Clients together get half of the limit plus what their connections hold. They get less if that and the server's
+// own data (see Budget.Measured) would exceed three quarters of the limit. Three rules divide this capacity:
 //
-//  1. Each Kind of use may take half of what the other kinds leave, and always a sixteenth of the capacity.
+//  1. Each Kind of use may take half of what the other kinds leave, and always a small minimum.
 //     So requests that wait for the memory of their responses cannot have taken all of it.
 //  2. Within a kind, each client may take three quarters of what the other clients leave. So the heaviest
 //     client is the first to wait. A client's small and large holds count separately, so that its short

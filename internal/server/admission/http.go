@@ -18,12 +18,13 @@ import (
 )
 
 // httpCost is the fixed cost of an HTTP request without its headers and its Window, in bytes.
-// It includes both ends of the gRPC call that the JSON gateway makes.
+// It includes both ends of the gRPC call that the JSON gateway makes. With its connection, and without TLS,
+// a JSON watch takes 62 KiB of heap and stacks.
 var httpCost = [classes]int64{
 	Short:     64 << 10,
 	Probe:     64 << 10,
-	LongLived: 128 << 10,
-	Renewal:   128 << 10,
+	LongLived: 42 << 10,
+	Renewal:   42 << 10,
 	Scrape:    2 << 20, // all metrics, and a compressor
 }
 

@@ -18,9 +18,6 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// readBuffer holds a burst of short calls.
-const readBuffer = 32 << 10
-
 // A conn is one connection. One goroutine reads it. Every goroutine that has something to send
 // appends it to the output, and one of them at a time writes.
 type conn struct {
@@ -69,9 +66,10 @@ func newConn(s *Server, nc net.Conn, who credentials.AuthInfo) *conn {
 	c := &conn{Server: s, net: nc, born: time.Now(), calls: make(map[uint32]*call)}
 	c.base = peer.NewContext(context.Background(), &peer.Peer{Addr: nc.RemoteAddr(), LocalAddr: nc.LocalAddr(), AuthInfo: who})
 	c.output.init(&c.mu)
+	c.allowance = s.takeAllowance()
 	c.initMemory()
 	c.headers.init(s.opts.MaxHeaders, c.reserveHeaders)
-	c.reader = bufio.NewReaderSize(source{c}, readBuffer)
+	c.reader = bufio.NewReaderSize(source{c}, c.allowance.readBuffer)
 	c.framer = http2.NewFramer(&c.out, c.reader)
 	c.framer.SetReuseFrames()
 	c.framer.SetMaxReadFrameSize(maxFrame)

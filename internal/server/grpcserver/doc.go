@@ -47,7 +47,8 @@
 // Streams and blocking calls count as budget.Streams. Clients keep those for as long as they like, so a new one
 // is refused without a wait. A long message on a stream has the same two stages, and its handler does the waiting.
 // On each connection, one small call of each method is exempt from waiting and refusal. That is how lease
-// renewals and status requests pass a flood of writes.
+// renewals and status requests pass a flood of writes. Beyond the first few hundred connections, the others have
+// small buffers, and share a limited number of exemptions; see allowance.go.
 //
 // While others wait for memory, a call is ended if its client has not continued to send its message, or to read
 // its response, for budget.StallTimeout.

@@ -15,16 +15,12 @@ import (
 const (
 	callBytes    = 640      // a call without its headers and its handler
 	handlerBytes = 16 << 10 // the goroutine of a unary call, and a short response
-	streamBytes  = 32 << 10 // the goroutines of a stream, and a streamBuffer in each direction
+	streamBytes  = 19 << 10 // the goroutines of a stream, and a streamBuffer in each direction
 	streamBuffer = 2 << 10
 	bufferBytes  = 64 // an element of call.pending, without its data
 
 	// copies is how often a message is in memory: as received, decoded, and twice more if it is stored.
 	copies = 4
-
-	// The listener counts these bytes in the fixed cost of a connection.
-	includedQueued   = 12 << 10
-	includedRequests = 20 << 10
 )
 
 // exemptWindows bounds the memory of a connection's exempt calls, in stream windows.
@@ -32,6 +28,8 @@ const exemptWindows = 3
 
 // connMemory is a connection's part of the budget. The conn's mu protects it.
 type connMemory struct {
+	allowance *allowance // never changes
+
 	queuedPool, requestPool, streamPool pool
 
 	shortCalls, longCalls line
@@ -53,8 +51,8 @@ type callMemory struct {
 }
 
 func (c *conn) initMemory() {
-	c.queuedPool = pool{kind: budget.Queued, included: includedQueued}
-	c.requestPool = pool{kind: budget.Requests, included: includedRequests}
+	c.queuedPool = pool{kind: budget.Queued, included: c.allowance.queued}
+	c.requestPool = pool{kind: budget.Requests, included: c.allowance.requests}
 	c.streamPool = pool{kind: budget.Streams}
 	c.headerBuffers = c.holdFor(c.base, budget.Connections)
 	c.writeBuffers = c.holdFor(c.base, budget.Connections)
@@ -142,6 +140,9 @@ func (c *call) raiseExempt(ch *charge, n int64) bool {
 		return false
 	}
 	if !slices.Contains(k.exempt, c) {
+		if !c.takeExemption() {
+			return false
+		}
 		k.exempt = append(k.exempt, c)
 	}
 	c.forceRaise(ch, n)
@@ -211,6 +212,7 @@ func (c *call) releaseMemory() {
 	}
 	if i := slices.Index(k.exempt, c); i >= 0 {
 		k.exempt = slices.Delete(k.exempt, i, i+1)
+		c.returnExemption()
 		k.trimPools() // or other calls would reuse what exceeded the budget
 	}
 }

@@ -210,12 +210,12 @@ func (c *conn) statusSent(call *call) {
 // fill takes what the windows let through out of waiting messages: a frame of each call in turn,
 // so that a long response blocks no other. c.mu is held.
 func (c *conn) fill() {
-	for moved := true; moved && len(c.out) < maxFill && len(c.blocked) > 0; {
+	for moved := true; moved && len(c.out) < c.allowance.fill && len(c.blocked) > 0; {
 		moved = false
 		waiting := c.blocked
 		c.blocked = c.blocked[:0]
 		for i, call := range waiting {
-			if len(c.out) >= maxFill { // the others come first next time
+			if len(c.out) >= c.allowance.fill { // the others come first next time
 				c.blocked = append(waiting[i:], c.blocked...)
 				clear(waiting[:i])
 				return
@@ -297,7 +297,7 @@ func (c *conn) flush() {
 		_, err := c.net.Write(b)
 		c.mu.Lock()
 		c.inWrite = 0
-		if cap(b) <= 2*maxFill {
+		if cap(b) <= c.allowance.spare {
 			c.spare = b
 		}
 		if err != nil {

@@ -28,6 +28,8 @@ type Server struct {
 	receiveWindow int // of a new stream
 	sweeper       sweeper
 
+	ampleConns, leanExemptions atomic.Int64 // see allowance.go
+
 	mu       sync.Mutex
 	conns    map[*conn]struct{}
 	stopping bool           // no connection is added any more
@@ -118,6 +120,7 @@ func (s *Server) ServeShared(nc net.Conn, who credentials.AuthInfo, plain http.H
 	c := newConn(s, nc, who)
 	c.plain = plain
 	if !s.add(c) {
+		s.returnAllowance(c.allowance)
 		_ = nc.Close()
 		return
 	}
@@ -134,6 +137,7 @@ func (s *Server) remove(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
+	s.returnAllowance(c.allowance)
 }
 
 func (s *Server) add(c *conn) bool {

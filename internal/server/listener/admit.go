@@ -15,14 +15,13 @@ import (
 )
 
 // The memory of a connection, in bytes. With TLS and a client certificate, the heap and stacks of a member
-// grow by 22 KiB for a handshake, 32 KiB for an HTTP/1 connection and 58 KiB for a gRPC connection. Large
-// messages enlarge the buffers of TLS and the server, to 160 KiB in total.
+// grow by 22 KiB for a handshake, and by about 30 KiB for an HTTP/1 or gRPC connection.
 const (
-	handshakeMemory = 32 << 10
-	// connectionMemory includes 32 KiB for small calls, for which the servers do not ask the budget.
-	connectionMemory = 96 << 10
-	// bufferMemory is added at the first read or write of largeTransfer bytes.
-	bufferMemory  = 96 << 10
+	handshakeMemory  = 32 << 10
+	connectionMemory = 30 << 10
+	// bufferMemory is added at the first read of largeTransfer bytes. TLS and HTTP/2 then keep buffers for
+	// their largest record and frame. The buffers of writes are temporary.
+	bufferMemory  = 48 << 10
 	largeTransfer = 8 << 10
 )
 
@@ -93,12 +92,19 @@ func (c *conn) client(grpc bool) client {
 	return who
 }
 
-// transferred accounts for the buffers that a read or write of n bytes implies.
+// transferred accounts for the buffers that a read of n bytes implies. Only closing the connection frees them,
+// so it does that if the member cannot afford them.
 func (c *conn) transferred(n int) {
 	if n < largeTransfer || c.mux == nil || c.progress != nil {
 		return
 	}
-	c.buffersCounted.Do(func() { c.mux.pool.addMemory(c, bufferMemory) })
+	c.buffersCounted.Do(func() {
+		if c.mux.opts.Budget.Overdrawn() {
+			c.refuse(refusal.Memory)
+			return
+		}
+		c.mux.pool.addMemory(c, bufferMemory)
+	})
 }
 
 // refuse reports a connection and closes its socket. Its owner then fails to read, and calls Close.

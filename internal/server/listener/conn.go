@@ -102,7 +102,6 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Write(p)
 	count(c.sent, n)
-	c.transferred(n)
 	return n, err
 }
 

@@ -41,7 +41,7 @@ func get(c net.Conn, path string) error {
 func TestPool_leakedConnections(t *testing.T) {
 	for lacking, limits := range map[refusal.Resource]struct{ descriptors, memory int }{
 		refusal.Connections: {32, 1 << 30},
-		refusal.Memory:      {1000, 12 << 20},
+		refusal.Memory:      {1000, 2 << 20},
 	} {
 		t.Run(string(lacking), func(t *testing.T) {
 			memory := budget.New(int64(limits.memory))

@@ -1,0 +1,71 @@
+package grpcserver
+
+import "math"
+
+// An allowance is the memory that a connection uses without asking the budget, in bytes.
+type allowance struct {
+	readBuffer       int
+	fill             int   // taken out of waiting messages for one write
+	spare            int   // the largest write buffer that is kept for the next write
+	queued, requests int64 // for short calls
+}
+
+var (
+	// ample makes a busy connection fast. Only a limited number of connections have it.
+	ample = &allowance{readBuffer: 32 << 10, fill: maxFill, spare: 2 * maxFill, queued: 12 << 10, requests: 20 << 10}
+	// lean is for all others. The listener counts it in the fixed cost of a connection.
+	lean = &allowance{readBuffer: 2 << 10, fill: maxFrame, spare: 1 << 10, queued: 2 << 10}
+)
+
+// maxAmple returns how many connections may have the ample allowance: 256 with a limit of 512 MiB.
+func (s *Server) maxAmple() int64 {
+	const limitPerConnection, least = 2 << 20, 32
+
+	b := s.opts.Memory.Budget
+	if b == nil || b.Limit() == 0 {
+		return math.MaxInt64
+	}
+	return max(b.Limit()/limitPerConnection, least)
+}
+
+// takeAllowance returns the allowance of a new connection.
+func (s *Server) takeAllowance() *allowance {
+	if s.ampleConns.Add(1) > s.maxAmple() {
+		s.ampleConns.Add(-1)
+		return lean
+	}
+	return ample
+}
+
+// returnAllowance reverses takeAllowance.
+func (s *Server) returnAllowance(a *allowance) {
+	if a == ample {
+		s.ampleConns.Add(-1)
+	}
+}
+
+// takeExemption reports whether another call may exceed the budget. Lean connections share a limited number of
+// exemptions, because thousands of them may call at once.
+func (c *call) takeExemption() bool {
+	k := c.conn
+	if k.allowance == ample {
+		return true
+	}
+
+	most := k.maxAmple()
+	if c.itself.pool == &k.streamPool { // may never end, so it must leave some for short calls
+		most /= 2
+	}
+	if k.leanExemptions.Add(1) > most {
+		k.leanExemptions.Add(-1)
+		return false
+	}
+	return true
+}
+
+// returnExemption reverses takeExemption.
+func (c *call) returnExemption() {
+	if c.conn.allowance == lean {
+		c.conn.leanExemptions.Add(-1)
+	}
+}
