@@ -8,7 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/internal/base/slots"
+	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
@@ -139,5 +139,10 @@ func sourceOf(ctx context.Context) string {
 	if !ok {
 		return ""
 	}
-	return slots.SourceOf(p.Addr)
+
+	client := fair.Remote(p.Addr)
+	if client.Addr.IsUnspecified() { // a Unix socket
+		return ""
+	}
+	return client.Address()
 }

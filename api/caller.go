@@ -3,12 +3,11 @@ package api
 import (
 	"context"
 	"crypto/x509"
-	"net"
-	"net/netip"
 
 	"google.golang.org/grpc/peer"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
@@ -37,17 +36,5 @@ func (i authenticator) caller(ctx context.Context) shares.Caller {
 	if chain := callerChain(ctx); len(chain) > 0 && chain[0].Subject.CommonName != "" {
 		return shares.Caller{Name: chain[0].Subject.CommonName}
 	}
-	return shares.At(address(p.Addr))
-}
-
-// address returns the IP address of a client, or an invalid one if it has none.
-func address(a net.Addr) netip.Addr {
-	if t, ok := a.(*net.TCPAddr); ok {
-		return t.AddrPort().Addr()
-	}
-	if a == nil {
-		return netip.Addr{}
-	}
-	p, _ := netip.ParseAddrPort(a.String()) // of a JSON client
-	return p.Addr()
+	return fair.Remote(p.Addr)
 }

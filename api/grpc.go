@@ -17,7 +17,6 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
@@ -102,7 +101,7 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	locks.Register(to, locks.Options{
 		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite}, Leases: leases,
 		Member: b, Status: toGRPC, CleanupTimeout: o.RequestTimeout, Memory: o.Memory, Grow: growSoon,
-		Client: func(ctx context.Context) budget.Client { return budget.Client(authn.caller(ctx)) },
+		Client: authn.caller,
 		Track:  func(ctx context.Context) (context.Context, func()) { return s.streams.add(ctx, requiresLeader(ctx)) },
 	})
 	s.watchLog = newWatchLog(o.Log, s.metrics.canceled)

@@ -58,7 +58,7 @@ func (l *listings) counted(method string, handler grpc.UnaryHandler) grpc.UnaryH
 	}
 	return func(ctx context.Context, req any) (any, error) {
 		caller := l.caller(ctx)
-		held := &listingMemory{hold: l.memory.Hold(budget.Responses, budget.Client(caller))}
+		held := &listingMemory{hold: l.memory.Hold(budget.Responses, caller)}
 		resp, err := l.build(ctx, caller, &held.hold, func() (any, error) { return handler(ctx, req) })
 		if err != nil || held.hold.Bytes() == 0 {
 			held.Sent()

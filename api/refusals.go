@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc/peer"
 
+	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/refusal"
 	"github.com/conclave-kv/conclave/internal/health"
@@ -99,7 +100,7 @@ func (r *refusals) add(ctx context.Context, now time.Time, who refusedCaller) {
 
 	client, isClient := peer.FromContext(ctx)
 	if code, warns := refusalConditions[who.resource]; warns && isClient {
-		r.recent.Add(code, who.caller.Name, shares.At(address(client.Addr)).Address())
+		r.recent.Add(code, who.caller.Name, fair.Remote(client.Addr).Address())
 	}
 
 	if r.shouldLog(now, who) {

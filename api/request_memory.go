@@ -29,7 +29,7 @@ func requestMemory(o Options, m *meter) grpcserver.MemoryOptions {
 
 // presumedClient returns whose memory a call uses before it is authenticated.
 func (i authenticator) presumedClient(ctx context.Context) budget.Client {
-	return budget.Client(i.caller(i.presumeUser(ctx)))
+	return i.caller(i.presumeUser(ctx))
 }
 
 // presumeUser adds the user of a call's token, if this member has stored that token. It neither blocks nor

@@ -45,7 +45,7 @@ func watchCost(rangeBytes int) int64 { return watchBytes + int64(rangeBytes) }
 func (a *watchAccount) add(ctx context.Context, n int64) error {
 	a.mu.Lock()
 	if a.hold == nil {
-		a.client = budget.Client(a.meter.authn.caller(ctx))
+		a.client = a.meter.authn.caller(ctx)
 		a.hold = new(a.memory.Hold(budget.Streams, a.client))
 	}
 	a.mu.Unlock()

@@ -84,7 +84,7 @@ func (a *ResponseMemory) bind(ctx context.Context, m *Member) {
 		return
 	}
 	a.flow = m.caller(ctx).About(shares.KeyOf(a.request))
-	a.hold = m.cfg.Memory.Hold(budget.Responses, budget.Client(a.flow.Caller))
+	a.hold = m.cfg.Memory.Hold(budget.Responses, a.flow.Caller)
 	a.bound, a.request = true, nil
 }
 

@@ -16,8 +16,8 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
-	"github.com/conclave-kv/conclave/internal/base/slots"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -39,9 +39,9 @@ type Joins struct {
 	r        *Renewer
 	o        JoinsOptions
 	log      zerolog.Logger
-	busy     chan struct{} // has an element for each request with a join token
-	logins   *slots.Pool   // for OIDC tokens, so that a flood of those cannot keep members from joining
-	refusals *slots.Pool   // has one slot
+	busy     chan struct{}   // has an element for each request with a join token
+	logins   *fair.Semaphore // for OIDC tokens, so that a flood of those cannot keep members from joining
+	refusals *fair.Semaphore // has one slot
 	own      atomic.Pointer[joinOwn]
 }
 
@@ -70,7 +70,7 @@ type JoinsOptions struct {
 // Joins returns the service of join tokens on this member's CAs.
 func (r *Renewer) Joins(o JoinsOptions) *Joins {
 	log := r.o.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}) // the callers are not authenticated
-	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins), logins: slots.New(maxJoins), refusals: slots.New(1)}
+	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins), logins: fair.Anonymous(maxJoins), refusals: fair.Anonymous(1)}
 }
 
 // TLS returns the settings of a connection for JoinProtocol. The member presents its server certificate

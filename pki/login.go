@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/slots"
+	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -46,11 +46,11 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 	remote := conn.RemoteAddr()
 	queued, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	if j.logins.Acquire(queued, slots.SourceOf(remote)) != nil {
+	if j.logins.Begin(queued, fair.Flow{Caller: fair.Remote(remote)}) != nil {
 		return elsewhere("the member is busy with other logins")
 	}
 	resp := j.o.Record(ctx, remote, req, func() *pb.JoinResponse { return j.forward(ctx, req, false) })
-	j.logins.Release()
+	j.logins.End()
 	login := resp.GetLogin()
 	if resp.GetRefusal() != "" {
 		j.log.Warn().Strs("claims", login.GetClaims()).Str("refusal", resp.GetRefusal()).Stringer("remote-addr", remote).Msg("refused a login")
@@ -73,9 +73,9 @@ func (j *Joins) delayRefusal(ctx context.Context, conn net.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, maxRefusalDelay)
 	defer cancel()
 	defer onClose(conn, cancel)()
-	if j.refusals.Acquire(ctx, slots.SourceOf(conn.RemoteAddr())) == nil {
+	if j.refusals.Begin(ctx, fair.Flow{Caller: fair.Remote(conn.RemoteAddr())}) == nil {
 		wait.For(ctx, refusalInterval)
-		j.refusals.Release()
+		j.refusals.End()
 	}
 }
 

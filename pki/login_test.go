@@ -15,8 +15,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
-	"github.com/conclave-kv/conclave/internal/base/slots"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -282,7 +282,11 @@ func TestLogin_separateSlots(t *testing.T) {
 	must(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		j := b.members[0].Joins(j.o) // its channels belong to the fake clock
-		j.logins = slots.New(0)
+		for range j.logins.Seats {
+			if err := j.logins.Begin(t.Context(), fair.Flow{}); err != nil {
+				t.Fatal(err)
+			}
+		}
 		if _, resp := exchange(t, j, &pb.JoinRequest{IdToken: "pod"}, false); !resp.GetElsewhere() || !strings.Contains(resp.GetRefusal(), "busy") {
 			t.Errorf("a login without a slot: %v", resp)
 		}
@@ -291,7 +295,11 @@ func TestLogin_separateSlots(t *testing.T) {
 		}
 	})
 	j = b.members[0].Joins(j.o)
-	j.logins = slots.New(0)
+	for range j.logins.Seats {
+		if err := j.logins.Begin(t.Context(), fair.Flow{}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if _, resp := exchange(t, j, join, false); resp.GetRefusal() != "" {
 		t.Errorf("a join token during a flood of logins: %v", resp)
 	}

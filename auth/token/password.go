@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/base/slots"
+	"github.com/conclave-kv/conclave/internal/base/fair"
 )
 
 // The default and the bounds of --bcrypt-cost. Each step doubles the time of a check.
@@ -38,7 +38,7 @@ var (
 // that one with many logins does not block the others.
 type Passwords struct {
 	cost   int
-	slots  *slots.Pool
+	slots  *fair.Semaphore
 	nobody []byte // see there
 }
 
@@ -46,7 +46,7 @@ type Passwords struct {
 func NewPasswords(cost int) *Passwords {
 	return &Passwords{
 		cost:   cost,
-		slots:  slots.New(max(1, runtime.GOMAXPROCS(0)/2)),
+		slots:  fair.Anonymous(max(1, runtime.GOMAXPROCS(0)/2)),
 		nobody: nobody(cost),
 	}
 }
@@ -94,13 +94,14 @@ func (p *Passwords) Check(ctx context.Context, hash []byte, password string) (ok
 
 // inSlot runs f when it is the turn of the caller's source.
 func (p *Passwords) inSlot(ctx context.Context, f func() error) error {
-	switch err := p.slots.Acquire(ctx, auth.SourceOf(ctx)); {
-	case errors.Is(err, slots.ErrBusy):
+	source := fair.Client{Name: auth.SourceOf(ctx)}
+	switch err := p.slots.Begin(ctx, fair.Flow{Caller: source}); {
+	case errors.Is(err, fair.ErrBusy):
 		return ErrBusy
 	case err != nil:
 		return err
 	}
-	defer p.slots.Release()
+	defer p.slots.End()
 	return f()
 }
 

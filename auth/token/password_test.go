@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/base/slots"
+	"github.com/conclave-kv/conclave/internal/base/fair"
 )
 
 func hashOf(t *testing.T, p *Passwords, password string) []byte {
@@ -69,13 +69,17 @@ func TestPasswords_nobodyCostsTheSame(t *testing.T) {
 
 // occupy takes all slots away, and fills the queue of the source "" until the test ends.
 func occupy(t *testing.T, p *Passwords) {
-	p.slots = slots.New(0)
+	for range p.slots.Seats {
+		if err := p.slots.Begin(t.Context(), fair.Flow{}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	var waiting sync.WaitGroup
 	t.Cleanup(waiting.Wait)
 	var full atomic.Bool
 	for !full.Load() {
 		waiting.Go(func() {
-			_ = p.slots.Acquire(t.Context(), "")
+			_ = p.slots.Begin(t.Context(), fair.Flow{})
 			full.Store(true)
 		})
 		runtime.Gosched()

@@ -2,16 +2,6 @@ package shares
 
 import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-// A Flow is the requests of one caller for the keys of one prefix. A Kubernetes API server is one caller, and
-// a flood of its events must not delay the leases of its nodes.
-type Flow struct {
-	Caller
-	Prefix string // see PrefixOf
-}
-
-// About returns the flow of the caller's requests about a key, which may be nil.
-func (c Caller) About(key []byte) Flow { return Flow{c, string(PrefixOf(key))} }
-
 // KeyOf returns the first key that a request names, or nil.
 func KeyOf(request any) []byte {
 	switch r := request.(type) {

@@ -1,5 +1,7 @@
 package shares
 
+import "net/netip"
+
 // A Reserve divides the remaining capacity of a resource with dynamic thresholds (Choudhury and Hahne, 1998).
 // A flow may take a quarter of the remaining capacity, and a caller half. So some is always left for others,
 // however many callers take from it, even through other members. A Reserve is not safe for concurrent use.
@@ -36,7 +38,7 @@ func (r *Reserve) Take(f Flow, n int) {
 // known returns the caller for whom c counts.
 func (r *Reserve) known(c Caller) Caller {
 	if _, known := r.callers[c]; !known && !c.IsMember() && len(r.callers) >= maxTakers {
-		return Caller{Addr: local}
+		return At(netip.Addr{})
 	}
 	return c
 }

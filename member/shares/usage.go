@@ -19,8 +19,6 @@ const (
 	// forgetHalf is how often what was asked before counts half, so that those who ask now take the
 	// places of others.
 	forgetHalf = time.Minute
-	// maxPrefix bounds a prefix that is counted, in bytes.
-	maxPrefix = 128
 )
 
 // Counts are what somebody asked.
@@ -73,20 +71,6 @@ func (u *Usage) Add(now time.Time, c Caller, key []byte, n Counts) {
 		about = u.prefixes.place(now, func() string { return string(prefix) })
 	}
 	about.add(n)
-}
-
-// PrefixOf returns the part of a key that it is counted for: up to the second slash after the first
-// byte, such as /registry/pods/. Without a slash there is none.
-func PrefixOf(key []byte) []byte {
-	key = key[:min(len(key), maxPrefix)]
-	end := 0
-	for at, slashes := 1, 0; at < len(key) && slashes < 2; at++ {
-		if key[at] == '/' {
-			end = at + 1
-			slashes++
-		}
-	}
-	return key[:end]
 }
 
 // Used is the usage of one caller or prefix since counting began.

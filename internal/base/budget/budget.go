@@ -1,9 +1,10 @@
 package budget
 
 import (
-	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/fair"
 )
 
 // A Kind is a use of memory.
@@ -29,10 +30,7 @@ func (k Kind) String() string {
 func (k Kind) lasts() bool { return k == Connections || k == Streams }
 
 // A Client is a user, or the address of clients without a name.
-type Client struct {
-	Name string
-	Addr netip.Addr
-}
+type Client = fair.Client
 
 // StallTimeout is how long a client may hold memory without progress while others wait for it. It is shorter
 // than the default request timeout, so that those who wait are still served.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/descriptors"
+	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/base/refusal"
 )
 
@@ -38,7 +39,7 @@ type pool struct {
 // A client is the unit of fairness among connections. Programs that share a certificate count separately,
 // as far as their addresses and protocols tell them apart.
 type client struct {
-	budget.Client
+	fair.Client
 	grpc bool
 }
 

@@ -1,4 +1,4 @@
-package shares
+package fair
 
 import (
 	"fmt"
@@ -8,24 +8,24 @@ import (
 	"time"
 )
 
-func user(n int) Caller { return Caller{Name: fmt.Sprint("u", n)} }
+func user(n int) Client { return Client{Name: fmt.Sprint("u", n)} }
 
 func flowOf(n int) Flow { return Flow{Caller: user(n)} }
 
-// While all callers always have something in the queue, the cost that each got differs by no more
-// than twice the greatest cost, whatever the callers send. Each caller's own things stay in order.
+// While all clients always have something in the queue, the cost that each got differs by no more
+// than twice the greatest cost, whatever the clients send. Each client's own things stay in order.
 func TestQueue_equalShares(t *testing.T) {
-	const callers, greatest = 5, 1000
+	const clients, greatest = 5, 1000
 	random := rand.New(rand.NewPCG(1, 2))
-	type sent struct{ caller, number, cost int }
+	type sent struct{ client, number, cost int }
 	var q Queue[sent]
-	var next, seen, got [callers]int
+	var next, seen, got [clients]int
 	push := func(c int) {
-		s := sent{c, next[c], 1 + random.IntN(1+greatest*c/callers)} // some send only small things
+		s := sent{c, next[c], 1 + random.IntN(1+greatest*c/clients)} // some send only small things
 		next[c]++
 		q.Push(flowOf(c), s.cost, s)
 	}
-	for c := range callers {
+	for c := range clients {
 		push(c)
 	}
 	for c := range 3000 {
@@ -34,21 +34,21 @@ func TestQueue_equalShares(t *testing.T) {
 	}
 	for step := range 20_000 {
 		s, ok := q.Pop()
-		if !ok || s.number != seen[s.caller] {
-			t.Fatalf("step %d: got %v, %v; the caller's next is %d", step, s, ok, seen[s.caller])
+		if !ok || s.number != seen[s.client] {
+			t.Fatalf("step %d: got %v, %v; the client's next is %d", step, s, ok, seen[s.client])
 		}
-		seen[s.caller]++
-		got[s.caller] += s.cost
-		push(s.caller)
-		for c := range callers {
-			if got[c] > got[s.caller]+2*greatest || got[s.caller] > got[c]+2*greatest {
-				t.Fatalf("step %d: the callers got %v", step, got)
+		seen[s.client]++
+		got[s.client] += s.cost
+		push(s.client)
+		for c := range clients {
+			if got[c] > got[s.client]+2*greatest || got[s.client] > got[c]+2*greatest {
+				t.Fatalf("step %d: the clients got %v", step, got)
 			}
 		}
 	}
 }
 
-// A caller that comes now and then is next, before all that a flood has sent earlier. It saved no
+// A client that comes now and then is next, before all that a flood has sent earlier. It saved no
 // turns while it was away.
 func TestQueue_lateCaller(t *testing.T) {
 	var q Queue[string]
@@ -78,10 +78,10 @@ func TestQueue_drop(t *testing.T) {
 	}
 	q.Push(flowOf(2), 50, 100)
 	if v, ok := q.Drop(flowOf(1), 10); ok {
-		t.Errorf("the greatest caller pushed %d out", v)
+		t.Errorf("the greatest client pushed %d out", v)
 	}
 	if v, ok := q.Drop(flowOf(2), 60); ok {
-		t.Errorf("a caller that would become the greatest pushed %d out", v)
+		t.Errorf("a client that would become the greatest pushed %d out", v)
 	}
 	if v, ok := q.Drop(flowOf(3), 10); !ok || v != 9 {
 		t.Errorf("pushed %d out, %v, and not the newest of the greatest", v, ok)
@@ -91,13 +91,13 @@ func TestQueue_drop(t *testing.T) {
 			t.Fatal("the length is wrong")
 		}
 	}
-	if len(q.callers.all) != 0 {
-		t.Errorf("%d callers are left of an empty queue", len(q.callers.all))
+	if len(q.clients.all) != 0 {
+		t.Errorf("%d clients are left of an empty queue", len(q.clients.all))
 	}
 }
 
-// Callers that sent something once do not stay in memory.
-func TestQueue_forgetsCallers(t *testing.T) {
+// Clients that sent something once do not stay in memory.
+func TestQueue_forgetsClients(t *testing.T) {
 	var q Queue[int]
 	q.Push(flowOf(0), 1, 0)
 	for i := range 10_000 {
@@ -106,19 +106,19 @@ func TestQueue_forgetsCallers(t *testing.T) {
 		q.Pop()
 		q.Pop()
 	}
-	if len(q.callers.all) > 50 {
-		t.Errorf("%d callers are in memory", len(q.callers.all))
+	if len(q.clients.all) > 50 {
+		t.Errorf("%d clients are in memory", len(q.clients.all))
 	}
 }
 
-// fastestTurns returns the time of 50 turns in a queue of so many callers. It is the shortest of
+// fastestTurns returns the time of 50 turns in a queue of so many clients. It is the shortest of
 // many measurements of microseconds each, so that a busy machine does not affect it.
-func fastestTurns(callers int) time.Duration {
+func fastestTurns(clients int) time.Duration {
 	var q Queue[int]
 	var times []time.Duration
 	next := 0
 	for range 100 {
-		for q.Len() < callers {
+		for q.Len() < clients {
 			q.Push(flowOf(next), 1, next)
 			next++
 		}
@@ -132,34 +132,34 @@ func fastestTurns(callers int) time.Duration {
 	return slices.Min(times)
 }
 
-// With 300 times as many callers, a turn that visits each of them takes about 300 times as long.
-func TestQueue_turnDoesNotScanCallers(t *testing.T) {
+// With 300 times as many clients, a turn that visits each of them takes about 300 times as long.
+func TestQueue_turnDoesNotScanClients(t *testing.T) {
 	few := fastestTurns(100)
 	many := fastestTurns(30_000)
 
-	t.Logf("50 turns take %v with 100 callers, and %v with 30,000", few, many)
+	t.Logf("50 turns take %v with 100 clients, and %v with 30,000", few, many)
 	if many > 20*few {
-		t.Errorf("a turn takes %d times as long with many callers, want at most 20", many/few)
+		t.Errorf("a turn takes %d times as long with many clients, want at most 20", many/few)
 	}
 }
 
-// Thirty thousand callers that come at once leave no memory behind.
-func TestQueue_manyCallersAtOnce(t *testing.T) {
+// Thirty thousand clients that come at once leave no memory behind.
+func TestQueue_manyClientsAtOnce(t *testing.T) {
 	var q Queue[int]
-	const callers = 30_000
-	for n := range callers {
+	const clients = 30_000
+	for n := range clients {
 		q.Push(flowOf(n), 1, n)
 	}
-	for range callers {
+	for range clients {
 		q.Pop()
 	}
 
-	if q.Len() > 0 || q.callers.all != nil || q.callers.waiting != nil {
+	if q.Len() > 0 || q.clients.all != nil || q.clients.waiting != nil {
 		t.Error("an empty queue takes memory")
 	}
 }
 
-// Prefixes divide the share of their caller, and many of them do not make it larger.
+// Prefixes divide the share of their client, and many of them do not make it larger.
 func TestQueue_prefixes(t *testing.T) {
 	var q Queue[string]
 	for i := range 1000 {
@@ -178,7 +178,7 @@ func TestQueue_prefixes(t *testing.T) {
 	if got["spread"] != 100 || got["event"] != 50 || got["lease"] != 50 {
 		t.Errorf("the turns went to %v", got)
 	}
-	if n := len(q.callers.all[user(2)].has.all); n > maxFlows+1 {
+	if n := len(q.clients.all[user(2)].has.all); n > maxFlows+1 {
 		t.Errorf("%d prefixes are in memory", n)
 	}
 	if v, _ := q.Drop(leases, 1); v != "event" {

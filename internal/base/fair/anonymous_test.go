@@ -1,4 +1,4 @@
-package slots
+package fair
 
 import (
 	"context"
@@ -10,15 +10,15 @@ import (
 )
 
 // A source with many requests delays each other source by only one of them.
-func TestPool_sourcesTakeTurns(t *testing.T) {
+func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := New(1)
+		p := Anonymous(1)
 		var mu sync.Mutex
 		var order []string
 		var work sync.WaitGroup
 		check := func(source string) {
 			work.Go(func() {
-				if err := p.Acquire(t.Context(), source); err != nil {
+				if err := p.Begin(t.Context(), named(source)); err != nil {
 					t.Error(err)
 					return
 				}
@@ -26,7 +26,7 @@ func TestPool_sourcesTakeTurns(t *testing.T) {
 				mu.Lock()
 				order = append(order, source)
 				mu.Unlock()
-				p.Release()
+				p.End()
 			})
 			synctest.Wait()
 		}
@@ -41,25 +41,25 @@ func TestPool_sourcesTakeTurns(t *testing.T) {
 		if got := order[1:7]; got[0] != "many" || got[1] != "few" || got[2] != "one" || got[3] != "many" || got[4] != "few" || got[5] != "one" {
 			t.Errorf("the turns were %v", order[:10])
 		}
-		if len(order) != 104 || p.free != 1 || p.waiting != 0 || len(p.queues) != 0 || len(p.sources) != 0 {
+		if len(order) != 104 || p.Waiting() != 0 || len(p.waitingOf) != 0 {
 			t.Errorf("%d turns, then %+v", len(order), p)
 		}
 	})
 }
 
 // A source that waits too often is refused, and others are not.
-func TestPool_bounds(t *testing.T) {
+func TestAnonymous_bounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := New(1)
+		p := Anonymous(1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var work sync.WaitGroup
-		if err := p.Acquire(ctx, "a"); err != nil {
+		if err := p.Begin(ctx, named("a")); err != nil {
 			t.Fatal(err)
 		}
 		fill := func(source string) {
 			for range maxWaitingOfOne {
 				work.Go(func() {
-					if err := p.Acquire(ctx, source); !errors.Is(err, context.Canceled) {
+					if err := p.Begin(ctx, named(source)); !errors.Is(err, context.Canceled) {
 						t.Error(err)
 					}
 				})
@@ -67,18 +67,18 @@ func TestPool_bounds(t *testing.T) {
 			synctest.Wait()
 		}
 		fill("a")
-		if err := p.Acquire(ctx, "a"); !errors.Is(err, ErrBusy) {
+		if err := p.Begin(ctx, named("a")); !errors.Is(err, ErrBusy) {
 			t.Errorf("one too many of a source: %v", err)
 		}
 		for _, source := range []string{"b", "c", "d"} {
 			fill(source)
 		}
-		if err := p.Acquire(ctx, "e"); !errors.Is(err, ErrBusy) {
+		if err := p.Begin(ctx, named("e")); !errors.Is(err, ErrBusy) {
 			t.Errorf("one too many of all: %v", err)
 		}
 		cancel()
 		work.Wait()
-		if p.Release(); p.free != 1 || p.waiting != 0 || len(p.queues) != 0 || len(p.sources) != 0 {
+		if p.End(); p.Waiting() != 0 || len(p.waitingOf) != 0 {
 			t.Errorf("after all gave up: %+v", p)
 		}
 	})
@@ -86,23 +86,45 @@ func TestPool_bounds(t *testing.T) {
 
 // Slots are neither lost nor made when those who wait give up at the moment in which
 // they are given one.
-func TestPool_givingUp(t *testing.T) {
-	p := New(2)
+func TestAnonymous_givingUp(t *testing.T) {
+	p := Anonymous(2)
 	var work sync.WaitGroup
 	for i := range 8 {
 		source := string(rune('a' + i%3))
 		work.Go(func() {
 			for n := range 2000 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(n%50)*time.Microsecond)
-				if p.Acquire(ctx, source) == nil {
-					p.Release()
+				if p.Begin(ctx, named(source)) == nil {
+					p.End()
 				}
 				cancel()
 			}
 		})
 	}
 	work.Wait()
-	if p.free != 2 || p.waiting != 0 || len(p.queues) != 0 || len(p.sources) != 0 {
+	if p.Waiting() != 0 || len(p.waitingOf) != 0 {
 		t.Errorf("%+v", p)
 	}
 }
+
+// Clients that each come once, but without end, do not starve one that has had a turn.
+func TestAnonymous_newClientsDoNotStarveOthers(t *testing.T) {
+	q := &Anonymous(1).queue
+	regular := &place{}
+	for range 10 {
+		q.Push(named("regular"), 1, regular)
+	}
+
+	served := 0
+	for n := range 100 {
+		q.Push(flowOf(n), 1, &place{})
+		if next, _ := q.Pop(); next == regular {
+			served++
+		}
+	}
+	if served != 10 {
+		t.Errorf("%d of 10 requests were served", served)
+	}
+}
+
+func named(name string) Flow { return Flow{Caller: Client{Name: name}} }

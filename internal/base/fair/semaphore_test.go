@@ -1,4 +1,4 @@
-package shares
+package fair
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// The second caller waits for one request of the first, not for all of them.
-func TestTurn_inTurns(t *testing.T) {
+// The second client waits for one request of the first, not for all of them.
+func TestSemaphore_inTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turn Semaphore
 		if err := turn.Begin(t.Context(), flowOf(1)); err != nil {
@@ -37,7 +37,7 @@ func TestTurn_inTurns(t *testing.T) {
 		turn.End()
 		synctest.Wait()
 		if first, second := <-order, <-order; first != 2 && second != 2 {
-			t.Errorf("the second caller was not among the first two: %d, %d", first, second)
+			t.Errorf("the second client was not among the first two: %d, %d", first, second)
 		}
 		if n := turn.Waiting(); n != 0 {
 			t.Errorf("%d requests still wait", n)
@@ -46,7 +46,7 @@ func TestTurn_inTurns(t *testing.T) {
 }
 
 // Requests that are given up take neither the turn nor memory.
-func TestTurn_givenUp(t *testing.T) {
+func TestSemaphore_givenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turn Semaphore
 		if err := turn.Begin(t.Context(), flowOf(1)); err != nil {
@@ -75,7 +75,7 @@ func TestTurn_givenUp(t *testing.T) {
 	})
 }
 
-func TestTurn_seats(t *testing.T) {
+func TestSemaphore_seats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turn := Semaphore{Seats: 3}
 		var now, most atomic.Int64
@@ -101,7 +101,7 @@ func TestTurn_seats(t *testing.T) {
 }
 
 // While nobody waits, a turn takes neither memory nor a lock.
-func TestTurn_costsNothing(t *testing.T) {
+func TestSemaphore_costsNothing(t *testing.T) {
 	turn := Semaphore{Seats: 2}
 	turn.mu.Lock() // it would hang if it waited for others
 	defer turn.mu.Unlock()
@@ -118,7 +118,7 @@ func TestTurn_costsNothing(t *testing.T) {
 }
 
 // No request waits for a seat that is free, however Begin, End and clients that give up meet.
-func TestTurn_noneIsForgotten(t *testing.T) {
+func TestSemaphore_noneIsForgotten(t *testing.T) {
 	turn := Semaphore{Seats: 2}
 	var now atomic.Int64
 	var all sync.WaitGroup

@@ -1,12 +1,13 @@
-package shares
+package fair
 
 import (
+	"net"
 	"net/netip"
 	"strconv"
 )
 
-// A Caller identifies a client for fair queuing. It is comparable. The zero Caller is the member itself.
-type Caller struct {
+// A Client is the unit of fairness. It is comparable. The zero Client is the member itself.
+type Client struct {
 	Name string     // the user, or the name in the client's certificate
 	Addr netip.Addr // of a client without a name; see At
 }
@@ -17,9 +18,9 @@ const network = 64
 // local stands for clients without an address, at a Unix socket.
 var local = netip.IPv6Unspecified()
 
-// At returns the caller for clients without a name at an address. Those in one IPv6 network are one
-// caller, because each of them can choose its address there.
-func At(addr netip.Addr) Caller {
+// At returns the client for clients without a name at an address. Those in one IPv6 network are one
+// client, because each of them can choose its address there.
+func At(addr netip.Addr) Client {
 	addr = addr.Unmap().WithZone("")
 	switch {
 	case !addr.IsValid():
@@ -28,14 +29,27 @@ func At(addr netip.Addr) Caller {
 		prefix, _ := addr.Prefix(network) // 64 bits are there
 		addr = prefix.Addr()
 	}
-	return Caller{Addr: addr}
+	return Client{Addr: addr}
 }
 
-// IsMember reports whether the caller is the member itself.
-func (c Caller) IsMember() bool { return c == Caller{} }
+// Remote is At for the remote address of a connection, which may be nil.
+func Remote(remote net.Addr) Client {
+	if remote == nil {
+		return Client{Addr: local}
+	}
+	if tcp, ok := remote.(*net.TCPAddr); ok {
+		return At(tcp.AddrPort().Addr())
+	}
+
+	parsed, _ := netip.ParseAddrPort(remote.String()) // invalid for a Unix socket
+	return At(parsed.Addr())
+}
+
+// IsMember reports whether the client is the member itself.
+func (c Client) IsMember() bool { return c == Client{} }
 
 // Address returns the address or network of a client without a name, "" for others.
-func (c Caller) Address() string {
+func (c Client) Address() string {
 	switch {
 	case c.Name != "" || c.IsMember():
 		return ""
@@ -47,9 +61,9 @@ func (c Caller) Address() string {
 	return c.Addr.String()
 }
 
-// String returns the caller as reports show it, such as: user "alice". Names come from outside, so
+// String returns the client as reports show it, such as: user "alice". Names come from outside, so
 // they are quoted.
-func (c Caller) String() string {
+func (c Client) String() string {
 	switch {
 	case c.Name != "":
 		return "user " + strconv.Quote(c.Name)

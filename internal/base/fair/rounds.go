@@ -1,4 +1,4 @@
-package shares
+package fair
 
 import (
 	"container/heap"
@@ -11,19 +11,21 @@ type rounds[K comparable, V any] struct {
 	all     map[K]*party[K, V]
 	waiting parties[K, V] // those with a cost
 	now     int64         // virtual time: the start of what was served last
+	tickets int64         // the last ticket
 	sweep   int           // number of parties at which those that have gone are dropped
 }
 
 type party[K comparable, V any] struct {
-	name  K
-	has   V
-	cost  int   // of what it has
-	start int64 // virtual time at which its next thing begins
-	at    int   // index in the heap while it waits
+	name   K
+	has    V
+	cost   int   // of what it has
+	start  int64 // virtual time at which its next thing begins
+	ticket int64 // orders parties with the same start by arrival
+	at     int   // index in the heap while it waits
 }
 
-// add increases the queued cost of a party, and returns the party.
-func (r *rounds[K, V]) add(name K, cost int) *party[K, V] {
+// add increases the queued cost of a party, and returns the party. An idle party starts after a delay in virtual time.
+func (r *rounds[K, V]) add(name K, cost int, delay int64) *party[K, V] {
 	p := r.all[name]
 	if p == nil {
 		if r.all == nil {
@@ -33,11 +35,18 @@ func (r *rounds[K, V]) add(name K, cost int) *party[K, V] {
 		r.all[name] = p
 	}
 	if p.cost == 0 {
-		p.start = max(p.start, r.now)
+		r.schedule(p, max(p.start, r.now+delay))
 		heap.Push(&r.waiting, p)
 	}
 	p.cost += cost
 	return p
+}
+
+// schedule sets the next turn of a party, behind the others with the same start.
+func (r *rounds[K, V]) schedule(p *party[K, V], start int64) {
+	r.tickets++
+	p.ticket = r.tickets
+	p.start = start
 }
 
 // next returns the party whose turn it is. Some party must be waiting.
@@ -47,7 +56,7 @@ func (r *rounds[K, V]) next() *party[K, V] { return r.waiting[0] }
 func (r *rounds[K, V]) served(cost int) {
 	p := r.next()
 	r.now = p.start
-	p.start += int64(cost)
+	r.schedule(p, p.start+int64(cost))
 	heap.Fix(&r.waiting, 0)
 	r.remove(p, cost)
 }
@@ -92,8 +101,14 @@ func (r *rounds[K, V]) forget() {
 // parties is a heap.Interface with the party whose turn it is on top.
 type parties[K comparable, V any] []*party[K, V]
 
-func (h parties[K, V]) Len() int           { return len(h) }
-func (h parties[K, V]) Less(i, j int) bool { return h[i].start < h[j].start }
+func (h parties[K, V]) Len() int { return len(h) }
+
+func (h parties[K, V]) Less(i, j int) bool {
+	if h[i].start == h[j].start {
+		return h[i].ticket < h[j].ticket
+	}
+	return h[i].start < h[j].start
+}
 
 func (h parties[K, V]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
