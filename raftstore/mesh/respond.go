@@ -112,10 +112,12 @@ func (p *Peer) RespondWith(id uint64, size int, encode func([]byte) ([]byte, err
 	}
 }
 
+// sendResponse starts a timer only if it must wait, because each append has a response.
 func (p *Peer) sendResponse(l Lane, f *outFrame) {
-	if f == nil {
+	if f == nil || p.trySend(l, f) {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(p.mesh.ctx, p.mesh.times.Write)
 	defer cancel()
 	_ = p.send(ctx, l, f)
