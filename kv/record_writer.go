@@ -29,6 +29,8 @@ type RecordWriter struct {
 	last    revision
 	slab    []byte
 	expect  int // bytes that will probably be written
+
+	key [revKeyLen + 1]byte // buffer of store; bbolt copies the key
 }
 
 // NewRecordWriter returns a writer for tx. It creates the key bucket if necessary. The caller has called
@@ -152,8 +154,7 @@ func (w *RecordWriter) has(r revision) bool {
 }
 
 func (w *RecordWriter) store(r revision, stored []byte) error {
-	var buf [revKeyLen + 1]byte
-	if err := w.keys.Put(appendRevKey(buf[:0], r), stored); err != nil {
+	if err := w.keys.Put(appendRevKey(w.key[:0], r), stored); err != nil {
 		return fmt.Errorf("write record %v: %w", r, err)
 	}
 	return nil
