@@ -52,6 +52,10 @@ func withResponseMemory[Q any, T proto.Message](ctx context.Context, s *accounti
 		return call(ctx, request)
 	}
 	ctx, a := newResponseMemory(ctx, request)
+	if _, isRange := any(request).(*pb.RangeRequest); isRange && jsongateway.CallerOf(ctx) == nil {
+		a.Overlap(maxWholeList)
+	}
+
 	resp, err := call(ctx, request)
 	if err != nil || a.Bytes() < minCountedResponse {
 		a.Sent()
@@ -129,8 +133,14 @@ func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
 	if a == nil {
 		return s.CodecV2.Marshal(v)
 	}
+
 	m := v.(proto.Message)
-	buf, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(responseBuffer(proto.Size(m)), m)
+	size := proto.Size(m)
+	if list, ok := m.(*pb.RangeResponse); ok && size > maxWholeList {
+		return encodeList(list, a)
+	}
+
+	buf, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(responseBuffer(size), m)
 	if err != nil {
 		a.Sent()
 		return nil, err
@@ -140,10 +150,16 @@ func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
 		a.Sent()
 		return mem.BufferSlice{mem.SliceBuffer(buf)}, nil
 	}
-	r := &release{sent: a.Sent}
+	return mem.BufferSlice{releasing(buf, a)}, nil
+}
+
+// releasing returns a buffer that releases memory when gRPC is done with it. The capacity of buf must be
+// above gRPC's threshold for pooling.
+func releasing(buf []byte, memory heldMemory) mem.Buffer {
+	r := &release{sent: memory.Sent}
 	// If a connection ends, gRPC drops its buffers without returning them.
 	runtime.AddCleanup(&buf, (*release).once, r)
-	return mem.BufferSlice{mem.NewBuffer(&buf, r)}, nil
+	return mem.NewBuffer(&buf, r)
 }
 
 // release is the pool to which gRPC returns a buffer.

@@ -22,8 +22,12 @@ type Budget struct {
 	// Longest bounds the encoded records of the whole response, in bytes; 0 means no bound. A longer
 	// response fails with ErrTooLong. Values that are read only to sort by them count too.
 	Longest int64
+	// Overlap, if not 0, says that the caller drops records while it encodes them: at most that many bytes
+	// and one record exist in both forms.
+	Overlap int64
 
-	length int64 // of the response so far
+	length  int64 // of the response so far
+	largest int64 // no record so far is longer
 }
 
 // MaxResponse is gRPC's limit for the length of a response, in bytes.
@@ -32,7 +36,7 @@ const MaxResponse = math.MaxInt32
 // reset prepares for another response.
 func (r *Budget) reset() {
 	if r != nil {
-		r.length = 0
+		r.length, r.largest = 0, 0
 	}
 }
 
@@ -45,10 +49,25 @@ func (r *Budget) reserve(n int64) error {
 
 // add accounts for records of the response that have the given encoded length.
 func (r *Budget) add(length int64) error {
-	if r.length += length; r.Longest > 0 && r.length > r.Longest {
+	before := r.recordMemory()
+	r.length += length
+	r.largest = max(r.largest, length)
+
+	if r.Longest > 0 && r.length > r.Longest {
 		return ErrTooLong
 	}
-	return r.reserve(2 * length)
+	return r.reserve(r.recordMemory() - before)
+}
+
+// recordMemory returns the most memory that the records so far take at one time.
+func (r *Budget) recordMemory() int64 {
+	bothForms := 2 * r.length
+	if r.Overlap == 0 {
+		return bothForms
+	}
+
+	oneForm := r.length + r.length/4 // Go rounds an allocation up by at most a quarter
+	return min(bothForms, oneForm+r.Overlap+r.largest)
 }
 
 // fieldSize returns the encoded length of kv within a response.

@@ -42,6 +42,7 @@ type ResponseMemory struct {
 	hold    budget.Hold
 	request any   // until the response is built
 	weight  int64 // see Weigh; 0 means 1
+	overlap int64 // see Overlap
 	taken   int64 // by the response
 	held    int64 // in hold; at least taken, unless the response is tiny
 }
@@ -78,6 +79,9 @@ func (a *ResponseMemory) To(request any) { a.request = request }
 
 // Weigh counts each byte of the response n times, for a caller that converts it to another format.
 func (a *ResponseMemory) Weigh(n int64) { a.weight = n }
+
+// Overlap is for a caller that drops records while it encodes them. See kv.Budget.Overlap.
+func (a *ResponseMemory) Overlap(bytes int64) { a.overlap = bytes }
 
 func (a *ResponseMemory) bind(ctx context.Context, m *Member) {
 	if a.bound {
@@ -135,7 +139,7 @@ func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build
 	if !quick {
 		build = m.fairly(ctx, a.flow, build)
 	}
-	room := &kv.Budget{Take: a.charge, Longest: kv.MaxResponse}
+	room := &kv.Budget{Take: a.charge, Longest: kv.MaxResponse, Overlap: a.overlap}
 	err := build(room)
 	if !errors.Is(err, kv.ErrOverBudget) {
 		return err
@@ -158,7 +162,7 @@ func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build
 // reserveResponse measures a response, and waits for its memory. It returns kv.ErrOverBudget if wait ends first.
 func (m *Member) reserveResponse(wait context.Context, a *ResponseMemory, build func(*kv.Budget) error) error {
 	need, largest := int64(0), m.cfg.Memory.Largest()
-	err := build(&kv.Budget{Measure: true, Longest: kv.MaxResponse, Take: func(n int64) bool {
+	err := build(&kv.Budget{Measure: true, Longest: kv.MaxResponse, Overlap: a.overlap, Take: func(n int64) bool {
 		need += n * max(a.weight, 1)
 		return need <= largest && wait.Err() == nil
 	}})

@@ -19,6 +19,9 @@ const (
 	maxWrites = 8
 	// maxFill is how much is taken out of waiting messages for one write.
 	maxFill = 64 << 10
+	// maxCompressed is the size above which a message is sent uncompressed, which gRPC allows for any
+	// message. Compressing makes a copy that no budget counts.
+	maxCompressed = 2 << 20
 )
 
 // output holds the pending writes of a connection. The conn's mu protects it.
@@ -93,7 +96,7 @@ func (c *call) encode(room []byte, message any, err error) (encoded, error) {
 		return encoded{}, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
 	head := make([]byte, prefix)
-	if compressor != nil && long.Len() > 0 {
+	if compressor != nil && long.Len() > 0 && long.Len() <= maxCompressed {
 		head[0] = compressed
 		if long, err = compress(compressor, long); err != nil {
 			return encoded{}, err

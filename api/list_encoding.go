@@ -1,0 +1,69 @@
+package api
+
+import (
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	// maxWholeList is the size, in bytes, up to which the response to Range is encoded into one buffer.
+	maxWholeList = 2 << 20
+	// listPart is the size at which a part of a longer one ends.
+	listPart = 256 << 10
+)
+
+// encodeList encodes a response in parts, and drops the records of each part, so that the list never exists
+// twice. The parts add up to the usual encoding. The response is unusable afterwards, and its memory is
+// released with the last part.
+func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, error) {
+	var parts mem.BufferSlice
+	var allocated int64
+
+	for rest := list.Kvs; ; {
+		part := &pb.RangeResponse{Kvs: firstPart(rest)}
+		rest = rest[len(part.Kvs):]
+		if len(parts) == 0 {
+			part.Header = list.Header
+		}
+		if len(rest) == 0 {
+			part.More, part.Count = list.More, list.Count
+		}
+
+		size := max(proto.Size(part), minCountedResponse) // gRPC does not return a small buffer
+		buf, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(slices.Grow([]byte(nil), size), part)
+		if err != nil {
+			memory.Sent()
+			return nil, err
+		}
+		allocated += int64(cap(buf))
+
+		// The messages share one allocation, which lives as long as any of them.
+		for _, record := range part.Kvs {
+			record.Key, record.Value = nil, nil
+		}
+
+		if len(rest) == 0 {
+			memory.Shrink(allocated)
+			return append(parts, releasing(buf, memory)), nil
+		}
+		parts = append(parts, mem.SliceBuffer(buf))
+	}
+}
+
+// firstPart returns the records that are encoded next.
+func firstPart(records []*mvccpb.KeyValue) []*mvccpb.KeyValue {
+	const otherFields = 64 // an upper bound, with tags and lengths
+
+	size := 0
+	for i, record := range records {
+		size += len(record.Key) + len(record.Value) + otherFields
+		if size >= listPart {
+			return records[:i+1]
+		}
+	}
+	return records
+}
