@@ -72,6 +72,9 @@ func commandRemedies(line cmdline.Line, err error) []problem.Remedy {
 			problem.Do("to see what fills the quota").Run("tree", "--sort-by", "size"),
 			problem.Do("to free space, see docs/space.md. If authentication is enabled, these require the root role"),
 		}
+	case code == errcode.ResponseMemory:
+		return hint("to get it in one response, give the member more memory: raise its container's limit, and GOMEMLIMIT if set " +
+			"(docs/limits.md#memory). If the request was a write, it was applied")
 	case code == errcode.Unhealthy:
 		return []problem.Remedy{
 			problem.Do("the change could cost the quorum, because a voter is down or connected only seconds ago; check before you retry").Run("status"),

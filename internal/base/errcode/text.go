@@ -27,6 +27,9 @@ const (
 	NoLeader         problem.Code = "no-leader"
 )
 
+// ResponseMemory is the code of a response that is too large for a member's memory. It is never sent.
+const ResponseMemory problem.Code = "response-memory"
+
 type phrase struct {
 	text string
 	code problem.Code
@@ -71,6 +74,7 @@ var etcd = []phrase{
 	{"etcdserver: unhealthy cluster", Unhealthy},
 	{"too many requests", TooManyRequests},
 	{"larger than max", TooLarge},
+	{"response needs more than half of the member's memory", ResponseMemory}, // conclave's, in etcd's form
 	{"unknown method", UnknownMethod},
 	{"etcdserver: no leader", NoLeader},
 }
