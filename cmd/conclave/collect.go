@@ -2,11 +2,14 @@ package main
 
 import (
 	"context"
+	"io/fs"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/lategc"
 	"github.com/conclave-kv/conclave/internal/base/budget"
@@ -35,13 +38,51 @@ func growthPercent(alive uint64) int {
 // settleTime is how long the process may go without a collection before it counts as idle.
 const settleTime = 2 * time.Second
 
-// paceCollector controls Go's garbage collector until ctx is done. It sets the memory limit unless the user has
-// set GOMEMLIMIT, and keeps to the bounds above unless the user has set GOGC. After each collection, it tells the
-// budget how much memory is alive.
-func paceCollector(ctx context.Context, memory *budget.Budget) {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory.HeapLimit()))
+// limitInterval is the time between two readings of the container's memory limit.
+const limitInterval = time.Second
+
+// followLimit keeps the budget and Go's memory limit in line with the container's limit until ctx is done.
+// root is the root directory.
+func followLimit(ctx context.Context, memory *budget.Budget, root fs.FS, log zerolog.Logger) {
+	current := memory.RuntimeLimit()
+	configured := debug.SetMemoryLimit(current)
+	if configured < budget.LeastConfigured {
+		log.Warn().Int64("bytes", configured).Msg("ignoring GOMEMLIMIT, which is too low; remove it, or add a unit such as MiB")
 	}
+
+	for range wait.Every(ctx, limitInterval) {
+		if memory.FollowSystem(root) {
+			log.Info().Int64("bytes", memory.Limit()).Msg("the memory limit has changed")
+		}
+
+		// A change stops all goroutines for a moment, so small ones are skipped.
+		if wanted := memory.RuntimeLimit(); max(wanted-current, current-wanted) > current/256 {
+			debug.SetMemoryLimit(wanted)
+			current = wanted
+		}
+	}
+}
+
+// goHeap is the budget.Heap of this process.
+type goHeap struct{}
+
+func (goHeap) InUse() int64 {
+	samples := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"}, // Go reuses or releases these at its memory limit
+	}
+	metrics.Read(samples)
+	return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64() - samples[2].Value.Uint64())
+}
+
+func (goHeap) Collect() { runtime.GC() }
+
+// paceCollector controls Go's garbage collector until ctx is done. It keeps to the bounds above unless the user has
+// set GOGC. After each collection, it tells the budget how much memory is alive.
+func paceCollector(ctx context.Context, memory *budget.Budget) {
+	memory.Manage(goHeap{})
+
 	paces, percent := os.Getenv("GOGC") == "", 100
 	if paces {
 		lategc.End()

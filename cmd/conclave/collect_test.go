@@ -7,7 +7,11 @@ import (
 	"runtime/metrics"
 	"sync"
 	"testing"
+	"testing/fstest"
+	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
 )
@@ -27,7 +31,6 @@ func TestGrowthPercent_bounds(t *testing.T) {
 // collection. In the end it restores the old value.
 func TestPaceCollector_followsTheHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
-	t.Setenv("GOMEMLIMIT", "")
 	memory := budget.New(8 << 30)
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
@@ -50,13 +53,28 @@ func TestPaceCollector_followsTheHeap(t *testing.T) {
 	held := make([]byte, 400<<20)
 	await("a large heap", func(p uint64) bool { return p < 60 })
 	await("the budget to learn of it", func(uint64) bool { return memory.Usage().Own >= 400<<20 })
-	if limit := debug.SetMemoryLimit(-1); limit != 7<<30 {
-		t.Errorf("Go's memory limit is %d, want 7 GiB", limit)
-	}
 	held[0] = 1
 	cancel()
 	work.Wait()
 	if p := set(); p != 100 {
 		t.Errorf("left at %d %%", p)
+	}
+}
+
+func TestFollowLimit_setsGosLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	budget.ForProcess() // reads GOMEMLIMIT before it is replaced
+
+	for meminfo, want := range map[string]int64{"": 7 << 30, "MemTotal: 16777216 kB": 14 << 30} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*limitInterval)
+			defer cancel()
+
+			root := fstest.MapFS{"proc/meminfo": {Data: []byte(meminfo)}}
+			followLimit(ctx, budget.New(8<<30), root, zerolog.Nop())
+			if limit := debug.SetMemoryLimit(-1); limit != want {
+				t.Errorf("Go's memory limit is %d, want %d", limit, want)
+			}
+		})
 	}
 }

@@ -147,6 +147,7 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 		}
 	})
 	wg.Go(func() { paceCollector(ctx, d.Memory()) })
+	wg.Go(func() { followLimit(ctx, d.Memory(), os.DirFS("/"), log) })
 	// Not waited for: it hangs where the member does, which is then to be killed.
 	running, ended := context.WithCancel(context.Background())
 	defer ended()

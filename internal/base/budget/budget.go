@@ -2,6 +2,7 @@ package budget
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/fair"
@@ -45,8 +46,9 @@ const (
 
 // A Budget divides the memory of a process among its clients. It is safe for concurrent use.
 type Budget struct {
-	limit  int64 // to stay within
-	system int64 // at which the process is killed; above limit if GOMEMLIMIT is lower
+	limit     atomic.Int64              // to stay within
+	system    atomic.Int64              // at which the process is killed; above limit if GOMEMLIMIT is lower
+	collector atomic.Pointer[collector] // nil: garbage is left to Go
 
 	mu     sync.Mutex
 	own    int64 // the server's own data, as last measured
@@ -79,38 +81,50 @@ type account struct {
 
 // New returns a Budget for a process that may use limit bytes.
 func New(limit int64) *Budget {
-	return &Budget{
-		limit: limit, system: limit, held: make(map[account]int64), queues: make(map[account]*queue),
+	b := &Budget{
+		held: make(map[account]int64), queues: make(map[account]*queue),
 		oversize: oversizeHolds{held: make(map[account]int64)},
 	}
+	b.resize(limit, unlimited)
+	return b
 }
 
 // ForProcess returns a Budget for the lowest of the host's memory, the limit of the process's control group,
 // and GOMEMLIMIT.
 func ForProcess() *Budget {
 	system, configured := processLimits()
-	b := New(min(system, configured))
-	b.system = system
+	b := New(system)
+	b.resize(system, configured)
 	return b
+}
+
+// resize sets the limits. Holds that no longer fit stay until they are released.
+func (b *Budget) resize(system, configured int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.system.Store(system)
+	b.limit.Store(min(system, configured))
+	b.serveWaiters()
 }
 
 // Limit returns how many bytes the process may use, or 0 if that is unknown.
 func (b *Budget) Limit() int64 {
-	if b.limit == unlimited {
+	if b.limit.Load() == unlimited {
 		return 0
 	}
-	return b.limit
+	return b.limit.Load()
 }
 
-// HeapLimit returns the value for debug.SetMemoryLimit. The rest of the limit is for memory that Go does not
+// HeapLimit returns how much memory Go may use. The rest of the limit is for memory that Go does not
 // count, such as the program's code, socket buffers and pages of files.
-func (b *Budget) HeapLimit() int64 { return b.limit - b.limit/8 }
+func (b *Budget) HeapLimit() int64 { return b.limit.Load() - b.limit.Load()/8 }
 
 // Largest returns the size above which a hold is refused without waiting.
-func (b *Budget) Largest() int64 { return min(max(b.limit/2, maxOutgoing), b.loneLimit()) }
+func (b *Budget) Largest() int64 { return min(max(b.limit.Load()/2, maxOutgoing), b.loneLimit()) }
 
 // loneLimit returns how much memory the process may use while it serves only one large request.
-func (b *Budget) loneLimit() int64 { return b.system - b.system/16 }
+func (b *Budget) loneLimit() int64 { return b.system.Load() - b.system.Load()/16 }
 
 // Measured tells the Budget how many bytes of the process were alive in a garbage collection that has just
 // ended. Without such calls, the Budget assumes that the server's own data is small.
@@ -180,24 +194,31 @@ func (b *Budget) capacity() int64 { return min(b.room(), b.ceiling()) }
 
 // room returns what the server's own data leaves. Clients always get some, so that they can delete data. b.mu is held.
 func (b *Budget) room() int64 {
-	garbage := b.limit / 8 // with less room, the collector would run all the time
-	return max(b.HeapLimit()-garbage-b.own, b.limit/16)
+	garbage := b.limit.Load() / 8 // with less room, the collector would run all the time
+	return max(b.HeapLimit()-garbage-b.own, b.limit.Load()/16)
 }
 
 // ceiling returns the capacity of a server without data. Only connections raise it above half of the limit, so
 // a few clients that leak streams cannot take the memory that the data may need later. b.mu is held.
-func (b *Budget) ceiling() int64 { return b.limit/2 + b.kinds[Connections].shared }
+func (b *Budget) ceiling() int64 { return b.limit.Load()/2 + b.kinds[Connections].shared }
 
-// Overdrawn reports whether connections and streams have grown so far beyond the capacity, through Hold.Force,
-// that they endanger the process. A nil Budget is never overdrawn.
+// Overdrawn reports whether connections and streams have grown beyond their share, through Hold.Force, and
+// connections are a large part of that. A nil Budget is never overdrawn.
 func (b *Budget) Overdrawn() bool {
-	if b == nil {
+	if b == nil || !b.hasManyConnections() {
 		return false
 	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.lasting() > max(b.room()+b.limit/32, b.limit/4)
+	return b.lasting() > b.room()/16*15
+}
+
+// hasManyConnections reports whether closing connections could free a useful part of the memory.
+func (b *Budget) hasManyConnections() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.kinds[Connections].shared > b.limit.Load()/8
 }
 
 // share returns how much an account may hold, by the first two rules of the package comment. b.mu is held.
@@ -205,7 +226,7 @@ func (b *Budget) share(a account) int64 {
 	capacity, k := b.capacity(), &b.kinds[a.kind]
 	otherKinds := b.used - k.shared
 	otherAccounts := k.shared - b.held[a]
-	least := min(capacity, b.limit/2) / 16
+	least := min(capacity, b.limit.Load()/2) / 16
 
 	if a.kind.lasts() {
 		ofKind := max((capacity-otherKinds)/16*15, least)
@@ -224,7 +245,7 @@ func (b *Budget) neverFits(size int64) bool { return size > smallHold && b.own+s
 // hasRoomFor reports whether the process has n bytes for an oversize hold. b.mu is held.
 func (b *Budget) hasRoomFor(n int64) bool {
 	limit := b.HeapLimit()
-	if idle := b.used <= b.limit/16; idle {
+	if idle := b.used <= b.limit.Load()/16; idle {
 		limit = b.loneLimit()
 	}
 	return b.own+b.used+n <= limit

@@ -119,7 +119,7 @@ func TestBudget_largest(t *testing.T) {
 		{4096, 4096, 2048}, {4096, 1024, 512}, {4096, 100, 256}, {384, 384, 256}, {128, 128, 120},
 	} {
 		b := New(c.limit * mib)
-		b.system = c.system * mib
+		b.system.Store(c.system * mib)
 		if take(b, Responses, "a", c.want*mib+1) != nil || take(b, Responses, "a", c.want*mib) == nil {
 			t.Errorf("%+v: the largest hold has %d bytes", c, b.Largest())
 		}

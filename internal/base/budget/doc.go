@@ -21,6 +21,9 @@
 // For example, a limit of 512 MiB gives clients 256 MiB. If nothing else is in use, responses may take 128 MiB,
 // and those of one client 96 MiB.
 //
+// Released memory is garbage until it is collected. So a large hold first waits for a collection if the heap has
+// no room for it (see Budget.Manage).
+//
 // # Rules for users of the package
 //
 // Never wait for memory while holding memory of the same kind, or two waiters could wait for each other.

@@ -42,13 +42,25 @@ func (h *Hold) TryGrow(n int64) bool {
 	if b == nil {
 		return true
 	}
+
+	size, ok := h.growNow(n)
+	if ok {
+		b.grew(size-n, size)
+	}
+	return ok
+}
+
+// growNow is TryGrow without regard to garbage. It also returns the resulting size.
+func (h *Hold) growNow(n int64) (size int64, ok bool) {
+	b := h.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if h.growInTurn(n) {
-		return true
+
+	ok = h.growInTurn(n)
+	if !ok {
+		b.kinds[h.account.kind].refused = time.Now()
 	}
-	b.kinds[h.account.kind].refused = time.Now()
-	return false
+	return h.bytes, ok
 }
 
 // Grow waits until it can add n bytes. Errors: ErrTooLarge, that of ctx.
@@ -56,6 +68,17 @@ func (h *Hold) Grow(ctx context.Context, n int64) error {
 	if h.budget == nil {
 		return nil
 	}
+	if err := h.await(ctx, n); err != nil {
+		return err
+	}
+
+	size := h.Bytes()
+	h.budget.grew(size-n, size)
+	return nil
+}
+
+// await is Grow without regard to garbage.
+func (h *Hold) await(ctx context.Context, n int64) error {
 	w, err := h.growOrEnqueue(n)
 	if w == nil {
 		return err

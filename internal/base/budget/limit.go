@@ -2,6 +2,7 @@ package budget
 
 import (
 	"cmp"
+	"errors"
 	"io/fs"
 	"os"
 	"path"
@@ -21,11 +22,57 @@ const ampleLimit = 4 << 30
 // processLimits returns the memory that the system allows this process, and GOMEMLIMIT. It reads them once,
 // because the server may set Go's limit afterwards.
 var processLimits = sync.OnceValues(func() (system, configured int64) {
-	return systemLimit(os.DirFS("/")), debug.SetMemoryLimit(-1)
+	system = systemLimit(os.DirFS("/"))
+	return system, configuredLimit(debug.SetMemoryLimit(-1), system)
 })
 
+// LeastConfigured is the lowest GOMEMLIMIT that counts. No server runs with less. Such a value has lost its unit,
+// as that of a Kubernetes resourceFieldRef with a divisor does.
+const LeastConfigured = 16 << 20
+
+// configuredLimit returns the limit that a value of GOMEMLIMIT adds to that of the system.
+func configuredLimit(value, system int64) int64 {
+	const largestPage = 64 << 10 // the kernel rounds a limit down to pages
+
+	// A copy of the container's limit would be out of date after a resize.
+	copied := value >= system && value-system < largestPage
+	if copied || value < LeastConfigured {
+		return unlimited
+	}
+	return value
+}
+
+// FollowSystem reads the system's limit again, and reports whether Limit has changed. root is the root directory.
+func (b *Budget) FollowSystem(root fs.FS) bool {
+	files := &checkedFS{FS: root}
+	system := systemLimit(files)
+	if files.failed || system == unlimited || system == b.system.Load() {
+		return false
+	}
+
+	before := b.Limit()
+	_, configured := processLimits()
+	b.resize(system, configured)
+	return b.Limit() != before
+}
+
+// checkedFS notes temporary failures, such as a lack of descriptors. They must not look like a lifted limit.
+type checkedFS struct {
+	fs.FS
+	failed bool
+}
+
+func (c *checkedFS) ReadFile(name string) ([]byte, error) {
+	text, err := fs.ReadFile(c.FS, name)
+	permanent := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
+	if err != nil && !permanent {
+		c.failed = true
+	}
+	return text, err
+}
+
 // Scaled returns the size of one of the server's own queues or caches, given its size in a process with ample
-// memory. Below a limit of 4 GiB the size shrinks in proportion, down to a sixteenth.
+// memory. Below a limit of 4 GiB the size shrinks in proportion, down to a sixteenth. It uses the limit at the start.
 func Scaled(ample int64) int64 {
 	system, configured := processLimits()
 	return scaled(ample, min(system, configured))

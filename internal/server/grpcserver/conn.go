@@ -70,10 +70,19 @@ func newConn(s *Server, nc net.Conn, who credentials.AuthInfo) *conn {
 	c.initMemory()
 	c.headers.init(s.opts.MaxHeaders, c.reserveHeaders)
 	c.reader = bufio.NewReaderSize(source{c}, c.allowance.readBuffer)
+	c.resetFramer()
+	return c
+}
+
+// resetFramer replaces the framer, which keeps a buffer for its largest frame. Only the reader calls it, and never
+// within a header block.
+func (c *conn) resetFramer() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
 	c.framer = http2.NewFramer(&c.out, c.reader)
 	c.framer.SetReuseFrames()
 	c.framer.SetMaxReadFrameSize(maxFrame)
-	return c
 }
 
 // source is where the reader's buffer is filled from.
@@ -234,6 +243,9 @@ func (c *conn) handleFrame(f http2.Frame) error {
 	case *http2.HeadersFrame:
 		return c.handleHeaders(f)
 	case *http2.DataFrame:
+		if int(f.Length) > c.allowance.readBuffer {
+			c.resetFramer()
+		}
 		return c.handleData(f)
 	}
 	c.mu.Lock()

@@ -23,6 +23,8 @@ const (
 	// their largest record and frame. The buffers of writes are temporary.
 	bufferMemory  = 48 << 10
 	largeTransfer = 8 << 10
+	// smallTransfer is the size below which a read enlarges no buffer.
+	smallTransfer = 1 << 10
 )
 
 // errRefused: the connection got no place, and is closed and reported.
@@ -93,18 +95,29 @@ func (c *conn) client(grpc bool) client {
 }
 
 // transferred accounts for the buffers that a read of n bytes implies. Only closing the connection frees them,
-// so it does that if the member cannot afford them.
-func (c *conn) transferred(n int) {
-	if n < largeTransfer || c.mux == nil || c.progress != nil {
-		return
+// so it does that if the member cannot afford them. It reports whether the connection is still open.
+func (c *conn) transferred(n int) bool {
+	if n < smallTransfer || !c.hasSmallBuffers() {
+		return true
 	}
-	c.buffersCounted.Do(func() {
-		if c.mux.opts.Budget.Overdrawn() {
-			c.refuse(refusal.Memory)
-			return
-		}
+
+	memory, large := c.mux.opts.Budget, n >= largeTransfer
+	unaffordable := large && memory.Overdrawn()
+	if unaffordable || !memory.AwaitRoom() {
+		c.refuse(refusal.Memory)
+		return false
+	}
+
+	if large {
+		c.buffersCounted.Store(true)
 		c.mux.pool.addMemory(c, bufferMemory)
-	})
+	}
+	return true
+}
+
+// hasSmallBuffers reports whether a connection is established, and does not hold bufferMemory.
+func (c *conn) hasSmallBuffers() bool {
+	return c.mux != nil && c.progress == nil && !c.buffersCounted.Load()
 }
 
 // refuse reports a connection and closes its socket. Its owner then fails to read, and calls Close.

@@ -54,7 +54,8 @@ type conn struct {
 	progress *progress                           // nil once a server has the connection
 	tls      atomic.Pointer[tls.ConnectionState] // nil until a TLS handshake is complete
 
-	buffersCounted sync.Once
+	burst          int // bytes of the latest reads that filled their buffers
+	buffersCounted atomic.Bool
 	crowded        bool         // see Crowded
 	handshaking    bool         // TLS
 	sinceTurn      atomic.Int64 // bytes read; see turnstile
@@ -91,7 +92,16 @@ func (c *conn) receive(p []byte) (int, error) {
 	}
 	n, err := c.replayConn.Read(p)
 	count(c.received, n)
-	c.transferred(n)
+
+	// A long message arrives in several reads, each of which fills its buffer.
+	burst := c.burst + n
+	c.burst = 0
+	if n == len(p) {
+		c.burst = min(burst, largeTransfer)
+	}
+	if !c.transferred(burst) {
+		return 0, net.ErrClosed
+	}
 	return n, err
 }
 

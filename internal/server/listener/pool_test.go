@@ -141,3 +141,24 @@ func TestPool_countsEnlargedBuffersOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestPool_closesAConnectionWhoseBuffersDoNotFit(t *testing.T) {
+	memory := budget.New(512 << 20)
+	var mux *Mux
+	a := startHTTP(t, 8, func(m *Mux) {
+		mux = m
+		m.pool, m.opts.Budget = poolOf(32), memory
+	})
+	raw := dial(t, a)
+	must(t, get(raw, "/version"))
+
+	fleet := memory.Hold(budget.Connections, budget.Client{})
+	fleet.Force(400 << 20)
+	must(t, get(raw, "/version"))
+
+	c := newConn(raw)
+	c.mux = mux
+	if c.transferred(largeTransfer) || get(raw, "/version") == nil {
+		t.Error("the connection is still open")
+	}
+}

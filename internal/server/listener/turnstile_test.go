@@ -28,7 +28,7 @@ func TestTurnstile_onlyExpensiveReadsWait(t *testing.T) {
 			full <- struct{}{}
 			c := read.conn
 			c.Conn, c.mux = server, &Mux{turnstile: full}
-			c.buffersCounted.Do(func() {}) // the Mux has no pool
+			c.buffersCounted.Store(true) // the Mux has no pool
 			var done atomic.Bool
 			go func() {
 				_, err := io.ReadFull(c, make([]byte, read.bytes))

@@ -1,0 +1,86 @@
+package budget
+
+import "sync"
+
+// A Heap is the memory that Go manages.
+type Heap interface {
+	// InUse returns its size in bytes, with garbage.
+	InUse() int64
+	// Collect returns when the garbage is freed.
+	Collect()
+}
+
+// A collector frees garbage before its memory is needed again. Go's memory limit is soft: an allocation succeeds
+// at once, and a collection only follows.
+type collector struct {
+	heap Heap
+
+	mu      sync.Mutex // held during a collection, so that others wait for it
+	settled int64      // the lowest size of the heap since the last collection
+}
+
+// Manage makes large holds and AwaitRoom collect the garbage of a heap that is nearly full.
+func (b *Budget) Manage(heap Heap) { b.collector.Store(&collector{heap: heap}) }
+
+// RuntimeLimit returns the value for debug.SetMemoryLimit. That is GOMEMLIMIT, unless it leaves too little
+// of the system's limit for memory that Go does not count.
+func (b *Budget) RuntimeLimit() int64 { return min(b.limit.Load(), b.safeHeap()) }
+
+// safeHeap returns the size of the heap up to which the system does not kill the process.
+func (b *Budget) safeHeap() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	system := b.system.Load()
+	sockets := b.kinds[Connections].shared / 8 // the kernel needs about 4 KiB for each
+	return system - system/8 - min(sockets, system/16)
+}
+
+// grew makes room for a hold each time that it passes another thirty-second of the limit. b.mu is not held.
+func (b *Budget) grew(from, to int64) {
+	if to <= smallHold {
+		return
+	}
+	c, step := b.collector.Load(), max(b.limit.Load()/32, smallHold)
+	if c == nil || from/step == to/step {
+		return
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.heap.InUse()+to > b.RuntimeLimit() {
+		c.collect()
+	}
+}
+
+// AwaitRoom is for small allocations that no hold covers, and that thousands of connections can make at once.
+// If these have outrun the collector, it waits for a collection. It returns false if the heap is full even then.
+// The Budget may be nil.
+func (b *Budget) AwaitRoom() bool {
+	if b == nil {
+		return true
+	}
+	c := b.collector.Load()
+	if c == nil || !b.hasManyConnections() {
+		return true
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	inUse, safe := c.heap.InUse(), b.safeHeap()
+	c.settled = min(c.settled, inUse)
+	if inUse <= safe {
+		return true
+	}
+	if mayHaveGarbage := inUse-c.settled > safe/64; mayHaveGarbage {
+		c.collect()
+	}
+	return c.settled <= safe
+}
+
+// collect frees the garbage. c.mu is held.
+func (c *collector) collect() {
+	c.heap.Collect()
+	c.settled = c.heap.InUse()
+}

@@ -1,0 +1,35 @@
+package grpcserver
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
+)
+
+func TestAllowance_fleetWaitsForMemory(t *testing.T) {
+	var started atomic.Int64
+	withBudget(t, slowCalls(time.Second, &started), nil, func(t *testing.T, f *budgeted) {
+		release := f.exhaust(budget.Requests)
+		var bursts []func() int64
+		for range 3 * f.maxAmple() {
+			bursts = append(bursts, f.burst(f.client(t), 1, 10))
+		}
+		if got, want := started.Load(), 2*f.maxAmple(); got != want {
+			t.Errorf("%d calls run outside the budget, want %d", got, want)
+		}
+
+		release()
+		for _, refused := range bursts {
+			if refused() > 0 {
+				t.Error("a call was refused")
+			}
+		}
+
+		f.Stop()
+		if f.ampleConns.Load() != 0 || f.leanExemptions.Load() != 0 {
+			t.Error("allowances or exemptions have leaked")
+		}
+	})
+}
