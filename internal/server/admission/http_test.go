@@ -82,6 +82,9 @@ func TestHandler_refusesOnlyTheFlood(t *testing.T) {
 		if delayed := f.reports.Load() - atOnce; atOnce == 0 || delayed != maxWaiting {
 			t.Errorf("refused %d requests at once, and %d after a delay", atOnce, delayed)
 		}
+		// A watch costs less than a put, so one may fit into what the flood has left.
+		running.Go(func() { serve("heavy", "/watch", time.Hour) })
+		synctest.Wait()
 		w := serve("heavy", "/watch", 0)
 		if w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), "too many requests") {
 			t.Errorf("%d %s", w.Code, w.Body)
