@@ -203,7 +203,7 @@ func TestWatchMemory_leakedWatchesAreRefused(t *testing.T) {
 	must(t, create(t.Context())) // keeps the stream open
 	leak, cancel := context.WithCancel(t.Context())
 	var err error
-	for i := 0; i < 200 && err == nil; i++ {
+	for i := 0; i < 210 && err == nil; i++ { // the share of one client is 210 such keys
 		err = create(leak)
 	}
 	if !errors.Is(err, rpctypes.ErrTooManyRequests) {
