@@ -14,8 +14,8 @@ func TestReserve_floodsLeaveRoom(t *testing.T) {
 		other Flow
 		left  int64 // at least
 	}{
-		{"one flow", func(int) Flow { return Flow{user(1), "/events/"} }, Flow{user(1), "/leases/"}, room * 3 / 4},
-		{"ever new prefixes", func(n int) Flow { return Flow{user(1), fmt.Sprint(n)} }, flowOf(0), room / 2},
+		{"one flow", func(int) Flow { return Flow{Caller: user(1), Prefix: "/events/"} }, Flow{Caller: user(1), Prefix: "/leases/"}, room * 3 / 4},
+		{"ever new prefixes", func(n int) Flow { return Flow{Caller: user(1), Prefix: fmt.Sprint(n)} }, flowOf(0), room / 2},
 		{"a hundred callers", func(n int) Flow { return flowOf(1 + n%100) }, flowOf(0), room / 30},
 		{"ever new callers", func(n int) Flow { return flowOf(1 + n) }, Flow{}, room / 2},
 	} {
