@@ -48,7 +48,7 @@ func (f *Fleet) Size() int { return len(f.clients) }
 // Member returns the index of the member that the clients use.
 func (f *Fleet) Member() int { return f.job.member }
 
-// Grow adds n clients, a few at a time. No client retries, and the first failure ends the growth.
+// Grow adds n clients, a few at a time. No refusal is retried, and the first failure ends the growth.
 func (f *Fleet) Grow(n int) error {
 	const atOnce = 25
 	growing, stop := context.WithCancelCause(f.ctx)
@@ -72,7 +72,7 @@ func (f *Fleet) Grow(n int) error {
 	return context.Cause(growing)
 }
 
-// Notify writes one event. Every client must receive it and then renew its lease, on the streams that it has.
+// Notify writes one event. Every client must receive it and then renew its lease, without reconnecting.
 func (f *Fleet) Notify() error {
 	revision, err := f.publish()
 	if err != nil {

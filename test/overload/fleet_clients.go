@@ -25,9 +25,10 @@ type fleetClient struct {
 	lease        int64
 	nextRevision int64 // where the watch resumes; 0 before the first event
 
-	disconnect context.CancelFunc
-	receive    func(*pb.WatchResponse) error
-	keepAlive  pb.Lease_LeaseKeepAliveClient // nil over JSON
+	disconnect   context.CancelFunc
+	receive      func(*pb.WatchResponse) error
+	keepAlive    pb.Lease_LeaseKeepAliveClient // nil over JSON
+	newKeepAlive func() (pb.Lease_LeaseKeepAliveClient, error)
 }
 
 // connect makes one attempt to connect to the job's member. The connection lasts until ctx is done.
@@ -88,18 +89,32 @@ func (c *fleetClient) holdLease(ctx context.Context, leases pb.LeaseClient) (err
 		c.lease = granted.ID
 	}
 
-	if c.keepAlive, err = leases.LeaseKeepAlive(ctx); err != nil {
+	c.newKeepAlive = func() (pb.Lease_LeaseKeepAliveClient, error) { return leases.LeaseKeepAlive(ctx) }
+	if c.keepAlive, err = c.newKeepAlive(); err != nil {
 		return err
 	}
 	return c.renew()
 }
 
-// renew renews the client's lease, if it has one.
+// renew renews the client's lease, if it has one. On a busy host, thousands of renewals outlast the member's
+// request timeout. Like etcd's client, it then opens another stream. A refusal is not retried.
 func (c *fleetClient) renew() error {
 	if c.keepAlive == nil {
 		return nil
 	}
 
+	for {
+		err := c.renewOnce()
+		if !hasMessage(err, "request timed out") {
+			return err
+		}
+		if c.keepAlive, err = c.newKeepAlive(); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *fleetClient) renewOnce() error {
 	_ = c.keepAlive.Send(&pb.LeaseKeepAliveRequest{ID: c.lease}) // Recv returns the cause of a failure
 	resp, err := c.keepAlive.Recv()
 	if err == nil && resp.TTL <= 0 {
