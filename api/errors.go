@@ -53,6 +53,8 @@ var errorTable = []struct {
 	{member.ErrRequestTooLarge, rpctypes.ErrGRPCRequestTooLarge},
 	{member.ErrTooManyRequests, errTooManyRequests},
 	{member.ErrResponseTooLarge, status.Error(codes.ResourceExhausted, "etcdserver: "+member.ErrResponseTooLarge.Error())},
+	{member.ErrDeleteTooLarge, status.Error(codes.ResourceExhausted, "etcdserver: "+member.ErrDeleteTooLarge.Error())},
+	{member.ErrLeaseTooLarge, status.Error(codes.ResourceExhausted, "etcdserver: "+member.ErrLeaseTooLarge.Error())},
 	{member.ErrNoSpace, rpctypes.ErrGRPCNoSpace},
 	{member.ErrCorruptCluster, rpctypes.ErrGRPCCorrupt},
 	{member.ErrLevelNotReady, status.Error(codes.FailedPrecondition, "etcdserver: not all members have said which feature level they understand; start those that \"conclave upgrade status\" shows without one")},

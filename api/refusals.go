@@ -36,6 +36,8 @@ var refusalErrors = []struct {
 	{errTooManyRequests, refusal.Memory},
 	{kv.ErrOverBudget, refusal.Memory},
 	{member.ErrResponseTooLarge, refusal.Memory},
+	{member.ErrDeleteTooLarge, refusal.Memory},
+	{member.ErrLeaseTooLarge, refusal.Memory},
 	{member.ErrTooManyRequests, refusal.Queue},
 	{member.ErrTooManySnapshots, refusal.Snapshots},
 	{member.ErrLoginsBusy, refusal.PasswordChecks},

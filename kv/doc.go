@@ -63,7 +63,7 @@
 //   - store.go, open.go: the Store, and how it loads its file; index_file.go: the saved index;
 //     check.go: compares index and file.
 //   - batch.go, txn.go, compare.go, delete.go: a Batch and its requests; changes.go: what they
-//     changed; overlay.go: changes that are not in the file yet.
+//     changed; overlay.go: changes that are not in the file yet; delete_memory.go: what deletions take.
 //   - view.go, range.go, scan.go: a View and its responses; deferred.go, budget.go: responses that are
 //     completed later, and bounds on their memory.
 //   - tree.go, tree_edit.go, separators.go: the index, a copy-on-write B+tree. Subtrees carry the

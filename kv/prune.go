@@ -19,7 +19,14 @@ type pruning struct {
 	next   []byte // key at which the listing continues
 	listed bool
 	stale  staleKeys
+
+	removing bool // the listing has ended, or pauses until stale is empty
 }
+
+// maxListedFor returns after how many keys the listing pauses until their records are removed. Each listed key
+// keeps an old entry in memory. But each round may write the same pages again, so the rounds are large: a quarter
+// of a million keys with 512 MiB, and two million by default.
+func maxListedFor(inlineBudget int64) int { return int(min(max(inlineBudget/32, 1<<17), 1<<30)) }
 
 func (p *pruning) start(target int64) {
 	*p = pruning{active: true, target: target}
@@ -38,7 +45,10 @@ func (b *Batch) pruneStep() {
 		return
 	}
 	limit := b.st.opts.PruneStep
-	if !p.listed && !p.list(b.root, limit) {
+	if !p.removing {
+		p.removing = p.list(b.root, limit) || p.stale.Len() >= b.st.opts.maxListed
+	}
+	if !p.removing {
 		return
 	}
 	for n := 0; n < limit && p.stale.Len() > 0; n++ {
@@ -50,6 +60,10 @@ func (b *Batch) pruneStep() {
 	}
 	b.tree.recount(b.root)
 	if p.stale.Len() > 0 {
+		return
+	}
+	if !p.listed {
+		p.removing = false
 		return
 	}
 	b.ch.finished = p.target

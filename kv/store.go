@@ -50,6 +50,7 @@ type Options struct {
 	OnDamage *func(*Damage)
 
 	loadChunk int // sortChunk; smaller in tests
+	maxListed int // maxListedFor; fewer in tests
 	fewKeys   int // the constant; fewer in tests
 }
 
@@ -82,6 +83,7 @@ func (o Options) withDefaults() Options {
 	o.MaxInline = cmp.Or(o.MaxInline, defaultMaxInline)
 	o.InlineBudget = cmp.Or(o.InlineBudget, defaultInlineBudget)
 	o.loadChunk = cmp.Or(o.loadChunk, sortChunkFor(o.InlineBudget))
+	o.maxListed = cmp.Or(o.maxListed, maxListedFor(o.InlineBudget))
 	o.fewKeys = cmp.Or(o.fewKeys, fewKeys)
 	if o.Counts == nil {
 		o.Counts = &Counts{}

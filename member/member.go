@@ -151,6 +151,7 @@ type Member struct {
 	proposer     *proposal.Proposer
 	builders     shares.Semaphore // held while a potentially long response is built
 	committer    *committer
+	deletions    *deletions
 	lessor       *lease.Lessor
 	renewals     renewals
 	passwords    *token.Passwords
@@ -207,6 +208,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 		published: machine.View(),
 		changed:   make(chan struct{}),
 
+		deletions:    newDeletions(),
 		backlogLimit: budget.Scaled(maxBacklog),
 		hashing:      make(turns, 1),
 		builders:     shares.Semaphore{Seats: buildersPerProcessor * runtime.GOMAXPROCS(0)},

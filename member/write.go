@@ -23,6 +23,15 @@ func write[T interface{ GetHeader() *pb.ResponseHeader }](ctx context.Context, m
 	if err := m.space.check(ctx, msg); err != nil {
 		return none, err
 	}
+
+	held, err := m.admitDeletions(ctx, msg)
+	if err != nil {
+		return none, err
+	}
+	if held > 0 {
+		defer m.deletions.release(held)
+	}
+
 	resp, err := m.proposer.Replicate(ctx, m.View(), m.origin(ctx), kind, msg)
 	if err != nil {
 		return none, err

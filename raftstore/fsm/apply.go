@@ -28,6 +28,7 @@ func (m *Machine) Command(index, term uint64, data []byte) { m.CommandAt(index, 
 // CommandAt applies one committed entry, which the leader appended at a time in nanoseconds since 1970. The
 // caller must not change data afterwards, because the Machine may keep parts of it.
 func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
+	m.endLargeBatch()
 	m.beginApply()
 	if m.Halted() != nil {
 		return

@@ -34,3 +34,18 @@ func (m *Machine) boundMemory(o *Options) {
 	m.maxMeanwhile = o.scaled(maxMeanwhile)
 	m.defrag.kept = max(o.scaled(defaultDefrag.kept), minDefragKept)
 }
+
+// endLargeBatch commits the open batch if it fills a transaction. A short entry can delete many keys, and a
+// member that replays its log or catches up applies many entries in one batch. It does not leave that to the
+// committer, which does not run during a replay.
+func (m *Machine) endLargeBatch() {
+	if !m.applyHeld || m.batch == nil {
+		return
+	}
+	if int64(m.batch.Records())*txRecordBytes < m.maxTxBytes {
+		return
+	}
+
+	m.Publish()
+	_ = m.Commit() // the next call returns the same error
+}

@@ -3,6 +3,8 @@ package fsm
 import (
 	"path/filepath"
 	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // With little memory, a commit is due earlier, and writes all changes in several transactions.

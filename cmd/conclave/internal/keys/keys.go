@@ -5,7 +5,7 @@ import "github.com/urfave/cli/v2"
 // Commands returns the top-level commands of this package.
 func Commands() []*cli.Command {
 	return []*cli.Command{
-		getCommand(runGet), putCommand(runOp), delCommand(runOp), txnCommand(), watchCommand(runWatch), leaseCommand(), compactionCommand(),
+		getCommand(runGet), putCommand(runOp), standaloneDelCommand(), txnCommand(), watchCommand(runWatch), leaseCommand(), compactionCommand(),
 		treeCommand(), editCommand(), historyCommand(), revertCommand(), importCommand(), exportCommand(),
 	}
 }

@@ -1,0 +1,224 @@
+package member
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"runtime"
+	"slices"
+	"sync/atomic"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/kv"
+)
+
+var (
+	// ErrDeleteTooLarge means that a request was not proposed, because applying it could exhaust the member's memory.
+	ErrDeleteTooLarge = errors.New(`deleting so many keys at once needs more memory than the member has; ` +
+		`nothing was deleted: use "conclave del --in-parts", or add memory`)
+	// ErrLeaseTooLarge means that a put was not proposed, because the expiry of its lease could exhaust the member's memory.
+	ErrLeaseTooLarge = errors.New("the lease has as many keys as the member's memory can delete at once; use more leases, or add memory")
+)
+
+const (
+	// Deletions may always take 1/smallDeletion of the memory, so that a full member can be emptied.
+	smallDeletion = 32
+	// A lease's expiry may take 1/largestLease of the memory. It cannot be refused, and the data may grow until then.
+	largestLease = 4
+)
+
+// deletions is the gate for requests that delete many keys. Once they are committed, each member must apply
+// them, also after a restart. So memory can only be considered before they are proposed.
+type deletions struct {
+	inFlight atomic.Int64  // bytes of the deletions that may share a log entry
+	turn     chan struct{} // held by the request that is next
+	released chan struct{}
+	// unsettled is set while the last measurement of the memory may include a large deletion.
+	unsettled atomic.Bool
+}
+
+func newDeletions() *deletions {
+	return &deletions{turn: make(chan struct{}, 1), released: make(chan struct{}, 1)}
+}
+
+// acquire waits until n more bytes are within limit, or no others are in flight. It returns false if ctx ends first.
+func (d *deletions) acquire(ctx context.Context, n, limit int64) bool {
+	select {
+	case d.turn <- struct{}{}:
+		defer func() { <-d.turn }()
+	case <-ctx.Done():
+		return false
+	}
+
+	for d.inFlight.Load() > max(limit-n, 0) {
+		select {
+		case <-d.released:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	d.inFlight.Add(n)
+	return true
+}
+
+func (d *deletions) release(n int64) {
+	d.inFlight.Add(-n)
+	wait.Signal(d.released)
+}
+
+// admitDeletions waits until msg may be proposed. The caller must release the held bytes afterwards.
+func (m *Member) admitDeletions(ctx context.Context, msg proto.Message) (held int64, err error) {
+	var e effects
+	e.add(msg)
+	if len(e.leased) == 0 && len(e.ranges) == 0 && e.revoked == 0 {
+		return 0, nil
+	}
+
+	small := m.cfg.Memory.Limit() / smallDeletion
+	if small == 0 { // the limit is unknown
+		return 0, nil
+	}
+	if err := m.checkLeaseSizes(e.leased); err != nil {
+		return 0, err
+	}
+
+	need := e.deletionMemory(m.View().KV, small)
+	if need == 0 {
+		return 0, nil
+	}
+
+	waiting, cancel := m.withTimeout(ctx)
+	defer cancel()
+	if !m.deletions.acquire(waiting, need, small) {
+		return 0, m.memoryTimeout(ctx)
+	}
+
+	switch {
+	case need <= small:
+	case !m.settleDeletions(waiting):
+		err = m.memoryTimeout(ctx)
+	case !e.fitIn(m.View().KV, m.deletionRoom()):
+		err = ErrDeleteTooLarge
+	default:
+		m.deletions.unsettled.Store(true)
+	}
+	if err != nil {
+		m.deletions.release(need)
+		return 0, err
+	}
+	return need, nil
+}
+
+// settleDeletions waits until the memory of the last large deletion is free, and reports whether it is.
+func (m *Member) settleDeletions(ctx context.Context) bool {
+	if !m.deletions.unsettled.Load() {
+		return true
+	}
+
+	m.committer.flush()
+	checks := 0
+	committed := func() bool {
+		checks++
+		return checks > 1 || m.machine.Backlog() == 0
+	}
+	if m.committer.await(ctx, committed) != nil {
+		return false
+	}
+
+	if measured := m.cfg.Memory.Usage().Own > 0; measured {
+		runtime.GC()
+		runtime.GC() // bbolt's pool of pages survives one collection
+	}
+	m.deletions.unsettled.Store(false)
+	return true
+}
+
+// deletionRoom returns how many bytes one deletion may take now.
+func (m *Member) deletionRoom() int64 {
+	memory := m.cfg.Memory
+	usage := memory.Usage()
+	lasting := usage.Own + usage.Held[budget.Connections] + usage.Held[budget.Streams]
+	return max(memory.HeapLimit()-lasting, memory.Limit()/smallDeletion)
+}
+
+// checkLeaseSizes refuses puts that would add keys to a lease whose expiry might not fit in memory.
+func (m *Member) checkLeaseSizes(puts []*pb.PutRequest) error {
+	keys := m.View().KV
+	added := map[int64]int64{}
+	for _, put := range puts {
+		if !keys.Attached(put.Lease, put.Key) {
+			added[put.Lease] += kv.DeletionMemory(put.Key)
+		}
+	}
+
+	for id, more := range added {
+		room := min(m.deletionRoom(), m.cfg.Memory.Limit()/largestLease) - more
+		if keys.RevokeMemory(id, room) > room {
+			return ErrLeaseTooLarge
+		}
+	}
+	return nil
+}
+
+// effects are the parts of a request that may delete many keys, now or later. Both branches of a transaction
+// count, because only applying it decides between them.
+type effects struct {
+	ranges  []*pb.DeleteRangeRequest
+	leased  []*pb.PutRequest
+	revoked int64
+}
+
+func (e *effects) add(msg proto.Message) {
+	switch r := msg.(type) {
+	case *pb.PutRequest:
+		if r.GetLease() != 0 {
+			e.leased = append(e.leased, r)
+		}
+	case *pb.DeleteRangeRequest:
+		if len(r.GetRangeEnd()) > 0 {
+			e.ranges = append(e.ranges, r)
+		}
+	case *pb.LeaseRevokeRequest:
+		e.revoked = r.GetID()
+	case *pb.TxnRequest:
+		for _, ops := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+			for _, op := range ops {
+				e.add(op.GetRequestPut())
+				e.add(op.GetRequestDeleteRange())
+				e.add(op.GetRequestTxn())
+			}
+		}
+	}
+}
+
+func (e *effects) fitIn(keys *kv.View, room int64) bool { return e.deletionMemory(keys, room) <= room }
+
+// deletionMemory returns how many bytes the deletions take, or any number above limit. Each key counts once.
+func (e *effects) deletionMemory(keys *kv.View, limit int64) (sum int64) {
+	if e.revoked != 0 {
+		return keys.RevokeMemory(e.revoked, limit)
+	}
+
+	slices.SortFunc(e.ranges, func(a, b *pb.DeleteRangeRequest) int { return bytes.Compare(a.Key, b.Key) })
+	var from []byte // the keys before it are counted
+	for _, r := range e.ranges {
+		from = laterKey(from, r.Key)
+		sum += keys.DeleteRangeMemory(from, r.RangeEnd, limit-sum)
+		if endless := bytes.Equal(r.RangeEnd, []byte{0}); endless {
+			break
+		}
+		from = laterKey(from, r.RangeEnd)
+	}
+	return sum
+}
+
+func laterKey(a, b []byte) []byte {
+	if bytes.Compare(a, b) > 0 {
+		return a
+	}
+	return b
+}
