@@ -38,6 +38,7 @@ func TestPrune_inRounds(t *testing.T) {
 	removed := 0
 	for f.s.Pruning() {
 		_, changes := f.s.Prune()
+		f.queue = append(f.queue, changes)
 		removed += changes.Pruned()
 		if n := f.s.prune.stale.Len(); n > listed+step {
 			t.Fatalf("%d keys are listed", n)

@@ -37,3 +37,20 @@ func TestMachine_scaledCommits(t *testing.T) {
 		closeMachine(t, m)
 	}
 }
+
+// A replay must not collect the records of many entries for one transaction.
+func TestMachine_commitsLargeBatchesBetweenEntries(t *testing.T) {
+	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
+	defer closeMachine(t, m)
+	m.maxTxBytes = 4 * txRecordBytes
+
+	m.Configure(1, 1, members(1))
+	for index := uint64(2); index <= 11; index++ {
+		m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte("k")}))
+	}
+	m.Publish()
+
+	if index, _ := m.Synced().Position(); index != 9 || m.Applied() != 11 {
+		t.Errorf("synced to %d of %d, want 9 of 11", index, m.Applied())
+	}
+}
