@@ -281,6 +281,10 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		if _, err := userClient(t, "alice", m.ClientURL).KeepAliveOnce(within(t), renewed); err != nil {
 			t.Fatal(err)
 		}
+		// A majority has the renewal. After a linearizable read, the survivor has it too.
+		if _, err := userClient(t, "alice", m.ClientURL).Get(within(t), "a/renewed"); err != nil {
+			t.Fatal(err)
+		}
 		c.Stop()
 		recovered(t, m, daemon.RecoverOptions{})
 		launchAll(m)
