@@ -470,6 +470,8 @@
     [ "$SYSTEM" != etcd ] || make interop-programs
     go test ./test/overload -timeout 0 -run '^TestCapacity$' -system $SYSTEM -fleet $MAX_CLIENTS
   sizes: {SYSTEM: conclave, MAX_CLIENTS: 15000}
+  # Its clients keep all processors busy, so it runs alone.
+  check: {lane: first, limit: 15m}
 
 - name: bench-test
   group: bench
