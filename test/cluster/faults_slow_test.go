@@ -136,7 +136,9 @@ func TestSlowSyncs_steadyPutsTakeTwoSyncs(t *testing.T) {
 					t.Errorf("put %d took %v: %v", i, took, err)
 				}
 			})
-			time.Sleep(70 * time.Millisecond)
+			// No put arrives at the instant when a sync ends. A member that just misses that sync would delay the
+			// entries that it applies together with this one.
+			time.Sleep(131 * time.Millisecond)
 		}
 	})
 }

@@ -81,6 +81,7 @@ func TestReplica_certificate(t *testing.T) {
 		m := addLearner(t, c)
 		root := clientWith(t, c.ClientTLS("root"), c.Members[0].ClientURL)
 		setUpUsers(t, root)
+		time.Sleep(time.Second) // the replica identifies callers only once it has applied that; see setUpUsersOn
 		settings := c.ClientTLS("alice")
 		enforcesPermissions(t, root, clientWith(t, settings, m.ClientURL))
 
