@@ -82,7 +82,7 @@ func TestCommitter_dueCommitsAtOnce(t *testing.T) {
 	}
 }
 
-// hangCommits starts a cluster in which the commits of the first member never return. It returns the channel of
+// hangCommits starts a cluster in which the commits of one member never return. It returns the channel of
 // that member's fatal error.
 func hangCommits(t *testing.T, members int) <-chan error {
 	t.Helper()

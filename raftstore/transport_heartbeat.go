@@ -94,7 +94,7 @@ func (t *Transport) sendUrgent(p *mesh.Peer, r mesh.Request, onAnswer func(mesh.
 	return err
 }
 
-// contact is what a leader has last heard from one follower.
+// A contact records one follower's latest responses to the leader.
 type contact struct {
 	alive     time.Time // when it last responded in any way that accepts this leader
 	responded time.Time // when its raft last accepted a heartbeat

@@ -9,7 +9,7 @@ const (
 	maxUnbatched = 8
 )
 
-// batching is what ReplicateClock remembers of its last entry.
+// batching describes the last entry that ReplicateClock proposed.
 type batching struct {
 	proposed, committed time.Time
 	renewals            int
