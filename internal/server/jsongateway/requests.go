@@ -54,6 +54,7 @@ type requests struct {
 	reserved bool          // the current message has memory
 	decoded  bool          // the one message of the call; the rest is discarded
 
+	started atomic.Bool           // a message has been decoded
 	refusal atomic.Pointer[error] // for the client; the routes report every error of a decoder as InvalidArgument
 }
 
@@ -100,6 +101,7 @@ func (q *requests) decode(o protojson.UnmarshalOptions, m proto.Message) (err er
 	}
 	q.decoded = !q.stream
 	if err == nil {
+		q.started.Store(true)
 		return nil
 	}
 	q.decoder = nil

@@ -64,7 +64,7 @@ func (g *Gateway) serveWebSocket(w http.ResponseWriter, r *http.Request) {
 	s.slow = time.AfterFunc(messagePauses*s.limits.pause, cancel)
 	defer s.slow.Stop()
 	q := g.newRequests(ctx, cancel, r, s)
-	defer context.AfterFunc(g.draining, s.cancelIfIdle)()
+	defer context.AfterFunc(g.draining, func() { s.cancelIfIdle(q) })()
 	g.running.Go(func() { s.ping(g.opts.PingInterval) })
 
 	call := r.Clone(context.WithValue(ctx, inboundKey{}, inbound{ticket: ticket, requests: q}))
@@ -87,9 +87,10 @@ func tokenOf(r *http.Request) string {
 	return strings.TrimSpace(token)
 }
 
-// cancelIfIdle cancels the call if no message has arrived.
-func (s *webSocket) cancelIfIdle() {
-	if !s.begun.Load() {
+// cancelIfIdle cancels the call if no message has arrived. A stream can decode and serve its first message before
+// it has read the end of that message from the WebSocket.
+func (s *webSocket) cancelIfIdle(q *requests) {
+	if !s.begun.Load() && !q.started.Load() {
 		s.cancel()
 	}
 }
