@@ -93,13 +93,15 @@ func connectedTo(m doctor.Member, listed *etcdserverpb.Member) bool {
 // explainUnresolved adds advice to the report of a running member whose name does not resolve on this host, as is
 // usual outside a container network. Otherwise the advice would be to start it.
 func explainUnresolved(m doctor.Member, listed *etcdserverpb.Member, reports []doctor.Member) doctor.Member {
-	unresolved := strings.Contains(m.Err, "lookup "+doctor.HostOf(m.At)) // gRPC keeps only the text of a dial error
+	lookup := strings.Index(m.Err, "lookup "+doctor.HostOf(m.At)) // gRPC keeps only the text of a dial error
 	runs := slices.ContainsFunc(reports, func(peer doctor.Member) bool { return connectedTo(peer, listed) })
-	if unresolved && runs {
+	if lookup >= 0 && runs {
+		cause, _, _ := strings.Cut(m.Err[lookup:], "); ") // without the client's own advice
 		m.Advised = true
-		m.Err = fmt.Sprintf("this host cannot resolve its name, but %s is running and connected to its peers; "+
+		m.Err = fmt.Sprintf("this host cannot resolve its name, but %s is running and connected to its peers (%s); "+
+			"check DNS, or, from outside the cluster's network, "+
 			"run this command on a member's host or in its container, or list a reachable address of every member in --endpoints",
-			listed.Name)
+			listed.Name, cause)
 	}
 	return m
 }

@@ -4,6 +4,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -68,6 +69,9 @@ func TestExplainUnresolved_onlyRunningMembers(t *testing.T) {
 		got := explainUnresolved(doctor.Member{At: "https://m2:2379", Err: c.failure}, listed, []doctor.Member{peer})
 		if got.Advised != c.want || (got.Err != c.failure) != c.want {
 			t.Errorf("%+v: got %+v", c, got)
+		}
+		if c.want && !strings.Contains(got.Err, "lookup m2 on 127.0.0.53:53") {
+			t.Errorf("the name and the DNS server are missing: %s", got.Err)
 		}
 	}
 }
