@@ -37,6 +37,7 @@ type Hub struct {
 	wake     chan struct{}
 	limits   hubLimits
 	readers  readers
+	pace     func()  // see Pace; may be nil
 	archive  archive // history of all keys
 	keys     archive // history of single keys with many watches; separate, so that it cannot evict from archive
 

@@ -43,6 +43,10 @@ func (h *Hub) Scale(scaled func(ample int64) int64) {
 	h.readers = newReaders(max(int(scaled(maxReaders)), minReaders))
 }
 
+// Pace makes the hub call wait before it reads history for a watch, for example to let the garbage collector keep up
+// with thousands of watches. Call it before the hub is used.
+func (h *Hub) Pace(wait func()) { h.pace = wait }
+
 // Size returns the number of events in an update, and an upper bound of their size in a message.
 func (u *Update) Size() (events, bytes int) {
 	if u.large != nil {

@@ -265,6 +265,10 @@ func (s *Stream) catchUp(w *watch) (u Update, ok bool, err error) {
 func (s *Stream) catchUpPiece(w *watch) (u Update, ok bool, err error) {
 	s.h.readers.history.acquire()
 	defer s.h.readers.history.release()
+	if s.h.pace != nil {
+		s.h.pace()
+	}
+
 	events, end, err := s.history(w)
 	switch {
 	case endsWatch(err):

@@ -30,9 +30,11 @@ func (m *Member) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 // readRange serves r from this member's state. A single key is read before its memory is accounted for,
 // because most values are too small to count.
 func (m *Member) readRange(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	if len(r.RangeEnd) == 0 {
+	if len(r.RangeEnd) == 0 && m.quickReads.begin() {
 		resp, err := read(m, func(v *fsm.View) (*pb.RangeResponse, error) { return rangeOf(ctx, v, r, nil) })
-		if err != nil || keepValue(ctx, m, resp) {
+		done := err != nil || keepValue(ctx, m, resp)
+		m.quickReads.end()
+		if done {
 			return resp, err
 		}
 	}

@@ -150,6 +150,7 @@ type Member struct {
 	machine      *fsm.Machine
 	proposer     *proposal.Proposer
 	builders     shares.Semaphore // held while a potentially long response is built
+	quickReads   quickReads
 	committer    *committer
 	deletions    *deletions
 	lessor       *lease.Lessor
@@ -232,6 +233,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	m.compactions = newCompactions(m)
 	m.setUpRepairs()
 	machine.Hub().Scale(budget.Scaled)
+	machine.Hub().Pace(func() { m.cfg.Memory.AwaitRoom() })
 	machine.SetSink(sink{m})
 	return m
 }

@@ -3,6 +3,8 @@ package member
 import (
 	"context"
 	"errors"
+	"runtime"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -37,14 +39,15 @@ var ErrResponseTooLarge = errors.New("response needs more than half of the membe
 // put one into the context, and then must call Sent when the response's memory is free again.
 // One goroutine at a time may use it.
 type ResponseMemory struct {
-	bound   bool // flow and hold are set
-	flow    shares.Flow
-	hold    budget.Hold
-	request any   // until the response is built
-	weight  int64 // see Weigh; 0 means 1
-	overlap int64 // see Overlap
-	taken   int64 // by the response
-	held    int64 // in hold; at least taken, unless the response is tiny
+	bound    bool // flow and hold are set
+	flow     shares.Flow
+	hold     budget.Hold
+	request  any   // until the response is built
+	weight   int64 // see Weigh; 0 means 1
+	overlap  int64 // see Overlap
+	expected int64 // by a value that keepValue could not keep; saves measuring it
+	taken    int64 // by the response
+	held     int64 // in hold; at least taken, unless the response is tiny
 }
 
 type responseKey struct{}
@@ -136,14 +139,17 @@ func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build
 	}
 	quick := isQuick(a.request)
 	a.bind(ctx, m)
-	if !quick {
-		build = m.fairly(ctx, a.flow, build)
-	}
+	build = m.fairly(ctx, a.flow, quick, build)
+
 	room := &kv.Budget{Take: a.charge, Longest: kv.MaxResponse, Overlap: a.overlap}
-	err := build(room)
+	err := kv.ErrOverBudget
+	if a.expected == 0 {
+		err = build(room)
+	}
 	if !errors.Is(err, kv.ErrOverBudget) {
 		return err
 	}
+
 	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
@@ -161,11 +167,8 @@ func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build
 
 // reserveResponse measures a response, and waits for its memory. It returns kv.ErrOverBudget if wait ends first.
 func (m *Member) reserveResponse(wait context.Context, a *ResponseMemory, build func(*kv.Budget) error) error {
-	need, largest := int64(0), m.cfg.Memory.Largest()
-	err := build(&kv.Budget{Measure: true, Longest: kv.MaxResponse, Overlap: a.overlap, Take: func(n int64) bool {
-		need += n * max(a.weight, 1)
-		return need <= largest && wait.Err() == nil
-	}})
+	largest := m.cfg.Memory.Largest()
+	need, err := a.measure(wait, largest, build)
 	if need > largest {
 		return ErrResponseTooLarge
 	}
@@ -181,6 +184,21 @@ func (m *Member) reserveResponse(wait context.Context, a *ResponseMemory, build 
 	}
 	a.held = need
 	return nil
+}
+
+// measure returns the memory that a response needs. It stops counting beyond largest, or when ctx is done.
+func (a *ResponseMemory) measure(ctx context.Context, largest int64, build func(*kv.Budget) error) (need int64, err error) {
+	if a.expected > 0 {
+		need = a.expected
+		a.expected = 0
+		return need, nil
+	}
+
+	err = build(&kv.Budget{Measure: true, Longest: kv.MaxResponse, Overlap: a.overlap, Take: func(n int64) bool {
+		need += n * max(a.weight, 1)
+		return need <= largest && ctx.Err() == nil
+	}})
+	return need, err
 }
 
 // memoryTimeout returns the error for a response that got no memory in time.
@@ -208,6 +226,23 @@ func take(room *kv.Budget, items, contentBytes int) error {
 
 // measures reports whether a response is only being measured, and must not be kept.
 func measures(room *kv.Budget) bool { return room != nil && room.Measure }
+
+// quickReads counts the running reads of single keys that have skipped the fair queue. Each has a value in memory
+// before the budget counts it, so thousands at once could exceed the limit.
+type quickReads struct{ running atomic.Int32 }
+
+var maxQuickReads = int32(buildersPerProcessor * runtime.GOMAXPROCS(0))
+
+// begin reports whether another read may skip the queue. If so, the caller must call end.
+func (q *quickReads) begin() bool {
+	if q.running.Add(1) > maxQuickReads {
+		q.end()
+		return false
+	}
+	return true
+}
+
+func (q *quickReads) end() { q.running.Add(-1) }
 
 // quickTxn is the number of single keys that a transaction may read without fair queuing.
 const quickTxn = 8
@@ -243,16 +278,31 @@ func keepValue(ctx context.Context, m *Member, resp *pb.RangeResponse) bool {
 		return true
 	}
 	a.bind(ctx, m)
-	return a.charge(n)
+	if a.charge(n) {
+		return true
+	}
+
+	const framing = 1 << 10 // more than the store adds for one key
+	a.expected = (n + framing) * max(a.weight, 1)
+	m.cfg.Memory.AwaitRoom() // the value is garbage now
+	return false
 }
 
-// fairly returns build, wrapped so that it first waits for its turn to use a processor.
-func (m *Member) fairly(ctx context.Context, f shares.Flow, build func(*kv.Budget) error) func(*kv.Budget) error {
+// fairly returns build, wrapped so that it first waits for its turn to use a processor. A quick one waits only
+// if many run already.
+func (m *Member) fairly(ctx context.Context, f shares.Flow, quick bool, build func(*kv.Budget) error) func(*kv.Budget) error {
 	return func(room *kv.Budget) error {
+		if quick && m.quickReads.begin() {
+			defer m.quickReads.end()
+			return build(room)
+		}
+
 		if m.builders.Begin(ctx, f) != nil {
 			return contextError(ctx)
 		}
 		defer m.builders.End()
+
+		m.cfg.Memory.AwaitRoom()
 		return build(room)
 	}
 }

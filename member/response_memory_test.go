@@ -301,6 +301,34 @@ func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 	})
 }
 
+// Reads of single keys skip the fair queue, but each holds a value that the budget has not counted yet.
+func TestAnswers_fewQuickReadsRunAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := withRoomForResponses(t, 10<<20)
+		want := int(maxQuickReads) + m.builders.Seats
+		var running atomic.Int64
+		finish := make(chan struct{})
+		defer close(finish)
+
+		for range 2 * want {
+			go func() {
+				ctx, memory := WithResponseMemory(t.Context())
+				memory.To(&pb.TxnRequest{})
+				_ = withinMemory(ctx, m, func(*kv.Budget) error {
+					running.Add(1)
+					<-finish
+					return nil
+				})
+			}()
+		}
+
+		synctest.Wait()
+		if got := int(running.Load()); got != want {
+			t.Errorf("%d reads run at once, want %d", got, want)
+		}
+	})
+}
+
 // Lists of leases and of their keys, and the parts of a stream, wait for memory and then are complete.
 func TestAnswers_leasesAndStreams(t *testing.T) {
 	f := newFixtures(t, 1)[0]

@@ -46,9 +46,10 @@ const (
 
 // A Budget divides the memory of a process among its clients. It is safe for concurrent use.
 type Budget struct {
-	limit     atomic.Int64              // to stay within
-	system    atomic.Int64              // at which the process is killed; above limit if GOMEMLIMIT is lower
-	collector atomic.Pointer[collector] // nil: garbage is left to Go
+	limit       atomic.Int64              // to stay within
+	system      atomic.Int64              // at which the process is killed; above limit if GOMEMLIMIT is lower
+	collector   atomic.Pointer[collector] // nil: garbage is left to Go
+	connections atomic.Int64              // held by connections; each read of a socket needs it, so it has no lock
 
 	mu     sync.Mutex
 	own    int64 // the server's own data, as last measured
@@ -215,11 +216,7 @@ func (b *Budget) Overdrawn() bool {
 }
 
 // hasManyConnections reports whether closing connections could free a useful part of the memory.
-func (b *Budget) hasManyConnections() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.kinds[Connections].shared > b.limit.Load()/8
-}
+func (b *Budget) hasManyConnections() bool { return b.connections.Load() > b.limit.Load()/8 }
 
 // share returns how much an account may hold, by the first two rules of the package comment. b.mu is held.
 func (b *Budget) share(a account) int64 {
@@ -231,6 +228,10 @@ func (b *Budget) share(a account) int64 {
 	if a.kind.lasts() {
 		ofKind := max((capacity-otherKinds)/16*15, least)
 		return (ofKind - otherAccounts) / 8 * 7
+	}
+
+	if canWait := a.kind != Queued; canWait { // a fleet leaves no room for the full minimum of every kind
+		least = min(least, max((capacity-b.lasting())/16, least/4))
 	}
 	ofKind := max((capacity-otherKinds)/2, least)
 	if a.kind == Responses || a.kind == Events || a.kind == Elements {

@@ -1,6 +1,13 @@
 package budget
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// roomInterval is how long AwaitRoom relies on a measurement that found room.
+const roomInterval = time.Millisecond
 
 // A Heap is the memory that Go manages.
 type Heap interface {
@@ -13,7 +20,8 @@ type Heap interface {
 // A collector frees garbage before its memory is needed again. Go's memory limit is soft: an allocation succeeds
 // at once, and a collection only follows.
 type collector struct {
-	heap Heap
+	heap    Heap
+	hadRoom atomic.Pointer[time.Time] // when AwaitRoom last found room
 
 	mu      sync.Mutex // held during a collection, so that others wait for it
 	settled int64      // the lowest size of the heap since the last collection
@@ -28,11 +36,8 @@ func (b *Budget) RuntimeLimit() int64 { return min(b.limit.Load(), b.safeHeap())
 
 // safeHeap returns the size of the heap up to which the system does not kill the process.
 func (b *Budget) safeHeap() int64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
 	system := b.system.Load()
-	sockets := b.kinds[Connections].shared / 8 // the kernel needs about 4 KiB for each
+	sockets := b.connections.Load() / 8 // the kernel needs about 4 KiB for each
 	return system - system/8 - min(sockets, system/16)
 }
 
@@ -64,6 +69,9 @@ func (b *Budget) AwaitRoom() bool {
 	if c == nil || !b.hasManyConnections() {
 		return true
 	}
+	if seen := c.hadRoom.Load(); seen != nil && time.Since(*seen) < roomInterval {
+		return true
+	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,6 +79,7 @@ func (b *Budget) AwaitRoom() bool {
 	inUse, safe := c.heap.InUse(), b.safeHeap()
 	c.settled = min(c.settled, inUse)
 	if inUse <= safe {
+		c.hadRoom.Store(new(time.Now()))
 		return true
 	}
 	if mayHaveGarbage := inUse-c.settled > safe/64; mayHaveGarbage {

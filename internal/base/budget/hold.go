@@ -74,6 +74,7 @@ func (h *Hold) Grow(ctx context.Context, n int64) error {
 
 	size := h.Bytes()
 	h.budget.grew(size-n, size)
+	h.budget.AwaitRoom() // what the previous holder released is still garbage
 	return nil
 }
 
@@ -182,6 +183,9 @@ func (h *Hold) count(sign int64) {
 		return
 	}
 	k.shared += n
+	if h.account.kind == Connections {
+		b.connections.Store(k.shared)
+	}
 	addTo(b.held, h.account, n)
 }
 

@@ -1,6 +1,9 @@
 package grpcserver
 
-import "math"
+import (
+	"math"
+	"sync"
+)
 
 // An allowance is the memory that a connection uses without asking the budget, in bytes.
 type allowance struct {
@@ -16,6 +19,29 @@ var (
 	// lean is for all others. The listener counts it in the fixed cost of a connection.
 	lean = &allowance{readBuffer: 2 << 10, fill: maxFrame, spare: 1 << 10, queued: 2 << 10}
 )
+
+// A sharedBuffer has room for a frame of a lean connection, and for the short frames around it.
+type sharedBuffer [maxFrame + 2<<10]byte
+
+// sharedBuffers are for the long writes of lean connections, which would otherwise allocate all that they send.
+var sharedBuffers = sync.Pool{New: func() any { return new(sharedBuffer) }}
+
+// borrowBuffer prepares the output for n more bytes. c.mu is held.
+func (c *conn) borrowBuffer(n int) {
+	if n > c.allowance.spare && cap(c.out) < len(sharedBuffer{}) {
+		c.out = append(sharedBuffers.Get().(*sharedBuffer)[:0], c.out...)
+	}
+}
+
+// keepBuffer keeps the buffer of a finished write for another one. c.mu is held.
+func (c *conn) keepBuffer(b buffer) {
+	switch {
+	case cap(b) <= c.allowance.spare:
+		c.spare = b
+	case cap(b) == len(sharedBuffer{}):
+		sharedBuffers.Put((*sharedBuffer)(b[:cap(b)]))
+	}
+}
 
 // maxAmple returns how many connections may have the ample allowance: 256 with a limit of 512 MiB.
 func (s *Server) maxAmple() int64 {

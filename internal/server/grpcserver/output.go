@@ -223,7 +223,7 @@ func (c *conn) fill() {
 				clear(waiting[:i])
 				return
 			}
-			if n := int(min(int64(call.left), int64(c.frame), maxFill, c.window, call.window)); n > 0 {
+			if n := int(min(int64(call.left), int64(c.frame), int64(c.allowance.fill), c.window, call.window)); n > 0 {
 				c.sendPart(call, n)
 				moved = true
 			}
@@ -240,6 +240,7 @@ func (c *conn) fill() {
 
 // sendPart sends the next n bytes of a call's messages. c.mu is held.
 func (c *conn) sendPart(call *call, n int) {
+	c.borrowBuffer(n)
 	c.out = appendFrame(c.out, n, http2.FrameData, 0, call.id)
 	c.sent++
 	c.window -= int64(n)
@@ -300,9 +301,7 @@ func (c *conn) flush() {
 		_, err := c.net.Write(b)
 		c.mu.Lock()
 		c.inWrite = 0
-		if cap(b) <= c.allowance.spare {
-			c.spare = b
-		}
+		c.keepBuffer(b)
 		if err != nil {
 			c.out = nil
 			_ = c.net.Close() // the reader ends, and cancels all calls
