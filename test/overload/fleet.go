@@ -23,6 +23,12 @@ const (
 	JSONWatches FleetKind = "json-watches" // a watch over HTTP/1.1
 )
 
+// The sizes of the values that a fleet watches, in bytes.
+const (
+	smallEvent = 1000
+	largeEvent = 100_000
+)
+
 // Fleet is a set of well-behaved clients of one user, all on the same member.
 type Fleet struct {
 	ctx     context.Context // of the connections
@@ -74,11 +80,27 @@ func (f *Fleet) Grow(n int) error {
 
 // Notify writes one event. Every client must receive it and then renew its lease, without reconnecting.
 func (f *Fleet) Notify() error {
-	revision, err := f.publish()
+	revision, err := f.publish(smallEvent)
 	if err != nil {
 		return err
 	}
 	return f.deliver(revision)
+}
+
+// Stampede writes a large event. While the clients receive it, all agents read its key and write another one.
+// Together they ask for more than the member's memory, so they must wait, but none may lose its connection.
+func (f *Fleet) Stampede() error {
+	revision, err := f.publish(largeEvent)
+	if err != nil {
+		return err
+	}
+
+	return f.all("get through the stampede", func(c *fleetClient) error {
+		if err := c.attempt(func() error { return c.readAndWrite(f.ctx) }); err != nil {
+			return err
+		}
+		return c.attempt(func() error { return c.awaitEvent(revision) })
+	})
 }
 
 // Reconnect moves all clients to another member at once, where they must receive an event that they have missed.
@@ -88,7 +110,7 @@ func (f *Fleet) Reconnect(member int) (int64, error) {
 		c.disconnect()
 	}
 	f.job.member = member
-	missed, err := f.publish()
+	missed, err := f.publish(smallEvent)
 	if err != nil {
 		return 0, err
 	}
@@ -121,10 +143,10 @@ func (f *Fleet) AdmitOther() error {
 	})
 }
 
-func (f *Fleet) publish() (revision int64, err error) {
+func (f *Fleet) publish(size int) (revision int64, err error) {
 	c := f.job.cluster
 	err = c.retry(func(ctx context.Context) error {
-		resp, err := c.admins[f.job.member].Put(ctx, fleetKey, string(newValue(1000)))
+		resp, err := c.admins[f.job.member].Put(ctx, fleetKey, string(newValue(size)))
 		if err != nil {
 			return fmt.Errorf("write the event: %w", err)
 		}

@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 const (
@@ -28,6 +30,7 @@ type fleetClient struct {
 	disconnect   context.CancelFunc
 	receive      func(*pb.WatchResponse) error
 	keepAlive    pb.Lease_LeaseKeepAliveClient // nil over JSON
+	keys         pb.KVClient                   // nil over JSON
 	newKeepAlive func() (pb.Lease_LeaseKeepAliveClient, error)
 }
 
@@ -70,6 +73,7 @@ func (c *fleetClient) connectAgent(ctx context.Context, j *job, watch *pb.WatchC
 		return err
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
+	c.keys = pb.NewKVClient(conn)
 
 	if err := c.holdLease(ctx, pb.NewLeaseClient(conn)); err != nil {
 		return fmt.Errorf("lease: %w", err)
@@ -140,6 +144,31 @@ func (c *fleetClient) startWatch(ctx context.Context, watches pb.WatchClient, wa
 		return fmt.Errorf("not created: %s", resp.CancelReason)
 	}
 	return nil
+}
+
+// readAndWrite makes an agent read fleetKey and write a status at the same time.
+func (c *fleetClient) readAndWrite(ctx context.Context) error {
+	if c.keys == nil {
+		return nil
+	}
+
+	written := make(chan error, 1)
+	go func() {
+		status := &pb.PutRequest{Key: fmt.Append(nil, loadPrefix, c.lease), Value: newValue(500)}
+		written <- untilAdmitted(ctx, c.keys.Put, status)
+	}()
+	err := untilAdmitted(ctx, c.keys.Range, &pb.RangeRequest{Key: []byte(fleetKey)})
+	return errors.Join(err, <-written)
+}
+
+// untilAdmitted repeats a call whose wait for memory has timed out, which depends on the host's speed.
+func untilAdmitted[Q, R any](ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) error {
+	for {
+		_, err := call(ctx, request)
+		if !hasMessage(err, "too many requests") || !wait.For(ctx, time.Second) {
+			return err
+		}
+	}
 }
 
 // awaitEvent reads the watch up to the event of a revision. A put that was retried can cause earlier events.

@@ -31,6 +31,7 @@ func TestFleet(t *testing.T) {
 				t.Fatalf("only %d of %d clients were served: %v", fleet.Size(), *fleetSize, err)
 			}
 			testkit.Must(t, fleet.Notify())
+			testkit.Must(t, fleet.Stampede())
 			testkit.Must(t, fleet.AdmitOther())
 
 			members[fleet.Member()].kill()

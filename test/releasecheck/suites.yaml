@@ -227,9 +227,9 @@
 
 - name: fleets
   group: soak
-  about: Members with 512 MiB serve 2,500 agents or JSON watches, also after a failover (memory cgroups)
+  about: Members with 512 MiB serve 4,000 agents or JSON watches, also after a failover (memory cgroups)
   run: go test ./test/overload -timeout 15m -run '^TestFleet$' -system conclave -fleet $CLIENTS
-  sizes: {CLIENTS: 2500}
+  sizes: {CLIENTS: 4000}
   # Its reconnects keep all processors busy, so it runs alone.
   check: {lane: first, limit: 15m}
 

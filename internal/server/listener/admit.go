@@ -15,18 +15,10 @@ import (
 )
 
 // The memory of a connection, in bytes. With TLS and a client certificate, the heap and stacks of a member
-// grow by 22 KiB for a handshake, and by about 30 KiB for an HTTP/1 or gRPC connection.
+// grow by 22 KiB for a handshake, and by 30 to 36 KiB for an HTTP/1 or gRPC connection.
 const (
-	handshakeMemory = 32 << 10
-	// connectionMemory includes the stacks and buffers that grow when a connection is active. With less, a fleet
-	// that becomes active at once exceeds the memory limit.
-	connectionMemory = 80 << 10
-	// bufferMemory is added at the first read of largeTransfer bytes. TLS and HTTP/2 then keep buffers for
-	// their largest record and frame. The rest is for the temporary buffers of a busy connection.
-	bufferMemory  = 96 << 10
-	largeTransfer = 8 << 10
-	// smallTransfer is the size below which a read enlarges no buffer.
-	smallTransfer = 1 << 10
+	handshakeMemory  = 32 << 10
+	connectionMemory = 36 << 10 // see also bufferMemory
 )
 
 // errRefused: the connection got no place, and is closed and reported.
@@ -95,32 +87,6 @@ func (c *conn) client(grpc bool) client {
 	}
 	return who
 }
-
-// transferred accounts for the buffers that a read of n bytes implies. Only closing the connection frees them,
-// so it does that if the member cannot afford them. It reports whether the connection is still open.
-func (c *conn) transferred(n int) bool {
-	hasRoom := c.awaitRoom()
-	if n < smallTransfer || c.mux == nil || c.progress != nil {
-		return true
-	}
-
-	enlarges := n >= largeTransfer && !c.buffersCounted.Load()
-	unaffordable := enlarges && c.mux.opts.Budget.Overdrawn()
-	if unaffordable || !hasRoom {
-		c.refuse(refusal.Memory)
-		return false
-	}
-
-	if enlarges {
-		c.buffersCounted.Store(true)
-		c.mux.pool.addMemory(c, bufferMemory)
-	}
-	return true
-}
-
-// awaitRoom delays a read while thousands of connections allocate faster than the garbage is collected.
-// It returns false if the heap is full even without garbage.
-func (c *conn) awaitRoom() bool { return c.mux == nil || c.mux.opts.Budget.AwaitRoom() }
 
 // refuse reports a connection and closes its socket. Its owner then fails to read, and calls Close.
 func (c *conn) refuse(lacking refusal.Resource) {

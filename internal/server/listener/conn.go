@@ -54,11 +54,10 @@ type conn struct {
 	progress *progress                           // nil once a server has the connection
 	tls      atomic.Pointer[tls.ConnectionState] // nil until a TLS handshake is complete
 
-	burst          int // bytes of the latest reads that filled their buffers
-	buffersCounted atomic.Bool
-	crowded        bool         // see Crowded
-	handshaking    bool         // TLS
-	sinceTurn      atomic.Int64 // bytes read; see turnstile
+	burst       int          // bytes of the latest reads that filled their buffers
+	crowded     bool         // see Crowded
+	handshaking bool         // TLS
+	sinceTurn   atomic.Int64 // bytes read; see turnstile
 
 	// From the TLS ClientHello; only the handshake writes them.
 	protocols  []string

@@ -49,12 +49,14 @@ type place struct {
 	client  client
 	element *list.Element
 	memory  budget.Hold
+	buffers buffers
 }
 
 // A group holds connections by client, oldest first.
 type group struct {
-	clients map[client]*list.List
-	len     int
+	clients  map[client]*list.List
+	len      int
+	enlarged list.List // connections with enlarged buffers, least recently used first
 }
 
 // add moves c to the group. c then owns memory.
@@ -98,6 +100,10 @@ func (p *place) vacate() {
 		delete(p.group.clients, p.client)
 	}
 	p.group.len--
+
+	if p.buffers.element != nil {
+		p.group.enlarged.Remove(p.buffers.element)
+	}
 	p.memory.Release()
 	*p = place{}
 }
@@ -125,13 +131,6 @@ func (p *pool) leave(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c.place.vacate()
-}
-
-// addMemory counts memory that a connection has already allocated.
-func (p *pool) addMemory(c *conn, n int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	c.place.memory.Force(n)
 }
 
 func (p *pool) probeLimit() int { return min(max(p.size/16, 1), maxProbes) }

@@ -134,31 +134,44 @@ func TestPool_countsEnlargedBuffersOnce(t *testing.T) {
 	c := &conn{mux: &Mux{pool: poolOf(32), opts: Options{Budget: memory}}}
 	c.mux.pool.enter(c, false)
 	c.mux.pool.establish(c, client{})
-	for i, want := range []int64{0, bufferMemory, bufferMemory} {
-		c.transferred(largeTransfer - 1 + i)
-		if got := memory.Usage().Held[budget.Connections] - connectionMemory; got != want {
-			t.Errorf("transfer %d: %d bytes for buffers, want %d", i, got, want)
+
+	for _, step := range []struct{ read, wantKiB int }{{2 << 10, 0}, {8 << 10, 12}, {4 << 10, 12}, {1 << 20, 60}} {
+		c.transferred(step.read)
+		if got := memory.Usage().Held[budget.Connections] - connectionMemory; got != int64(step.wantKiB)<<10 {
+			t.Errorf("after a read of %d bytes: %d bytes for buffers, want %d KiB", step.read, got, step.wantKiB)
 		}
 	}
 }
 
-func TestPool_closesAConnectionWhoseBuffersDoNotFit(t *testing.T) {
+func TestPool_closesAnIdleConnectionForTheBuffersOfAnother(t *testing.T) {
 	memory := budget.New(512 << 20)
 	var mux *Mux
 	a := startHTTP(t, 8, func(m *Mux) {
 		mux = m
-		m.pool, m.opts.Budget = poolOf(32), memory
+		m.pool = poolOf(32)
+		m.opts.Budget = memory
 	})
-	raw := dial(t, a)
-	must(t, get(raw, "/version"))
+	connect := func() *conn {
+		c := newConn(dial(t, a))
+		must(t, get(c.Conn, "/version"))
+		c.mux = mux
+		mux.pool.establish(c, client{})
+		return c
+	}
+	small, idle, second, third := connect(), connect(), connect(), connect()
 
+	idle.transferred(largeTransfer)
+	idle.place.buffers.used = time.Now().Add(-buffersIdleTime)
 	fleet := memory.Hold(budget.Connections, budget.Client{})
 	fleet.Force(400 << 20)
-	must(t, get(raw, "/version"))
 
-	c := newConn(raw)
-	c.mux = mux
-	if c.transferred(largeTransfer) || get(raw, "/version") == nil {
-		t.Error("the connection is still open")
+	if !second.transferred(largeTransfer) || get(idle.Conn, "/version") == nil {
+		t.Error("the idle connection did not make room for the second one")
 	}
+	second.place.buffers.used = time.Now().Add(time.Hour) // in use, however slow the test is
+	if third.transferred(largeTransfer) || get(third.Conn, "/version") == nil {
+		t.Error("the third connection is open, although all buffers are in use")
+	}
+	must(t, get(second.Conn, "/version"))
+	must(t, get(small.Conn, "/version"))
 }
