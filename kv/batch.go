@@ -3,6 +3,8 @@ package kv
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 )
 
 // ResponseMode says how much of a response a caller wants. The resulting state and the error are
@@ -31,6 +33,8 @@ type Batch struct {
 	first     int      // index in ch.recs of the open request's first record
 	txn       txn      // reused by the transactions of the batch
 	hash      *dueHash // hash due for the first compaction in the batch; nil: none
+
+	traceless []pruned.Deletion // see summarize
 
 	quick int // keys that Lazy may still read during the batch
 	// responseBytes is the size of the keys and values in the response to the open request, without deferred parts.
@@ -246,6 +250,14 @@ func (s *Store) keepsWhole(rec *record) bool {
 // unreachable (Store.Pruning). A deletion written at r.Revision itself stays, for watches that
 // start there.
 func (b *Batch) Compact(r *pb.CompactionRequest, a ResponseMode) (*pb.CompactionResponse, error) {
+	resp, err := b.compact(r, a)
+	if err == nil {
+		b.raiseFloor(r.Revision)
+	}
+	return resp, err
+}
+
+func (b *Batch) compact(r *pb.CompactionRequest, a ResponseMode) (*pb.CompactionResponse, error) {
 	switch {
 	case r.Revision <= b.compactRev:
 		return nil, ErrCompacted

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/kv/compressed"
 )
 
@@ -62,6 +63,8 @@ type Changes struct {
 	renewals renewals  // state after lists
 	marked   lostList  // records whose values become lost
 	lost     *lostList // the new list of lost records; nil: it is unchanged
+
+	summary *pruned.Summary // covers drops; nil: it is unchanged
 }
 
 // Len returns the number of records that Write puts or deletes.
@@ -77,13 +80,13 @@ func (c *Changes) Leases() []LeaseChange { return c.leases }
 
 // Bytes returns the approximate size of the changes in bytes.
 func (c *Changes) Bytes() int {
-	return c.bytes + len(c.recs)*revKeyLen + (len(c.leases)+len(c.stored))*leaseBytes
+	return c.bytes + len(c.recs)*revKeyLen + (len(c.leases)+len(c.stored))*leaseBytes + c.summary.Bytes()
 }
 
 // Empty reports whether Write has nothing to do.
 func (c *Changes) Empty() bool {
 	return len(c.recs) == 0 && len(c.drops) == 0 && c.schedule == none && c.finished == none &&
-		len(c.leases) == 0 && c.clock == none && c.lost == nil
+		len(c.leases) == 0 && c.clock == none && c.lost == nil && c.summary == nil
 }
 
 // Write stores the changes in the state file. The caller writes changes in the order in which
@@ -115,6 +118,11 @@ func (c *Changes) WritePacked(tx *bbolt.Tx, values *Compressor) error {
 	}
 	if err := c.writeLeases(tx); err != nil {
 		return err
+	}
+	if c.summary != nil {
+		if err := c.summary.Write(tx); err != nil {
+			return err
+		}
 	}
 	return c.writeMeta(tx)
 }

@@ -42,6 +42,8 @@
 //	        |                       ended                       |
 //	        +---------------------------------------------------+
 //
+// A watch that has missed nothing outlasts an automatic compaction. resume.go explains why that is safe.
+//
 // # Damage
 //
 // A file is either checksummed or legacy; package digest knows which. In a checksummed file every
@@ -81,7 +83,8 @@
 //   - hub.go, stream.go, stream_next.go, watch.go, watch_state.go: watches; intervals.go: finds
 //     the watches of a key.
 //   - replay.go, archive.go: history for watches, read once for many; replay_index.go: history
-//     of a range, found in the index; replay_source.go: the choice between the two.
+//     of a range, found in the index; replay_source.go: the choice between the two; resume.go: watches
+//     below a compaction.
 //   - hub_memory.go: the memory of updates; large_revision.go: a revision that is read in parts.
 //
 // The index always lists exactly the records that the key bucket holds once all changes

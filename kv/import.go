@@ -93,6 +93,7 @@ func (b *Batch) reattach(key []byte, from, to int64) {
 // either. It raises the store's revision to rev if that is newer.
 func (b *Batch) ImportCompaction(rev int64) {
 	b.rev = max(b.rev, rev)
+	b.raiseFloor(b.rev)
 	b.compactRev = max(b.compactRev, rev)
 	if b.compactRev > none {
 		b.ch.schedule = b.compactRev

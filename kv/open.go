@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
@@ -61,8 +62,9 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	}
 	// The newest record may be a deletion that the compaction removes, or has removed. The
 	// revision must not go back before it.
+	rev := max(1, l.last, compactRev)
 	s.view.Store(&View{state{
-		st: s, root: l.tree.root, rev: max(1, l.last, compactRev), compactRev: compactRev,
+		st: s, root: l.tree.root, rev: rev, compactRev: compactRev, summary: pruned.Load(tx, rev),
 		leases: l.leases.root, granted: l.granted, clock: l.clock, renewals: l.renewals, lost: lost,
 	}})
 	return nil

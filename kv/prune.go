@@ -1,5 +1,7 @@
 package kv
 
+import "github.com/conclave-kv/conclave/internal/storage/pruned"
+
 // Pruning removes what a compaction made unreachable, from the index and in the same batch from
 // the file. It takes bounded steps, one per batch.
 //
@@ -32,9 +34,9 @@ func (p *pruning) start(target int64) {
 	*p = pruning{active: true, target: target}
 }
 
-// A pruned says what a compaction does to one key: it removes the oldest revisions, or, if gone is set,
+// A removal says what a compaction does to one key: it removes the oldest revisions, or, if gone is set,
 // the whole key.
-type pruned struct {
+type removal struct {
 	old  int // number of oldest revisions in e.old() to remove
 	gone bool
 }
@@ -58,6 +60,7 @@ func (b *Batch) pruneStep() {
 			p.stale.removeFirst()
 		}
 	}
+	b.summarize()
 	b.tree.recount(b.root)
 	if p.stale.Len() > 0 {
 		return
@@ -104,14 +107,19 @@ func (b *Batch) dropOldest(key []byte) (left *entry) {
 		b.tree.upsert(key, func(*entry) *entry { return left })
 	}
 	b.root = b.tree.root
+
+	leavesEvidence := !r.tomb && left != nil && left.oldest().main > r.main // see resume.go
+	if !leavesEvidence {
+		b.traceless = append(b.traceless, pruned.Deletion{Key: key, Revision: r.main})
+	}
 	return left
 }
 
 // unreachable returns the revisions of e that no read at target or later sees: all revisions
 // before the newest one at or before target. That one is unreachable too if it is a deletion
 // before target.
-func unreachable(e *entry, target int64) pruned {
-	var d pruned
+func unreachable(e *entry, target int64) removal {
+	var d removal
 	old := e.old()
 	if e.main <= target {
 		d.old = len(old)

@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 )
 
 // A state has the keys that a reader can see at one moment: a view, or an open batch.
@@ -21,7 +23,8 @@ type state struct {
 	clock      int64    // the lease clock as of the last applied command, in milliseconds
 	renewals   renewals // position of lists and sweep, see renewals.go
 	lost       lostList
-	budget     *Budget // bound for the response; nil: none
+	summary    *pruned.Summary // see resume.go; nil: none
+	budget     *Budget         // bound for the response; nil: none
 }
 
 // A span is a range of keys: one key, or [lo, hi). A nil hi means no end.

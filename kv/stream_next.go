@@ -304,6 +304,7 @@ func (s *Stream) advance(w *watch, p piece) bool {
 		return false
 	}
 	w.next = p.end + 1
+	w.compacted = false
 	if w.next > s.h.routed.Load() {
 		w.enter(WatchLive)
 	} else { // the other watches that are behind come first
@@ -329,7 +330,7 @@ func (s *Stream) history(w *watch) (events []*Event, end int64, err error) {
 	}
 	defer s.h.bytes.Add(-reserved)
 	err = s.read(func(v *View) (err error) {
-		events, end, err = s.h.replay(v, w, limits)
+		events, end, err = s.h.replayOrResume(v, w, limits)
 		return err
 	})
 	return events, end, err

@@ -57,7 +57,7 @@ type WatchReport struct {
 	Owner any
 	Made  int64
 	// Compacted: the watch asked for revisions that compaction had already removed when the
-	// watch was created.
+	// watch was created, and it has not been resumed.
 	Compacted bool
 }
 

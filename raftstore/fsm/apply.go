@@ -145,6 +145,9 @@ func (m *Machine) beginBatch() {
 	if m.batch == nil {
 		m.batch = m.file.Load().keys.NewBatch()
 	}
+	if m.level >= resumeLevel { // at any time, because a repair may have dropped the summary
+		m.batch.EnableResume()
+	}
 }
 
 // decode decodes the body of a request. A member of this cluster encoded it, so an error stops

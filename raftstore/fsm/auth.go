@@ -16,8 +16,7 @@ import (
 // revoked does not count. A refused request changes nothing.
 func (m *Machine) authorize(method string, req *request, msg any) error {
 	v := m.auth.Current()
-	byMember := len(req.user) == 0 && req.authRevision == ByMember.AuthRevision
-	if !v.Enabled() || byMember {
+	if !v.Enabled() || req.byMember() {
 		return nil
 	}
 	if len(req.user) == 0 {
@@ -30,6 +29,11 @@ func (m *Machine) authorize(method string, req *request, msg any) error {
 		id.User = string(req.user)
 	}
 	return auth.Authorize(v, &id, method, msg, m.leases())
+}
+
+// byMember reports whether the request's origin is ByMember.
+func (r *request) byMember() bool {
+	return len(r.user) == 0 && r.authRevision == ByMember.AuthRevision
 }
 
 // leases returns the leases, with the changes of the batch in progress.

@@ -174,7 +174,7 @@ func (d *Defrag) createBuckets(from, to *bbolt.Tx) error {
 		switch {
 		case digest.Owns(name):
 			return nil
-		case !isState(name):
+		case bytes.Equal(name, kv.BucketDictionaries):
 			return d.copyDictionaries(to, b)
 		}
 		made, err := digest.Create(to, name)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -28,7 +29,7 @@ const (
 	formPlain  recordForm = iota // as etcd stores them
 	formNative                   // without checksums, but compressed if they are; with the dictionaries
 	formLength                   // as formNative, but without the dictionaries: enough for kv.PlainLength
-	formStored                   // as they are, placeholders too; with the dictionaries and the digests
+	formStored                   // as they are, placeholders too; with all buckets
 )
 
 // A fileScan reads the state in one transaction, bucket by bucket. In a checksummed file it verifies
@@ -67,7 +68,7 @@ func (s *fileScan) start() error {
 		if n := len(s.names); s.tx.Bucket(name) == nil || n > 0 && bytes.Compare(name, s.names[n-1]) <= 0 {
 			return boltfile.Damagef("the list of buckets is damaged")
 		}
-		withDictionaries := s.form == formNative && !digest.Owns(name)
+		withDictionaries := s.form == formNative && bytes.Equal(name, kv.BucketDictionaries)
 		if isState(name) || withDictionaries || s.form == formStored {
 			s.names = append(s.names, bytes.Clone(name))
 		}
@@ -75,7 +76,8 @@ func (s *fileScan) start() error {
 	if !s.checksummed {
 		return nil
 	}
-	if err := errors.Join(digest.VerifyRows(s.tx), digest.VerifyBucket(s.tx, kv.BucketDictionaries)); err != nil {
+	err := errors.Join(digest.VerifyRows(s.tx), digest.VerifyBucket(s.tx, kv.BucketDictionaries), digest.VerifyBucket(s.tx, pruned.Bucket))
+	if err != nil {
 		return err
 	}
 	listed := func(name []byte, _ digest.Sum) error {

@@ -19,6 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
@@ -162,7 +163,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 	if err := keepHostKeys(tx, before); err != nil {
 		return err
 	}
-	for _, name := range [][]byte{bucketMembers, bucketMembersRemoved, bucketCluster, bucketOwn, bucketAnchors, bucketFollowing} {
+	for _, name := range [][]byte{bucketMembers, bucketMembersRemoved, bucketCluster, bucketOwn, bucketAnchors, bucketFollowing, pruned.Bucket} {
 		if err := digest.Drop(tx, name); err != nil {
 			return err
 		}

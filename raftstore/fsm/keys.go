@@ -2,7 +2,6 @@ package fsm
 
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -22,7 +21,7 @@ func (m *Machine) applyKeyRequest(index uint64, t *task, wanted bool) Result {
 	if wanted {
 		answer = kv.Lazy
 	}
-	resp, err := m.changeKeys(t.msg, answer)
+	resp, err := m.changeKeys(t, answer)
 	switch {
 	case err == nil:
 		return Result{Response: resp, Owed: m.batch.Deferred()}
@@ -35,8 +34,8 @@ func (m *Machine) applyKeyRequest(index uint64, t *task, wanted bool) Result {
 }
 
 // changeKeys executes a request that has passed all checks.
-func (m *Machine) changeKeys(msg proto.Message, answer kv.ResponseMode) (any, error) {
-	switch r := msg.(type) {
+func (m *Machine) changeKeys(t *task, answer kv.ResponseMode) (any, error) {
+	switch r := t.msg.(type) {
 	case *pb.PutRequest:
 		return m.batch.Put(r, answer)
 	case *pb.DeleteRangeRequest:
@@ -44,6 +43,10 @@ func (m *Machine) changeKeys(msg proto.Message, answer kv.ResponseMode) (any, er
 	case *pb.TxnRequest:
 		return m.batch.Txn(r, answer)
 	default:
-		return m.batch.Compact(r.(*pb.CompactionRequest), answer)
+		compaction := r.(*pb.CompactionRequest)
+		if t.byMember() {
+			return m.batch.AutoCompact(compaction, answer)
+		}
+		return m.batch.Compact(compaction, answer)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // NewestLevel is the highest feature level that this program understands. Each version that adds a
 // kind of request, or changes the meaning of one, raises it by one.
-const NewestLevel = 8
+const NewestLevel = 9
 
 // FirstLevel is the level until a log entry raises it.
 const FirstLevel = 1
@@ -24,6 +24,10 @@ const FirstLevel = 1
 // ErrLevelNotReady: a member of the cluster does not understand the level, or has not published its
 // own yet. The level stays as it is.
 var ErrLevelNotReady = errors.New("fsm: not all members understand that feature level")
+
+// resumeLevel is the feature level from which watches can outlast automatic compactions. An older version
+// would prune deletions without adding them to the file's summary; see kv/resume.go.
+const resumeLevel = 9
 
 var keyLevel = []byte("level")
 
@@ -82,6 +86,9 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 	m.level, m.changed.level = r.Level, r.Level
 	if m.level >= IncarnationLevel && m.incarnation == "" {
 		m.incarnation, m.changed.incarnation = r.Incarnation, r.Incarnation
+	}
+	if m.level >= resumeLevel {
+		m.beginBatch() // sets the floor
 	}
 	return Result{}
 }

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -67,10 +68,16 @@ func (b *Backup) MakePlain(rest func() error) error { return b.rewrite(formLengt
 // MakeNative is MakePlain, except that compressed values stay as they are. Only conclave can read those.
 func (b *Backup) MakeNative(rest func() error) error { return b.rewrite(formNative, formNative, rest) }
 
+// omitsBucket reports whether a file without checksums has a bucket that a copy in a form leaves out.
+func omitsBucket(tx *bbolt.Tx, form recordForm) bool {
+	decompresses := form == formPlain && tx.Bucket(kv.BucketDictionaries) != nil
+	return decompresses || tx.Bucket(pruned.Bucket) != nil
+}
+
 func (b *Backup) rewrite(measured, written recordForm, rest func() error) error {
 	var c *plainCopy
 	err := b.with(func(tx *bbolt.Tx) error {
-		if b.checksummed || written == formPlain && tx.Bucket(kv.BucketDictionaries) != nil {
+		if b.checksummed || omitsBucket(tx, written) {
 			c = &plainCopy{from: b, tree: boltfile.NewWriter(len(b.head) / boltfile.FirstPage)}
 			c.begin(tx, measured)
 		}

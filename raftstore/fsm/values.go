@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -49,7 +50,7 @@ func (f *stateFile) compressor(tx *bbolt.Tx) (*kv.Compressor, error) {
 
 // isState reports whether a bucket is a part of the state. The others only serve this file.
 func isState(bucket []byte) bool {
-	return !bytes.Equal(bucket, kv.BucketDictionaries) && !digest.Owns(bucket)
+	return !bytes.Equal(bucket, kv.BucketDictionaries) && !bytes.Equal(bucket, pruned.Bucket) && !digest.Owns(bucket)
 }
 
 // copyDictionaries copies the dictionaries to the new file of a defragmentation, if it gets compressed

@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -132,6 +133,8 @@ func (m *merge) run(ctx context.Context) (err error) {
 	if i, found := slices.BinarySearchFunc(table, item{Key: digest.RowOf(kv.BucketDictionaries)}, byKey); found {
 		table, m.compressor = slices.Delete(table, i, i+1), kv.NewCompressor()
 	}
+	// No other member has this summary, and the new file is correct without one.
+	table = slices.DeleteFunc(table, func(row item) bool { return bytes.Equal(row.Key, digest.RowOf(pruned.Bucket)) })
 	if err := durable.Remove(m.Out); err != nil {
 		return err
 	}
