@@ -63,7 +63,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	ctx, identifyErr := jsongateway.Identify(ctx)
 	needsLeader, err := i.metadata(ctx, "unary")
 	if err = cmp.Or(identifyErr, err, decodeErr); err == nil {
-		err = i.refusal(info.FullMethod, req, needsLeader)
+		err = i.admit(ctx, info.FullMethod, req, needsLeader)
 	}
 	if err == nil {
 		ctx, err = i.authn.authorizeUnary(ctx, info.FullMethod, req)
@@ -114,7 +114,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	if err != nil {
 		return err
 	}
-	if err := i.refusal(info.FullMethod, nil, needsLeader); err != nil {
+	if err := i.admit(caller, info.FullMethod, nil, needsLeader); err != nil {
 		return err
 	}
 	selfAuthorized := authorizesItself(info.FullMethod)
@@ -149,8 +149,33 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	return err
 }
 
-// refusal returns why this member cannot serve a call now, whoever makes it. req is nil for a stream.
-func (i *interceptor) refusal(method string, req any, needsLeader bool) error {
+// admit returns nil if this member can serve a call, whoever makes it. req is nil for a stream.
+//
+// A stream that requires a leader waits for a short election. The clients of a stopping leader reconnect during
+// its handover, and etcd's client cancels its watches and keep-alives at "no leader". A login waits too, because
+// that client logs in before each stream, with the stream's metadata.
+func (i *interceptor) admit(ctx context.Context, method string, req any, needsLeader bool) error {
+	if err := i.refusal(method, req); err != nil {
+		return err
+	}
+	if !needsLeader || i.backend.Leader() != 0 {
+		return nil
+	}
+
+	isStream := req == nil
+	isLogin := method == pb.Auth_Authenticate_FullMethodName
+	if !isStream && !isLogin {
+		return i.streams.leaderlessError()
+	}
+
+	if err := i.streams.awaitLeader(ctx); err != nil {
+		return err
+	}
+	return i.refusal(method, req) // the member's state may have changed meanwhile
+}
+
+// refusal returns why this member cannot serve a call now, even with a leader.
+func (i *interceptor) refusal(method string, req any) error {
 	switch {
 	case !wait.Passed(i.ready) && method != conclavepb.Debug_Raft_FullMethodName:
 		return errNotReady
@@ -158,8 +183,6 @@ func (i *interceptor) refusal(method string, req any, needsLeader bool) error {
 		return rpctypes.ErrGRPCNotSupportedForLearner
 	case i.backend.Damaged() && refusedWhileCorrupt(method):
 		return rpctypes.ErrGRPCCorrupt
-	case needsLeader && i.backend.Leader() == 0:
-		return i.streams.leaderlessError()
 	}
 	return nil
 }

@@ -56,6 +56,9 @@ type Options struct {
 	Ready <-chan struct{}
 	// Leaving reports whether the member was removed or is stopping. It must not block, and may be nil.
 	Leaving func() bool
+	// LeaderChanged returns a channel that is closed at the next change of leadership. If it is nil, streams
+	// that wait for a leader notice one only within an ElectionTimeout.
+	LeaderChanged func() <-chan struct{}
 	// CertificateUser returns the user that a verified client certificate names
 	// (--client-cert-auth). It applies to calls without a token. nil: certificates identify no user.
 	CertificateUser func(*x509.Certificate) string

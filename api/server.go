@@ -67,7 +67,7 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o, closed: make(chan struct{}), streams: newStreams(o.Backend.Leader, o.Leaving, o.ElectionTimeout)}
+	s := &Server{opts: o, closed: make(chan struct{}), streams: newStreams(o)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
 	s.authn = authenticator{

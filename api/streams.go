@@ -6,11 +6,10 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
-	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// leaderlessTimeouts is how many election timeouts a stream with `hasleader` survives without a leader.
+// leaderlessTimeouts is the grace period of streams with `hasleader`, in election timeouts. It counts from the
+// loss of the leader, for open and new streams alike.
 const leaderlessTimeouts = 3
 
 // streams has the open streams, and the unary calls that wait in a queue, so that the server
@@ -18,13 +17,16 @@ const leaderlessTimeouts = 3
 // ends all of them at Close; otherwise a graceful stop would wait until the clients end them. A
 // handler notices by its Context.
 type streams struct {
-	leader  func() uint64
-	leaving func() bool   // see Options.Leaving
-	every   time.Duration // time between checks for a leader: one election timeout
+	leader        func() uint64
+	leaderChanged func() <-chan struct{} // see Options.LeaderChanged
+	leaving       func() bool            // see Options.Leaving
+	every         time.Duration          // time between checks for a leader: one election timeout
 
-	mu   sync.Mutex
-	open map[*openStream]struct{}
-	over error // set at Close: the error with which new streams end at once
+	mu      sync.Mutex
+	open    map[*openStream]struct{}
+	over    error         // set at Close: the error with which new streams end at once
+	missed  int           // periodic checks since a leader was last known
+	elected chan struct{} // closed and replaced whenever a check finds a leader
 }
 
 type openStream struct {
@@ -32,8 +34,15 @@ type openStream struct {
 	needsLeader bool
 }
 
-func newStreams(leader func() uint64, leaving func() bool, election time.Duration) *streams {
-	return &streams{leader: leader, leaving: leaving, every: election, open: make(map[*openStream]struct{})}
+func newStreams(o Options) *streams {
+	return &streams{
+		leader:        o.Backend.Leader,
+		leaderChanged: o.LeaderChanged,
+		leaving:       o.Leaving,
+		every:         o.ElectionTimeout,
+		open:          make(map[*openStream]struct{}),
+		elected:       make(chan struct{}),
+	}
 }
 
 // add returns a context whose cause says why the server ended the stream. The caller must call
@@ -56,24 +65,87 @@ func (s *streams) add(ctx context.Context, needsLeader bool) (_ context.Context,
 	}
 }
 
-// watch checks for a leader until ctx is done.
+// awaitLeader returns nil as soon as this member knows a leader. It fails when the grace period is over, and at
+// once if the member is leaving.
+func (s *streams) awaitLeader(ctx context.Context) error {
+	ctx, done := s.add(ctx, true)
+	defer done()
+
+	s.mu.Lock()
+	elected := s.elected
+	graceOver := s.missed >= leaderlessTimeouts
+	s.mu.Unlock()
+
+	if s.leader() != 0 {
+		return nil
+	}
+	if graceOver || s.isLeaving() {
+		return s.leaderlessError()
+	}
+
+	select {
+	case <-elected:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// watch checks for a leader until ctx is done. It also checks at each change of leadership, so that separate
+// elections do not add up, such as the one before a member's start and a handover right after it.
 func (s *streams) watch(ctx context.Context) {
-	missed := 0
-	for range wait.Every(ctx, s.every) {
-		if s.leader() != 0 {
-			missed = 0
-			continue
+	tick := time.NewTicker(s.every)
+	defer tick.Stop()
+
+	for {
+		var changed <-chan struct{}
+		if s.leaderChanged != nil {
+			changed = s.leaderChanged()
 		}
-		if missed++; missed >= leaderlessTimeouts {
-			s.cancelOpen(s.leaderlessError(), false)
+		if s.leader() != 0 {
+			s.leaderFound()
+		}
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-tick.C:
+			if s.leader() == 0 {
+				s.leaderMissed()
+			}
 		}
 	}
 }
 
+// leaderFound resets the grace period, and releases the calls in awaitLeader.
+func (s *streams) leaderFound() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.missed = 0
+	close(s.elected)
+	s.elected = make(chan struct{})
+}
+
+// leaderMissed counts a check without a leader. After the grace period, it ends the calls that require one.
+func (s *streams) leaderMissed() {
+	s.mu.Lock()
+	s.missed++
+	graceOver := s.missed >= leaderlessTimeouts
+	s.mu.Unlock()
+
+	if graceOver {
+		s.cancelOpen(s.leaderlessError(), false)
+	}
+}
+
+func (s *streams) isLeaving() bool { return s.leaving != nil && s.leaving() }
+
 // leaderlessError is for a call that requires a leader while this member knows none. etcd's client cancels its
 // watches at "no leader". If only this member is leaving, they should resume at another one instead.
 func (s *streams) leaderlessError() error {
-	if s.leaving != nil && s.leaving() {
+	if s.isLeaving() {
 		return rpctypes.ErrGRPCStopped
 	}
 	return rpctypes.ErrGRPCNoLeader

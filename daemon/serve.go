@@ -28,6 +28,7 @@ func (a *attempt) serve(context.Context) error {
 		Memory:              a.process.memory,
 		Ready:               a.ready,
 		Leaving:             a.isLeaving,
+		LeaderChanged:       a.member.LeaderChanged,
 		Audit:               a.audit,
 		Discovery:           a.discovery(),
 		SignedTokens:        a.signedTokens(),

@@ -138,7 +138,8 @@ func (c *cluster) reconnectTraffic() {
 		tr.watching.Wait()
 	}
 	tr.watching.Go(func() {
-		watch := client.Watch(client.Ctx(), testproc.KeyPrefix, clientv3.WithPrefix(), clientv3.WithRev(tr.revision+1))
+		ctx := clientv3.WithRequireLeader(client.Ctx())
+		watch := client.Watch(ctx, testproc.KeyPrefix, clientv3.WithPrefix(), clientv3.WithRev(tr.revision+1))
 		for response := range watch {
 			tr.mu.Lock()
 			for _, event := range response.Events {
