@@ -63,6 +63,9 @@ func runWatch(c *cli.Context) error {
 		if req, err = newWatchRequest(c, env); err != nil {
 			return exit.With(exit.BadArgs, err)
 		}
+		if !c.Bool("progress-notify") {
+			req.keepPosition()
+		}
 	}
 	// --command-timeout does not apply to a watch.
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -108,6 +111,9 @@ func (w *watcher) run(ctx context.Context, req watchRequest) error {
 	for resp := range w.client.Watch(clientv3.WithRequireLeader(ctx), req.key, req.opts...) {
 		if u, ok := errors.AsType[*client.UnreachableError](resp.Err()); ok {
 			return u
+		}
+		if req.hideProgress && resp.IsProgressNotify() {
+			continue
 		}
 		// A watch has its reason only as text.
 		if resp.Canceled && errcode.Of(resp.Err()) == errcode.PermissionDenied {

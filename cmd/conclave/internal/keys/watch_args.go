@@ -40,6 +40,17 @@ type watchRequest struct {
 	opts    []clientv3.OpOption
 	at      time.Time // of --at, or zero
 	command []string
+
+	hideProgress bool // the user did not request the progress notifications
+}
+
+// keepPosition requests progress notifications that are not printed. etcd's client resumes after the last one,
+// instead of after the last event, which may be compacted by then.
+//
+// It is not for interactive mode: there, they cannot be told from the responses to "progress".
+func (r *watchRequest) keepPosition() {
+	r.opts = append(r.opts, clientv3.WithProgressNotify())
+	r.hideProgress = true
 }
 
 var (
