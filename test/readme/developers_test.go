@@ -5,13 +5,19 @@ package readme
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
 	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// Each program of docs/developers.md connects over mutual TLS, prints what the page shows, and sees later changes.
+// Each program of docs/developers.md connects over mutual TLS, prints what the page shows, and sees later changes,
+// also after restarts and compactions.
 func TestDevelopers_examples(t *testing.T) {
 	t.Parallel()
 	t.Run("go", func(t *testing.T) {
@@ -21,10 +27,9 @@ func TestDevelopers_examples(t *testing.T) {
 		testproc.Run(t, root, "go", "build", "-o", program, source)
 		runExample(t, program)
 	})
-	// These clients cannot resume a watch safely, so their programs must fail instead of missing changes.
 	t.Run("python", func(t *testing.T) {
 		t.Parallel()
-		failsWithMember(t, "/usr/bin/python3", "-u", saveExample(t, "python", "main.py"))
+		runExample(t, "/usr/bin/python3", "-u", saveExample(t, "python", "main.py"))
 	})
 	t.Run("node", func(t *testing.T) {
 		t.Parallel()
@@ -39,7 +44,7 @@ func TestDevelopers_examples(t *testing.T) {
 		if err := os.Symlink(modules, filepath.Join(filepath.Dir(source), "node_modules")); err != nil {
 			t.Fatal(err)
 		}
-		failsWithMember(t, "node", "--no-deprecation", source) // gRPC sends an IP address as the TLS server name
+		runExample(t, "node", "--no-deprecation", source) // gRPC sends an IP address as the TLS server name
 	})
 }
 
@@ -53,32 +58,110 @@ func saveExample(t *testing.T, language, name string) string {
 	return path
 }
 
-// runExample starts a member and a program, and returns them when the program has seen another client's write.
-func runExample(t *testing.T, argv ...string) (*testproc.Member, *testproc.Program) {
+const frequentProgress = "--watch-progress-notify-interval=100ms"
+
+// startSecureMember starts a single member with mutual TLS.
+func startSecureMember(t *testing.T) *testproc.Member {
 	t.Helper()
 	c := testproc.NewCluster(t, 1)
 	c.Secret = filepath.Join(c.Dir, "cluster.secret")
 	testproc.Run(t, c.Dir, testproc.Binary(t), "cluster-secret", "new", "--out", c.Secret)
-	c.Launch()
+	c.Launch(frequentProgress)
 	c.AwaitReady()
-	m, files := c.Members[0], c.Certificate()
-	program := testproc.Launch(t, "example", c.Dir, append([]string{
+	return c.Members[0]
+}
+
+// launchClient starts a program with the variables that connect it to a member.
+func launchClient(t *testing.T, m *testproc.Member, argv ...string) *testproc.Program {
+	t.Helper()
+	files := m.Cluster.Certificate()
+	return testproc.Launch(t, "example", m.Cluster.Dir, append([]string{
 		"env", "CONCLAVE_ENDPOINTS=" + m.ClientURL(), "CONCLAVE_CACERT=" + filepath.Join(files, "ca.pem"),
 		"CONCLAVE_CERT=" + filepath.Join(files, "admin.pem"), "CONCLAVE_KEY=" + filepath.Join(files, "admin-key.pem"),
 	}, argv...)...)
+}
+
+// runExample checks a program's output, that it resumes its watch, and that it reads again only if it must.
+func runExample(t *testing.T, argv ...string) {
+	t.Helper()
+	m := startSecureMember(t)
+	program := launchClient(t, m, argv...)
 	shown := testkit.ReadPage(t, root, "docs/developers.md").Blocks("text")[0]
 	program.AwaitOutput(testproc.RunTimeout, shown)
 	m.Run(testproc.Binary(t), "put", "/app/color", "red")
 	program.AwaitOutput(testproc.RunTimeout, shown+"changed red\n")
-	return m, program
+
+	restartAfterProgress(t, m)
+	m.Run(testproc.Binary(t), "put", "/app/color", "pink")
+	program.AwaitOutput(testproc.RunTimeout, "changed pink\n")
+
+	// The program misses a deletion, which is then compacted.
+	if err := program.Pause(); err != nil {
+		t.Fatal(err)
+	}
+	m.Proc.Kill()
+	m.Launch(frequentProgress)
+	m.AwaitReady()
+	m.Run(testproc.Binary(t), "del", "/app/color")
+	compactHistory(t, m)
+	if err := program.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	program.AwaitOutput(testproc.RunTimeout, "read \n")
+	m.Run(testproc.Binary(t), "put", "/app/color", "gray")
+	program.AwaitOutput(testproc.RunTimeout, "changed gray\n")
+
+	results := regexp.MustCompile(`(?m)^(read|swapped|changed) .*\n`).FindAllString(program.Output(), -1)
+	want := shown + "changed red\nchanged pink\nread \nchanged gray\n"
+	if got := strings.Join(results, ""); got != want {
+		t.Errorf("printed %q, want %q", got, want)
+	}
 }
 
-// failsWithMember runs an example, and checks that it fails when its member dies.
-func failsWithMember(t *testing.T, argv ...string) {
-	t.Helper()
-	m, program := runExample(t, argv...)
-	m.Proc.Kill()
-	if program.AwaitExit(testproc.RunTimeout) == 0 {
-		t.Error("the program lost its watch, and exited with 0")
+// The command keeps its position like the programs, and prints only events.
+func TestWatchCommand_keepsPosition(t *testing.T) {
+	t.Parallel()
+	m := startSecureMember(t)
+	m.Run(testproc.Binary(t), "put", "/app/color", "red")
+	program := launchClient(t, m, testproc.Binary(t), "watch", "/app/color", "--rev", "2")
+	program.AwaitOutput(testproc.RunTimeout, "red\n")
+
+	restartAfterProgress(t, m)
+	m.Run(testproc.Binary(t), "put", "/app/color", "pink")
+	program.AwaitOutput(testproc.RunTimeout, "pink\n")
+	if got, want := program.Output(), "PUT\n/app/color\nred\nPUT\n/app/color\npink\n"; got != want {
+		t.Errorf("printed %q, want %q", got, want)
 	}
+}
+
+// compactHistory compacts beyond the last change of the watched key. No watch resumes below a client's compaction.
+func compactHistory(t *testing.T, m *testproc.Member) {
+	t.Helper()
+	client := m.Client()
+	var revision int64
+	for range 3 {
+		put, err := client.Put(t.Context(), "/other", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		revision = put.Header.Revision
+	}
+
+	if _, err := client.Compact(t.Context(), revision); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// restartAfterProgress compacts, waits for several rounds of progress notifications, and restarts the member.
+func restartAfterProgress(t *testing.T, m *testproc.Member) {
+	t.Helper()
+	compactHistory(t, m)
+	progress := m.Client().Watch(t.Context(), "/quiet", clientv3.WithProgressNotify())
+	for range 10 {
+		<-progress
+	}
+
+	m.Proc.Stop()
+	m.Launch(frequentProgress)
+	m.AwaitReady()
 }
