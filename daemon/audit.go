@@ -72,3 +72,10 @@ func (a *attempt) auditAutomatic(at time.Time, method string, facts []audit.Fact
 		})
 	}
 }
+
+func (a *attempt) auditEarlyCompaction(revision int64) {
+	a.auditAutomatic(time.Now(), "/conclave.Member/CompactEarly", []audit.Fact{
+		{Name: "compact_revision", Value: revision},
+		{Name: "reason", Value: "history nearly filled the quota"},
+	})
+}

@@ -245,6 +245,8 @@ func (a *attempt) memberConfig() member.Config {
 		Memory:          a.process.memory,
 		Quota:           c.QuotaBackendBytes,
 		Compaction:      keep,
+		CompactEarly:    c.AutoCompactionRetention == "", // an explicit value is a promise
+		CompactedEarly:  a.auditEarlyCompaction,
 		CompactionBatch: c.CompactionBatchLimit,
 		CompactionSleep: c.CompactionSleepInterval,
 		StrictReconfig:  c.StrictReconfigCheck,

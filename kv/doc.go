@@ -78,6 +78,7 @@
 //     to stored records; damage.go, repair.go, lost.go: what cannot be read, and its repair.
 //   - prune.go: compaction. It takes effect at once. The next batches remove the unreachable
 //     records from index and disk in bounded steps, and resume after a crash.
+//   - reclaimable.go: how much a compaction would free.
 //   - lease.go, renewals.go: leases with their keys.
 //   - hash.go, compaction_hash.go: etcd's HashKV.
 //   - hub.go, stream.go, stream_next.go, watch.go, watch_state.go: watches; intervals.go: finds

@@ -46,13 +46,18 @@ func (m *Member) RequestJoin(h autopilot.Host) { m.members.Request(h) }
 
 // reconcile runs the membership's Reconciler once its actions can be audited.
 func (m *Member) reconcile() {
+	m.awaitAuditLog()
+	m.members.Reconcile(m.ctx)
+}
+
+// awaitAuditLog waits until automatic actions can be audited, or the member stops.
+func (m *Member) awaitAuditLog() {
 	if m.cfg.Ready != nil {
 		select {
 		case <-m.cfg.Ready:
 		case <-m.ctx.Done():
 		}
 	}
-	m.members.Reconcile(m.ctx)
 }
 
 // AutopilotReport describes this member's autopilot. It is nil without Config.Autopilot.

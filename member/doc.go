@@ -30,6 +30,7 @@
 //   - token-renewal: extends login tokens that are in use
 //   - space-watch: raises and clears the alarm NOSPACE
 //   - compactor: compacts history as the leader
+//   - early-compactor: compacts sooner if history nearly fills the quota
 //   - compaction-hash: hashes what a compaction leaves, before the history is removed
 //   - pruner: removes compacted history at the configured pace, if there is one
 //   - index-saver: saves the key index for the next start, and verifies the pages that this start skipped

@@ -24,6 +24,7 @@ func (m *Member) goroutines() []goroutine {
 		{"token-renewal", m.renewTokens},
 		{"space-watch", m.space.watch},
 		{"compactor", m.compactHistory},
+		{"early-compactor", m.early.run},
 		{"compaction-hash", m.hashCompactions},
 		{"pruner", m.pruneHistory},
 		{"index-saver", m.saveIndexes},

@@ -58,6 +58,10 @@ type Config struct {
 	Quota int64
 	// Compaction is how much history a leader keeps.
 	Compaction Compaction
+	// CompactEarly lets a leader keep less if history nearly fills the quota. It then calls CompactedEarly,
+	// which may be nil.
+	CompactEarly   bool
+	CompactedEarly func(revision int64)
 	// A member removes compacted history in steps. CompactionSleep is the pause between
 	// two steps, and CompactionBatch is how many revisions one step removes; 0 means 1000.
 	// Without a pause, commits and writes remove the history along the way.
@@ -170,6 +174,7 @@ type Member struct {
 	scrubber     *repair.Scrubber
 	metrics      *memberMetrics
 	compactions  *compactions
+	early        *earlyCompactor
 	sightings    sightings
 	ctx          context.Context
 	cancel       context.CancelFunc
@@ -231,6 +236,7 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 
 	m.metrics = newMemberMetrics(m)
 	m.compactions = newCompactions(m)
+	m.early = newEarlyCompactor(m)
 	m.setUpRepairs()
 	machine.Hub().Scale(budget.Scaled)
 	machine.Hub().Pace(func() { m.cfg.Memory.AwaitRoom() })

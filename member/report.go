@@ -44,6 +44,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 	if m.cfg.Notices != nil {
 		r.Notices = m.cfg.Notices()
 	}
+	r.Notices = append(r.Notices, m.early.notices()...)
 	if backups := m.backups.Load(); backups != nil {
 		r.Backup = (*backups)()
 	}

@@ -56,6 +56,15 @@ var (
 			needsRoot,
 		},
 	})
+	CompactedEarly = declare(Kind{
+		Code:     "compacted-early",
+		Severity: Warning,
+		Message:  "history nearly filled the quota and was compacted early; without backups, revert reaches back to {earliest}",
+		Remedies: remedies{
+			do("find the client that writes the most").Run("top"),
+			do("or restart the members one at a time with a higher --quota-backend-bytes (docs/space.md)"),
+		},
+	})
 	AlarmBlocksWrites = declare(Kind{
 		Code:     "alarm-blocks-writes",
 		Severity: Unavailable,

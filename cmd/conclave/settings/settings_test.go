@@ -317,6 +317,7 @@ func TestFlags_defaultsCanBeGiven(t *testing.T) {
 		"cipher-suites", "cors", "host-whitelist", "tls-max-version", "log-outputs", "audit-log", "backup-to", "backup-encrypt-to", "backup-credentials-file",
 		"acme-ca-file", "acme-hosts", "listen-acme", "key-passphrase-file", "host-key-file", "restore-from", "restore-to", "restore-cas",
 		"backup-every", "backup-keep", "backup-credentials-source", "backup-max-loss", // given without --backup-to they are refused
+		"auto-compaction-retention",
 	}
 	given := 0
 	for _, f := range Flags() {
@@ -334,5 +335,38 @@ func TestFlags_defaultsCanBeGiven(t *testing.T) {
 	}
 	if given < 40 {
 		t.Errorf("only %d flags show a default", given)
+	}
+}
+
+// Only a member without a retention compacts early, so an explicit hour must differ from the default.
+func TestServerSettings_explicitRetention(t *testing.T) {
+	file := func(text string) []Given {
+		path := filepath.Join(t.TempDir(), "conclave.yaml")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return []Given{{Name: "config-file", Value: path}}
+	}
+
+	for name, c := range map[string]struct {
+		flags   []Given
+		environ []string
+		want    string
+	}{
+		"nothing":         {},
+		"only the mode":   {flags: file("auto-compaction-mode: periodic")},
+		"flag":            {flags: []Given{{Name: "auto-compaction-retention", Value: "1h"}}, want: "1h"},
+		"variable":        {environ: []string{"CONCLAVE_AUTO_COMPACTION_RETENTION=1h"}, want: "1h"},
+		"etcd's variable": {environ: []string{"ETCD_AUTO_COMPACTION_RETENTION=1h"}, want: "1h"},
+		"file":            {flags: file("auto-compaction-retention: 1h"), want: "1h"},
+		"zero in a file":  {flags: file("auto-compaction-retention: 0"), want: "0"},
+	} {
+		s, err := New(c.flags, c.environ)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := s.Config.WithDefaults().AutoCompactionRetention; got != c.want {
+			t.Errorf("%s: retention %q, want %q", name, got, c.want)
+		}
 	}
 }
