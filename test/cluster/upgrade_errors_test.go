@@ -36,6 +36,7 @@ func TestReleased_explainsErrors(t *testing.T) {
 		g.Program = server
 		g.Launch()
 		g.AwaitReady()
+		m.Retry("is active", server, "upgrade", "finish") // doctor reports an unfinished upgrade
 		for _, program := range []string{old, conclave} {
 			m.Retry("Healthy", program, "status")
 			m.Retry("", program, "doctor")
