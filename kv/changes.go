@@ -120,7 +120,7 @@ func (c *Changes) WritePacked(tx *bbolt.Tx, values *Compressor) error {
 		return err
 	}
 	if c.summary != nil {
-		if err := c.summary.Write(tx); err != nil {
+		if err := digest.Set(tx, pruned.Bucket, pruned.Key, c.summary.Encode()); err != nil {
 			return err
 		}
 	}

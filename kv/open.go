@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/storage/digest"
-	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
@@ -64,7 +63,7 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	// revision must not go back before it.
 	rev := max(1, l.last, compactRev)
 	s.view.Store(&View{state{
-		st: s, root: l.tree.root, rev: rev, compactRev: compactRev, summary: pruned.Load(tx, rev),
+		st: s, root: l.tree.root, rev: rev, compactRev: compactRev, summary: loadSummary(tx, rev),
 		leases: l.leases.root, granted: l.granted, clock: l.clock, renewals: l.renewals, lost: lost,
 	}})
 	return nil

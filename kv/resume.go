@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/storage/pruned"
@@ -63,6 +64,20 @@ func (b *Batch) EnableResume() {
 // cancel watches that provably miss no event.
 func (b *Batch) AutoCompact(r *pb.CompactionRequest, a ResponseMode) (*pb.CompactionResponse, error) {
 	return b.compact(r, a)
+}
+
+// loadSummary returns the summary of a file that is at revision current, or nil if it has none. In place
+// of a damaged summary, it returns one that knows nothing about earlier revisions.
+func loadSummary(tx *bbolt.Tx, current int64) *pruned.Summary {
+	bucket := tx.Bucket(pruned.Bucket)
+	if bucket == nil {
+		return nil
+	}
+
+	if s, ok := pruned.Decode(bucket.Get(pruned.Key)); ok {
+		return s
+	}
+	return pruned.New(current)
 }
 
 func (b *Batch) setSummary(s *pruned.Summary) {

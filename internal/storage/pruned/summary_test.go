@@ -45,26 +45,26 @@ func BenchmarkSummary_step(b *testing.B) {
 	s := New(1).With(churn(rng, 2)).With(churn(rng, 3))
 	step := churn(rng, 4)
 	for b.Loop() {
-		s.With(step).encode()
+		s.With(step).Encode()
 	}
 }
 
 func FuzzDecode(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
-	seed := New(3).With([]Deletion{{[]byte("a"), 4}, {[]byte("b"), 300}}).encode()
+	seed := New(3).With([]Deletion{{[]byte("a"), 4}, {[]byte("b"), 300}}).Encode()
 	f.Add(seed[:len(seed)-sumBytes])
 	f.Fuzz(func(t *testing.T, body []byte) {
-		record := binary.BigEndian.AppendUint64(slices.Clone(body), digest.Hash(keySummary, body))
-		s, ok := decode(record)
+		record := binary.BigEndian.AppendUint64(slices.Clone(body), digest.Hash(Key, body))
+		s, ok := Decode(record)
 		if !ok {
 			return
 		}
-		if again, _ := decode(s.encode()); !reflect.DeepEqual(s, again) {
+		if again, _ := Decode(s.Encode()); !reflect.DeepEqual(s, again) {
 			t.Errorf("%v became %v", s, again)
 		}
 
 		record[len(body)/2] ^= 1
-		if _, ok := decode(record); ok {
+		if _, ok := Decode(record); ok {
 			t.Error("a damaged record was accepted")
 		}
 	})
