@@ -40,7 +40,9 @@ func (n *Node) followLeaderLoss() {
 		lead, changed := n.Leadership()
 		if lead.Leader != 0 {
 			last = lead.Leader
+			n.forgetRefusal(lead.Term)
 		}
+
 		if v := n.leaderLoss(lead, last); lead != tried && v != nil && n.awaitElectionSlot(lead, v, changed) {
 			tried = lead
 			n.cfg.Log.Info().Str("leader", string(serverID(last))).Uint64("term", lead.Term).Str("reason", v.why).
@@ -96,8 +98,15 @@ func (l local) Refused(candidate, term uint64) {
 	l.node.leaders.wakeWaiters()
 }
 
+// forgetRefusal is called when a term has a leader. A refusal in that term says nothing about a later loss of contact.
+func (n *Node) forgetRefusal(term uint64) {
+	if r := n.refused.Load(); r != nil && r.term <= term {
+		n.refused.CompareAndSwap(r, nil)
+	}
+}
+
 // awaitElectionSlot waits for this member's turn to stand for election. It returns false if the cluster
-// has a leader again, or if this member has no vote.
+// has a leader again, or if this member has no vote or already stands.
 func (n *Node) awaitElectionSlot(lead Leadership, v *leaderLoss, changed <-chan struct{}) bool {
 	ids := voters(n.configuration())
 	ids = slices.DeleteFunc(ids, func(id uint64) bool { return slices.Contains(v.not, id) })
@@ -115,7 +124,10 @@ func (n *Node) awaitElectionSlot(lead Leadership, v *leaderLoss, changed <-chan 
 				timer.Reset(left)
 				continue
 			}
-			return n.leadership() == lead && n.leaderLoss(lead, lead.Leader) != nil
+
+			// Raft starts no new election for a candidate, which would then fail to follow the next leader.
+			isCandidate := n.raft().State() == raft.Candidate
+			return !isCandidate && n.leadership() == lead && n.leaderLoss(lead, lead.Leader) != nil
 		case <-changed:
 			var now Leadership
 			if now, changed = n.Leadership(); now != lead {

@@ -128,8 +128,6 @@ func TestRequireLeader_waitsOnlyForShortElection(t *testing.T) {
 					t.Errorf("briefly without a leader: %v", err)
 				}
 
-				time.Sleep(5 * m.Config().ElectionTimeout) // until the member's own candidacy is over
-
 				// The first call uses up the grace period, so the second is refused at once.
 				isolateUntilLeaderless(t, c, m)
 				for _, limit := range []time.Duration{3 * m.Config().ElectionTimeout, 0} {
