@@ -58,6 +58,8 @@ func Measure(ctx context.Context, c *revert.Cluster, opts Options) (*Tree, error
 		err := t.read(ctx, c, oldest)
 		if compacted, ok := errors.AsType[*revert.CompactedError](err); ok {
 			oldest = compacted.Revision
+		} else {
+			oldest = 1 // only a watch from there always reports the compacted revision
 		}
 		if !errors.Is(err, rpctypes.ErrCompacted) || n == attempts {
 			return t, err
@@ -75,7 +77,7 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 		t.HistoryBytes += size(kv)
 	}
 	progress := t.opts.Progress("revision", t.Revision-oldest+1)
-	err = c.Events(ctx, keys, oldest, t.Revision, func(events []*mvccpb.Event) error { // from oldest, to notice any later compaction
+	err = c.Events(ctx, keys, oldest, t.Revision, func(events []*mvccpb.Event) error {
 		for _, e := range events {
 			if e.Kv.ModRevision > oldest || e.Type == mvccpb.DELETE { // the scan of oldest finds its puts
 				stored(e.Kv)

@@ -80,7 +80,10 @@ type fixture struct {
 }
 
 func start(t *testing.T) fixture {
-	members := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.MaxRequestBytes = 256 << 10 }})
+	members := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
+		cfg.MaxRequestBytes = 256 << 10
+		cfg.AutoCompactionRetention = "1m"
+	}})
 	cl, err := (&client.Options{Endpoints: members.Endpoints(), Dialer: testcluster.Dialer(t)}).Connect()
 	if err != nil {
 		t.Fatal(err)
@@ -159,6 +162,21 @@ func TestMeasure_concurrentChanges(t *testing.T) {
 		if _, err := f.measure(func(int) { f.compact(f.do(clientv3.OpPut("a/x", "1"))) }); !errors.Is(err, rpctypes.ErrCompacted) {
 			t.Errorf("with constant compactions: %v", err)
 		}
+	})
+}
+
+// An automatic compaction does not cancel the watch of a quiet prefix, so only the scan notices it.
+func TestMeasure_automaticCompaction(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t)
+		f.do(clientv3.OpPut("a/x", "1"))
+		f.compact(f.do(clientv3.OpPut("b", "1")))
+		f.do(clientv3.OpPut("b", "2"))
+		f.expect("a/x:1:4, history 0:0", func(n int) {
+			if n == 2 {
+				time.Sleep(3 * time.Minute)
+			}
+		})
 	})
 }
 
