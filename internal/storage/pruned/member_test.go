@@ -112,6 +112,7 @@ func (m *member) defragment(meanwhile func()) {
 
 // damageAndRepair flips a bit of the summary. A file with checksums is then merged, as that of a sole member is.
 func (m *member) damageAndRepair() {
+	applied := m.Applied()
 	testkit.Must(m.t, m.Close())
 	edit(m.t, m.Path(), func(tx *bbolt.Tx) error {
 		bucket := tx.Bucket(pruned.Bucket)
@@ -127,6 +128,9 @@ func (m *member) damageAndRepair() {
 		testkit.Must(m.t, os.Rename(out, m.Path()))
 	}
 	m.open()
+	if m.Applied() != applied {
+		m.t.Fatalf("the repair went back from entry %d to %d, and this test has no log", applied, m.Applied())
+	}
 	m.floor = m.Revision()
 }
 

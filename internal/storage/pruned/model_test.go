@@ -64,6 +64,11 @@ func newModel(t *testing.T, seed int) *model {
 	for _, member := range m.members {
 		member.raiseLevel(fsm.NewestLevel)
 	}
+
+	// A merge only finds the records of a key bucket that is large enough to have its own page.
+	for _, member := range append(m.members[:], m.reference) {
+		member.apply(fsm.Origin{}, fsm.KindPut, &pb.PutRequest{Key: []byte("ballast"), Value: make([]byte, 8<<10)})
+	}
 	return m
 }
 
