@@ -292,17 +292,16 @@ func keepValue(ctx context.Context, m *Member, resp *pb.RangeResponse) bool {
 // if many run already.
 func (m *Member) fairly(ctx context.Context, f shares.Flow, quick bool, build func(*kv.Budget) error) func(*kv.Budget) error {
 	return func(room *kv.Budget) error {
-		if quick && m.quickReads.begin() {
+		switch {
+		case quick && m.quickReads.begin():
 			defer m.quickReads.end()
-			return build(room)
-		}
-
-		if m.builders.Begin(ctx, f) != nil {
+		case m.builders.Begin(ctx, f) == nil:
+			defer m.builders.End()
+		default:
 			return contextError(ctx)
 		}
-		defer m.builders.End()
 
-		m.cfg.Memory.AwaitRoom()
+		m.cfg.Memory.AwaitRoom() // a response that does not fit becomes garbage at once
 		return build(room)
 	}
 }
