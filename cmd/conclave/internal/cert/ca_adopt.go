@@ -81,7 +81,7 @@ func runCAAdopt(ctx context.Context, s *session.Session, cl *clientv3.Client) er
 	result := session.Fields{"adopted": true, "already_adopted": before.GetAdopted()}
 	servesOld := slices.ContainsFunc(after.GetMembers(), func(m *pb.MemberAdoption) bool { return m.GetOldAccess() != nil })
 	if !before.GetAdopted() || servesOld {
-		if name := backUpCAs(ctx, s, cl); name != "" {
+		if name := backUpCAs(ctx, s, cl, "backups from before the adoption have no CAs"); name != "" {
 			result["backup"] = name
 			text += fmt.Sprintf("A backup with the CAs is stored as %q.\n", name)
 		}
@@ -119,9 +119,9 @@ func confirmAdoption(c *cli.Context, found *pb.AdoptionStatus) ([]byte, error) {
 	return adoption.Prove(secret, found)
 }
 
-// backUpCAs returns the name of a new backup, or warns and returns "".
-func backUpCAs(ctx context.Context, s *session.Session, cl *clientv3.Client) string {
-	const lack = "backups from before the adoption have no CAs, and "
+// backUpCAs returns the name of a new backup, or warns and returns "". why says what earlier backups lack.
+func backUpCAs(ctx context.Context, s *session.Session, cl *clientv3.Client, why string) string {
+	lack := why + ", and "
 	taken, err := pb.NewBackupsClient(cl.ActiveConnection()).Take(ctx, &pb.TakeBackupRequest{})
 	switch {
 	case status.Code(err) == codes.FailedPrecondition:

@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -45,7 +46,8 @@ func secretCommand() *cli.Command {
 				Usage: "Rotate the secret of a running cluster",
 				Description: "The previous secret no longer admits hosts, but still decrypts the CA keys in earlier copies of a member's disk.\n" +
 					"If such a copy may have leaked too, also rotate the CAs (conclave cert ca rotate). Members that have a host key\n" +
-					"do not need the new file. If the new file is lost, run the command again.",
+					"do not need the new file. If the new file is lost, run the command again.\n" +
+					"Takes a backup if the members have --backup-to. Earlier backups need the previous secret or the recovery key.",
 				Flags:  []cli.Flag{session.OutputPath(&cli.StringFlag{Name: "out", Value: "cluster.secret.new", Usage: "output file, created with mode 0600"})},
 				Action: session.WithoutArgs(runSecretRotate),
 			},
@@ -106,14 +108,23 @@ func runSecretRotate(c *cli.Context) error {
 		for _, id := range r.GetMembers() {
 			members = append(members, names.Of(id))
 		}
-		return session.PrintResult(c, text+secretUsage(members), session.Fields{"file": out, "restart_member_ids": members})
+		result := session.Fields{"file": out, "restart_member_ids": members}
+
+		ctx, cancel := s.Timeout()
+		defer cancel()
+		if name := backUpCAs(ctx, s, cl, "the new secret cannot decrypt the CA keys in earlier backups"); name != "" {
+			text += term.Escapef("took the backup %s, which restores with the new secret\n", name)
+			result["backup"] = name
+		}
+		text += "keep a private copy of the old secret: to restore their CAs, earlier backups need it, or the recovery key that the cluster had then\n"
+		return session.PrintResult(c, text+secretUsage(members), result)
 	})
 }
 
 // secretUsage says which members need the new secret file.
 func secretUsage(members []string) string {
 	if len(members) == 0 {
-		return "next: replace the old file wherever you keep it; hosts need it to join, including those that wait as standbys, and members need no restart\n"
+		return "next: replace the old file on all hosts, and store the new secret for restores too; hosts need it to join, including those that wait as standbys, and members need no restart\n"
 	}
 	return "next: replace the secret file on these members and restart them before their certificates are due for renewal: " + strings.Join(members, ", ") + "\n"
 }
