@@ -124,7 +124,8 @@ func (h hints) handshakeFailed(err error) *cause {
 		return c
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
-		c.hint = "use a name from the server's certificate in --endpoints, or issue a certificate for this name"
+		c.hint = "use a name from the server's certificate in --endpoints, or add this name to --server-cert-hosts " +
+			"on every member (with --cert-file, issue a certificate for this name)"
 		if h.secure.ServerName != "" {
 			c.hint = fmt.Sprintf("with --discovery-srv %s the certificate must name the target of the server's SRV record", h.secure.ServerName)
 		}
