@@ -207,7 +207,7 @@ func TestAuthority_csrAskingForMore(t *testing.T) {
 		word string
 	}{
 		"another user":  {mustCSR(t, key, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}}), "root"},
-		"organisation":  {mustCSR(t, key, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "admin", OrganizationalUnit: []string{"ops"}}}), "ops"},
+		"name and unit": {mustCSR(t, key, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root", OrganizationalUnit: []string{"admin"}}}), "CN=root"},
 		"URI":           {mustCSR(t, key, &x509.CertificateRequest{URIs: []*url.URL{uri}}), "user/root"},
 		"e-mail":        {mustCSR(t, key, &x509.CertificateRequest{EmailAddresses: []string{"a@b.c"}}), "a@b.c"},
 		"DNS name":      {mustCSR(t, key, &x509.CertificateRequest{DNSNames: []string{"bank.example"}}), "bank.example"},

@@ -118,7 +118,8 @@ var (
 const MaxCSR = 32 << 10
 
 // checkCSR verifies a certificate request, and rejects one that requests more than the plan allows.
-// Otherwise the holder could assume that the certificate contains what was requested.
+// Otherwise the holder could assume that the certificate contains what was requested. It ignores the subject's
+// attributes other than the common name, which tools fill in by default. The certificate never has them.
 func (p *plan) checkCSR(b []byte) (der []byte, err error) {
 	if block, _ := pem.Decode(b); block != nil {
 		b = block.Bytes
@@ -138,7 +139,7 @@ func (p *plan) checkCSR(b []byte) (der []byte, err error) {
 		return nil, errors.New("CSR: its signature is not by its own key")
 	}
 	for _, attr := range r.Subject.Names {
-		if !attr.Type.Equal(oidCommonName) || attr.Value != p.cn {
+		if attr.Type.Equal(oidCommonName) && attr.Value != p.cn {
 			return nil, fmt.Errorf("CSR asks for the subject %q: leave it out or make it CN=%s (--cn)", r.Subject, p.cn)
 		}
 	}

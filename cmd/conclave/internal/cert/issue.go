@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -79,12 +80,15 @@ type certJob struct {
 
 	advertised bool   // the context has the members' own URLs, and not endpoints that the user chose
 	localDir   string // the data directory of the member that signed, if the command found it without flags
+
+	offlineCA *certificate.Authority // the CA that signs with --data-dir
 }
 
 // issued is a signer's response.
 type issued struct {
 	certPEM, caPEM []byte
 	notAfter       time.Time
+	unrecorded     bool // it was signed with a data directory, and will not enter the inventory
 }
 
 func runCertIssue(c *cli.Context) error {
@@ -154,6 +158,9 @@ func (j *certJob) issue(sign func(certificate.Request) (issued, error)) (got iss
 			return got, nil, exit.With(exit.BadArgs, fmt.Errorf("--csr: %w", err))
 		}
 		got, err = sign(j.request)
+		if err == nil {
+			j.noteOmittedSubject()
+		}
 		return got, nil, err
 	}
 	key, err := certificate.NewKey()
@@ -168,6 +175,25 @@ func (j *certJob) issue(sign func(certificate.Request) (issued, error)) (got iss
 	}
 	keyPEM, err = certificate.EncodeKey(key)
 	return got, keyPEM, err
+}
+
+// noteOmittedSubject says so if the subject of --csr has more than the common name.
+func (j *certJob) noteOmittedSubject() {
+	der := j.request.CSR
+	if block, _ := pem.Decode(der); block != nil {
+		der = block.Bytes
+	}
+	request, err := x509.ParseCertificateRequest(der)
+	if err != nil {
+		return // the signer has checked it
+	}
+
+	request.Subject.CommonName = ""
+	if omitted := request.Subject.String(); omitted != "" {
+		text := fmt.Sprintf("the certificate omits %q from the request's subject. It has only the common name, "+
+			"because other servers read the organization as a group.", omitted)
+		session.PrintMessage(j.c.App.ErrWriter, "Note: ", text)
+	}
 }
 
 func newCertJob(c *cli.Context) (*certJob, error) {
