@@ -33,27 +33,43 @@ func IssueRequest(r certificate.Request) *pb.IssueRequest {
 // CheckRenewable is pki.CheckRenewable for a running member, which responds only if it has a quorum. The cluster
 // would sign all the same if the request uses other credentials, or if authentication is disabled.
 func CheckRenewable(ctx context.Context, cl *clientv3.Client, cert *x509.Certificate) error {
+	_, err := FromOldCA(ctx, cl, cert)
+	return err
+}
+
+// FromOldCA reports whether a rotation has replaced the CA of a client or server certificate. Its error is that of
+// CheckRenewable, so a revoked certificate is never reported.
+func FromOldCA(ctx context.Context, cl *clientv3.Client, cert *x509.Certificate) (bool, error) {
 	cluster := pb.NewPKIClient(cl.ActiveConnection())
 	resp, err := cluster.Verify(ctx, &pb.VerifyRequest{Certificate: cert.Raw}, WaitForReady)
-	signer := slices.IndexFunc(resp.GetAuthorities(), func(a *pb.RunningCA) bool {
-		ca, err := x509.ParseCertificate(a.GetCertificate())
-		return err == nil && cert.CheckSignatureFrom(ca) == nil
-	})
-	switch {
-	case status.Code(err) == codes.Unimplemented: // such a cluster cannot revoke
-		return nil
-	case err != nil:
-		return fmt.Errorf("request a certificate from the cluster: %w", StripStatus(err))
-	case signer < 0:
-		return certificate.ErrForeign
-	case resp.GetNameless():
-		return certificate.ErrRevoked
-	case resp.GetRefusal() == "", resp.GetOnlyRetired():
-		return nil
-	case resp.GetAuthorities()[signer].GetRetired() && listedAsValid(ctx, cluster, cert):
-		return nil // versions before 0.4.0 do not set only_retired
+	if status.Code(err) == codes.Unimplemented { // such a cluster can neither revoke nor rotate
+		return false, nil
 	}
-	return certificate.ErrRevoked
+	if err != nil {
+		return false, fmt.Errorf("request a certificate from the cluster: %w", StripStatus(err))
+	}
+
+	var signer *pb.RunningCA
+	var newest uint64
+	for _, a := range resp.GetAuthorities() {
+		newest = max(newest, a.GetGeneration())
+		if ca, err := x509.ParseCertificate(a.GetCertificate()); err == nil && cert.CheckSignatureFrom(ca) == nil {
+			signer = a
+		}
+	}
+	old := !signer.GetPeers() && signer.GetGeneration() < newest
+
+	switch {
+	case signer == nil:
+		return false, certificate.ErrForeign
+	case resp.GetNameless():
+		return false, certificate.ErrRevoked
+	case resp.GetRefusal() == "", resp.GetOnlyRetired():
+		return old, nil
+	case signer.GetRetired() && listedAsValid(ctx, cluster, cert):
+		return old, nil // versions before 0.4.0 do not set only_retired
+	}
+	return false, certificate.ErrRevoked
 }
 
 // listedAsValid reports whether the inventory has a certificate, and no revocation of it.

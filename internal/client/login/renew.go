@@ -84,6 +84,32 @@ func (c Cluster) renew(ctx context.Context, saved contexts.Context, old *x509.Ce
 		return err
 	}
 	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
+	return c.renewLocked(ctx, saved, old, r)
+}
+
+// RenewNow replaces the certificate old of a context and updates its CAs, even if that is not due.
+func (c Cluster) RenewNow(ctx context.Context, saved contexts.Context, old *x509.Certificate) error {
+	if saved.IDTokenCommand != "" {
+		return c.Refresh(ctx, saved, true)
+	}
+	request, err := certificate.Renewal(old)
+	if err != nil {
+		return err
+	}
+	if !saved.Owns(saved.Cert) || !saved.Owns(saved.Key) || !saved.Owns(saved.CACert) {
+		return errors.New("its files are not stored with the context, and may belong to an application")
+	}
+
+	lock, err := LockFiles(ctx, saved.Cert)
+	if err != nil {
+		return err
+	}
+	defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
+	return c.renewLocked(ctx, saved, old, request)
+}
+
+// renewLocked is renew for a caller that has locked the files.
+func (c Cluster) renewLocked(ctx context.Context, saved contexts.Context, old *x509.Certificate, r certificate.Request) error {
 	if !old.Equal(saved.Leaf()) {
 		return nil
 	}

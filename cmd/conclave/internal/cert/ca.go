@@ -33,7 +33,7 @@ func caRetireCommand() *cli.Command {
 		Description: "Certificates signed by a retired CA are no longer trusted; the command lists them and asks for confirmation.\n" +
 			"Afterwards, clients whose ca.pem contains only the old CA no longer trust the members.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt"}},
-		Action: withoutArgs(runCARetire),
+		Action: withRenewedContext(runCARetire),
 	}
 }
 

@@ -41,6 +41,7 @@ type certLogin struct {
 	source      login.Source
 	name        string             // of the files; it stays if the rule gets another user, because an application reads them
 	last        *login.Certificate // what the files contain; nil before the first login
+	hookPending bool               // --then has not succeeded for last; it needs no marker, because each start logs in
 }
 
 func runCertLogin(c *cli.Context) (err error) {
@@ -83,7 +84,7 @@ func (l *certLogin) once(ctx context.Context) error {
 	case err != nil, got == l.last && !l.hookPending:
 		return err
 	case got == l.last:
-		return l.runHook()
+		return l.runLoginHook()
 	}
 	job.request.CN = got.Leaf.Subject.CommonName // the rule decides the user, and so the names of the files
 	l.name = cmp.Or(l.name, job.request.CN)
@@ -102,6 +103,14 @@ func (l *certLogin) once(ctx context.Context) error {
 		return err
 	}
 	job.Report(issued{certPEM: got.CertPEM, notAfter: got.Leaf.NotAfter})
+	l.noteSeveralCAs(job.out.CA, got.CAPEM)
 	l.last, l.hookPending = got, true
-	return l.runHook()
+	return l.runLoginHook()
+}
+
+// runLoginHook calls runHook, and records whether it must be repeated.
+func (l *certLogin) runLoginHook() error {
+	err := l.runHook()
+	l.hookPending = err != nil
+	return err
 }

@@ -54,12 +54,14 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 	behind := j.awaitMember(pki.CatchUp, dataDir)
 	if j.request.Profile == certificate.ProfilePeer {
 		ca, err := pki.PeerAuthority(dataDir, keys)
+		j.offlineCA = ca
 		return j.recording(dataDir, behind, signWith(ca)), err
 	}
 	ca, err := pki.ClientAuthority(dataDir, keys)
 	if err != nil {
 		return nil, err
 	}
+	j.offlineCA = ca
 	trusted, err := pki.ClientCAs(dataDir)
 	return j.recording(dataDir, behind, func(r certificate.Request) (issued, error) {
 		got, err := signWith(ca)(r)
@@ -92,6 +94,7 @@ func (j *certJob) recording(dataDir string, behind error, sign func(certificate.
 		if err != nil {
 			fmt.Fprintf(j.c.App.ErrWriter, "Warning: conclave cert list will not show this certificate, because it cannot be recorded in --data-dir: %v\n"+
 				"The cluster rejects it if its user was ever revoked or deleted, and after the next eviction.\n", err)
+			got.unrecorded = true
 			return got, nil
 		}
 		if err = behind; err == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -28,7 +29,7 @@ import (
 func certRenewCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "renew",
-		Usage:     "Renew a certificate and its key when a third of its lifetime is left",
+		Usage:     "Renew a certificate and its key when a third of its lifetime is left, or after a CA rotation",
 		ArgsUsage: "[file]",
 		Description: "The new certificate has the same names and lifetime. The signer is selected as for cert issue; a request to a cluster uses\n" +
 			"the certificate itself unless --cert is set. While authentication is enabled, users other than root need the right renew.\n" +
@@ -39,8 +40,8 @@ func certRenewCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "key-file", Usage: "private key file (default: the certificate file, or NAME-key.pem next to it)"},
 			&cli.BoolFlag{Name: "force", Usage: "renew even if the certificate is not due, or (without --daemon) is from another CA"},
-			&cli.StringFlag{Name: "then", Usage: "shell command to run after the files are replaced; with --daemon, for up to 5 minutes"},
-			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and renew whenever the certificate is due"},
+			&cli.StringFlag{Name: "then", Usage: "shell command to run after the files are replaced, and at each later check until it succeeds; with --daemon, for up to 5 minutes"},
+			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and renew whenever the certificate is due; checks hourly for a CA rotation"},
 		}, signerFlags()...),
 		Action: runCertRenew,
 	}
@@ -48,12 +49,10 @@ func certRenewCommand() *cli.Command {
 
 // A certRenewal renews the files of one certificate.
 type certRenewal struct {
-	c           *cli.Context
-	file        string
-	key         string // the same as file if that contains both
-	hookPending bool   // the files were replaced, and --then has not succeeded since
-	force       bool   // --force is set, and the files were not replaced yet
-	checked     bool   // a trial or an attempt has shown whether a renewal works
+	c     *cli.Context
+	file  string
+	key   string // the same as file if that contains both
+	force bool   // --force is set, and the files were not replaced yet
 }
 
 func runCertRenew(c *cli.Context) error {
@@ -66,7 +65,7 @@ func runCertRenew(c *cli.Context) error {
 		}
 		r.file, r.key = selected.Cert, cmp.Or(r.key, selected.Key)
 		if selected.IDTokenCommand != "" && !c.Bool("daemon") {
-			return r.loginAgain()
+			return r.loginAgain(selected.CACert)
 		}
 	}
 	if c.NArg() > 1 || r.file == "" {
@@ -83,7 +82,7 @@ func runCertRenew(c *cli.Context) error {
 
 // loginAgain replaces the certificate of a context with a token command. It does not wait until that is due,
 // because a change of the login rule may have revoked it.
-func (r *certRenewal) loginAgain() error {
+func (r *certRenewal) loginAgain(caFile string) error {
 	s, err := session.New(r.c)
 	if err != nil {
 		return err
@@ -103,10 +102,12 @@ func (r *certRenewal) loginAgain() error {
 		session.Warn(r.c, fmt.Sprintf("the login rules have changed: the certificate is now for user %q, not %q", user, before.Subject.CommonName))
 	}
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(cert.NotAfter)), true, cert)
+	caPEM, _ := os.ReadFile(caFile) // only for a note
+	r.noteSeveralCAs(caFile, caPEM)
 	return r.runHook()
 }
 
-// once renews the certificate if that is due, and returns when it next is.
+// once renews the certificate if that is due or its CA is old, and returns when it is next due.
 func (r *certRenewal) once() (due time.Time, err error) {
 	text, err := readCertFile(r.c, r.file)
 	if err != nil {
@@ -116,17 +117,16 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	if err != nil {
 		return due, exit.Failf(exit.BadArgs, "%s contains no certificate: %v", r.file, err)
 	}
-	if due = certificate.RenewAt(cert); !r.force && !certificate.IsLogin(cert) && time.Now().Before(due) {
+
+	due = certificate.RenewAt(cert)
+	early := !r.force && !certificate.IsLogin(cert) && time.Now().Before(due)
+	if early && !r.checkEarly(cert, text) {
 		if !r.c.Bool("daemon") {
 			r.report(fmt.Sprintf("%s was not renewed: it expires on %s, and is due for renewal on %s\n", r.file, printing.Time(cert.NotAfter), printing.Time(due)), false, cert)
 		}
-		if !r.checked {
-			r.checked = true
-			r.warnIfDenied(cert, text)
-		}
 		return due, r.runPendingHook(cert)
 	}
-	r.checked = true
+
 	job, err := r.newJob(cert, text)
 	if err != nil {
 		return due, exit.With(exit.BadArgs, err)
@@ -151,9 +151,22 @@ func (r *certRenewal) once() (due time.Time, err error) {
 	if err := r.replace(cert, got, keyPEM); err != nil {
 		return due, err
 	}
-	r.hookPending, r.force = true, false
+
+	r.force = false
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(got.notAfter)), true, cert)
+	r.noteSeveralCAs(r.ca(), got.caPEM)
 	return certificate.RenewAt(cert), r.runPendingHook(cert)
+}
+
+// noteSeveralCAs names the recipe for Java if a renewal has written more than one CA to file, which may be "".
+func (r *certRenewal) noteSeveralCAs(file string, caPEM []byte) {
+	cas, _ := certificate.ParseCertificates(caPEM) // only for a note
+	if file == "" || len(cas) < 2 {
+		return
+	}
+	text := term.Escapef("%s has %d CAs, and clients must trust all of them. Java's keytool imports only the first: "+
+		"to build a truststore, see docs/programs.md#java", file, len(cas))
+	session.PrintMessage(r.c.App.ErrWriter, "Note: ", text)
 }
 
 // newJob returns the job that renews cert. text is the content of its file.
@@ -251,10 +264,11 @@ func (r *certRenewal) replace(cert *x509.Certificate, got issued, keyPEM []byte)
 			return err
 		}
 		defer lock.Unlock() //nolint:errcheck // at the latest, the exit releases it
-		if err := contexts.SetHookPending(r.file, cert); err != nil {
-			return err
-		}
 	}
+	if err := contexts.SetHookPending(r.file, cert); err != nil {
+		return fmt.Errorf("cannot replace %s: %w", r.file, err)
+	}
+
 	files := []durable.File{{Path: r.key, Data: keyPEM}, {Path: r.file, Data: got.certPEM}}
 	if r.key == r.file {
 		files = []durable.File{{Path: r.file, Data: slices.Concat(got.certPEM, keyPEM, got.caPEM)}}
@@ -276,11 +290,9 @@ func (r *certRenewal) encrypt(keyPEM []byte) ([]byte, error) {
 // hookTimeout bounds the command of --then with --daemon, where it would delay all later renewals.
 const hookTimeout = 5 * time.Minute
 
-// runPendingHook calls runHook if this command has renewed cert, or another one has renewed it for its context, and
-// no hook has succeeded since.
+// runPendingHook calls runHook if cert is from a renewal, by any command, and no hook has succeeded since.
 func (r *certRenewal) runPendingHook(cert *x509.Certificate) error {
-	pending := r.hookPending || contexts.HookPending(r.file, cert)
-	if !pending || r.c.String("then") == "" {
+	if r.c.String("then") == "" || !contexts.HookPending(r.file, cert) {
 		return nil
 	}
 	if err := r.runHook(); err != nil {
@@ -302,6 +314,5 @@ func (r *certRenewal) runHook() error {
 			return fmt.Errorf("--then %q: %w", command, cmp.Or(context.Cause(ctx), err))
 		}
 	}
-	r.hookPending = false
 	return nil
 }

@@ -2,6 +2,7 @@ package cert
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 
@@ -22,15 +23,15 @@ import (
 //
 // It prefers the client port, because a member before 0.4.0 does not write the revocations to its directory, and
 // leaves outdated ones there after a rollback.
-func (r *certRenewal) confirm(j *certJob, dataDir string) error {
-	check := func(ctx context.Context, cl *clientv3.Client) error { return client.CheckRenewable(ctx, cl, j.renews) }
+func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate) error {
+	check := func(ctx context.Context, cl *clientv3.Client) error { return client.CheckRenewable(ctx, cl, cert) }
 	err := j.askMemberAsRoot(dataDir, check)
 	if isVerdict(err) {
 		return err
 	}
 	if pki.KnowsRevocations(dataDir) && pki.MemberRuns(dataDir) {
 		if err = j.awaitMember(pki.CatchUp, dataDir); err == nil {
-			return pki.CheckRenewable(dataDir, j.renews)
+			return pki.CheckRenewable(dataDir, cert)
 		}
 	}
 	// The member rejects a temporary certificate if root's were ever revoked, and CatchUp needs a writable directory.
@@ -46,7 +47,7 @@ func (r *certRenewal) confirm(j *certJob, dataDir string) error {
 	return fmt.Errorf("cannot renew the certificate of %s: no member with a quorum confirmed that it is not revoked: %w\n"+
 		"Retry when the member in --data-dir runs and has a quorum. To create a new one without a quorum, "+
 		"run conclave cert issue with the same --data-dir and --%s",
-		certificate.Holder(j.renews), err, j.keyFile())
+		certificate.Holder(cert), err, j.keyFile())
 }
 
 // isVerdict reports whether a result of client.CheckRenewable is the cluster's decision.
@@ -57,19 +58,40 @@ func isVerdict(err error) bool {
 // confirmed wraps the signer of a data directory, so that it signs only what confirm allows.
 func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificate.Request) (issued, error)) func(certificate.Request) (issued, error) {
 	return func(request certificate.Request) (issued, error) {
-		if err := j.renewalError(r.confirm(j, dataDir)); err != nil {
+		if err := j.renewalError(r.confirm(j, dataDir, j.renews)); err != nil {
 			return issued{}, err
 		}
 		got, err := sign(request)
 		if err != nil {
 			return got, err
 		}
+		if got.unrecorded {
+			if err := r.confirmUnrecorded(j, dataDir, got); err != nil {
+				return issued{}, err
+			}
+		}
 		// A revocation may have come in between; the new key is then discarded.
-		if err := r.confirm(j, dataDir); !errors.Is(err, certificate.ErrForeign) {
+		if err := r.confirm(j, dataDir, j.renews); !errors.Is(err, certificate.ErrForeign) {
 			return got, j.renewalError(err)
 		}
 		return got, nil
 	}
+}
+
+// confirmUnrecorded fails unless the cluster accepts a new certificate that is not in its inventory.
+func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, got issued) error {
+	cert, err := certificate.FirstCertificate(got.certPEM)
+	if err != nil {
+		return err
+	}
+
+	err = r.confirm(j, dataDir, cert)
+	if errors.Is(err, certificate.ErrRevoked) {
+		return fmt.Errorf("cannot renew the certificate of %s: the cluster would reject the new one, because it cannot be recorded in --data-dir\n"+
+			"The files are unchanged. Renew as a user who can write to that directory, or with --endpoints instead of --data-dir and --%s",
+			certificate.Holder(cert), j.keyFile())
+	}
+	return err
 }
 
 // askMemberAsRoot is askMember with a temporary certificate.

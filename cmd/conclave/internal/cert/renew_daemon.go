@@ -11,7 +11,7 @@ import (
 )
 
 // checkInterval bounds the time between two checks: the certificate may be replaced by others,
-// and the clock may jump.
+// its CA may be rotated, and the clock may jump.
 const checkInterval = time.Hour
 
 // renewBackoff returns the pauses between the attempts of cert renew --daemon.

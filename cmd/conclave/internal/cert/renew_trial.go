@@ -11,43 +11,58 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/pki"
 )
 
-// warnIfDenied warns if the renewal of a certificate that is not due would fail. Otherwise a timer would
-// succeed for months, and fail when it matters. text is the content of the certificate's file.
-func (r *certRenewal) warnIfDenied(cert *x509.Certificate, text []byte) {
-	switch err := r.trial(cert, text); {
+// checkEarly reports whether a certificate that is not due must be renewed, because its CA is old. If not, it warns
+// if the renewal would fail: a timer would otherwise succeed for months, and fail when it matters. text is the
+// content of the certificate's file.
+func (r *certRenewal) checkEarly(cert *x509.Certificate, text []byte) bool {
+	oldCA, err := r.trial(cert, text)
+	switch {
 	case errors.Is(err, client.ErrRenewalDenied): // not Warn: the remedy needs other credentials
 		session.PrintMessage(r.c.App.ErrWriter, "Warning: ", "the renewal will be denied: "+err.Error())
 	case err != nil:
-		session.Warn(r.c, "cannot confirm that the renewal will succeed: "+err.Error())
+		session.Warn(r.c, "cannot confirm that the renewal will succeed, or that the CA is current: "+err.Error())
+	case oldCA:
+		session.PrintMessage(r.c.App.ErrWriter, "Note: ", term.Escapef("%s is due for renewal, because its CA was rotated", r.file))
+		return true
 	}
+	return false
 }
 
 // trial makes the checks of a renewal, and issues nothing.
-func (r *certRenewal) trial(cert *x509.Certificate, text []byte) error {
+func (r *certRenewal) trial(cert *x509.Certificate, text []byte) (oldCA bool, err error) {
 	job, err := r.newJob(cert, text)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if _, err := job.signer(); err != nil {
-		return err
+		return false, err
 	}
+
 	switch dataDir := r.c.String("data-dir"); {
-	case r.c.String("ca-dir") != "":
-		return nil
+	case r.c.String("ca-dir") != "": // a standalone CA is not rotated
+		return false, nil
 	case dataDir != "":
-		return job.renewalError(r.confirm(job, dataDir))
+		knowsCA := pki.CheckRenewable(dataDir, cert) == nil // otherwise the directory may be older than the certificate
+		oldCA = knowsCA && cert.CheckSignatureFrom(job.offlineCA.Certificate()) != nil
+		return oldCA, job.renewalError(r.confirm(job, dataDir, cert))
 	case r.wouldPrompt():
-		return errors.New("it requires a password: set CONCLAVE_PASSWORD")
+		return false, errors.New("it requires a password: set CONCLAVE_PASSWORD")
 	}
-	return r.connect(func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
-		if err := client.CheckMayRenew(ctx, cl, job.request); err != nil {
-			return err
+
+	err = r.connect(func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
+		var checked error
+		oldCA, checked = client.FromOldCA(ctx, cl, cert)
+		if oldCA {
+			return nil // a denial is now an error of the renewal, and not a warning
 		}
-		return job.renewalError(client.CheckRenewable(ctx, cl, cert))
+		return cmp.Or(client.CheckMayRenew(ctx, cl, job.request), job.renewalError(checked))
 	})
+	return oldCA, err
 }
 
 // wouldPrompt reports whether connecting asks for a password.

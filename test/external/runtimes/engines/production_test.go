@@ -155,7 +155,7 @@ func (p production) renewFromTimer() {
 	// Instead of waiting for 60 days, force the renewal, and let the timer elapse at once.
 	h.Run("test ! -e /run/reloaded && cp /etc/myapp/certs/web.pem before.pem")
 	saveUnit("myapp-cert.service", block("[Service]", "cert renew", "cert renew --force"))
-	saveUnit("myapp-cert.timer", block("[Timer]", "OnCalendar=daily", "OnActiveSec=1\nAccuracySec=1ms"))
+	saveUnit("myapp-cert.timer", block("[Timer]", "OnCalendar=daily", "OnActiveSec=1\nAccuracySec=1ms", "DelaySec=6h", "DelaySec=1"))
 	h.Run("systemctl restart myapp-cert.timer")
 	h.Until(timeout, "test -e /run/reloaded && ! cmp before.pem /etc/myapp/certs/web.pem")
 	expect(p.t, h, "cd /etc/myapp/certs; runuser -u myapp -- conclave put /app/color blue "+
