@@ -72,6 +72,9 @@ type Options struct {
 	// certificates was revoked since. The Server calls it once a second for each connection. nil:
 	// certificates are never revoked.
 	Revoked func(chain []*x509.Certificate) error
+	// RetiredCAs returns the client CAs that are no longer trusted, so that their rejected clients can be named.
+	// nil: there are none.
+	RetiredCAs func() []*x509.Certificate
 	// Overview returns the state of all members; nil disables the service.
 	Overview func(context.Context) *conclavepb.OverviewResponse
 	// History returns the recent load of all members, for the overview; nil leaves it out.

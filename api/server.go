@@ -80,6 +80,7 @@ func New(o Options) (*Server, error) {
 		Ready: o.Ready, Revoked: o.Revoked, Extra: o.Guests, InferCloseReasons: o.GRPCServer,
 		HandshakeTimeout: o.HandshakeTimeout, MaxHandshakes: o.MaxHandshakes, MaxStreams: o.MaxStreams,
 		Budget: o.Memory, Refused: s.meter.refused,
+		Rejected: newLockouts(o.Registry, &s.meter.refusals.recent).add, RetiredCAs: o.RetiredCAs,
 	}
 	if o.OldClients != nil {
 		sockets.Old = o.OldClients

@@ -107,3 +107,12 @@ func (sec *security) externalCertificate(cert *x509.Certificate) bool {
 	}
 	return !sec.oldClients.IsBuiltIn(cert) && sec.oldClients.OldCANamesUsers()
 }
+
+// retiredClientCAs is api.Options.RetiredCAs.
+func (sec *security) retiredClientCAs() []*x509.Certificate {
+	if sec.renewer == nil {
+		return nil
+	}
+	_, retired := sec.renewer.ClientIssuers()
+	return retired
+}

@@ -39,6 +39,7 @@ func (a *attempt) serve(context.Context) error {
 		Guests:              a.security.clientGuests(),
 		CertificateUser:     a.security.certificateUser(),
 		ExternalCertificate: a.security.externalCertificate,
+		RetiredCAs:          a.security.retiredClientCAs,
 		CertificateOptional: c.ClientCertOptional,
 		Profiling:           c.EnablePprof || c.LogLevel == "debug",
 		HideSecrets:         func(arg []byte) []byte { return []byte(HideUsers(string(c.WithoutSecrets(arg)))) },

@@ -19,11 +19,19 @@ func TestClients_oneWarningForEachCause(t *testing.T) {
 	}
 	m1 := reporting("m1", "connections-refused", "memory-refused", "streams-refused")
 	m2 := reporting("m2", "connections-refused", "stalled-clients-reset", "handshakes-closed", "of-a-newer-version")
+	m3 := reporting("m3", "lockout-expired", "lockout-revoked", "lockout-retired-ca", "lockout-untrusted",
+		"lockout-no-certificate", "lockout-server-certificate")
 
-	f := clients([]Member{m2, m1, m1, {Err: "unreachable"}})
+	f := clients([]Member{m2, m1, m1, m3, {Err: "unreachable"}})
 
 	testhealth.Provoked(t, "connections-refused", f.Conditions...)
 	testhealth.Provoked(t, "handshakes-closed", f.Conditions...)
+	testhealth.Provoked(t, "lockout-expired", f.Conditions...)
+	testhealth.Provoked(t, "lockout-revoked", f.Conditions...)
+	testhealth.Provoked(t, "lockout-retired-ca", f.Conditions...)
+	testhealth.Provoked(t, "lockout-untrusted", f.Conditions...)
+	testhealth.Provoked(t, "lockout-no-certificate", f.Conditions...)
+	testhealth.Provoked(t, "lockout-server-certificate", f.Conditions...)
 	testhealth.Provoked(t, "memory-refused", f.Conditions...)
 	testhealth.Provoked(t, "other-client-trouble", f.Conditions...)
 	testhealth.Provoked(t, "stalled-clients-reset", f.Conditions...)

@@ -144,6 +144,22 @@ groups:
           summary: "{{ $labels.instance }} keeps refusing clients ({{ $labels.resource }})"
           description: Find the client with `conclave top`, or in the warnings `refused a client` of the member's log.
 
+      # No delay, because this takes over from ConclaveClientCertificateEnds. The range bridges a member's restart.
+      - alert: ConclaveClientLockedOut
+        expr: max by (job, cn, cause) (max_over_time(conclave_client_certificate_rejected[5m]))
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of the client {{ $labels.cn }} is rejected ({{ $labels.cause }})"
+          description: The client cannot connect, and may serve stale data. Run `conclave status` as an administrator for its address and the remedy.
+
+      - alert: ConclaveClientHandshakesFail
+        expr: sum by (job, cause) (rate(conclave_client_handshake_failures_total{cause!~"aborted|other"}[5m])) > 0 unless on (job, cause) conclave_client_certificate_rejected
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "TLS handshakes of unidentified clients keep failing ({{ $labels.cause }})"
+          description: Run `conclave status` as an administrator for their addresses and the remedy.
+
       - alert: ConclaveCertificateEnds
         expr: conclave_certificate_expiration_timestamp_seconds - time() < 7 * 86400
         for: 1h

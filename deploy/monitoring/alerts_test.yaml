@@ -92,6 +92,27 @@ tests:
           - {labels: '{alertname="ConclaveUnreadableValues"}', value: 1}
           - {labels: '{alertname="ConclaveScrubOverdue"}', value: 1}
 
+  - name: a lockout fires until it ends, and a port scan or a single failure does not
+    interval: 1m
+    input_series:
+      - {series: 'conclave_client_certificate_rejected{instance="m1", cause="expired", cn="web"}', values: 1x28 stale _ 1x30 stale}
+      - {series: 'conclave_client_handshake_failures_total{instance="m1", cause="expired"}', values: 0+1x50 50x30}
+      - {series: 'conclave_client_handshake_failures_total{instance="m1", cause="server_certificate"}', values: 0+1x50 50x30}
+      - {series: 'conclave_client_handshake_failures_total{instance="m1", cause="untrusted"}', values: 0x12 1x68}
+      - {series: 'conclave_client_handshake_failures_total{instance="m1", cause="aborted"}', values: 0+9x80}
+      - {series: 'conclave_client_handshake_failures_total{instance="m1", cause="other"}', values: 0+9x80}
+    promql_expr_test:
+      - expr: count by (alertname, cn) (ALERTS{alertstate="firing"})
+        eval_time: 0m
+        exp_samples:
+          - {labels: '{alertname="ConclaveClientLockedOut", cn="web"}', value: 1}
+      - expr: count by (alertname, cause) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ConclaveClientLockedOut", cause="expired"}', value: 1}
+          - {labels: '{alertname="ConclaveClientHandshakesFail", cause="server_certificate"}', value: 1}
+      - {expr: 'count(ALERTS)', eval_time: 80m, exp_samples: []}
+
   - name: a disk fills within 50 hours
     interval: 1m
     input_series:

@@ -55,6 +55,68 @@ var (
 	})
 )
 
+// The lockouts: clients whose TLS handshakes fail. The same rules apply.
+var (
+	LockoutExpired = declare(Kind{
+		Code:     "lockout-expired",
+		Severity: Warning,
+		Label:    ClientsLabel,
+		Message:  "{members} rejected client certificates that have expired or are not yet valid" + recently,
+		Remedies: remedies{
+			do("if a client's certificate file is valid, restart the client so that it loads the file, and check the clocks"),
+			do("otherwise issue a new certificate, and schedule its renewal (docs/certificates.md)"),
+		},
+	})
+	LockoutRevoked = declare(Kind{
+		Code:     "lockout-revoked",
+		Severity: Warning,
+		Label:    ClientsLabel,
+		Message:  "{members} rejected revoked client certificates" + recently,
+		Remedies: remedies{
+			do("find out who still uses them; issue a new certificate only to a client that should have access"),
+		},
+	})
+	LockoutRetiredCA = declare(Kind{
+		Code:     "lockout-retired-ca",
+		Severity: Warning,
+		Label:    ClientsLabel,
+		Message:  "{members} rejected client certificates of a retired CA" + recently,
+		Remedies: remedies{
+			do("if a client's certificate file was renewed, restart the client so that it loads the file"),
+			do("otherwise, if the client should have access, issue a new certificate (docs/certificates.md)"),
+		},
+	})
+	LockoutUntrusted = declare(Kind{
+		Code:     "lockout-untrusted",
+		Severity: Warning,
+		Label:    ClientsLabel,
+		Message:  "{members} rejected client certificates of an unknown CA, or that are otherwise invalid" + recently,
+		Remedies: remedies{
+			do("check those clients' endpoints and certificates; the members' logs have the exact error"),
+		},
+	})
+	LockoutNoCertificate = declare(Kind{
+		Code:     "lockout-no-certificate",
+		Severity: Warning,
+		Label:    ClientsLabel,
+		Message:  "{members} rejected gRPC clients that presented no certificate" + recently,
+		Remedies: remedies{
+			do("check that those clients have a certificate of a current CA; some libraries do not send any other"),
+		},
+	})
+	LockoutServerCertificate = declare(Kind{
+		Code:     "lockout-server-certificate",
+		Severity: Warning,
+		Label:    ClientsLabel,
+		Message:  "clients rejected the server certificate of {members}" + recently,
+		Remedies: remedies{
+			do("give those clients the current CA file, and restart them"),
+			do("check that the server certificate has not expired, and is valid for the host in their endpoints"),
+			do("if the members have two server certificates, make the clients send SNI (docs/reference/certificates.md#clients-without-sni)"),
+		},
+	})
+)
+
 // ClientsLabel is the label of the conditions that a status lists in client_trouble, and not among its details.
 const ClientsLabel = "Clients"
 

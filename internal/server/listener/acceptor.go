@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"slices"
 	"sync"
@@ -159,7 +158,7 @@ func (a *acceptor) dispatch(c *conn) {
 			_ = c.Close()
 		default:
 			c.progress.abandon()
-			a.logRejected(c, err)
+			a.reportRejected(c, err)
 			c.lingerAndClose()
 		}
 		a.mu.Lock()
@@ -264,13 +263,13 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 	c.handshaking = true
 	err := t.Handshake()
 	c.handshaking = false
-	if err != nil {
-		return nil, nil, err
-	}
 	state := t.ConnectionState()
+	if err != nil {
+		return nil, nil, &handshakeError{err, state}
+	}
 	if old := a.mux.opts.Old; old != nil {
 		if err := old.Identify(&state); err != nil {
-			return nil, nil, err
+			return nil, nil, &handshakeError{err, state}
 		}
 	}
 	c.tls.Store(&state)
@@ -283,23 +282,13 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 		a.mux.closeAtExpiry(c, state.PeerCertificates[0].NotAfter)
 		a.mux.certs.add(c, state.PeerCertificates)
 	}
-	onlyH2 := slices.Contains(c.protocols, protoH2) && !slices.Contains(c.protocols, protoHTTP1)
-	if a.http == nil || a.grpc != nil && onlyH2 {
+	if a.http == nil || a.grpc != nil && c.offersOnlyH2() {
 		return a.grpc, t, nil
 	}
 	return a.http, t, nil
 }
 
-// logRejected logs a rejected connection. One that sent nothing was a port check or an idle
-// client, and needs no warning. Nor does RejectsPlaintext.
-func (a *acceptor) logRejected(c *conn, err error) {
-	level := zerolog.WarnLevel
-	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || isProbe(err) {
-		level = zerolog.DebugLevel
-	}
-	a.log.WithLevel(level).
-		Str("remote-addr", c.RemoteAddr().String()).
-		Str("server-name", c.serverName).
-		Err(err).
-		Msg("rejected connection on client endpoint")
+// offersOnlyH2 reports whether the ClientHello is typical of a gRPC library.
+func (c *conn) offersOnlyH2() bool {
+	return slices.Contains(c.protocols, protoH2) && !slices.Contains(c.protocols, protoHTTP1)
 }

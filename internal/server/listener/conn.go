@@ -62,6 +62,7 @@ type conn struct {
 	// From the TLS ClientHello; only the handshake writes them.
 	protocols  []string
 	serverName string
+	settings   *tls.Config // chosen for this client; nil before its ClientHello
 
 	// Byte counters, nil unless the connection is for gRPC. Set before a server gets it.
 	received, sent prometheus.Counter

@@ -5,6 +5,7 @@
 //
 // A connection passes through acceptor.go (TLS, and the protocol by ALPN or preface) and queue.go.
 // One that speaks only HTTP/2 then passes through creds.go and firstcall.go.
+// If its handshake fails, rejection.go finds the cause.
 //
 // All sockets of a process share one pool of descriptors (pool.go). A connection needs a slot for its
 // handshake (slots.go), and then a place and memory (admit.go). If there is none, the client with the

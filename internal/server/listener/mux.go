@@ -47,6 +47,10 @@ type Options struct {
 	Budget *budget.Budget
 	// Refused is told of connections that are closed for lack of a resource; nil: they are only logged.
 	Refused refusal.Reporter
+	// Rejected is told of failed handshakes; nil: they are only logged.
+	Rejected func(Rejection)
+	// RetiredCAs returns former client CAs, whose clients a Rejection may name; nil: there are none.
+	RetiredCAs func() []*x509.Certificate
 
 	HandshakeTimeout time.Duration // from accept until the client's protocol is known; a ClientHello restarts it
 	MaxHandshakes    int           // connections per socket whose protocol is not known yet
@@ -63,6 +67,8 @@ type Mux struct {
 	http           map[Role]*queue
 	certs          *clientCerts
 	closeLog       *loglimit.Burst
+	lockoutLog     *loglimit.Burst
+	loggedLockouts loglimit.Keys
 	received, sent prometheus.Counter // bytes of gRPC connections
 
 	ctx    context.Context // canceled by StopAccepting
@@ -74,9 +80,10 @@ type Mux struct {
 func New(o Options) (*Mux, error) {
 	m := &Mux{
 		opts: o, pool: processPool, grpc: newQueue(), pipes: newQueue(), certs: newClientCerts(o.Revoked, o.Log),
-		http:      map[Role]*queue{RoleClient: newQueue(), RoleMetrics: newQueue(), RoleDiscovery: newQueue(), RoleConsole: newQueue()},
-		turnstile: newTurnstile(),
-		closeLog:  loglimit.NewBurst(o.Log, zerolog.WarnLevel, "closed more client connections"),
+		http:       map[Role]*queue{RoleClient: newQueue(), RoleMetrics: newQueue(), RoleDiscovery: newQueue(), RoleConsole: newQueue()},
+		turnstile:  newTurnstile(),
+		closeLog:   loglimit.NewBurst(o.Log, zerolog.WarnLevel, "closed more client connections"),
+		lockoutLog: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "rejected more client connections"),
 		received: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "etcd_network_client_grpc_received_bytes_total", Help: "The total number of bytes received from grpc clients."}),
 		sent: prometheus.NewCounter(prometheus.CounterOpts{
@@ -160,4 +167,5 @@ func (m *Mux) Close() {
 	}
 	m.wg.Wait()
 	m.closeLog.Flush()
+	m.lockoutLog.Flush()
 }

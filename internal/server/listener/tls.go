@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"cmp"
 	"crypto/tls"
 	"net"
 	"slices"
@@ -42,7 +43,7 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 	cfg := adapt(base)
 	var last atomic.Pointer[[2]*tls.Config] // the callback's last result, and its adapted copy
 	inner := base.GetConfigForClient
-	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	choose := func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if c, ok := hello.Conn.(*conn); ok {
 			c.protocols, c.serverName = hello.SupportedProtos, hello.ServerName
 			c.debug = slices.Contains(c.protocols, debugProtocol)
@@ -67,6 +68,14 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 		own := adapt(fresh)
 		last.Store(&[2]*tls.Config{fresh, own})
 		return own, nil
+	}
+
+	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		chosen, err := choose(hello)
+		if c, ok := hello.Conn.(*conn); ok {
+			c.settings = cmp.Or(chosen, cfg)
+		}
+		return chosen, err
 	}
 	return cfg
 }

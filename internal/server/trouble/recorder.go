@@ -97,6 +97,27 @@ func (r *Recorder) Recent() []*conclavepb.ClientTrouble {
 	return conclavepb.MergeTrouble(parts)
 }
 
+// Users returns the sorted names of the users that a cause has affected in the last ten minutes.
+func (r *Recorder) Users(cause problem.Code) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	var users []string
+	for _, m := range r.causes[cause] {
+		if m.expired() {
+			continue
+		}
+		for who := range m.clients {
+			if who.user != "" {
+				users = append(users, who.user)
+			}
+		}
+	}
+
+	slices.Sort(users)
+	return slices.Compact(users)
+}
+
 // shorten bounds a name, and makes it valid UTF-8, which protobuf requires.
 func shorten(name string) string {
 	if len(name) > maxUserBytes {
