@@ -63,13 +63,14 @@ func (p *Port) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 }
 
 // presentsOld reports whether a client gets the old server certificate. Old clients trust only that one, and the
-// others trust both. So the built-in one is used only where no client can have verified the old one.
+// others trust both. So the built-in one is used only where the old one does not cover the requested host.
 func (p *Port) presentsOld(old, builtIn *x509.Certificate, serverName string) bool {
 	switch {
 	case p.o.AutoTLS || old == nil || p.o.Now().After(old.NotAfter):
 		return false
 	case serverName == "":
-		// The client has dialed an IP address. Behind NAT or a load balancer, it is not that of the socket.
+		// The client has probably dialed an IP address. Behind NAT or a load balancer, it is not that of the socket.
+		// Some clients verify a name that they do not send: see warnNoSNI.
 		return hasAddress(old)
 	}
 	return old.VerifyHostname(serverName) == nil || builtIn.VerifyHostname(serverName) != nil

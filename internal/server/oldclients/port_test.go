@@ -297,3 +297,28 @@ func TestWarnings_nameLostHosts(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+// The warning appears exactly if the adoption would change the certificate for a client without SNI.
+func TestWarnings_clientsWithoutSNI(t *testing.T) {
+	for host, want := range map[string]bool{"other.example": true, "0.0.0.0": true, "192.0.2.1": false} {
+		f := newFixture(t, true)
+		f.server = issue(t, f.root, "old", "old.example", host)
+
+		f.builtIn.pending = true
+		warned := slices.Contains(f.Warnings(), warnNoSNI)
+
+		f.builtIn.pending = false
+		c, err := f.configFor(new(tls.ClientHelloInfo))
+		if err != nil {
+			t.Fatal(err)
+		}
+		changed := !c.Certificates[0].Leaf.Equal(f.server.Leaf)
+
+		if warned != want || changed != want {
+			t.Errorf("%s: warned %t, certificate changed %t", host, warned, changed)
+		}
+		if slices.Contains(f.Warnings(), warnNoSNI) {
+			t.Errorf("%s: the warning remains after the adoption", host)
+		}
+	}
+}

@@ -16,6 +16,10 @@ const (
 		"Certificates of the old CA then work again, even for users that you have revoked"
 	warnAutoTLS = "the adoption replaces the certificate of --auto-tls. Clients that skip verification keep working; " +
 		"a client that pins that certificate must skip verification until it has the new ca.pem"
+	warnNoSNI = "the old server certificate has no IP address, so the adoption locks out clients that verify it but send no " +
+		"server name (SNI), such as HAProxy, nginx, and Java with a host name that has no dot. " +
+		"First reissue that certificate with the member's IP addresses added, or make those clients send SNI " +
+		"(docs/reference/certificates.md#clients-without-sni)"
 	warnExpired    = "the old server certificate has expired: renew it, or remove --cert-file and --key-file"
 	warnSelfSigned = "the old server certificate is self-signed, so ca.pem pins it: replacing it locks out the clients " +
 		"that use ca.pem, and OpenSSL verifies only one such certificate per subject. " +
@@ -49,6 +53,9 @@ func (p *Port) Warnings() (warnings []string) {
 		warnings = append(warnings, warnSelfSigned)
 	case !certificate.IsRoot(p.anchor(c)):
 		warnings = append(warnings, warnUnknownRoot)
+	}
+	if p.Pending() && !hasAddress(leaf) {
+		warnings = append(warnings, warnNoSNI)
 	}
 	for _, u := range p.o.AdvertisedURLs {
 		byAddress := isSecure(u) && net.ParseIP(u.Hostname()) != nil

@@ -24,7 +24,8 @@ import (
 )
 
 const adoptionEffect = `All members are ready. The cluster will create its CAs, and its peer ports will accept only the built-in CA.
-Clients keep working as they are. This cannot be undone: no member can return to its old configuration.
+Clients keep working as they are, unless a warning above says otherwise.
+This cannot be undone: no member can return to its old configuration.
 `
 
 const afterAdoption = `Old clients keep their access until you remove the old flags. Revocation does not end that access.
