@@ -21,8 +21,22 @@ const copyReserve = 256 << 20
 // that comes from the leader, need space for a second file.
 func LargestState(size, free int64) int64 { return max(0, (size+free-copyReserve)/2) }
 
+// nearlyFullAt returns the fraction of the quota above which a member is in danger. While early compactions
+// work, they keep the usage between 75% and 90%, and their own warning is enough.
+func nearlyFullAt(all []Member) float64 {
+	for _, m := range all {
+		for _, n := range m.Raft.GetNotices() {
+			if n.GetCode() == string(health.CompactedEarly.Code) {
+				return 0.93
+			}
+		}
+	}
+	return 0.8
+}
+
 // quotas finds members whose state is near their quota, or near what their disk holds.
 func quotas(all []Member) (f Finding) {
+	nearlyFull := nearlyFullAt(all)
 	checked := 0
 	for _, m := range all {
 		used, quota, free := m.Figures.GetInUse(), m.Figures.GetQuota(), m.Raft.GetDisk().GetFreeBytes()
@@ -42,7 +56,7 @@ func quotas(all []Member) (f Finding) {
 			f.Add(health.NoSpaceForCopy.New(health.Args{"member": m.label()}))
 		case used > holds/5*4 && (quota <= 0 || holds < quota):
 			f.Add(health.DatabaseNearDisk.New(health.Args{"member": m.label(), "used": sizeText(used), "limit": sizeText(holds)}))
-		case quota > 0 && used > quota/5*4:
+		case quota > 0 && float64(used) > float64(quota)*nearlyFull:
 			most := "half of the space"
 			if free != 0 {
 				most = fmt.Sprintf("%d bytes", holds)
