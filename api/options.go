@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/certuse"
 	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -91,6 +92,8 @@ type Options struct {
 	ReadReplica bool
 	// OldClients serves the clients from before the adoption of the built-in CA; nil: there are none.
 	OldClients *oldclients.Port
+	// CertificateUses is told of connections with client certificates; nil: there is no built-in CA.
+	CertificateUses *certuse.Tracker
 	// Guests use another protocol on the client port; nil: there are none.
 	Guests *Guests
 	// Certificates issues certificates to clients that present one; nil disables the service.

@@ -85,6 +85,9 @@ func New(o Options) (*Server, error) {
 	if o.OldClients != nil {
 		sockets.Old = o.OldClients
 	}
+	if o.CertificateUses != nil {
+		sockets.Inventory = o.CertificateUses
+	}
 	if s.mux, err = listener.New(sockets); err != nil {
 		return nil, err
 	}

@@ -45,6 +45,9 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		if a.security.hasAdoption() {
 			all = append(all, a.security.adoption.Notices()...)
 		}
+		if a.security.uses != nil {
+			all = append(all, a.security.uses.Notices()...)
+		}
 		all = append(all, a.hintNotices(dns)...)
 		all = append(all, secret.Notices()...)
 		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)

@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/adoption"
+	"github.com/conclave-kv/conclave/internal/server/certuse"
 	"github.com/conclave-kv/conclave/internal/server/oidc"
 	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/pki"
@@ -30,6 +31,7 @@ type security struct {
 	joins    *pki.Joins    // nil without the built-in CA
 	logins   *oidc.Service // the same
 
+	uses       *certuse.Tracker // nil without the built-in CA
 	adoption   *adoption.Service
 	oldClients *oldclients.Port // nil: the member serves no old clients
 }
@@ -142,6 +144,7 @@ func (sec *security) startRenewal() {
 	}
 	sec.renewing = true
 	sec.renewer.Attach(pkiCluster{sec.attempt})
+	sec.background(sec.uses.Run)
 	sec.work.Go(func() {
 		if err := sec.renewer.Run(sec.ctx, pkiCluster{sec.attempt}); err != nil && sec.ctx.Err() == nil {
 			sec.fail(err)
@@ -248,7 +251,7 @@ func (sec *security) certificates() conclavepb.PKIServer {
 	if sec.renewer == nil {
 		return nil
 	}
-	return issuer{sec.renewer.Issuer(), sec.logins, sec.checkEviction, sec.hostName}
+	return trackedIssuer{issuer{sec.renewer.Issuer(), sec.logins, sec.checkEviction, sec.hostName}, sec.uses}
 }
 
 // peerPortTLS returns the TLS settings of the peer port. The port uses TLS if any of its URLs

@@ -36,6 +36,7 @@ func (a *attempt) serve(context.Context) error {
 		Adoption:            a.security.adoption,
 		Adopted:             a.security.adopted,
 		OldClients:          a.security.oldClients,
+		CertificateUses:     a.security.uses,
 		Guests:              a.security.clientGuests(),
 		CertificateUser:     a.security.certificateUser(),
 		ExternalCertificate: a.security.externalCertificate,

@@ -78,6 +78,7 @@ func (a *attempt) startMesh(context.Context) error {
 	a.onClose("peer connections", a.mesh.Close)
 	a.security.answerJoins()
 	a.security.answerAdoption()
+	a.security.trackCertificates()
 	rebuild.Announce(a.mesh)
 	a.repairer.openRemains()
 	removed := a.repairer.formerMembers()

@@ -8,8 +8,10 @@ import (
 )
 
 // certificateExpiry finds expired member certificates. Those that expire soon are only noted, because there is
-// time to renew them.
+// time to renew them. It includes the members' warnings about client certificates.
 func certificateExpiry(all []Member) (f Finding) {
+	f = noticesOf("certificate-ends")(all)
+
 	var lines []string
 	for _, m := range all {
 		if end := m.Figures.GetCertificateEnds(); end != 0 && end < time.Now().Unix() {

@@ -16,6 +16,8 @@ var noticeChecks = map[problem.Code]string{
 	health.PlaintextClients.Code:   "old-clients",
 	health.AnonymousClients.Code:   "old-clients",
 	health.OldClients.Code:         "old-clients",
+
+	health.ClientCertificatesOverdue.Code: "certificate-ends",
 }
 
 // noticesOf returns a check that lists what the members have found themselves. Each condition appears once, after

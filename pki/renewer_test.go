@@ -357,7 +357,7 @@ func TestRenewAt_spread(t *testing.T) {
 		cert := pkitest.Issue(t, a, certificate.Request{Profile: certificate.ProfileServer, CN: "x", Hosts: []string{"x"}}).Leaf
 		at := certificate.RenewAt(cert)
 		part := float64(at.Sub(cert.NotBefore)) / float64(cert.NotAfter.Sub(cert.NotBefore))
-		if part < 0.61 || part > 0.72 {
+		if part < 0.61 || part > 0.67 {
 			t.Fatalf("renewal after %.2f of the life", part)
 		}
 		if !certificate.RenewAt(cert).Equal(at) {

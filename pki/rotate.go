@@ -105,9 +105,7 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 			err := fmt.Errorf("%w: there is one generation of CAs, and nothing to retire; make new ones first (conclave cert ca rotate)", certificate.ErrRequest)
 			return problem.NothingToRetire.Mark(err)
 		}
-		resp.Certificates = validRecords(d.view, i.r.o.Now(), func(r *pb.Issued) bool {
-			return r.GetGeneration() < newest && r.GetProfile() != string(certificate.ProfilePeer) && r.GetMember() == 0
-		})
+		resp.Certificates = oldCertificates(d.view, i.r.o.Now())
 		if len(resp.Certificates) > 0 && !req.GetConfirmed() {
 			return errUnconfirmed
 		}

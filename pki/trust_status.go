@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
@@ -16,7 +17,19 @@ func (i *Issuer) Trust(context.Context, *pb.TrustRequest) (*pb.TrustResponse, er
 	if box == nil {
 		return nil, errJustFormed
 	}
-	return i.r.trustStatus((*box).Ledger()), nil
+
+	view := (*box).Ledger()
+	status := i.r.trustStatus(view)
+	status.OldCertificates = oldCertificates(view, i.r.o.Now())
+	return status, nil
+}
+
+// oldCertificates returns the certificates of clients and other servers that retiring the old CAs would invalidate.
+func oldCertificates(view *ledger.View, now time.Time) []*pb.CertificateRecord {
+	newest, _ := view.Generation()
+	return validRecords(view, now, func(r *pb.Issued) bool {
+		return r.GetGeneration() < newest.GetNumber() && r.GetProfile() != string(certificate.ProfilePeer) && r.GetMember() == 0
+	})
 }
 
 func (r *Renewer) trustStatus(view *ledger.View) *pb.TrustResponse {

@@ -173,8 +173,8 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of the client {{ $labels.cn }} expires in {{ $value | humanizeDuration }}"
-          description: At most a quarter of its lifetime is left. Run `conclave cert renew` on the client's host, and schedule it with a timer.
+          summary: "The certificate of the client {{ $labels.cn }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: It is in use. Run `conclave cert renew` on the client's host, and schedule it with a timer. With the built-in CA, `conclave status` shows its serial number and the remedy.
 
       - alert: ConclaveCAEnds
         expr: conclave_ca_expiration_timestamp_seconds - time() < 90 * 86400

@@ -48,8 +48,9 @@ func HasKey(text []byte) bool {
 }
 
 // RenewAt returns when to renew a certificate: after two thirds of its life, up to a twentieth
-// earlier or later, so that members started together do not renew together. The deviation
-// follows from the serial number, so that it is the same after a restart.
+// earlier, so that members started together do not renew together. The deviation
+// follows from the serial number, so that it is the same after a restart. It is never later,
+// because a timer needs time to run before the cluster warns, when 30% of the life is left.
 func RenewAt(cert *x509.Certificate) time.Time {
 	life := lifeOf(cert)
 	serial := cert.SerialNumber.Bytes()
@@ -57,8 +58,8 @@ func RenewAt(cert *x509.Certificate) time.Time {
 	for _, b := range serial[max(0, len(serial)-2):] {
 		chance = chance<<8 | int64(b)
 	}
-	jitter := time.Duration(float64(life) / 10 * (float64(chance)/(1<<16) - 0.5))
-	return cert.NotAfter.Add(jitter - life/3)
+	jitter := time.Duration(float64(life) / 20 * float64(chance) / (1 << 16))
+	return cert.NotAfter.Add(-jitter - life/3)
 }
 
 // lifeOf returns the lifetime of a certificate, from issuance to expiry.

@@ -10,7 +10,7 @@ import (
 const MaxSightings = 1024
 
 // See returns the command that stores when certificates were last used for a connection. It needs
-// feature level 4.
+// feature level 4, and level 9 for the times of handshakes.
 func See(list []*pb.Sighting) ([]byte, error) {
 	return encode(&pb.LedgerCommand{Kind: &pb.LedgerCommand_Seen{Seen: &pb.Seen{Sightings: list}}})
 }
@@ -23,13 +23,18 @@ func (l *Ledger) recordSightings(list []*pb.Sighting) (changed bool, err error) 
 	}
 	for _, s := range list {
 		have := l.current().Record(s.GetSerial())
-		if have == nil || have.GetSeen() >= s.GetAt() {
+		if have == nil {
 			continue
 		}
-		next := proto.Clone(have).(*pb.Issued)
-		next.Seen = s.GetAt()
-		l.putIssued(next)
-		changed = true
+
+		next := proto.CloneOf(have)
+		next.Seen = max(next.Seen, s.GetAt())
+		next.Handshake = max(next.Handshake, s.GetHandshake())
+		next.SuccessorHandshake = max(next.SuccessorHandshake, s.GetSuccessorHandshake())
+		if !proto.Equal(next, have) {
+			l.putIssued(next)
+			changed = true
+		}
 	}
 	return changed, nil
 }

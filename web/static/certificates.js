@@ -20,11 +20,12 @@ const byName = new Intl.Collator(undefined, {numeric: true}).compare;
 const revoked = c => Boolean(c.revoked || c.nameless && c.login_rule);
 const valid = c => !revoked(c) && !c.rejected && Number(c.not_after) > now();
 
-// due tells whether a certificate should have been renewed: two thirds of its life are over. One from
-// a login is never renewed: its holder logs in again.
+// due tells whether a certificate needs attention. The members decide that if they can see its use. For
+// a server's certificate, or from an older member, only the dates are known.
 function due(c) {
+  if (c.use) return Boolean(c.needs_attention);
   const end = Number(c.not_after), begun = Number(c.issued ?? 0) || end - 90 * 86400;
-  return !c.login_rule && valid(c) && end - now() < (end - begun) / 3;
+  return !c.login_rule && !Number(c.member) && valid(c) && end - now() < (end - begun) * 0.3;
 }
 
 const states = {
@@ -37,9 +38,10 @@ const states = {
 
 function stateOf(c) {
   if (c.revoked) return badge('bad', 'Revoked ', when(c.revoked));
-  if (Number(c.not_after) <= now()) return badge('neutral', 'Expired');
+  if (Number(c.not_after) <= now()) return due(c) ? badge('bad', 'Expired in use') : badge('neutral', 'Expired');
   if (c.rejected) return badge('bad', c.rejected === 'ca-retired' ? 'CA retired' : 'Rejected after an eviction');
   if (c.nameless) return badge(revoked(c) ? 'bad' : 'warn', 'User deleted');
+  if (c.use === 'replaced') return badge('neutral', 'Replaced');
   return due(c) ? badge('warn', 'Due for renewal') : badge('good', 'Valid');
 }
 
@@ -97,7 +99,7 @@ export function open(main, params, session) {
   const cells = c => [
     [h('b', null, holder(c)), inUse(c) && [' ', badge('accent', 'This console')]], kinds[c.profile] ?? 'unknown', when(c.not_after), stateOf(c), seenOf(c),
     h('div', {class: 'issued-by'}, c.by || 'unknown'), c.issued_on?.name || 'unknown',
-    !revoked(c) && Number(c.not_after) > now() && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the certificate of ' + holder(c), onclick: act(revoke(c))}, 'Revoke')];
+    !revoked(c) && (Number(c.not_after) > now() || due(c)) && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the certificate of ' + holder(c), onclick: act(revoke(c))}, 'Revoke')];
 
   const drawInventory = async ({certificates = [], login_rules: rules = []}) => {
     await session.known; // the names of members
@@ -129,16 +131,18 @@ export function open(main, params, session) {
     fill();
     return [
       late === 0 ? notice('good', 'No certificates are due for renewal.') :
-        notice('warn', number(late) + (late === 1 ? ' certificate has' : ' certificates have') + ' less than a third of the lifetime left and should be renewed.'),
+        notice('warn', number(late) + (late === 1 ? ' certificate has' : ' certificates have') + ' expired or will expire soon. To list them, select the state “Due for renewal”.'),
       loginRules(rules, session, selectRule), sectionHeader('Issued certificates', search, (ruleNames.length > 0 || at.rule) && rule, state), rows];
   };
 
   const retire = async () => {
-    const {certificates = []} = await ask('ca/retire', {});
+    const {certificates: old = []} = await ask('ca/retire', {});
+    const certificates = old.filter(c => c.use !== 'replaced');
     const sure = await danger('Retire old CAs', session.cluster, 'conclave cert ca retire',
       certificates.length === 0 ? h('p', null, 'No certificates from the old CAs are still in use.') : [
-        h('p', null, certificates.length + ' certificates will no longer be trusted. Renew them first:'),
-        h('ul', {class: 'named', tabindex: 0, 'aria-label': 'Affected certificates'}, certificates.slice(0, most).map(c => h('li', null, c.subject || c.serial)), certificates.length > most && h('li', null, 'and ' + (certificates.length - most) + ' more'))]);
+        h('p', null, certificates.length + ' certificates will no longer be trusted. Renew them and restart their programs first:'),
+        h('ul', {class: 'named', tabindex: 0, 'aria-label': 'Affected certificates'}, certificates.slice(0, most).map(c => h('li', null, c.subject || c.serial)), certificates.length > most && h('li', null, 'and ' + (certificates.length - most) + ' more'))],
+      h('p', null, 'Go programs reread their certificate but not ca.pem. Restart each one after its renewal, before you continue.'));
     if (!sure) return '';
     await ask('ca/retire', {confirmed: true});
     return 'Retired the old CAs.';
@@ -150,7 +154,7 @@ export function open(main, params, session) {
     const behind = members.filter(m => m.generation !== newest);
     members.sort((a, b) => byName(nameOf(a.id), nameOf(b.id)));
     return [
-      table(['CAs', 'State', 'Created', 'Expires', 'Certificates in use'], cas.map(c => [[h('b', null, 'Generation ' + c.generation), c.root && ', under ' + c.root],
+      table(['CAs', 'State', 'Created', 'Expires', 'Valid certificates'], cas.map(c => [[h('b', null, 'Generation ' + c.generation), c.root && ', under ' + c.root],
         Number(c.retired) ? badge('neutral', 'Retired ', when(c.retired)) : c.generation === newest ? badge('good', 'Active') : badge('warn', 'Trusted until retired'),
         when(c.created), when(c.not_after), c.certificates ?? 0])),
       table(['Member', 'Certificate from', 'Host key'], members.map(m => [h('b', null, nameOf(m.id)), m.generation === newest ? 'current CAs' : badge('warn', 'Generation ' + (m.generation ?? 'unknown')),

@@ -10,12 +10,13 @@
 package conclavepb
 
 import (
-	_ "google.golang.org/genproto/googleapis/api/annotations"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	_ "google.golang.org/genproto/googleapis/api/annotations"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -487,9 +488,12 @@ type Sighting struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Serial []byte                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
 	// Seconds since 1970.
-	At            int64 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	At int64 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	// From feature level 9 on; see Issued.
+	Handshake          int64 `protobuf:"varint,3,opt,name=handshake,proto3" json:"handshake,omitempty"`
+	SuccessorHandshake int64 `protobuf:"varint,4,opt,name=successor_handshake,json=successorHandshake,proto3" json:"successor_handshake,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Sighting) Reset() {
@@ -536,6 +540,65 @@ func (x *Sighting) GetAt() int64 {
 	return 0
 }
 
+func (x *Sighting) GetHandshake() int64 {
+	if x != nil {
+		return x.Handshake
+	}
+	return 0
+}
+
+func (x *Sighting) GetSuccessorHandshake() int64 {
+	if x != nil {
+		return x.SuccessorHandshake
+	}
+	return 0
+}
+
+// CertificateUses are the client certificates that one member has seen since it started.
+type CertificateUses struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Uses          []*CertificateUses_Use `protobuf:"bytes,1,rep,name=uses,proto3" json:"uses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertificateUses) Reset() {
+	*x = CertificateUses{}
+	mi := &file_pki_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertificateUses) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertificateUses) ProtoMessage() {}
+
+func (x *CertificateUses) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertificateUses.ProtoReflect.Descriptor instead.
+func (*CertificateUses) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CertificateUses) GetUses() []*CertificateUses_Use {
+	if x != nil {
+		return x.Uses
+	}
+	return nil
+}
+
 // Revoke ends certificates before their time: one, all of a user, or all that a
 // member has. One of the three is given.
 type Revoke struct {
@@ -549,7 +612,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_pki_proto_msgTypes[7]
+	mi := &file_pki_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +624,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[7]
+	mi := &file_pki_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +637,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{7}
+	return file_pki_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Revoke) GetCertificate() *Revoked {
@@ -625,7 +688,7 @@ type ChangeTrust struct {
 
 func (x *ChangeTrust) Reset() {
 	*x = ChangeTrust{}
-	mi := &file_pki_proto_msgTypes[8]
+	mi := &file_pki_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +700,7 @@ func (x *ChangeTrust) String() string {
 func (*ChangeTrust) ProtoMessage() {}
 
 func (x *ChangeTrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[8]
+	mi := &file_pki_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,7 +713,7 @@ func (x *ChangeTrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTrust.ProtoReflect.Descriptor instead.
 func (*ChangeTrust) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{8}
+	return file_pki_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ChangeTrust) GetVault() *Vault {
@@ -728,7 +791,7 @@ type Eviction struct {
 
 func (x *Eviction) Reset() {
 	*x = Eviction{}
-	mi := &file_pki_proto_msgTypes[9]
+	mi := &file_pki_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +803,7 @@ func (x *Eviction) String() string {
 func (*Eviction) ProtoMessage() {}
 
 func (x *Eviction) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[9]
+	mi := &file_pki_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +816,7 @@ func (x *Eviction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Eviction.ProtoReflect.Descriptor instead.
 func (*Eviction) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{9}
+	return file_pki_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Eviction) GetHost() *Host {
@@ -805,7 +868,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_pki_proto_msgTypes[10]
+	mi := &file_pki_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -817,7 +880,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[10]
+	mi := &file_pki_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,7 +893,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{10}
+	return file_pki_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Host) GetMember() uint64 {
@@ -875,7 +938,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_pki_proto_msgTypes[11]
+	mi := &file_pki_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +950,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[11]
+	mi := &file_pki_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +963,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{11}
+	return file_pki_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Origin) GetHost() *Host {
@@ -958,7 +1021,7 @@ type JoinTokenCommand struct {
 
 func (x *JoinTokenCommand) Reset() {
 	*x = JoinTokenCommand{}
-	mi := &file_pki_proto_msgTypes[12]
+	mi := &file_pki_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1033,7 @@ func (x *JoinTokenCommand) String() string {
 func (*JoinTokenCommand) ProtoMessage() {}
 
 func (x *JoinTokenCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[12]
+	mi := &file_pki_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1046,7 @@ func (x *JoinTokenCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenCommand.ProtoReflect.Descriptor instead.
 func (*JoinTokenCommand) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{12}
+	return file_pki_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JoinTokenCommand) GetCreate() *JoinToken {
@@ -1019,7 +1082,7 @@ type JoinTokenUse struct {
 
 func (x *JoinTokenUse) Reset() {
 	*x = JoinTokenUse{}
-	mi := &file_pki_proto_msgTypes[13]
+	mi := &file_pki_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1094,7 @@ func (x *JoinTokenUse) String() string {
 func (*JoinTokenUse) ProtoMessage() {}
 
 func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[13]
+	mi := &file_pki_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1107,7 @@ func (x *JoinTokenUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokenUse.ProtoReflect.Descriptor instead.
 func (*JoinTokenUse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{13}
+	return file_pki_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JoinTokenUse) GetId() []byte {
@@ -1074,7 +1137,7 @@ type Vault struct {
 
 func (x *Vault) Reset() {
 	*x = Vault{}
-	mi := &file_pki_proto_msgTypes[14]
+	mi := &file_pki_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1149,7 @@ func (x *Vault) String() string {
 func (*Vault) ProtoMessage() {}
 
 func (x *Vault) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[14]
+	mi := &file_pki_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1162,7 @@ func (x *Vault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vault.ProtoReflect.Descriptor instead.
 func (*Vault) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{14}
+	return file_pki_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Vault) GetNumber() uint64 {
@@ -1139,7 +1202,7 @@ type Opener struct {
 
 func (x *Opener) Reset() {
 	*x = Opener{}
-	mi := &file_pki_proto_msgTypes[15]
+	mi := &file_pki_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1214,7 @@ func (x *Opener) String() string {
 func (*Opener) ProtoMessage() {}
 
 func (x *Opener) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[15]
+	mi := &file_pki_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1227,7 @@ func (x *Opener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Opener.ProtoReflect.Descriptor instead.
 func (*Opener) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{15}
+	return file_pki_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Opener) GetRecipient() string {
@@ -1207,7 +1270,7 @@ type VaultKeys struct {
 
 func (x *VaultKeys) Reset() {
 	*x = VaultKeys{}
-	mi := &file_pki_proto_msgTypes[16]
+	mi := &file_pki_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1282,7 @@ func (x *VaultKeys) String() string {
 func (*VaultKeys) ProtoMessage() {}
 
 func (x *VaultKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[16]
+	mi := &file_pki_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1295,7 @@ func (x *VaultKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VaultKeys.ProtoReflect.Descriptor instead.
 func (*VaultKeys) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{16}
+	return file_pki_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *VaultKeys) GetGenerations() []*GenerationKeys {
@@ -1261,7 +1324,7 @@ type GenerationKeys struct {
 
 func (x *GenerationKeys) Reset() {
 	*x = GenerationKeys{}
-	mi := &file_pki_proto_msgTypes[17]
+	mi := &file_pki_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1336,7 @@ func (x *GenerationKeys) String() string {
 func (*GenerationKeys) ProtoMessage() {}
 
 func (x *GenerationKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[17]
+	mi := &file_pki_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1349,7 @@ func (x *GenerationKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenerationKeys.ProtoReflect.Descriptor instead.
 func (*GenerationKeys) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{17}
+	return file_pki_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GenerationKeys) GetNumber() uint64 {
@@ -1324,7 +1387,7 @@ type Admission struct {
 
 func (x *Admission) Reset() {
 	*x = Admission{}
-	mi := &file_pki_proto_msgTypes[18]
+	mi := &file_pki_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1399,7 @@ func (x *Admission) String() string {
 func (*Admission) ProtoMessage() {}
 
 func (x *Admission) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[18]
+	mi := &file_pki_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1412,7 @@ func (x *Admission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Admission.ProtoReflect.Descriptor instead.
 func (*Admission) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{18}
+	return file_pki_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Admission) GetCa() []byte {
@@ -1407,7 +1470,7 @@ type Generation struct {
 
 func (x *Generation) Reset() {
 	*x = Generation{}
-	mi := &file_pki_proto_msgTypes[19]
+	mi := &file_pki_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1482,7 @@ func (x *Generation) String() string {
 func (*Generation) ProtoMessage() {}
 
 func (x *Generation) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[19]
+	mi := &file_pki_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1495,7 @@ func (x *Generation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Generation.ProtoReflect.Descriptor instead.
 func (*Generation) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{19}
+	return file_pki_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Generation) GetNumber() uint64 {
@@ -1551,7 +1614,7 @@ type OldAccess struct {
 
 func (x *OldAccess) Reset() {
 	*x = OldAccess{}
-	mi := &file_pki_proto_msgTypes[20]
+	mi := &file_pki_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1626,7 @@ func (x *OldAccess) String() string {
 func (*OldAccess) ProtoMessage() {}
 
 func (x *OldAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[20]
+	mi := &file_pki_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1639,7 @@ func (x *OldAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldAccess.ProtoReflect.Descriptor instead.
 func (*OldAccess) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{20}
+	return file_pki_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *OldAccess) GetMember() uint64 {
@@ -1634,7 +1697,7 @@ type CertifiedMember struct {
 
 func (x *CertifiedMember) Reset() {
 	*x = CertifiedMember{}
-	mi := &file_pki_proto_msgTypes[21]
+	mi := &file_pki_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1709,7 @@ func (x *CertifiedMember) String() string {
 func (*CertifiedMember) ProtoMessage() {}
 
 func (x *CertifiedMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[21]
+	mi := &file_pki_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1722,7 @@ func (x *CertifiedMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertifiedMember.ProtoReflect.Descriptor instead.
 func (*CertifiedMember) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{21}
+	return file_pki_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CertifiedMember) GetId() uint64 {
@@ -1732,14 +1795,18 @@ type Issued struct {
 	// From feature level 5 on.
 	Origin *Origin `protobuf:"bytes,11,opt,name=origin,proto3" json:"origin,omitempty"`
 	// From feature level 7 on, if it was issued for an OIDC token.
-	Login         *Login `protobuf:"bytes,12,opt,name=login,proto3" json:"login,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Login *Login `protobuf:"bytes,12,opt,name=login,proto3" json:"login,omitempty"`
+	// From feature level 9 on: the times of a handshake with it, and with one of its renewals. A later
+	// one is recorded only if it changes whether the certificate counts as replaced.
+	Handshake          int64 `protobuf:"varint,13,opt,name=handshake,proto3" json:"handshake,omitempty"`
+	SuccessorHandshake int64 `protobuf:"varint,14,opt,name=successor_handshake,json=successorHandshake,proto3" json:"successor_handshake,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Issued) Reset() {
 	*x = Issued{}
-	mi := &file_pki_proto_msgTypes[22]
+	mi := &file_pki_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +1818,7 @@ func (x *Issued) String() string {
 func (*Issued) ProtoMessage() {}
 
 func (x *Issued) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[22]
+	mi := &file_pki_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +1831,7 @@ func (x *Issued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Issued.ProtoReflect.Descriptor instead.
 func (*Issued) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{22}
+	return file_pki_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Issued) GetSerial() []byte {
@@ -1851,6 +1918,20 @@ func (x *Issued) GetLogin() *Login {
 	return nil
 }
 
+func (x *Issued) GetHandshake() int64 {
+	if x != nil {
+		return x.Handshake
+	}
+	return 0
+}
+
+func (x *Issued) GetSuccessorHandshake() int64 {
+	if x != nil {
+		return x.SuccessorHandshake
+	}
+	return 0
+}
+
 // Login says under which rule a certificate was issued, and to whom.
 type Login struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1865,7 +1946,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_pki_proto_msgTypes[23]
+	mi := &file_pki_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1958,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[23]
+	mi := &file_pki_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1971,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{23}
+	return file_pki_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Login) GetRule() string {
@@ -1940,7 +2021,7 @@ type LoginRule struct {
 
 func (x *LoginRule) Reset() {
 	*x = LoginRule{}
-	mi := &file_pki_proto_msgTypes[24]
+	mi := &file_pki_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2033,7 @@ func (x *LoginRule) String() string {
 func (*LoginRule) ProtoMessage() {}
 
 func (x *LoginRule) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[24]
+	mi := &file_pki_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2046,7 @@ func (x *LoginRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginRule.ProtoReflect.Descriptor instead.
 func (*LoginRule) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{24}
+	return file_pki_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LoginRule) GetName() string {
@@ -2051,7 +2132,7 @@ type LoginRuleChange struct {
 
 func (x *LoginRuleChange) Reset() {
 	*x = LoginRuleChange{}
-	mi := &file_pki_proto_msgTypes[25]
+	mi := &file_pki_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2144,7 @@ func (x *LoginRuleChange) String() string {
 func (*LoginRuleChange) ProtoMessage() {}
 
 func (x *LoginRuleChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[25]
+	mi := &file_pki_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2157,7 @@ func (x *LoginRuleChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginRuleChange.ProtoReflect.Descriptor instead.
 func (*LoginRuleChange) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{25}
+	return file_pki_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LoginRuleChange) GetSet() *LoginRule {
@@ -2115,7 +2196,7 @@ type Revoked struct {
 
 func (x *Revoked) Reset() {
 	*x = Revoked{}
-	mi := &file_pki_proto_msgTypes[26]
+	mi := &file_pki_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2208,7 @@ func (x *Revoked) String() string {
 func (*Revoked) ProtoMessage() {}
 
 func (x *Revoked) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[26]
+	mi := &file_pki_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2221,7 @@ func (x *Revoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoked.ProtoReflect.Descriptor instead.
 func (*Revoked) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{26}
+	return file_pki_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Revoked) GetSerial() []byte {
@@ -2187,7 +2268,7 @@ type NotedOnly struct {
 
 func (x *NotedOnly) Reset() {
 	*x = NotedOnly{}
-	mi := &file_pki_proto_msgTypes[27]
+	mi := &file_pki_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2280,7 @@ func (x *NotedOnly) String() string {
 func (*NotedOnly) ProtoMessage() {}
 
 func (x *NotedOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[27]
+	mi := &file_pki_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2293,7 @@ func (x *NotedOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotedOnly.ProtoReflect.Descriptor instead.
 func (*NotedOnly) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{27}
+	return file_pki_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NotedOnly) GetUser() string {
@@ -2266,7 +2347,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_pki_proto_msgTypes[28]
+	mi := &file_pki_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2359,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[28]
+	mi := &file_pki_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2372,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{28}
+	return file_pki_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *JoinToken) GetId() []byte {
@@ -2399,7 +2480,7 @@ type Trust struct {
 
 func (x *Trust) Reset() {
 	*x = Trust{}
-	mi := &file_pki_proto_msgTypes[29]
+	mi := &file_pki_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2492,7 @@ func (x *Trust) String() string {
 func (*Trust) ProtoMessage() {}
 
 func (x *Trust) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[29]
+	mi := &file_pki_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,7 +2505,7 @@ func (x *Trust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trust.ProtoReflect.Descriptor instead.
 func (*Trust) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{29}
+	return file_pki_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Trust) GetGenerations() []*Generation {
@@ -2464,7 +2545,7 @@ type Mirror struct {
 
 func (x *Mirror) Reset() {
 	*x = Mirror{}
-	mi := &file_pki_proto_msgTypes[30]
+	mi := &file_pki_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2557,7 @@ func (x *Mirror) String() string {
 func (*Mirror) ProtoMessage() {}
 
 func (x *Mirror) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[30]
+	mi := &file_pki_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2570,7 @@ func (x *Mirror) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mirror.ProtoReflect.Descriptor instead.
 func (*Mirror) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{30}
+	return file_pki_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Mirror) GetFormat() uint64 {
@@ -2539,7 +2620,7 @@ type IssueRequest struct {
 
 func (x *IssueRequest) Reset() {
 	*x = IssueRequest{}
-	mi := &file_pki_proto_msgTypes[31]
+	mi := &file_pki_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2632,7 @@ func (x *IssueRequest) String() string {
 func (*IssueRequest) ProtoMessage() {}
 
 func (x *IssueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[31]
+	mi := &file_pki_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2645,7 @@ func (x *IssueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueRequest.ProtoReflect.Descriptor instead.
 func (*IssueRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{31}
+	return file_pki_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *IssueRequest) GetProfile() string {
@@ -2618,7 +2699,7 @@ type IssueResponse struct {
 
 func (x *IssueResponse) Reset() {
 	*x = IssueResponse{}
-	mi := &file_pki_proto_msgTypes[32]
+	mi := &file_pki_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2711,7 @@ func (x *IssueResponse) String() string {
 func (*IssueResponse) ProtoMessage() {}
 
 func (x *IssueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[32]
+	mi := &file_pki_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2724,7 @@ func (x *IssueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueResponse.ProtoReflect.Descriptor instead.
 func (*IssueResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{32}
+	return file_pki_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *IssueResponse) GetCertificatePem() []byte {
@@ -2698,7 +2779,7 @@ type RevokeRequest struct {
 
 func (x *RevokeRequest) Reset() {
 	*x = RevokeRequest{}
-	mi := &file_pki_proto_msgTypes[33]
+	mi := &file_pki_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2710,7 +2791,7 @@ func (x *RevokeRequest) String() string {
 func (*RevokeRequest) ProtoMessage() {}
 
 func (x *RevokeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[33]
+	mi := &file_pki_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2723,7 +2804,7 @@ func (x *RevokeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRequest.ProtoReflect.Descriptor instead.
 func (*RevokeRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{33}
+	return file_pki_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RevokeRequest) GetSerial() string {
@@ -2773,7 +2854,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_pki_proto_msgTypes[34]
+	mi := &file_pki_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2785,7 +2866,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[34]
+	mi := &file_pki_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2798,7 +2879,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{34}
+	return file_pki_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RevokeResponse) GetCertificates() []*CertificateRecord {
@@ -2837,14 +2918,16 @@ func (x *RevokeResponse) GetWarnings() []string {
 }
 
 type ListRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Lists only the certificates that need attention. Versions up to 0.5.0 ignore it.
+	NeedsAttention bool `protobuf:"varint,1,opt,name=needs_attention,json=needsAttention,proto3" json:"needs_attention,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_pki_proto_msgTypes[35]
+	mi := &file_pki_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +2939,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[35]
+	mi := &file_pki_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +2952,14 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{35}
+	return file_pki_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *ListRequest) GetNeedsAttention() bool {
+	if x != nil {
+		return x.NeedsAttention
+	}
+	return false
 }
 
 type ListResponse struct {
@@ -2883,7 +2973,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_pki_proto_msgTypes[36]
+	mi := &file_pki_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +2985,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[36]
+	mi := &file_pki_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +2998,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{36}
+	return file_pki_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListResponse) GetCertificates() []*CertificateRecord {
@@ -2958,14 +3048,21 @@ type CertificateRecord struct {
 	// Why the members reject it although it is not revoked: ca-retired or eviction.
 	Rejected string `protobuf:"bytes,15,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// The login rule under which it was issued; empty for none.
-	LoginRule     string `protobuf:"bytes,16,opt,name=login_rule,json=loginRule,proto3" json:"login_rule,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LoginRule string `protobuf:"bytes,16,opt,name=login_rule,json=loginRule,proto3" json:"login_rule,omitempty"`
+	// connected, used, replaced, unused or unknown. This and the next two are set only for client
+	// certificates, by List, Trust and an unconfirmed RetireCA, and not by versions up to 0.5.0.
+	Use string `protobuf:"bytes,17,opt,name=use,proto3" json:"use,omitempty"`
+	// Its holder has obtained a newer one with it, or has logged in again.
+	Renewed bool `protobuf:"varint,18,opt,name=renewed,proto3" json:"renewed,omitempty"`
+	// It is in use, and has expired or is in the last 30% of its lifetime.
+	NeedsAttention bool `protobuf:"varint,19,opt,name=needs_attention,json=needsAttention,proto3" json:"needs_attention,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CertificateRecord) Reset() {
 	*x = CertificateRecord{}
-	mi := &file_pki_proto_msgTypes[37]
+	mi := &file_pki_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3074,7 @@ func (x *CertificateRecord) String() string {
 func (*CertificateRecord) ProtoMessage() {}
 
 func (x *CertificateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[37]
+	mi := &file_pki_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3087,7 @@ func (x *CertificateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateRecord.ProtoReflect.Descriptor instead.
 func (*CertificateRecord) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{37}
+	return file_pki_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CertificateRecord) GetSerial() string {
@@ -3105,6 +3202,27 @@ func (x *CertificateRecord) GetLoginRule() string {
 	return ""
 }
 
+func (x *CertificateRecord) GetUse() string {
+	if x != nil {
+		return x.Use
+	}
+	return ""
+}
+
+func (x *CertificateRecord) GetRenewed() bool {
+	if x != nil {
+		return x.Renewed
+	}
+	return false
+}
+
+func (x *CertificateRecord) GetNeedsAttention() bool {
+	if x != nil {
+		return x.NeedsAttention
+	}
+	return false
+}
+
 type RevocationListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3113,7 +3231,7 @@ type RevocationListRequest struct {
 
 func (x *RevocationListRequest) Reset() {
 	*x = RevocationListRequest{}
-	mi := &file_pki_proto_msgTypes[38]
+	mi := &file_pki_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3243,7 @@ func (x *RevocationListRequest) String() string {
 func (*RevocationListRequest) ProtoMessage() {}
 
 func (x *RevocationListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[38]
+	mi := &file_pki_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3256,7 @@ func (x *RevocationListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationListRequest.ProtoReflect.Descriptor instead.
 func (*RevocationListRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{38}
+	return file_pki_proto_rawDescGZIP(), []int{39}
 }
 
 type RevocationListResponse struct {
@@ -3153,7 +3271,7 @@ type RevocationListResponse struct {
 
 func (x *RevocationListResponse) Reset() {
 	*x = RevocationListResponse{}
-	mi := &file_pki_proto_msgTypes[39]
+	mi := &file_pki_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3165,7 +3283,7 @@ func (x *RevocationListResponse) String() string {
 func (*RevocationListResponse) ProtoMessage() {}
 
 func (x *RevocationListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[39]
+	mi := &file_pki_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3178,7 +3296,7 @@ func (x *RevocationListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationListResponse.ProtoReflect.Descriptor instead.
 func (*RevocationListResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{39}
+	return file_pki_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RevocationListResponse) GetCrlPem() []byte {
@@ -3216,7 +3334,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_pki_proto_msgTypes[40]
+	mi := &file_pki_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3346,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[40]
+	mi := &file_pki_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3359,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{40}
+	return file_pki_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateJoinTokenRequest) GetKey() []byte {
@@ -3308,7 +3426,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_pki_proto_msgTypes[41]
+	mi := &file_pki_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3320,7 +3438,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[41]
+	mi := &file_pki_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3333,7 +3451,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{41}
+	return file_pki_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CreateJoinTokenResponse) GetToken() *JoinToken {
@@ -3372,7 +3490,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_pki_proto_msgTypes[42]
+	mi := &file_pki_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3502,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[42]
+	mi := &file_pki_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3515,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{42}
+	return file_pki_proto_rawDescGZIP(), []int{43}
 }
 
 type ListJoinTokensResponse struct {
@@ -3410,7 +3528,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_pki_proto_msgTypes[43]
+	mi := &file_pki_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3422,7 +3540,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[43]
+	mi := &file_pki_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3435,7 +3553,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{43}
+	return file_pki_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListJoinTokensResponse) GetTokens() []*JoinToken {
@@ -3454,7 +3572,7 @@ type RevokeJoinTokenRequest struct {
 
 func (x *RevokeJoinTokenRequest) Reset() {
 	*x = RevokeJoinTokenRequest{}
-	mi := &file_pki_proto_msgTypes[44]
+	mi := &file_pki_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3466,7 +3584,7 @@ func (x *RevokeJoinTokenRequest) String() string {
 func (*RevokeJoinTokenRequest) ProtoMessage() {}
 
 func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[44]
+	mi := &file_pki_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3479,7 +3597,7 @@ func (x *RevokeJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{44}
+	return file_pki_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RevokeJoinTokenRequest) GetId() []byte {
@@ -3498,7 +3616,7 @@ type RevokeJoinTokenResponse struct {
 
 func (x *RevokeJoinTokenResponse) Reset() {
 	*x = RevokeJoinTokenResponse{}
-	mi := &file_pki_proto_msgTypes[45]
+	mi := &file_pki_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3628,7 @@ func (x *RevokeJoinTokenResponse) String() string {
 func (*RevokeJoinTokenResponse) ProtoMessage() {}
 
 func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[45]
+	mi := &file_pki_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3641,7 @@ func (x *RevokeJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{45}
+	return file_pki_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RevokeJoinTokenResponse) GetToken() *JoinToken {
@@ -3543,7 +3661,7 @@ type SetLoginRuleRequest struct {
 
 func (x *SetLoginRuleRequest) Reset() {
 	*x = SetLoginRuleRequest{}
-	mi := &file_pki_proto_msgTypes[46]
+	mi := &file_pki_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3673,7 @@ func (x *SetLoginRuleRequest) String() string {
 func (*SetLoginRuleRequest) ProtoMessage() {}
 
 func (x *SetLoginRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[46]
+	mi := &file_pki_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3686,7 @@ func (x *SetLoginRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLoginRuleRequest.ProtoReflect.Descriptor instead.
 func (*SetLoginRuleRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{46}
+	return file_pki_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetLoginRuleRequest) GetRule() *LoginRule {
@@ -3587,7 +3705,7 @@ type RemoveLoginRuleRequest struct {
 
 func (x *RemoveLoginRuleRequest) Reset() {
 	*x = RemoveLoginRuleRequest{}
-	mi := &file_pki_proto_msgTypes[47]
+	mi := &file_pki_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3599,7 +3717,7 @@ func (x *RemoveLoginRuleRequest) String() string {
 func (*RemoveLoginRuleRequest) ProtoMessage() {}
 
 func (x *RemoveLoginRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[47]
+	mi := &file_pki_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3612,7 +3730,7 @@ func (x *RemoveLoginRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLoginRuleRequest.ProtoReflect.Descriptor instead.
 func (*RemoveLoginRuleRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{47}
+	return file_pki_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RemoveLoginRuleRequest) GetName() string {
@@ -3634,7 +3752,7 @@ type LoginRuleResponse struct {
 
 func (x *LoginRuleResponse) Reset() {
 	*x = LoginRuleResponse{}
-	mi := &file_pki_proto_msgTypes[48]
+	mi := &file_pki_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3764,7 @@ func (x *LoginRuleResponse) String() string {
 func (*LoginRuleResponse) ProtoMessage() {}
 
 func (x *LoginRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[48]
+	mi := &file_pki_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3777,7 @@ func (x *LoginRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginRuleResponse.ProtoReflect.Descriptor instead.
 func (*LoginRuleResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{48}
+	return file_pki_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoginRuleResponse) GetRevokedCertificates() uint32 {
@@ -3684,7 +3802,7 @@ type ListLoginRulesRequest struct {
 
 func (x *ListLoginRulesRequest) Reset() {
 	*x = ListLoginRulesRequest{}
-	mi := &file_pki_proto_msgTypes[49]
+	mi := &file_pki_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +3814,7 @@ func (x *ListLoginRulesRequest) String() string {
 func (*ListLoginRulesRequest) ProtoMessage() {}
 
 func (x *ListLoginRulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[49]
+	mi := &file_pki_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +3827,7 @@ func (x *ListLoginRulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoginRulesRequest.ProtoReflect.Descriptor instead.
 func (*ListLoginRulesRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{49}
+	return file_pki_proto_rawDescGZIP(), []int{50}
 }
 
 type ListLoginRulesResponse struct {
@@ -3722,7 +3840,7 @@ type ListLoginRulesResponse struct {
 
 func (x *ListLoginRulesResponse) Reset() {
 	*x = ListLoginRulesResponse{}
-	mi := &file_pki_proto_msgTypes[50]
+	mi := &file_pki_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3734,7 +3852,7 @@ func (x *ListLoginRulesResponse) String() string {
 func (*ListLoginRulesResponse) ProtoMessage() {}
 
 func (x *ListLoginRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[50]
+	mi := &file_pki_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3747,7 +3865,7 @@ func (x *ListLoginRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLoginRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListLoginRulesResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{50}
+	return file_pki_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListLoginRulesResponse) GetLoginRules() []*LoginRuleStatus {
@@ -3768,7 +3886,7 @@ type LoginRuleStatus struct {
 
 func (x *LoginRuleStatus) Reset() {
 	*x = LoginRuleStatus{}
-	mi := &file_pki_proto_msgTypes[51]
+	mi := &file_pki_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3898,7 @@ func (x *LoginRuleStatus) String() string {
 func (*LoginRuleStatus) ProtoMessage() {}
 
 func (x *LoginRuleStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[51]
+	mi := &file_pki_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3911,7 @@ func (x *LoginRuleStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginRuleStatus.ProtoReflect.Descriptor instead.
 func (*LoginRuleStatus) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{51}
+	return file_pki_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LoginRuleStatus) GetRule() *LoginRule {
@@ -3819,7 +3937,7 @@ type ExplainLoginRequest struct {
 
 func (x *ExplainLoginRequest) Reset() {
 	*x = ExplainLoginRequest{}
-	mi := &file_pki_proto_msgTypes[52]
+	mi := &file_pki_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +3949,7 @@ func (x *ExplainLoginRequest) String() string {
 func (*ExplainLoginRequest) ProtoMessage() {}
 
 func (x *ExplainLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[52]
+	mi := &file_pki_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +3962,7 @@ func (x *ExplainLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainLoginRequest.ProtoReflect.Descriptor instead.
 func (*ExplainLoginRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{52}
+	return file_pki_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ExplainLoginRequest) GetIdToken() string {
@@ -3871,7 +3989,7 @@ type LoginResult struct {
 
 func (x *LoginResult) Reset() {
 	*x = LoginResult{}
-	mi := &file_pki_proto_msgTypes[53]
+	mi := &file_pki_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3883,7 +4001,7 @@ func (x *LoginResult) String() string {
 func (*LoginResult) ProtoMessage() {}
 
 func (x *LoginResult) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[53]
+	mi := &file_pki_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3896,7 +4014,7 @@ func (x *LoginResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoginResult.ProtoReflect.Descriptor instead.
 func (*LoginResult) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{53}
+	return file_pki_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LoginResult) GetRule() string {
@@ -3959,7 +4077,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_pki_proto_msgTypes[54]
+	mi := &file_pki_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3971,7 +4089,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[54]
+	mi := &file_pki_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3984,7 +4102,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{54}
+	return file_pki_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JoinRequest) GetToken() []byte {
@@ -4074,7 +4192,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_pki_proto_msgTypes[55]
+	mi := &file_pki_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4204,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[55]
+	mi := &file_pki_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4217,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{55}
+	return file_pki_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JoinResponse) GetRefusal() string {
@@ -4214,7 +4332,7 @@ type ClusterMembers struct {
 
 func (x *ClusterMembers) Reset() {
 	*x = ClusterMembers{}
-	mi := &file_pki_proto_msgTypes[56]
+	mi := &file_pki_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4344,7 @@ func (x *ClusterMembers) String() string {
 func (*ClusterMembers) ProtoMessage() {}
 
 func (x *ClusterMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[56]
+	mi := &file_pki_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4357,7 @@ func (x *ClusterMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterMembers.ProtoReflect.Descriptor instead.
 func (*ClusterMembers) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{56}
+	return file_pki_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ClusterMembers) GetClusterId() uint64 {
@@ -4283,7 +4401,7 @@ type ClusterMember struct {
 
 func (x *ClusterMember) Reset() {
 	*x = ClusterMember{}
-	mi := &file_pki_proto_msgTypes[57]
+	mi := &file_pki_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4295,7 +4413,7 @@ func (x *ClusterMember) String() string {
 func (*ClusterMember) ProtoMessage() {}
 
 func (x *ClusterMember) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[57]
+	mi := &file_pki_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4308,7 +4426,7 @@ func (x *ClusterMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterMember.ProtoReflect.Descriptor instead.
 func (*ClusterMember) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{57}
+	return file_pki_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ClusterMember) GetId() uint64 {
@@ -4349,7 +4467,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_pki_proto_msgTypes[58]
+	mi := &file_pki_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4479,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[58]
+	mi := &file_pki_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4492,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{58}
+	return file_pki_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *VerifyRequest) GetCertificate() []byte {
@@ -4410,7 +4528,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_pki_proto_msgTypes[59]
+	mi := &file_pki_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4540,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[59]
+	mi := &file_pki_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4553,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{59}
+	return file_pki_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *VerifyResponse) GetNow() int64 {
@@ -4524,7 +4642,7 @@ type RunningCA struct {
 
 func (x *RunningCA) Reset() {
 	*x = RunningCA{}
-	mi := &file_pki_proto_msgTypes[60]
+	mi := &file_pki_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4536,7 +4654,7 @@ func (x *RunningCA) String() string {
 func (*RunningCA) ProtoMessage() {}
 
 func (x *RunningCA) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[60]
+	mi := &file_pki_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4549,7 +4667,7 @@ func (x *RunningCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningCA.ProtoReflect.Descriptor instead.
 func (*RunningCA) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{60}
+	return file_pki_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RunningCA) GetCertificate() []byte {
@@ -4588,7 +4706,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_pki_proto_msgTypes[61]
+	mi := &file_pki_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4600,7 +4718,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[61]
+	mi := &file_pki_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4613,7 +4731,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{61}
+	return file_pki_proto_rawDescGZIP(), []int{62}
 }
 
 type TrustResponse struct {
@@ -4625,15 +4743,17 @@ type TrustResponse struct {
 	Secret int64 `protobuf:"varint,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	// There is a recovery key, since then; the same.
 	RecoveryKey int64 `protobuf:"varint,4,opt,name=recovery_key,json=recoveryKey,proto3" json:"recovery_key,omitempty"`
-	// Warnings about the CA that a request brought; a line each.
-	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Warnings about the CA that a request brought, or about members that did not report; a line each.
+	Warnings []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Only from Trust: the certificates that retiring the old CAs would invalidate.
+	OldCertificates []*CertificateRecord `protobuf:"bytes,6,rep,name=old_certificates,json=oldCertificates,proto3" json:"old_certificates,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TrustResponse) Reset() {
 	*x = TrustResponse{}
-	mi := &file_pki_proto_msgTypes[62]
+	mi := &file_pki_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4645,7 +4765,7 @@ func (x *TrustResponse) String() string {
 func (*TrustResponse) ProtoMessage() {}
 
 func (x *TrustResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[62]
+	mi := &file_pki_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4658,7 +4778,7 @@ func (x *TrustResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustResponse.ProtoReflect.Descriptor instead.
 func (*TrustResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{62}
+	return file_pki_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *TrustResponse) GetCas() []*CAStatus {
@@ -4696,6 +4816,13 @@ func (x *TrustResponse) GetWarnings() []string {
 	return nil
 }
 
+func (x *TrustResponse) GetOldCertificates() []*CertificateRecord {
+	if x != nil {
+		return x.OldCertificates
+	}
+	return nil
+}
+
 // CAStatus is one generation of the two running CAs. Times are seconds since 1970.
 type CAStatus struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4718,7 +4845,7 @@ type CAStatus struct {
 
 func (x *CAStatus) Reset() {
 	*x = CAStatus{}
-	mi := &file_pki_proto_msgTypes[63]
+	mi := &file_pki_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4857,7 @@ func (x *CAStatus) String() string {
 func (*CAStatus) ProtoMessage() {}
 
 func (x *CAStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[63]
+	mi := &file_pki_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4870,7 @@ func (x *CAStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAStatus.ProtoReflect.Descriptor instead.
 func (*CAStatus) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{63}
+	return file_pki_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CAStatus) GetGeneration() uint64 {
@@ -4809,7 +4936,7 @@ type MemberTrust struct {
 
 func (x *MemberTrust) Reset() {
 	*x = MemberTrust{}
-	mi := &file_pki_proto_msgTypes[64]
+	mi := &file_pki_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +4948,7 @@ func (x *MemberTrust) String() string {
 func (*MemberTrust) ProtoMessage() {}
 
 func (x *MemberTrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[64]
+	mi := &file_pki_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +4961,7 @@ func (x *MemberTrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberTrust.ProtoReflect.Descriptor instead.
 func (*MemberTrust) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{64}
+	return file_pki_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MemberTrust) GetId() uint64 {
@@ -4868,7 +4995,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_pki_proto_msgTypes[65]
+	mi := &file_pki_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +5007,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[65]
+	mi := &file_pki_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +5020,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{65}
+	return file_pki_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RotateCARequest) GetClientCa() *OwnCA {
@@ -4917,7 +5044,7 @@ type OwnCA struct {
 
 func (x *OwnCA) Reset() {
 	*x = OwnCA{}
-	mi := &file_pki_proto_msgTypes[66]
+	mi := &file_pki_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4929,7 +5056,7 @@ func (x *OwnCA) String() string {
 func (*OwnCA) ProtoMessage() {}
 
 func (x *OwnCA) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[66]
+	mi := &file_pki_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4942,7 +5069,7 @@ func (x *OwnCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OwnCA.ProtoReflect.Descriptor instead.
 func (*OwnCA) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{66}
+	return file_pki_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *OwnCA) GetCertificate() []byte {
@@ -4976,7 +5103,7 @@ type RetireCARequest struct {
 
 func (x *RetireCARequest) Reset() {
 	*x = RetireCARequest{}
-	mi := &file_pki_proto_msgTypes[67]
+	mi := &file_pki_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +5115,7 @@ func (x *RetireCARequest) String() string {
 func (*RetireCARequest) ProtoMessage() {}
 
 func (x *RetireCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[67]
+	mi := &file_pki_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +5128,7 @@ func (x *RetireCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireCARequest.ProtoReflect.Descriptor instead.
 func (*RetireCARequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{67}
+	return file_pki_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RetireCARequest) GetConfirmed() bool {
@@ -5022,7 +5149,7 @@ type RetireCAResponse struct {
 
 func (x *RetireCAResponse) Reset() {
 	*x = RetireCAResponse{}
-	mi := &file_pki_proto_msgTypes[68]
+	mi := &file_pki_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5034,7 +5161,7 @@ func (x *RetireCAResponse) String() string {
 func (*RetireCAResponse) ProtoMessage() {}
 
 func (x *RetireCAResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[68]
+	mi := &file_pki_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5047,7 +5174,7 @@ func (x *RetireCAResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireCAResponse.ProtoReflect.Descriptor instead.
 func (*RetireCAResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{68}
+	return file_pki_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RetireCAResponse) GetTrust() *TrustResponse {
@@ -5072,7 +5199,7 @@ type RotateSecretRequest struct {
 
 func (x *RotateSecretRequest) Reset() {
 	*x = RotateSecretRequest{}
-	mi := &file_pki_proto_msgTypes[69]
+	mi := &file_pki_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5084,7 +5211,7 @@ func (x *RotateSecretRequest) String() string {
 func (*RotateSecretRequest) ProtoMessage() {}
 
 func (x *RotateSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[69]
+	mi := &file_pki_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5097,7 +5224,7 @@ func (x *RotateSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretRequest.ProtoReflect.Descriptor instead.
 func (*RotateSecretRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{69}
+	return file_pki_proto_rawDescGZIP(), []int{70}
 }
 
 type RotateSecretResponse struct {
@@ -5112,7 +5239,7 @@ type RotateSecretResponse struct {
 
 func (x *RotateSecretResponse) Reset() {
 	*x = RotateSecretResponse{}
-	mi := &file_pki_proto_msgTypes[70]
+	mi := &file_pki_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5251,7 @@ func (x *RotateSecretResponse) String() string {
 func (*RotateSecretResponse) ProtoMessage() {}
 
 func (x *RotateSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[70]
+	mi := &file_pki_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5264,7 @@ func (x *RotateSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateSecretResponse.ProtoReflect.Descriptor instead.
 func (*RotateSecretResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{70}
+	return file_pki_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RotateSecretResponse) GetSecret() []byte {
@@ -5162,7 +5289,7 @@ type ForgetSecretRequest struct {
 
 func (x *ForgetSecretRequest) Reset() {
 	*x = ForgetSecretRequest{}
-	mi := &file_pki_proto_msgTypes[71]
+	mi := &file_pki_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5174,7 +5301,7 @@ func (x *ForgetSecretRequest) String() string {
 func (*ForgetSecretRequest) ProtoMessage() {}
 
 func (x *ForgetSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[71]
+	mi := &file_pki_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5187,7 +5314,7 @@ func (x *ForgetSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetSecretRequest.ProtoReflect.Descriptor instead.
 func (*ForgetSecretRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{71}
+	return file_pki_proto_rawDescGZIP(), []int{72}
 }
 
 type SetRecoveryKeyRequest struct {
@@ -5200,7 +5327,7 @@ type SetRecoveryKeyRequest struct {
 
 func (x *SetRecoveryKeyRequest) Reset() {
 	*x = SetRecoveryKeyRequest{}
-	mi := &file_pki_proto_msgTypes[72]
+	mi := &file_pki_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5212,7 +5339,7 @@ func (x *SetRecoveryKeyRequest) String() string {
 func (*SetRecoveryKeyRequest) ProtoMessage() {}
 
 func (x *SetRecoveryKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[72]
+	mi := &file_pki_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5225,7 +5352,7 @@ func (x *SetRecoveryKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRecoveryKeyRequest.ProtoReflect.Descriptor instead.
 func (*SetRecoveryKeyRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{72}
+	return file_pki_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetRecoveryKeyRequest) GetRecipient() string {
@@ -5255,7 +5382,7 @@ type EvictRequest struct {
 
 func (x *EvictRequest) Reset() {
 	*x = EvictRequest{}
-	mi := &file_pki_proto_msgTypes[73]
+	mi := &file_pki_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5267,7 +5394,7 @@ func (x *EvictRequest) String() string {
 func (*EvictRequest) ProtoMessage() {}
 
 func (x *EvictRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[73]
+	mi := &file_pki_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5280,7 +5407,7 @@ func (x *EvictRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictRequest.ProtoReflect.Descriptor instead.
 func (*EvictRequest) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{73}
+	return file_pki_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *EvictRequest) GetMember() uint64 {
@@ -5348,7 +5475,7 @@ type EvictResponse struct {
 
 func (x *EvictResponse) Reset() {
 	*x = EvictResponse{}
-	mi := &file_pki_proto_msgTypes[74]
+	mi := &file_pki_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5360,7 +5487,7 @@ func (x *EvictResponse) String() string {
 func (*EvictResponse) ProtoMessage() {}
 
 func (x *EvictResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_pki_proto_msgTypes[74]
+	mi := &file_pki_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5373,7 +5500,7 @@ func (x *EvictResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictResponse.ProtoReflect.Descriptor instead.
 func (*EvictResponse) Descriptor() ([]byte, []int) {
-	return file_pki_proto_rawDescGZIP(), []int{74}
+	return file_pki_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *EvictResponse) GetEnded() []*CertificateRecord {
@@ -5425,6 +5552,59 @@ func (x *EvictResponse) GetAlreadyEvicted() bool {
 	return false
 }
 
+type CertificateUses_Use struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sighting *Sighting              `protobuf:"bytes,1,opt,name=sighting,proto3" json:"sighting,omitempty"`
+	// How many are open.
+	Connections   uint32 `protobuf:"varint,2,opt,name=connections,proto3" json:"connections,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertificateUses_Use) Reset() {
+	*x = CertificateUses_Use{}
+	mi := &file_pki_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertificateUses_Use) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertificateUses_Use) ProtoMessage() {}
+
+func (x *CertificateUses_Use) ProtoReflect() protoreflect.Message {
+	mi := &file_pki_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertificateUses_Use.ProtoReflect.Descriptor instead.
+func (*CertificateUses_Use) Descriptor() ([]byte, []int) {
+	return file_pki_proto_rawDescGZIP(), []int{7, 0}
+}
+
+func (x *CertificateUses_Use) GetSighting() *Sighting {
+	if x != nil {
+		return x.Sighting
+	}
+	return nil
+}
+
+func (x *CertificateUses_Use) GetConnections() uint32 {
+	if x != nil {
+		return x.Connections
+	}
+	return 0
+}
+
 var File_pki_proto protoreflect.FileDescriptor
 
 const file_pki_proto_rawDesc = "" +
@@ -5459,10 +5639,17 @@ const file_pki_proto_rawDesc = "" +
 	"\x05names\x18\x02 \x01(\tR\x05names\x12\x10\n" +
 	"\x03max\x18\x03 \x01(\rR\x03max\"?\n" +
 	"\x04Seen\x127\n" +
-	"\tsightings\x18\x01 \x03(\v2\x19.conclave.pki.v1.SightingR\tsightings\"2\n" +
+	"\tsightings\x18\x01 \x03(\v2\x19.conclave.pki.v1.SightingR\tsightings\"\x81\x01\n" +
 	"\bSighting\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\fR\x06serial\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\x03R\x02at\"p\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x1c\n" +
+	"\thandshake\x18\x03 \x01(\x03R\thandshake\x12/\n" +
+	"\x13successor_handshake\x18\x04 \x01(\x03R\x12successorHandshake\"\xab\x01\n" +
+	"\x0fCertificateUses\x128\n" +
+	"\x04uses\x18\x01 \x03(\v2$.conclave.pki.v1.CertificateUses.UseR\x04uses\x1a^\n" +
+	"\x03Use\x125\n" +
+	"\bsighting\x18\x01 \x01(\v2\x19.conclave.pki.v1.SightingR\bsighting\x12 \n" +
+	"\vconnections\x18\x02 \x01(\rR\vconnections\"p\n" +
 	"\x06Revoke\x12:\n" +
 	"\vcertificate\x18\x01 \x01(\v2\x18.conclave.pki.v1.RevokedR\vcertificate\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
@@ -5560,7 +5747,7 @@ const file_pki_proto_rawDesc = "" +
 	"\bhost_key\x18\x05 \x01(\tR\ahostKey\x12\x18\n" +
 	"\aevicted\x18\x06 \x01(\bR\aevicted\x129\n" +
 	"\n" +
-	"old_access\x18\a \x01(\v2\x1a.conclave.pki.v1.OldAccessR\toldAccess\"\xd4\x02\n" +
+	"old_access\x18\a \x01(\v2\x1a.conclave.pki.v1.OldAccessR\toldAccess\"\xa3\x03\n" +
 	"\x06Issued\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\fR\x06serial\x12\x18\n" +
 	"\aprofile\x18\x02 \x01(\tR\aprofile\x12\x18\n" +
@@ -5576,7 +5763,9 @@ const file_pki_proto_rawDesc = "" +
 	"\x04seen\x18\n" +
 	" \x01(\x03R\x04seen\x12/\n" +
 	"\x06origin\x18\v \x01(\v2\x17.conclave.pki.v1.OriginR\x06origin\x12,\n" +
-	"\x05login\x18\f \x01(\v2\x16.conclave.pki.v1.LoginR\x05login\"K\n" +
+	"\x05login\x18\f \x01(\v2\x16.conclave.pki.v1.LoginR\x05login\x12\x1c\n" +
+	"\thandshake\x18\r \x01(\x03R\thandshake\x12/\n" +
+	"\x13successor_handshake\x18\x0e \x01(\x03R\x12successorHandshake\"K\n" +
 	"\x05Login\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\fR\x06caller\x12\x16\n" +
@@ -5660,12 +5849,13 @@ const file_pki_proto_rawDesc = "" +
 	"\tunmatched\x18\x03 \x01(\bR\tunmatched\x12\x1f\n" +
 	"\vlogin_rules\x18\x04 \x03(\tR\n" +
 	"loginRules\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\r\n" +
-	"\vListRequest\"\x99\x01\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"6\n" +
+	"\vListRequest\x12'\n" +
+	"\x0fneeds_attention\x18\x01 \x01(\bR\x0eneedsAttention\"\x99\x01\n" +
 	"\fListResponse\x12F\n" +
 	"\fcertificates\x18\x01 \x03(\v2\".conclave.pki.v1.CertificateRecordR\fcertificates\x12A\n" +
 	"\vlogin_rules\x18\x02 \x03(\v2 .conclave.pki.v1.LoginRuleStatusR\n" +
-	"loginRules\"\xd6\x03\n" +
+	"loginRules\"\xab\x04\n" +
 	"\x11CertificateRecord\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
 	"\aprofile\x18\x02 \x01(\tR\aprofile\x12\x18\n" +
@@ -5686,7 +5876,10 @@ const file_pki_proto_rawDesc = "" +
 	"\x0erequested_with\x18\x0e \x01(\tR\rrequestedWith\x12\x1a\n" +
 	"\brejected\x18\x0f \x01(\tR\brejected\x12\x1d\n" +
 	"\n" +
-	"login_rule\x18\x10 \x01(\tR\tloginRule\"\x17\n" +
+	"login_rule\x18\x10 \x01(\tR\tloginRule\x12\x10\n" +
+	"\x03use\x18\x11 \x01(\tR\x03use\x12\x18\n" +
+	"\arenewed\x18\x12 \x01(\bR\arenewed\x12'\n" +
+	"\x0fneeds_attention\x18\x13 \x01(\bR\x0eneedsAttention\"\x17\n" +
 	"\x15RevocationListRequest\"R\n" +
 	"\x16RevocationListResponse\x12\x17\n" +
 	"\acrl_pem\x18\x01 \x01(\fR\x06crlPem\x12\x1f\n" +
@@ -5792,13 +5985,14 @@ const file_pki_proto_rawDesc = "" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x18\n" +
 	"\aretired\x18\x04 \x01(\bR\aretired\"\x0e\n" +
-	"\fTrustRequest\"\xcb\x01\n" +
+	"\fTrustRequest\"\x9a\x02\n" +
 	"\rTrustResponse\x12+\n" +
 	"\x03cas\x18\x01 \x03(\v2\x19.conclave.pki.v1.CAStatusR\x03cas\x126\n" +
 	"\amembers\x18\x02 \x03(\v2\x1c.conclave.pki.v1.MemberTrustR\amembers\x12\x16\n" +
 	"\x06secret\x18\x03 \x01(\x03R\x06secret\x12!\n" +
 	"\frecovery_key\x18\x04 \x01(\x03R\vrecoveryKey\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xd3\x01\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\x12M\n" +
+	"\x10old_certificates\x18\x06 \x03(\v2\".conclave.pki.v1.CertificateRecordR\x0foldCertificates\"\xd3\x01\n" +
 	"\bCAStatus\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -5884,7 +6078,7 @@ func file_pki_proto_rawDescGZIP() []byte {
 	return file_pki_proto_rawDescData
 }
 
-var file_pki_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_pki_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_pki_proto_goTypes = []any{
 	(*LedgerCommand)(nil),           // 0: conclave.pki.v1.LedgerCommand
 	(*CreateGeneration)(nil),        // 1: conclave.pki.v1.CreateGeneration
@@ -5893,187 +6087,192 @@ var file_pki_proto_goTypes = []any{
 	(*Quota)(nil),                   // 4: conclave.pki.v1.Quota
 	(*Seen)(nil),                    // 5: conclave.pki.v1.Seen
 	(*Sighting)(nil),                // 6: conclave.pki.v1.Sighting
-	(*Revoke)(nil),                  // 7: conclave.pki.v1.Revoke
-	(*ChangeTrust)(nil),             // 8: conclave.pki.v1.ChangeTrust
-	(*Eviction)(nil),                // 9: conclave.pki.v1.Eviction
-	(*Host)(nil),                    // 10: conclave.pki.v1.Host
-	(*Origin)(nil),                  // 11: conclave.pki.v1.Origin
-	(*JoinTokenCommand)(nil),        // 12: conclave.pki.v1.JoinTokenCommand
-	(*JoinTokenUse)(nil),            // 13: conclave.pki.v1.JoinTokenUse
-	(*Vault)(nil),                   // 14: conclave.pki.v1.Vault
-	(*Opener)(nil),                  // 15: conclave.pki.v1.Opener
-	(*VaultKeys)(nil),               // 16: conclave.pki.v1.VaultKeys
-	(*GenerationKeys)(nil),          // 17: conclave.pki.v1.GenerationKeys
-	(*Admission)(nil),               // 18: conclave.pki.v1.Admission
-	(*Generation)(nil),              // 19: conclave.pki.v1.Generation
-	(*OldAccess)(nil),               // 20: conclave.pki.v1.OldAccess
-	(*CertifiedMember)(nil),         // 21: conclave.pki.v1.CertifiedMember
-	(*Issued)(nil),                  // 22: conclave.pki.v1.Issued
-	(*Login)(nil),                   // 23: conclave.pki.v1.Login
-	(*LoginRule)(nil),               // 24: conclave.pki.v1.LoginRule
-	(*LoginRuleChange)(nil),         // 25: conclave.pki.v1.LoginRuleChange
-	(*Revoked)(nil),                 // 26: conclave.pki.v1.Revoked
-	(*NotedOnly)(nil),               // 27: conclave.pki.v1.NotedOnly
-	(*JoinToken)(nil),               // 28: conclave.pki.v1.JoinToken
-	(*Trust)(nil),                   // 29: conclave.pki.v1.Trust
-	(*Mirror)(nil),                  // 30: conclave.pki.v1.Mirror
-	(*IssueRequest)(nil),            // 31: conclave.pki.v1.IssueRequest
-	(*IssueResponse)(nil),           // 32: conclave.pki.v1.IssueResponse
-	(*RevokeRequest)(nil),           // 33: conclave.pki.v1.RevokeRequest
-	(*RevokeResponse)(nil),          // 34: conclave.pki.v1.RevokeResponse
-	(*ListRequest)(nil),             // 35: conclave.pki.v1.ListRequest
-	(*ListResponse)(nil),            // 36: conclave.pki.v1.ListResponse
-	(*CertificateRecord)(nil),       // 37: conclave.pki.v1.CertificateRecord
-	(*RevocationListRequest)(nil),   // 38: conclave.pki.v1.RevocationListRequest
-	(*RevocationListResponse)(nil),  // 39: conclave.pki.v1.RevocationListResponse
-	(*CreateJoinTokenRequest)(nil),  // 40: conclave.pki.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil), // 41: conclave.pki.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),   // 42: conclave.pki.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),  // 43: conclave.pki.v1.ListJoinTokensResponse
-	(*RevokeJoinTokenRequest)(nil),  // 44: conclave.pki.v1.RevokeJoinTokenRequest
-	(*RevokeJoinTokenResponse)(nil), // 45: conclave.pki.v1.RevokeJoinTokenResponse
-	(*SetLoginRuleRequest)(nil),     // 46: conclave.pki.v1.SetLoginRuleRequest
-	(*RemoveLoginRuleRequest)(nil),  // 47: conclave.pki.v1.RemoveLoginRuleRequest
-	(*LoginRuleResponse)(nil),       // 48: conclave.pki.v1.LoginRuleResponse
-	(*ListLoginRulesRequest)(nil),   // 49: conclave.pki.v1.ListLoginRulesRequest
-	(*ListLoginRulesResponse)(nil),  // 50: conclave.pki.v1.ListLoginRulesResponse
-	(*LoginRuleStatus)(nil),         // 51: conclave.pki.v1.LoginRuleStatus
-	(*ExplainLoginRequest)(nil),     // 52: conclave.pki.v1.ExplainLoginRequest
-	(*LoginResult)(nil),             // 53: conclave.pki.v1.LoginResult
-	(*JoinRequest)(nil),             // 54: conclave.pki.v1.JoinRequest
-	(*JoinResponse)(nil),            // 55: conclave.pki.v1.JoinResponse
-	(*ClusterMembers)(nil),          // 56: conclave.pki.v1.ClusterMembers
-	(*ClusterMember)(nil),           // 57: conclave.pki.v1.ClusterMember
-	(*VerifyRequest)(nil),           // 58: conclave.pki.v1.VerifyRequest
-	(*VerifyResponse)(nil),          // 59: conclave.pki.v1.VerifyResponse
-	(*RunningCA)(nil),               // 60: conclave.pki.v1.RunningCA
-	(*TrustRequest)(nil),            // 61: conclave.pki.v1.TrustRequest
-	(*TrustResponse)(nil),           // 62: conclave.pki.v1.TrustResponse
-	(*CAStatus)(nil),                // 63: conclave.pki.v1.CAStatus
-	(*MemberTrust)(nil),             // 64: conclave.pki.v1.MemberTrust
-	(*RotateCARequest)(nil),         // 65: conclave.pki.v1.RotateCARequest
-	(*OwnCA)(nil),                   // 66: conclave.pki.v1.OwnCA
-	(*RetireCARequest)(nil),         // 67: conclave.pki.v1.RetireCARequest
-	(*RetireCAResponse)(nil),        // 68: conclave.pki.v1.RetireCAResponse
-	(*RotateSecretRequest)(nil),     // 69: conclave.pki.v1.RotateSecretRequest
-	(*RotateSecretResponse)(nil),    // 70: conclave.pki.v1.RotateSecretResponse
-	(*ForgetSecretRequest)(nil),     // 71: conclave.pki.v1.ForgetSecretRequest
-	(*SetRecoveryKeyRequest)(nil),   // 72: conclave.pki.v1.SetRecoveryKeyRequest
-	(*EvictRequest)(nil),            // 73: conclave.pki.v1.EvictRequest
-	(*EvictResponse)(nil),           // 74: conclave.pki.v1.EvictResponse
-	nil,                             // 75: conclave.pki.v1.LoginRule.ClaimsEntry
+	(*CertificateUses)(nil),         // 7: conclave.pki.v1.CertificateUses
+	(*Revoke)(nil),                  // 8: conclave.pki.v1.Revoke
+	(*ChangeTrust)(nil),             // 9: conclave.pki.v1.ChangeTrust
+	(*Eviction)(nil),                // 10: conclave.pki.v1.Eviction
+	(*Host)(nil),                    // 11: conclave.pki.v1.Host
+	(*Origin)(nil),                  // 12: conclave.pki.v1.Origin
+	(*JoinTokenCommand)(nil),        // 13: conclave.pki.v1.JoinTokenCommand
+	(*JoinTokenUse)(nil),            // 14: conclave.pki.v1.JoinTokenUse
+	(*Vault)(nil),                   // 15: conclave.pki.v1.Vault
+	(*Opener)(nil),                  // 16: conclave.pki.v1.Opener
+	(*VaultKeys)(nil),               // 17: conclave.pki.v1.VaultKeys
+	(*GenerationKeys)(nil),          // 18: conclave.pki.v1.GenerationKeys
+	(*Admission)(nil),               // 19: conclave.pki.v1.Admission
+	(*Generation)(nil),              // 20: conclave.pki.v1.Generation
+	(*OldAccess)(nil),               // 21: conclave.pki.v1.OldAccess
+	(*CertifiedMember)(nil),         // 22: conclave.pki.v1.CertifiedMember
+	(*Issued)(nil),                  // 23: conclave.pki.v1.Issued
+	(*Login)(nil),                   // 24: conclave.pki.v1.Login
+	(*LoginRule)(nil),               // 25: conclave.pki.v1.LoginRule
+	(*LoginRuleChange)(nil),         // 26: conclave.pki.v1.LoginRuleChange
+	(*Revoked)(nil),                 // 27: conclave.pki.v1.Revoked
+	(*NotedOnly)(nil),               // 28: conclave.pki.v1.NotedOnly
+	(*JoinToken)(nil),               // 29: conclave.pki.v1.JoinToken
+	(*Trust)(nil),                   // 30: conclave.pki.v1.Trust
+	(*Mirror)(nil),                  // 31: conclave.pki.v1.Mirror
+	(*IssueRequest)(nil),            // 32: conclave.pki.v1.IssueRequest
+	(*IssueResponse)(nil),           // 33: conclave.pki.v1.IssueResponse
+	(*RevokeRequest)(nil),           // 34: conclave.pki.v1.RevokeRequest
+	(*RevokeResponse)(nil),          // 35: conclave.pki.v1.RevokeResponse
+	(*ListRequest)(nil),             // 36: conclave.pki.v1.ListRequest
+	(*ListResponse)(nil),            // 37: conclave.pki.v1.ListResponse
+	(*CertificateRecord)(nil),       // 38: conclave.pki.v1.CertificateRecord
+	(*RevocationListRequest)(nil),   // 39: conclave.pki.v1.RevocationListRequest
+	(*RevocationListResponse)(nil),  // 40: conclave.pki.v1.RevocationListResponse
+	(*CreateJoinTokenRequest)(nil),  // 41: conclave.pki.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil), // 42: conclave.pki.v1.CreateJoinTokenResponse
+	(*ListJoinTokensRequest)(nil),   // 43: conclave.pki.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),  // 44: conclave.pki.v1.ListJoinTokensResponse
+	(*RevokeJoinTokenRequest)(nil),  // 45: conclave.pki.v1.RevokeJoinTokenRequest
+	(*RevokeJoinTokenResponse)(nil), // 46: conclave.pki.v1.RevokeJoinTokenResponse
+	(*SetLoginRuleRequest)(nil),     // 47: conclave.pki.v1.SetLoginRuleRequest
+	(*RemoveLoginRuleRequest)(nil),  // 48: conclave.pki.v1.RemoveLoginRuleRequest
+	(*LoginRuleResponse)(nil),       // 49: conclave.pki.v1.LoginRuleResponse
+	(*ListLoginRulesRequest)(nil),   // 50: conclave.pki.v1.ListLoginRulesRequest
+	(*ListLoginRulesResponse)(nil),  // 51: conclave.pki.v1.ListLoginRulesResponse
+	(*LoginRuleStatus)(nil),         // 52: conclave.pki.v1.LoginRuleStatus
+	(*ExplainLoginRequest)(nil),     // 53: conclave.pki.v1.ExplainLoginRequest
+	(*LoginResult)(nil),             // 54: conclave.pki.v1.LoginResult
+	(*JoinRequest)(nil),             // 55: conclave.pki.v1.JoinRequest
+	(*JoinResponse)(nil),            // 56: conclave.pki.v1.JoinResponse
+	(*ClusterMembers)(nil),          // 57: conclave.pki.v1.ClusterMembers
+	(*ClusterMember)(nil),           // 58: conclave.pki.v1.ClusterMember
+	(*VerifyRequest)(nil),           // 59: conclave.pki.v1.VerifyRequest
+	(*VerifyResponse)(nil),          // 60: conclave.pki.v1.VerifyResponse
+	(*RunningCA)(nil),               // 61: conclave.pki.v1.RunningCA
+	(*TrustRequest)(nil),            // 62: conclave.pki.v1.TrustRequest
+	(*TrustResponse)(nil),           // 63: conclave.pki.v1.TrustResponse
+	(*CAStatus)(nil),                // 64: conclave.pki.v1.CAStatus
+	(*MemberTrust)(nil),             // 65: conclave.pki.v1.MemberTrust
+	(*RotateCARequest)(nil),         // 66: conclave.pki.v1.RotateCARequest
+	(*OwnCA)(nil),                   // 67: conclave.pki.v1.OwnCA
+	(*RetireCARequest)(nil),         // 68: conclave.pki.v1.RetireCARequest
+	(*RetireCAResponse)(nil),        // 69: conclave.pki.v1.RetireCAResponse
+	(*RotateSecretRequest)(nil),     // 70: conclave.pki.v1.RotateSecretRequest
+	(*RotateSecretResponse)(nil),    // 71: conclave.pki.v1.RotateSecretResponse
+	(*ForgetSecretRequest)(nil),     // 72: conclave.pki.v1.ForgetSecretRequest
+	(*SetRecoveryKeyRequest)(nil),   // 73: conclave.pki.v1.SetRecoveryKeyRequest
+	(*EvictRequest)(nil),            // 74: conclave.pki.v1.EvictRequest
+	(*EvictResponse)(nil),           // 75: conclave.pki.v1.EvictResponse
+	(*CertificateUses_Use)(nil),     // 76: conclave.pki.v1.CertificateUses.Use
+	nil,                             // 77: conclave.pki.v1.LoginRule.ClaimsEntry
 }
 var file_pki_proto_depIdxs = []int32{
 	1,  // 0: conclave.pki.v1.LedgerCommand.create_generation:type_name -> conclave.pki.v1.CreateGeneration
 	2,  // 1: conclave.pki.v1.LedgerCommand.certify_member:type_name -> conclave.pki.v1.CertifyMember
 	3,  // 2: conclave.pki.v1.LedgerCommand.record_issued:type_name -> conclave.pki.v1.RecordIssued
-	7,  // 3: conclave.pki.v1.LedgerCommand.revoke:type_name -> conclave.pki.v1.Revoke
-	8,  // 4: conclave.pki.v1.LedgerCommand.change_trust:type_name -> conclave.pki.v1.ChangeTrust
-	12, // 5: conclave.pki.v1.LedgerCommand.join_token:type_name -> conclave.pki.v1.JoinTokenCommand
+	8,  // 3: conclave.pki.v1.LedgerCommand.revoke:type_name -> conclave.pki.v1.Revoke
+	9,  // 4: conclave.pki.v1.LedgerCommand.change_trust:type_name -> conclave.pki.v1.ChangeTrust
+	13, // 5: conclave.pki.v1.LedgerCommand.join_token:type_name -> conclave.pki.v1.JoinTokenCommand
 	5,  // 6: conclave.pki.v1.LedgerCommand.seen:type_name -> conclave.pki.v1.Seen
-	19, // 7: conclave.pki.v1.CreateGeneration.generation:type_name -> conclave.pki.v1.Generation
-	21, // 8: conclave.pki.v1.CertifyMember.member:type_name -> conclave.pki.v1.CertifiedMember
-	22, // 9: conclave.pki.v1.CertifyMember.issued:type_name -> conclave.pki.v1.Issued
-	22, // 10: conclave.pki.v1.RecordIssued.issued:type_name -> conclave.pki.v1.Issued
+	20, // 7: conclave.pki.v1.CreateGeneration.generation:type_name -> conclave.pki.v1.Generation
+	22, // 8: conclave.pki.v1.CertifyMember.member:type_name -> conclave.pki.v1.CertifiedMember
+	23, // 9: conclave.pki.v1.CertifyMember.issued:type_name -> conclave.pki.v1.Issued
+	23, // 10: conclave.pki.v1.RecordIssued.issued:type_name -> conclave.pki.v1.Issued
 	4,  // 11: conclave.pki.v1.RecordIssued.within:type_name -> conclave.pki.v1.Quota
-	24, // 12: conclave.pki.v1.RecordIssued.login_rule:type_name -> conclave.pki.v1.LoginRule
+	25, // 12: conclave.pki.v1.RecordIssued.login_rule:type_name -> conclave.pki.v1.LoginRule
 	6,  // 13: conclave.pki.v1.Seen.sightings:type_name -> conclave.pki.v1.Sighting
-	26, // 14: conclave.pki.v1.Revoke.certificate:type_name -> conclave.pki.v1.Revoked
-	14, // 15: conclave.pki.v1.ChangeTrust.vault:type_name -> conclave.pki.v1.Vault
-	19, // 16: conclave.pki.v1.ChangeTrust.generation:type_name -> conclave.pki.v1.Generation
-	18, // 17: conclave.pki.v1.ChangeTrust.admission:type_name -> conclave.pki.v1.Admission
-	9,  // 18: conclave.pki.v1.ChangeTrust.eviction:type_name -> conclave.pki.v1.Eviction
-	10, // 19: conclave.pki.v1.Eviction.host:type_name -> conclave.pki.v1.Host
-	10, // 20: conclave.pki.v1.Eviction.others:type_name -> conclave.pki.v1.Host
-	10, // 21: conclave.pki.v1.Eviction.aliases:type_name -> conclave.pki.v1.Host
-	10, // 22: conclave.pki.v1.Eviction.unidentified:type_name -> conclave.pki.v1.Host
-	10, // 23: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
-	10, // 24: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
-	28, // 25: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
-	13, // 26: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
-	15, // 27: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
-	17, // 28: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
-	10, // 29: conclave.pki.v1.Generation.evicted:type_name -> conclave.pki.v1.Host
-	20, // 30: conclave.pki.v1.Generation.old_access:type_name -> conclave.pki.v1.OldAccess
-	20, // 31: conclave.pki.v1.CertifiedMember.old_access:type_name -> conclave.pki.v1.OldAccess
-	11, // 32: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
-	23, // 33: conclave.pki.v1.Issued.login:type_name -> conclave.pki.v1.Login
-	75, // 34: conclave.pki.v1.LoginRule.claims:type_name -> conclave.pki.v1.LoginRule.ClaimsEntry
-	24, // 35: conclave.pki.v1.LoginRuleChange.set:type_name -> conclave.pki.v1.LoginRule
-	19, // 36: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
-	14, // 37: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
-	18, // 38: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
-	19, // 39: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
-	29, // 40: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
-	37, // 41: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	37, // 42: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
-	37, // 43: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	51, // 44: conclave.pki.v1.ListResponse.login_rules:type_name -> conclave.pki.v1.LoginRuleStatus
-	10, // 45: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
-	28, // 46: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	28, // 47: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
-	28, // 48: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
-	24, // 49: conclave.pki.v1.SetLoginRuleRequest.rule:type_name -> conclave.pki.v1.LoginRule
-	51, // 50: conclave.pki.v1.ListLoginRulesResponse.login_rules:type_name -> conclave.pki.v1.LoginRuleStatus
-	24, // 51: conclave.pki.v1.LoginRuleStatus.rule:type_name -> conclave.pki.v1.LoginRule
-	32, // 52: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
-	29, // 53: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
-	56, // 54: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
-	53, // 55: conclave.pki.v1.JoinResponse.login:type_name -> conclave.pki.v1.LoginResult
-	57, // 56: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
-	60, // 57: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
-	63, // 58: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
-	64, // 59: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
-	66, // 60: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
-	62, // 61: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	37, // 62: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
-	37, // 63: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
-	37, // 64: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
-	62, // 65: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
-	37, // 66: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
-	31, // 67: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
-	33, // 68: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
-	35, // 69: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
-	38, // 70: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
-	40, // 71: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
-	42, // 72: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
-	44, // 73: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
-	46, // 74: conclave.pki.v1.PKI.SetLoginRule:input_type -> conclave.pki.v1.SetLoginRuleRequest
-	47, // 75: conclave.pki.v1.PKI.RemoveLoginRule:input_type -> conclave.pki.v1.RemoveLoginRuleRequest
-	49, // 76: conclave.pki.v1.PKI.ListLoginRules:input_type -> conclave.pki.v1.ListLoginRulesRequest
-	52, // 77: conclave.pki.v1.PKI.ExplainLogin:input_type -> conclave.pki.v1.ExplainLoginRequest
-	58, // 78: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
-	61, // 79: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
-	65, // 80: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
-	67, // 81: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
-	69, // 82: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
-	71, // 83: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
-	72, // 84: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
-	73, // 85: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
-	32, // 86: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
-	34, // 87: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
-	36, // 88: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
-	39, // 89: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
-	41, // 90: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
-	43, // 91: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
-	45, // 92: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
-	48, // 93: conclave.pki.v1.PKI.SetLoginRule:output_type -> conclave.pki.v1.LoginRuleResponse
-	48, // 94: conclave.pki.v1.PKI.RemoveLoginRule:output_type -> conclave.pki.v1.LoginRuleResponse
-	50, // 95: conclave.pki.v1.PKI.ListLoginRules:output_type -> conclave.pki.v1.ListLoginRulesResponse
-	53, // 96: conclave.pki.v1.PKI.ExplainLogin:output_type -> conclave.pki.v1.LoginResult
-	59, // 97: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
-	62, // 98: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
-	62, // 99: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
-	68, // 100: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
-	70, // 101: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
-	62, // 102: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
-	62, // 103: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
-	74, // 104: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
-	86, // [86:105] is the sub-list for method output_type
-	67, // [67:86] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	76, // 14: conclave.pki.v1.CertificateUses.uses:type_name -> conclave.pki.v1.CertificateUses.Use
+	27, // 15: conclave.pki.v1.Revoke.certificate:type_name -> conclave.pki.v1.Revoked
+	15, // 16: conclave.pki.v1.ChangeTrust.vault:type_name -> conclave.pki.v1.Vault
+	20, // 17: conclave.pki.v1.ChangeTrust.generation:type_name -> conclave.pki.v1.Generation
+	19, // 18: conclave.pki.v1.ChangeTrust.admission:type_name -> conclave.pki.v1.Admission
+	10, // 19: conclave.pki.v1.ChangeTrust.eviction:type_name -> conclave.pki.v1.Eviction
+	11, // 20: conclave.pki.v1.Eviction.host:type_name -> conclave.pki.v1.Host
+	11, // 21: conclave.pki.v1.Eviction.others:type_name -> conclave.pki.v1.Host
+	11, // 22: conclave.pki.v1.Eviction.aliases:type_name -> conclave.pki.v1.Host
+	11, // 23: conclave.pki.v1.Eviction.unidentified:type_name -> conclave.pki.v1.Host
+	11, // 24: conclave.pki.v1.Origin.host:type_name -> conclave.pki.v1.Host
+	11, // 25: conclave.pki.v1.Origin.first:type_name -> conclave.pki.v1.Host
+	29, // 26: conclave.pki.v1.JoinTokenCommand.create:type_name -> conclave.pki.v1.JoinToken
+	14, // 27: conclave.pki.v1.JoinTokenCommand.use:type_name -> conclave.pki.v1.JoinTokenUse
+	16, // 28: conclave.pki.v1.Vault.openers:type_name -> conclave.pki.v1.Opener
+	18, // 29: conclave.pki.v1.VaultKeys.generations:type_name -> conclave.pki.v1.GenerationKeys
+	11, // 30: conclave.pki.v1.Generation.evicted:type_name -> conclave.pki.v1.Host
+	21, // 31: conclave.pki.v1.Generation.old_access:type_name -> conclave.pki.v1.OldAccess
+	21, // 32: conclave.pki.v1.CertifiedMember.old_access:type_name -> conclave.pki.v1.OldAccess
+	12, // 33: conclave.pki.v1.Issued.origin:type_name -> conclave.pki.v1.Origin
+	24, // 34: conclave.pki.v1.Issued.login:type_name -> conclave.pki.v1.Login
+	77, // 35: conclave.pki.v1.LoginRule.claims:type_name -> conclave.pki.v1.LoginRule.ClaimsEntry
+	25, // 36: conclave.pki.v1.LoginRuleChange.set:type_name -> conclave.pki.v1.LoginRule
+	20, // 37: conclave.pki.v1.Trust.generations:type_name -> conclave.pki.v1.Generation
+	15, // 38: conclave.pki.v1.Trust.vault:type_name -> conclave.pki.v1.Vault
+	19, // 39: conclave.pki.v1.Trust.admission:type_name -> conclave.pki.v1.Admission
+	20, // 40: conclave.pki.v1.Mirror.generation:type_name -> conclave.pki.v1.Generation
+	30, // 41: conclave.pki.v1.Mirror.trust:type_name -> conclave.pki.v1.Trust
+	38, // 42: conclave.pki.v1.RevokeResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	38, // 43: conclave.pki.v1.RevokeResponse.still_valid:type_name -> conclave.pki.v1.CertificateRecord
+	38, // 44: conclave.pki.v1.ListResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	52, // 45: conclave.pki.v1.ListResponse.login_rules:type_name -> conclave.pki.v1.LoginRuleStatus
+	11, // 46: conclave.pki.v1.CertificateRecord.issued_on:type_name -> conclave.pki.v1.Host
+	29, // 47: conclave.pki.v1.CreateJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	29, // 48: conclave.pki.v1.ListJoinTokensResponse.tokens:type_name -> conclave.pki.v1.JoinToken
+	29, // 49: conclave.pki.v1.RevokeJoinTokenResponse.token:type_name -> conclave.pki.v1.JoinToken
+	25, // 50: conclave.pki.v1.SetLoginRuleRequest.rule:type_name -> conclave.pki.v1.LoginRule
+	52, // 51: conclave.pki.v1.ListLoginRulesResponse.login_rules:type_name -> conclave.pki.v1.LoginRuleStatus
+	25, // 52: conclave.pki.v1.LoginRuleStatus.rule:type_name -> conclave.pki.v1.LoginRule
+	33, // 53: conclave.pki.v1.JoinResponse.issued:type_name -> conclave.pki.v1.IssueResponse
+	30, // 54: conclave.pki.v1.JoinResponse.trust:type_name -> conclave.pki.v1.Trust
+	57, // 55: conclave.pki.v1.JoinResponse.cluster:type_name -> conclave.pki.v1.ClusterMembers
+	54, // 56: conclave.pki.v1.JoinResponse.login:type_name -> conclave.pki.v1.LoginResult
+	58, // 57: conclave.pki.v1.ClusterMembers.members:type_name -> conclave.pki.v1.ClusterMember
+	61, // 58: conclave.pki.v1.VerifyResponse.authorities:type_name -> conclave.pki.v1.RunningCA
+	64, // 59: conclave.pki.v1.TrustResponse.cas:type_name -> conclave.pki.v1.CAStatus
+	65, // 60: conclave.pki.v1.TrustResponse.members:type_name -> conclave.pki.v1.MemberTrust
+	38, // 61: conclave.pki.v1.TrustResponse.old_certificates:type_name -> conclave.pki.v1.CertificateRecord
+	67, // 62: conclave.pki.v1.RotateCARequest.client_ca:type_name -> conclave.pki.v1.OwnCA
+	63, // 63: conclave.pki.v1.RetireCAResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	38, // 64: conclave.pki.v1.RetireCAResponse.certificates:type_name -> conclave.pki.v1.CertificateRecord
+	38, // 65: conclave.pki.v1.EvictResponse.ended:type_name -> conclave.pki.v1.CertificateRecord
+	38, // 66: conclave.pki.v1.EvictResponse.renew:type_name -> conclave.pki.v1.CertificateRecord
+	63, // 67: conclave.pki.v1.EvictResponse.trust:type_name -> conclave.pki.v1.TrustResponse
+	38, // 68: conclave.pki.v1.EvictResponse.revoked:type_name -> conclave.pki.v1.CertificateRecord
+	6,  // 69: conclave.pki.v1.CertificateUses.Use.sighting:type_name -> conclave.pki.v1.Sighting
+	32, // 70: conclave.pki.v1.PKI.Issue:input_type -> conclave.pki.v1.IssueRequest
+	34, // 71: conclave.pki.v1.PKI.Revoke:input_type -> conclave.pki.v1.RevokeRequest
+	36, // 72: conclave.pki.v1.PKI.List:input_type -> conclave.pki.v1.ListRequest
+	39, // 73: conclave.pki.v1.PKI.RevocationList:input_type -> conclave.pki.v1.RevocationListRequest
+	41, // 74: conclave.pki.v1.PKI.CreateJoinToken:input_type -> conclave.pki.v1.CreateJoinTokenRequest
+	43, // 75: conclave.pki.v1.PKI.ListJoinTokens:input_type -> conclave.pki.v1.ListJoinTokensRequest
+	45, // 76: conclave.pki.v1.PKI.RevokeJoinToken:input_type -> conclave.pki.v1.RevokeJoinTokenRequest
+	47, // 77: conclave.pki.v1.PKI.SetLoginRule:input_type -> conclave.pki.v1.SetLoginRuleRequest
+	48, // 78: conclave.pki.v1.PKI.RemoveLoginRule:input_type -> conclave.pki.v1.RemoveLoginRuleRequest
+	50, // 79: conclave.pki.v1.PKI.ListLoginRules:input_type -> conclave.pki.v1.ListLoginRulesRequest
+	53, // 80: conclave.pki.v1.PKI.ExplainLogin:input_type -> conclave.pki.v1.ExplainLoginRequest
+	59, // 81: conclave.pki.v1.PKI.Verify:input_type -> conclave.pki.v1.VerifyRequest
+	62, // 82: conclave.pki.v1.PKI.Trust:input_type -> conclave.pki.v1.TrustRequest
+	66, // 83: conclave.pki.v1.PKI.RotateCA:input_type -> conclave.pki.v1.RotateCARequest
+	68, // 84: conclave.pki.v1.PKI.RetireCA:input_type -> conclave.pki.v1.RetireCARequest
+	70, // 85: conclave.pki.v1.PKI.RotateSecret:input_type -> conclave.pki.v1.RotateSecretRequest
+	72, // 86: conclave.pki.v1.PKI.ForgetSecret:input_type -> conclave.pki.v1.ForgetSecretRequest
+	73, // 87: conclave.pki.v1.PKI.SetRecoveryKey:input_type -> conclave.pki.v1.SetRecoveryKeyRequest
+	74, // 88: conclave.pki.v1.PKI.Evict:input_type -> conclave.pki.v1.EvictRequest
+	33, // 89: conclave.pki.v1.PKI.Issue:output_type -> conclave.pki.v1.IssueResponse
+	35, // 90: conclave.pki.v1.PKI.Revoke:output_type -> conclave.pki.v1.RevokeResponse
+	37, // 91: conclave.pki.v1.PKI.List:output_type -> conclave.pki.v1.ListResponse
+	40, // 92: conclave.pki.v1.PKI.RevocationList:output_type -> conclave.pki.v1.RevocationListResponse
+	42, // 93: conclave.pki.v1.PKI.CreateJoinToken:output_type -> conclave.pki.v1.CreateJoinTokenResponse
+	44, // 94: conclave.pki.v1.PKI.ListJoinTokens:output_type -> conclave.pki.v1.ListJoinTokensResponse
+	46, // 95: conclave.pki.v1.PKI.RevokeJoinToken:output_type -> conclave.pki.v1.RevokeJoinTokenResponse
+	49, // 96: conclave.pki.v1.PKI.SetLoginRule:output_type -> conclave.pki.v1.LoginRuleResponse
+	49, // 97: conclave.pki.v1.PKI.RemoveLoginRule:output_type -> conclave.pki.v1.LoginRuleResponse
+	51, // 98: conclave.pki.v1.PKI.ListLoginRules:output_type -> conclave.pki.v1.ListLoginRulesResponse
+	54, // 99: conclave.pki.v1.PKI.ExplainLogin:output_type -> conclave.pki.v1.LoginResult
+	60, // 100: conclave.pki.v1.PKI.Verify:output_type -> conclave.pki.v1.VerifyResponse
+	63, // 101: conclave.pki.v1.PKI.Trust:output_type -> conclave.pki.v1.TrustResponse
+	63, // 102: conclave.pki.v1.PKI.RotateCA:output_type -> conclave.pki.v1.TrustResponse
+	69, // 103: conclave.pki.v1.PKI.RetireCA:output_type -> conclave.pki.v1.RetireCAResponse
+	71, // 104: conclave.pki.v1.PKI.RotateSecret:output_type -> conclave.pki.v1.RotateSecretResponse
+	63, // 105: conclave.pki.v1.PKI.ForgetSecret:output_type -> conclave.pki.v1.TrustResponse
+	63, // 106: conclave.pki.v1.PKI.SetRecoveryKey:output_type -> conclave.pki.v1.TrustResponse
+	75, // 107: conclave.pki.v1.PKI.Evict:output_type -> conclave.pki.v1.EvictResponse
+	89, // [89:108] is the sub-list for method output_type
+	70, // [70:89] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_pki_proto_init() }
@@ -6096,7 +6295,7 @@ func file_pki_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pki_proto_rawDesc), len(file_pki_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   76,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,19 +19,37 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
+// Inventory tracks the certificates of the built-in CA, as certuse.Tracker does.
+type Inventory interface {
+	Connected(*x509.Certificate) (closed func())
+	Tracks(*x509.Certificate) bool
+	// Overdue returns a new map with the expiry of the certificates that need attention, by common name.
+	Overdue() map[string]time.Time
+}
+
+type noInventory struct{}
+
+func (noInventory) Connected(*x509.Certificate) func() { return func() {} }
+func (noInventory) Tracks(*x509.Certificate) bool      { return false }
+func (noInventory) Overdue() map[string]time.Time      { return map[string]time.Time{} }
+
 // clientCerts tracks the open connections, on all ports, whose clients presented a certificate. It
 // closes a connection when its certificate is revoked.
 type clientCerts struct {
-	revoked func(chain []*x509.Certificate) error // nil: certificates are never revoked
-	log     zerolog.Logger
-	warned  loglimit.Keys // by common name
+	revoked   func(chain []*x509.Certificate) error // nil: certificates are never revoked
+	inventory Inventory
+	log       zerolog.Logger
+	warned    loglimit.Keys // by common name
 
 	mu    sync.Mutex
 	conns map[*conn][]*x509.Certificate
 }
 
-func newClientCerts(revoked func([]*x509.Certificate) error, log zerolog.Logger) *clientCerts {
-	return &clientCerts{revoked: revoked, log: log, conns: make(map[*conn][]*x509.Certificate)}
+func newClientCerts(revoked func([]*x509.Certificate) error, inventory Inventory, log zerolog.Logger) *clientCerts {
+	if inventory == nil {
+		inventory = noInventory{}
+	}
+	return &clientCerts{revoked: revoked, inventory: inventory, log: log, conns: make(map[*conn][]*x509.Certificate)}
 }
 
 // add registers a connection until it is closed. Its handshake is done, and no server uses it yet.
@@ -39,7 +57,9 @@ func (l *clientCerts) add(c *conn, chain []*x509.Certificate) {
 	if l.revoked == nil {
 		return
 	}
+	closed := l.inventory.Connected(chain[0])
 	c.onClose = func() {
+		closed()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.conns, c)
@@ -75,8 +95,8 @@ var clientCertificateDesc = prometheus.NewDesc("conclave_client_certificate_expi
 	"Earliest expiry time among the certificates of connected clients, in seconds since the Unix epoch.", nil, nil)
 
 var overdueClientDesc = prometheus.NewDesc("conclave_client_certificate_overdue_timestamp_seconds",
-	"Expiry time of a connected client's certificate that is overdue for renewal (at most a quarter of its lifetime is left), in seconds since the Unix epoch. "+
-		"Reported for the 20 that expire first.", []string{"cn"}, nil)
+	"Earliest expiry time among a user's certificates that need attention (in use, and expired or in the last 30% of their lifetime), "+
+		"in seconds since the Unix epoch. Reported for the 20 that expire first.", []string{"cn"}, nil)
 
 // maxOverdue bounds the number of series with names of clients.
 const maxOverdue = 20
@@ -87,26 +107,43 @@ func (l *clientCerts) Describe(out chan<- *prometheus.Desc) {
 }
 
 func (l *clientCerts) Collect(out chan<- prometheus.Metric) {
-	var first time.Time
-	newest := make(map[string]*x509.Certificate) // by name: a client with a new certificate may still have old connections
+	var connected []*x509.Certificate
 	l.mu.Lock()
 	for _, chain := range l.conns {
-		cert := chain[0]
-		if first.IsZero() || cert.NotAfter.Before(first) {
-			first = cert.NotAfter
-		}
-		if have := newest[cert.Subject.CommonName]; have == nil || cert.NotAfter.After(have.NotAfter) {
-			newest[cert.Subject.CommonName] = cert
-		}
+		connected = append(connected, chain[0])
 	}
 	l.mu.Unlock()
-	if !first.IsZero() {
-		out <- prometheus.MustNewConstMetric(clientCertificateDesc, prometheus.GaugeValue, float64(first.Unix()))
+
+	if len(connected) > 0 {
+		first := slices.MinFunc(connected, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		out <- prometheus.MustNewConstMetric(clientCertificateDesc, prometheus.GaugeValue, float64(first.NotAfter.Unix()))
 	}
-	late := slices.SortedFunc(maps.Values(newest), func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-	late = slices.DeleteFunc(late, func(c *x509.Certificate) bool { return time.Until(c.NotAfter) > c.NotAfter.Sub(c.NotBefore)/4 })
-	for _, cert := range late[:min(len(late), maxOverdue)] {
-		out <- prometheus.MustNewConstMetric(overdueClientDesc, prometheus.GaugeValue, float64(cert.NotAfter.Unix()), strings.ToValidUTF8(cert.Subject.CommonName, "?"))
+
+	overdue := l.inventory.Overdue()
+	addUntracked(overdue, slices.DeleteFunc(connected, l.inventory.Tracks))
+	names := slices.Sorted(maps.Keys(overdue))
+	slices.SortStableFunc(names, func(a, b string) int { return overdue[a].Compare(overdue[b]) })
+	for _, name := range names[:min(len(names), maxOverdue)] {
+		out <- prometheus.MustNewConstMetric(overdueClientDesc, prometheus.GaugeValue, float64(overdue[name].Unix()), name)
+	}
+}
+
+// addUntracked adds the overdue certificates of other CAs. Their renewals are not known, and a client with a new
+// certificate may still have old connections, so only the newest of each name counts.
+func addUntracked(overdue map[string]time.Time, connected []*x509.Certificate) {
+	newest := make(map[string]*x509.Certificate)
+	for _, cert := range connected {
+		name := strings.ToValidUTF8(cert.Subject.CommonName, "?")
+		if have := newest[name]; have == nil || cert.NotAfter.After(have.NotAfter) {
+			newest[name] = cert
+		}
+	}
+
+	for name, cert := range newest {
+		due := time.Until(cert.NotAfter) <= cert.NotAfter.Sub(cert.NotBefore)/4
+		if earliest, ok := overdue[name]; due && (!ok || cert.NotAfter.Before(earliest)) {
+			overdue[name] = cert.NotAfter
+		}
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 // while the certificate's connection is open.
 func TestClientCerts_expiresSoon(t *testing.T) {
 	var log bytes.Buffer
-	l := newClientCerts(func([]*x509.Certificate) error { return nil }, zerolog.New(&log))
+	l := newClientCerts(func([]*x509.Certificate) error { return nil }, nil, zerolog.New(&log))
 	now := time.Now()
 	open := func(cn string, left time.Duration) *conn {
 		client, server := net.Pipe()

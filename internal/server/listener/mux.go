@@ -38,6 +38,8 @@ type Options struct {
 	Revoked func(chain []*x509.Certificate) error
 	Extra   *ExtraProtocol // nil: only gRPC and HTTP
 	Old     OldClients     // nil: there are none
+	// Inventory is nil without the built-in CA.
+	Inventory Inventory
 	// InferCloseReasons logs the connections that the gRPC server closes. It is for grpc-go's
 	// server, which cannot call LogClosed.
 	InferCloseReasons bool
@@ -79,7 +81,7 @@ type Mux struct {
 // New returns a Mux that owns the listeners. It starts no goroutine.
 func New(o Options) (*Mux, error) {
 	m := &Mux{
-		opts: o, pool: processPool, grpc: newQueue(), pipes: newQueue(), certs: newClientCerts(o.Revoked, o.Log),
+		opts: o, pool: processPool, grpc: newQueue(), pipes: newQueue(), certs: newClientCerts(o.Revoked, o.Inventory, o.Log),
 		http:       map[Role]*queue{RoleClient: newQueue(), RoleMetrics: newQueue(), RoleDiscovery: newQueue(), RoleConsole: newQueue()},
 		turnstile:  newTurnstile(),
 		closeLog:   loglimit.NewBurst(o.Log, zerolog.WarnLevel, "closed more client connections"),

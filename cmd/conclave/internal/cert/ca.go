@@ -18,11 +18,9 @@ import (
 
 func caStatusCommand() *cli.Command {
 	return &cli.Command{
-		Name:  "status",
-		Usage: "Show the cluster's CAs, their certificates, and the keys that protect them",
-		Action: requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
-			return pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady)
-		}, ""),
+		Name:   "status",
+		Usage:  "Show the cluster's CAs, their certificates, and the keys that protect them",
+		Action: withoutArgs(runCAStatus),
 	}
 }
 
@@ -44,7 +42,7 @@ func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) e
 		return ExplainError(err)
 	}
 	if !retired(r.GetTrust()) {
-		fmt.Fprintf(s.CLI.App.ErrWriter, "These certificates will no longer be trusted once their CAs are retired:\n%s", FormatList(r.GetCertificates()))
+		printRetirement(s, r)
 		if err := session.Confirm(s.CLI, "retire the CAs"); err != nil {
 			return err
 		}
@@ -55,7 +53,7 @@ func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) e
 			return ExplainError(err)
 		}
 	}
-	return printTrust(s, cl, r.GetTrust(), "")
+	return printTrust(s, cl, r.GetTrust(), restartAfter)
 }
 
 // retired reports whether only one generation of CAs is still trusted.

@@ -37,6 +37,7 @@ func certListCommand() *cli.Command {
 			if s.CLI.IsSet("cn") {
 				keepName(r, s.CLI.String("cn"))
 			}
+			warnOverdue(s, r.GetCertificates())
 			rows := certificateRows(r.GetCertificates())
 			return s.Print.Report(printing.Report{
 				Text: rowLines(rows, func(row []string) string {
@@ -55,6 +56,16 @@ func certListCommand() *cli.Command {
 				Value: printing.Regular(r),
 			})
 		}),
+	}
+}
+
+// warnOverdue names the certificates that need attention. The columns of piped output have no place for that.
+func warnOverdue(s *session.Session, list []*pb.CertificateRecord) {
+	for _, r := range list {
+		if r.GetNeedsAttention() {
+			session.Warn(s.CLI, fmt.Sprintf("the %s (serial %s) is in use, but not valid after %s",
+				certificateText(r), r.GetSerial(), formatTime(r.GetNotAfter())))
+		}
 	}
 }
 
@@ -103,7 +114,11 @@ func certificateRows(list []*pb.CertificateRecord) [][]string {
 // certificateStatus says why the members do not accept a certificate as issued, "" if they do. short is
 // the status for a terminal, in a word or two.
 func certificateStatus(r *pb.CertificateRecord, now time.Time) (why string, short term.Text) {
-	const soonDivisor = 6 // half of the time in which a certificate is due for renewal
+	// Only the dates are known for a server's certificate, or from an older member.
+	onlyDates := r.GetUse() == "" && r.GetIssued() != 0
+	renewedByHolder := r.GetLoginRule() == "" && r.GetMember() == 0
+	due := r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())*3/10
+
 	switch {
 	case r.GetRevoked() != 0:
 		return "revoked " + formatTime(r.GetRevoked()), term.Bad.Text("revoked")
@@ -111,12 +126,16 @@ func certificateStatus(r *pb.CertificateRecord, now time.Time) (why string, shor
 		return "its CA is retired", term.Bad.Text("CA retired")
 	case r.GetRejected() != "":
 		return "rejected since an eviction", term.Bad.Text("rejected")
+	case r.GetNotAfter() <= now.Unix() && r.GetNeedsAttention():
+		return "expired", term.Bad.Text("expired in use")
 	case r.GetNotAfter() <= now.Unix():
 		return "expired", term.Bad.Text("expired")
 	case r.GetNameless():
 		return "its user was deleted", term.Warn.Text("user deleted")
-	case r.GetLoginRule() == "" && r.GetIssued() != 0 && r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())/soonDivisor:
+	case r.GetNeedsAttention(), onlyDates && renewedByHolder && due:
 		return "", term.Warn.Text("expiring")
+	case r.GetUse() == pb.UseReplaced:
+		return "", term.Faint.Text("replaced")
 	}
 	return "", term.Good.Text("valid")
 }

@@ -135,6 +135,7 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 				s.user.Store(me.GetUser())
 			}
 			addOldClients(ctx, cl, overview.GetStatus())
+			addOverdueCertificates(ctx, cl, overview.GetStatus())
 		}
 		return err
 	})

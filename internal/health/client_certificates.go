@@ -1,0 +1,42 @@
+package health
+
+// The client certificates that need attention. Members report only the first condition, which any user can read.
+// For an administrator, status adds one of the others for each certificate.
+var (
+	ClientCertificatesOverdue = declare(Kind{
+		Code:     "client-certificates-overdue",
+		Severity: Warning,
+		Message:  "client certificates that are in use expire soon or have expired",
+		Remedies: remedies{do("to see all of them, as an administrator").Run("cert", "list")},
+	})
+	ClientCertificateNotRenewed = declare(Kind{
+		Code:     "client-certificate-not-renewed",
+		Severity: Warning,
+		Message:  "the certificate of user {user} (serial {serial}) is in use, and expires at {time}",
+		Remedies: remedies{
+			do(`on the client's host, run "conclave cert renew" with its file, and check the timer`),
+			do("if no client needs it any more, revoke it"),
+		},
+	})
+	ClientCertificateNotReloaded = declare(Kind{
+		Code:     "client-certificate-not-reloaded",
+		Severity: Warning,
+		Message:  "the certificate of user {user} (serial {serial}) was renewed, but the old one is still in use, and expires at {time}",
+		Remedies: remedies{do("restart the client with the new files")},
+	})
+	ClientLoginExpiring = declare(Kind{
+		Code:     "client-login-expiring",
+		Severity: Warning,
+		Message:  "the login of user {user} (serial {serial}) is in use, and expires at {time}",
+		Remedies: remedies{do("if the client runs longer than that, make it log in again")},
+	})
+	ClientCertificateLapsed = declare(Kind{
+		Code:     "client-certificate-expired-in-use",
+		Severity: Warning,
+		Message:  "the certificate of user {user} (serial {serial}) expired at {time} while in use",
+		Remedies: remedies{
+			do("restart the client with a new certificate"),
+			do("then clear this warning").Run("cert", "revoke", "{serial}"),
+		},
+	})
+)

@@ -1,0 +1,67 @@
+package certuse
+
+import (
+	"cmp"
+	"slices"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
+)
+
+// tracked reports whether the members see the uses of a certificate. Below feature level 4, records have no dates.
+func tracked(i *pb.Issued) bool {
+	return i.GetProfile() == string(certificate.ProfileClient) && i.GetAt() != 0
+}
+
+// predecessor returns the certificate that i renews, or nil.
+func predecessor(view *ledger.View, i *pb.Issued) *pb.Issued {
+	parent := view.Record(i.GetOrigin().GetParent())
+	if tracked(parent) && parent.GetSubject() == i.GetSubject() {
+		return parent
+	}
+	return nil
+}
+
+// historiesOf returns the histories of the tracked certificates, by serial number.
+func historiesOf(view *ledger.View) map[string]*history {
+	records := slices.DeleteFunc(view.Issued(), func(i *pb.Issued) bool { return !tracked(i) })
+	slices.SortFunc(records, func(a, b *pb.Issued) int {
+		return cmp.Or(cmp.Compare(a.GetAt(), b.GetAt()), cmp.Compare(a.GetLogin().GetNumber(), b.GetLogin().GetNumber()))
+	})
+
+	all := make(map[string]*history, len(records))
+	for _, i := range records {
+		revoked := view.Status(i.GetSerial(), i.GetSubject()) != ledger.Valid
+		retired := view.Trust().GetGenerations()[i.GetGeneration()-1].GetRetired() != 0
+		all[string(i.GetSerial())] = &history{Issued: i, rejected: revoked || retired}
+	}
+
+	type caller struct{ rule, claims string }
+	lastLogin := map[caller]*pb.Issued{}
+	reissues := map[string][]int64{} // ascending times by user
+	for _, i := range records {
+		previous := predecessor(view, i)
+		isRenewal := previous != nil || i.GetOrigin().GetFirst() != nil
+		if login := i.GetLogin(); login != nil {
+			who := caller{login.GetRule(), string(login.GetCaller())}
+			previous = lastLogin[who]
+			lastLogin[who] = i
+		} else if !isRenewal && i.GetSeen() != 0 {
+			reissues[i.GetSubject()] = append(reissues[i.GetSubject()], i.GetAt())
+		}
+
+		if h := all[string(previous.GetSerial())]; h != nil && h.renewed == 0 {
+			h.renewed = i.GetAt()
+		}
+	}
+
+	for _, h := range all {
+		times := reissues[h.GetSubject()]
+		beforeExpiry, _ := slices.BinarySearch(times, h.GetNotAfter())
+		if beforeExpiry > 0 && times[beforeExpiry-1] > h.midlife() {
+			h.reissued = times[beforeExpiry-1]
+		}
+	}
+	return all
+}

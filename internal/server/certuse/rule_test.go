@@ -1,0 +1,62 @@
+package certuse
+
+import (
+	"testing"
+
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+func TestRule_cases(t *testing.T) {
+	cert := &pb.Issued{At: 1000, NotAfter: 2000}
+	login := &pb.Issued{At: 1000, NotAfter: 2000, Login: new(pb.Login)}
+	plain := history{Issued: cert}
+	renewed := history{Issued: cert, renewed: 1660}
+	reissued := history{Issued: cert, reissued: 1660}
+
+	for name, c := range map[string]struct {
+		history
+		use       use
+		now       int64
+		attention bool
+		described string
+	}{
+		"not due":                 {plain, use{open: 1}, 1699, false, pb.UseConnected},
+		"due":                     {plain, use{open: 1}, 1700, true, pb.UseConnected},
+		"never used":              {plain, use{}, 1900, false, pb.UseUnused},
+		"abandoned early":         {plain, use{seen: 1499}, 1900, false, pb.UseUsed},
+		"cron job":                {plain, use{seen: 1500}, 1900, true, pb.UseUsed},
+		"expired":                 {plain, use{seen: 1500}, 2000 + keptExpired, true, pb.UseUsed},
+		"no longer listed":        {plain, use{seen: 1500}, 2001 + keptExpired, false, pb.UseUsed},
+		"revoked":                 {history{Issued: cert, rejected: true}, use{seen: 1800}, 1900, false, pb.UseUsed},
+		"healthy watch":           {renewed, use{open: 1, handshake: 1661}, 1900, false, pb.UseConnected},
+		"healthy watch on 0.5.0":  {renewed, use{seen: 2000}, 2100, false, pb.UseReplaced},
+		"not reloaded":            {renewed, use{seen: 1700, handshake: 1700}, 1900, true, pb.UseUsed},
+		"restarted":               {renewed, use{seen: 1810, handshake: 1700, successor: 1800}, 2100, false, pb.UseReplaced},
+		"only the timer reloaded": {renewed, use{open: 1, handshake: 1700, successor: 1800}, 1900, true, pb.UseConnected},
+		"the same, expired":       {renewed, use{seen: 2000, handshake: 1700, successor: 1800}, 2100, true, pb.UseReplaced},
+		"redeployed":              {reissued, use{seen: 1670, handshake: 1100}, 1900, false, pb.UseReplaced},
+		"another replica":         {reissued, use{open: 1, handshake: 1100}, 1900, true, pb.UseConnected},
+		"another cron job":        {reissued, use{seen: 1700, handshake: 1700}, 1900, true, pb.UseUsed},
+		"finished job":            {history{Issued: login}, use{seen: 1890}, 1900, false, pb.UseUsed},
+		"running job":             {history{Issued: login}, use{open: 1}, 1900, true, pb.UseConnected},
+		"job cut off":             {history{Issued: login}, use{seen: 2000}, 2100, true, pb.UseUsed},
+	} {
+		if got := c.needsAttention(c.use, c.now); got != c.attention {
+			t.Errorf("%s: needs attention: %t", name, got)
+		}
+		if got := c.describe(c.use, true); got != c.described {
+			t.Errorf("%s: %s, want %s", name, got, c.described)
+		}
+	}
+}
+
+// A member of version 0.5.0 stops at a command with an unknown field.
+func TestRecordable_byLevel(t *testing.T) {
+	u := use{seen: 3, handshake: 2, successor: 1}
+	if got := u.recordable(8); got != (use{seen: 3}) {
+		t.Errorf("level 8: %+v", got)
+	}
+	if got := u.recordable(9); got != u {
+		t.Errorf("level 9: %+v", got)
+	}
+}
