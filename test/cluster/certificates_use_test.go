@@ -7,6 +7,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,12 +115,16 @@ func TestCertificateUse_attention(t *testing.T) {
 			certs[user] = b.issue(b.root, user)
 		}
 		otherReplica := b.issue(b.root, "replica")
-		b.connect(1, certs["healthy"])
 		b.connect(1, certs["replica"])
+
+		var files atomic.Pointer[tls.Config]
+		files.Store(certs["healthy"])
+		reload := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &files.Load().Certificates[0], nil }
+		b.connect(1, &tls.Config{RootCAs: b.root.RootCAs, GetClientCertificate: reload}).Watch(t.Context(), "key")
 
 		time.Sleep(120 * time.Second)
 		b.connect(2, certs["cron"]).Close()
-		b.issue(certs["healthy"], "healthy")
+		files.Store(b.issue(certs["healthy"], "healthy"))
 		b.connect(1, b.issue(otherReplica, "replica"))
 		newStale := b.issue(certs["stale"], "stale")
 		newRestarted := b.issue(certs["restarted"], "restarted")
