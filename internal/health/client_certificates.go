@@ -14,7 +14,7 @@ var (
 		Severity: Warning,
 		Message:  "the certificate of user {user} (serial {serial}) is in use, and expires at {time}",
 		Remedies: remedies{
-			do(`on the client's host, run "conclave cert renew" with its file, and check the timer`),
+			do("on the client's host, check the timer, and renew it").RunOnHost("conclave", "cert", "renew", "FILE"),
 			do("if no client needs it any more, revoke it"),
 		},
 	})
