@@ -80,6 +80,16 @@
     go test -tags interop ./test/cluster -timeout 0 -run '^TestPatroni_failover$' -patroni
   check: {lane: waits, limit: 15m}
 
+- name: programs
+  group: interop
+  about: Traefik, CoreDNS, Patroni, HAProxy, nginx and Java through renewals, a CA rotation and an expiry (Debian 12, root)
+  run: |
+    .ci/install nginx openjdk-17-jdk-headless
+    programs=$(.ci/tool programs)
+    go test ./test/programs -timeout 0 -programs "$programs" -lifetime $LIFETIME
+  sizes: {LIFETIME: 1m}
+  check: {lane: main, limit: 15m}
+
 - name: chart-test
   group: interop
   about: The Helm chart renders correctly with every pair of values
