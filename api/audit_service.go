@@ -3,10 +3,15 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/auditsearch"
 )
 
 // auditService is conclave's own Audit service.
@@ -14,6 +19,8 @@ type auditService struct {
 	conclavepb.UnsafeAuditServer
 	AuditBackend
 	log *audit.Log // nil: no audit log
+
+	search func(context.Context, *conclavepb.AuditSearchRequest) (*conclavepb.AuditSearchResponse, error) // may be nil
 }
 
 // defaultRecords is how many records a request gets if it names no number.
@@ -37,4 +44,17 @@ func (s *auditService) Records(ctx context.Context, r *conclavepb.AuditRecordsRe
 		return nil, err
 	}
 	return &conclavepb.AuditRecordsResponse{Records: found.Lines, Next: found.Next}, nil
+}
+
+// Search returns one page of the records of all members.
+func (s *auditService) Search(ctx context.Context, r *conclavepb.AuditSearchRequest) (*conclavepb.AuditSearchResponse, error) {
+	if s.search == nil {
+		return nil, status.Error(codes.Unimplemented, "this server cannot search audit logs")
+	}
+
+	resp, err := s.search(ctx, r)
+	if errors.Is(err, auditsearch.ErrInvalid) {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	return resp, err
 }

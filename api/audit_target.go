@@ -27,7 +27,7 @@ var readOnlyMethods = map[string]bool{
 	lockpb.Election_Leader_FullMethodName: true, lockpb.Election_Observe_FullMethodName: true,
 	conclavepb.Debug_Raft_FullMethodName: true, conclavepb.Debug_Watches_FullMethodName: true, conclavepb.Audit_Anchors_FullMethodName: true, conclavepb.Audit_Records_FullMethodName: true, conclavepb.Upgrade_Status_FullMethodName: true,
 	conclavepb.Overview_Show_FullMethodName: true, conclavepb.Timeline_Lookup_FullMethodName: true, conclavepb.Access_Preview_FullMethodName: true,
-	conclavepb.Shares_ListLimits_FullMethodName: true, conclavepb.Shares_Usage_FullMethodName: true,
+	conclavepb.Shares_ListLimits_FullMethodName: true, conclavepb.Shares_Usage_FullMethodName: true, conclavepb.Audit_Search_FullMethodName: true,
 	conclavepb.Follow_Status_FullMethodName: true, conclavepb.Follow_Keys_FullMethodName: true, conclavepb.Adoption_Status_FullMethodName: true,
 	conclavepb.PKI_List_FullMethodName: true, conclavepb.PKI_RevocationList_FullMethodName: true, conclavepb.PKI_Verify_FullMethodName: true,
 	conclavepb.PKI_ListJoinTokens_FullMethodName: true, conclavepb.PKI_ListLoginRules_FullMethodName: true, conclavepb.PKI_ExplainLogin_FullMethodName: true,
@@ -86,6 +86,9 @@ func targetOf(req any) audit.Target {
 	case *pb.TxnRequest:
 		var t audit.Target
 		listOps(&t, r, "")
+		if t.Left > 0 {
+			t.Facts = []audit.Fact{{Name: "more_writes", Value: countWrites(r) - listedWrites(t.Ops)}}
+		}
 		return t
 	case *pb.CompactionRequest:
 		return audit.Target{Facts: facts("compact_revision", r.GetRevision())}
@@ -158,7 +161,7 @@ func targetOfAuth(req any) audit.Target {
 	case *pb.AuthRoleAddRequest:
 		return audit.Target{Facts: facts("role", r.GetName())}
 	case *conclavepb.AccessApplyRequest:
-		return audit.Target{Facts: facts("file_sha256", wanted.Digest(r.GetFile()), "prune", r.GetPrune())}
+		return audit.Target{Facts: facts("file_sha256", wanted.Digest(r.GetFile()), "prune", r.GetPrune(), "steps_recorded", true)}
 	case interface{ GetRole() string }:
 		return audit.Target{Facts: facts("role", r.GetRole())}
 	case interface{ GetName() string }: // of users
@@ -188,6 +191,8 @@ func targetOfCluster(req any) audit.Target {
 		return audit.Target{Facts: facts("action", r.GetAction().String(), "version", r.GetVersion())}
 	case *conclavepb.AuditRecordsRequest:
 		return audit.Target{Key: r.GetKey(), End: r.GetRangeEnd(), Facts: facts("name", r.GetUser(), "method", r.GetMethod())}
+	case *conclavepb.AuditSearchRequest:
+		return audit.Target{Key: r.GetKey(), End: r.GetRangeEnd(), Facts: facts("by", r.GetUser(), "about", r.GetAbout(), "method", r.GetMethod())}
 	case *conclavepb.AnchorsRequest:
 		return audit.Target{Facts: facts("id", hexID(r.GetMember()))}
 	}
@@ -224,6 +229,30 @@ func listOps(t *audit.Target, r *pb.TxnRequest, path string) {
 			}
 		}
 	}
+}
+
+// countWrites counts the puts and deletes in all branches of a transaction.
+func countWrites(r *pb.TxnRequest) (n int) {
+	for _, branch := range [][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		for _, op := range branch {
+			switch o := op.GetRequest().(type) {
+			case *pb.RequestOp_RequestPut, *pb.RequestOp_RequestDeleteRange:
+				n++
+			case *pb.RequestOp_RequestTxn:
+				n += countWrites(o.RequestTxn)
+			}
+		}
+	}
+	return n
+}
+
+func listedWrites(ops []audit.Op) (n int) {
+	for _, op := range ops {
+		if op.Kind == "put" || op.Kind == "delete" {
+			n++
+		}
+	}
+	return n
 }
 
 func listOp(t *audit.Target, op audit.Op) {

@@ -123,7 +123,7 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	conclavepb.RegisterDebugServer(to, &debugService{
 		backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches, trouble: &m.refusals.recent,
 	})
-	conclavepb.RegisterAuditServer(to, &auditService{AuditBackend: b, log: o.Audit})
+	conclavepb.RegisterAuditServer(to, &auditService{AuditBackend: b, log: o.Audit, search: o.SearchAudit})
 	conclavepb.RegisterSharesServer(to, &sharesService{LimitBackend: b, header: b.Header, meter: m})
 	conclavepb.RegisterUpgradeServer(to, &upgradeService{backend: b})
 	conclavepb.RegisterTimelineServer(to, &timelineService{backend: b})

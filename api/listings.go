@@ -29,7 +29,7 @@ func isListing(method string) bool {
 	case pb.Auth_UserList_FullMethodName, pb.Auth_RoleList_FullMethodName, pb.Auth_RoleGet_FullMethodName,
 		conclavepb.Access_List_FullMethodName, conclavepb.Access_Watches_FullMethodName,
 		conclavepb.PKI_List_FullMethodName, conclavepb.PKI_RevocationList_FullMethodName, conclavepb.PKI_Trust_FullMethodName,
-		conclavepb.Audit_Records_FullMethodName, conclavepb.Debug_Watches_FullMethodName:
+		conclavepb.Audit_Records_FullMethodName, conclavepb.Audit_Search_FullMethodName, conclavepb.Debug_Watches_FullMethodName:
 		return true
 	}
 	return false

@@ -76,6 +76,8 @@ type Options struct {
 	// RetiredCAs returns the client CAs that are no longer trusted, so that their rejected clients can be named.
 	// nil: there are none.
 	RetiredCAs func() []*x509.Certificate
+	// SearchAudit searches the audit logs of all members; nil disables the method.
+	SearchAudit func(context.Context, *conclavepb.AuditSearchRequest) (*conclavepb.AuditSearchResponse, error)
 	// Overview returns the state of all members; nil disables the service.
 	Overview func(context.Context) *conclavepb.OverviewResponse
 	// History returns the recent load of all members, for the overview; nil leaves it out.

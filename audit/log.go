@@ -38,6 +38,9 @@ type Options struct {
 	// contains it.
 	Member  uint64
 	Version string
+	// Restarted says that the member has run before. If the log is new, its first record then notes that it
+	// lacks the earlier requests.
+	Restarted bool
 	// Anchored is the newest record of this member that the cluster has stored, zero for
 	// none. Anchor stores another one in the cluster, and may block until ctx is done.
 	Anchored Head
@@ -101,7 +104,11 @@ func Open(o Options) (*Log, error) {
 		l.line = append(l.line, '\n')
 		o.Log.Warn().Msg("the last line of the audit log is incomplete, probably after a crash; continuing on a new line")
 	}
-	l.line = l.chain.event(l.line, time.Now(), eventStart, Fact{"version", o.Version}, Fact{"level", o.Level.String()}, Fact{"fail_closed", o.FailClosed})
+	facts := []Fact{{"version", o.Version}, {"level", o.Level.String()}, {"fail_closed", o.FailClosed}}
+	if o.Restarted && l.chain.Seq == 0 {
+		facts = append(facts, Fact{"late", true})
+	}
+	l.line = l.chain.event(l.line, time.Now(), eventStart, facts...)
 	l.head.Store(&o.Anchored)
 	if err := l.flush(1); err != nil {
 		_ = s.Close() // nothing of ours is in it
@@ -132,6 +139,36 @@ func (l *Log) Add(r *Record) {
 	if l != nil {
 		l.queue.add(r)
 	}
+}
+
+// Flush waits until the records that were added before the call are in the output. It returns the newest
+// written record, also with an error. Errors: those of ctx.
+func (l *Log) Flush(ctx context.Context) (Head, error) {
+	if l == nil {
+		return Head{}, nil
+	}
+
+	target, settled := l.queue.progress()
+	for settled < target {
+		wait.Signal(l.queue.ready) // a dropped record does not wake the writer
+		select {
+		case <-time.After(gather):
+		case <-ctx.Done():
+			return *l.head.Load(), ctx.Err()
+		}
+		_, settled = l.queue.progress()
+	}
+	return *l.head.Load(), nil
+}
+
+// Files returns the name of the current file, and then those of the rotated files, newest first.
+// Errors: ErrNoFile, those of the file system.
+func (l *Log) Files() ([]string, error) {
+	if l == nil || l.files == nil {
+		return nil, ErrNoFile
+	}
+	old, err := l.files.Old()
+	return append([]string{l.output}, old...), err
 }
 
 // Stats are the counters of a Log.
@@ -215,7 +252,9 @@ func (l *Log) drain() {
 			n = 0
 		}
 	}
-	l.persist(n)
+	if l.persist(n) {
+		l.queue.settle()
+	}
 }
 
 // persist writes the pending lines. It tries again until it succeeds or the log is closed.

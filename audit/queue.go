@@ -39,6 +39,10 @@ type queue struct {
 	closed   bool
 	dropped  uint64 // since the last drain
 	lost     uint64 // since the start
+
+	// Of the records that were offered to the queue, the writer has taken some, and has settled some of those: it
+	// has written them, or the note that they were dropped.
+	offered, taken, settled uint64
 }
 
 func newQueue() *queue {
@@ -55,6 +59,7 @@ func (q *queue) add(r *Record) {
 	r.clip()
 	weight := r.weight()
 	q.mu.Lock()
+	q.offered++
 	kept := r.reserved > 0
 	if kept {
 		q.reserved--
@@ -130,6 +135,7 @@ func (q *queue) drain(used []Record) (list []Record, dropped uint64) {
 	defer q.mu.Unlock()
 	list, q.list, q.bytes = q.list, used, 0
 	dropped, q.dropped = q.dropped, 0
+	q.taken = q.offered
 	q.makeRoom()
 	return list, dropped
 }
@@ -170,4 +176,17 @@ func (q *queue) state() (waiting int, lost uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.list), q.lost
+}
+
+// settle notes that everything from the last drain is written.
+func (q *queue) settle() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.settled = q.taken
+}
+
+func (q *queue) progress() (offered, settled uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.offered, q.settled
 }

@@ -175,6 +175,7 @@ var rules = map[string]rule{
 	conclavepb.Audit_Anchors_FullMethodName: {who: administrator},
 	// The answer shows what every user does, with keys.
 	conclavepb.Audit_Records_FullMethodName: {who: administrator},
+	conclavepb.Audit_Search_FullMethodName:  {who: administrator},
 
 	// The response shows when revisions were written, and nothing about their keys.
 	conclavepb.Timeline_Lookup_FullMethodName: {who: user},

@@ -7,6 +7,7 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/server/auditsearch"
 )
 
 // finalAnchorTimeout bounds how long a stopping member waits until the others have recorded the end of
@@ -31,7 +32,7 @@ func (a *attempt) openAudit(context.Context) error {
 	seq, hash := a.member.AuditHead()
 	a.audit, err = audit.Open(audit.Options{
 		Output: a.host.Config.AuditLog, Rotation: *rotation, Level: level, FailClosed: a.host.Config.AuditFailClosed,
-		Member: a.host.ID.MemberID, Version: version.Conclave,
+		Member: a.host.ID.MemberID, Version: version.Conclave, Restarted: a.ranBefore,
 		Anchored:    audit.Head{Seq: seq, Hash: hash},
 		Anchor:      func(ctx context.Context, h audit.Head) error { return a.member.AnchorAudit(ctx, h.Seq, h.Hash) },
 		AnchorEvery: a.host.Config.AuditAnchorInterval,
@@ -50,6 +51,11 @@ func (a *attempt) openAudit(context.Context) error {
 	}))
 	a.log.Info().Str("output", a.host.Config.AuditLog).Str("records", level.String()).Bool("fail-closed", a.host.Config.AuditFailClosed).Msg("audit logging is enabled")
 	return nil
+}
+
+// auditSearch returns the search over all members. A member without a log takes part too, to say so.
+func (a *attempt) auditSearch() *auditsearch.Service {
+	return auditsearch.New(auditsearch.Options{Self: a.host.ID.MemberID, Log: a.audit, Peers: a.mesh, View: a.member.View})
 }
 
 func (a *attempt) registerAudit() {

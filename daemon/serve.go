@@ -30,6 +30,7 @@ func (a *attempt) serve(context.Context) error {
 		Leaving:             a.isLeaving,
 		LeaderChanged:       a.member.LeaderChanged,
 		Audit:               a.audit,
+		SearchAudit:         a.auditSearch().Search,
 		Discovery:           a.discovery(),
 		SignedTokens:        a.signedTokens(),
 		Certificates:        a.security.certificates(),

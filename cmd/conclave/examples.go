@@ -104,6 +104,7 @@ var examples = map[string][]string{
 	"limits set":             {"conclave limits set --user ci --reads 100 --writes 20", "conclave limits set --prefix /jobs/ --bytes 1MiB --report-only"},
 	"limits remove":          {"conclave limits remove --user ci"},
 	"top":                    {"conclave top", "conclave top --by prefix --once"},
+	"audit search":           {"conclave audit search /app/color", "conclave audit search --prefix /app/ --kind delete --since '2 hours ago'", "conclave audit search --about bob"},
 	"audit verify":           {"conclave audit verify audit.log"},
 
 	"cert issue":            {"conclave cert issue root --save-context prod", "conclave cert issue alice --lifetime 30d --cluster-secret-file cluster.secret --data-dir /var/lib/conclave"},

@@ -73,7 +73,7 @@ export function connectionFlags(session, line) {
 
 // elsewhere links to the same place of the other members' consoles: at ports for browsers if this page is from one.
 // Behind conclave console there are none, because the browser has no credentials for them.
-export function elsewhere(session) {
+function elsewhere(session) {
   if (proxy) return [];
   const here = servingMember(session), browsers = onConsolePort(session);
   return session.members.filter(m => m !== here && !m.error).flatMap(m => {

@@ -9,12 +9,13 @@
 package conclavepb
 
 import (
-	_ "google.golang.org/genproto/googleapis/api/annotations"
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	_ "google.golang.org/genproto/googleapis/api/annotations"
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -343,6 +344,475 @@ func (x *AuditRecordsResponse) GetNext() uint64 {
 	return 0
 }
 
+// AuditSearchRequest selects the records that match all fields that are set.
+type AuditSearchRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The user who sent the request.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// A part of the method's name, such as Lease/.
+	Method string `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
+	// allowed, denied or failed. With the last two, kinds refers to what the request attempted.
+	Decision string `protobuf:"bytes,3,opt,name=decision,proto3" json:"decision,omitempty"`
+	// A range as in etcd's RangeRequest.
+	Key      []byte `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
+	RangeEnd []byte `protobuf:"bytes,5,opt,name=range_end,json=rangeEnd,proto3" json:"range_end,omitempty"`
+	// Seconds since 1970: the first one, and the one after the last.
+	Since int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	Until int64 `protobuf:"varint,7,opt,name=until,proto3" json:"until,omitempty"`
+	// Requests with one of these effects: put, delete, lease, access or cluster.
+	Kinds []string `protobuf:"bytes,8,rep,name=kinds,proto3" json:"kinds,omitempty"`
+	// The user, role or other name that the request was about.
+	About string `protobuf:"bytes,9,opt,name=about,proto3" json:"about,omitempty"`
+	// 0 for 100; 1000 at most.
+	Limit uint32 `protobuf:"varint,10,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The value of next from the previous response. The filters must stay the same.
+	Cursor        []byte `protobuf:"bytes,11,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditSearchRequest) Reset() {
+	*x = AuditSearchRequest{}
+	mi := &file_audit_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditSearchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditSearchRequest) ProtoMessage() {}
+
+func (x *AuditSearchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_audit_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditSearchRequest.ProtoReflect.Descriptor instead.
+func (*AuditSearchRequest) Descriptor() ([]byte, []int) {
+	return file_audit_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *AuditSearchRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *AuditSearchRequest) GetMethod() string {
+	if x != nil {
+		return x.Method
+	}
+	return ""
+}
+
+func (x *AuditSearchRequest) GetDecision() string {
+	if x != nil {
+		return x.Decision
+	}
+	return ""
+}
+
+func (x *AuditSearchRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *AuditSearchRequest) GetRangeEnd() []byte {
+	if x != nil {
+		return x.RangeEnd
+	}
+	return nil
+}
+
+func (x *AuditSearchRequest) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *AuditSearchRequest) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *AuditSearchRequest) GetKinds() []string {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *AuditSearchRequest) GetAbout() string {
+	if x != nil {
+		return x.About
+	}
+	return ""
+}
+
+func (x *AuditSearchRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *AuditSearchRequest) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+type AuditSearchResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The newest first. A page may be empty although more follow.
+	Matches []*AuditMatch `protobuf:"bytes,1,rep,name=matches,proto3" json:"matches,omitempty"`
+	// The cursor of the next page; empty on the last one.
+	Next []byte `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
+	// What is missing from this page and the previous ones.
+	Gaps []*AuditGap `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// The logs that were read so far.
+	Searched      []*AuditCoverage `protobuf:"bytes,4,rep,name=searched,proto3" json:"searched,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditSearchResponse) Reset() {
+	*x = AuditSearchResponse{}
+	mi := &file_audit_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditSearchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditSearchResponse) ProtoMessage() {}
+
+func (x *AuditSearchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_audit_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditSearchResponse.ProtoReflect.Descriptor instead.
+func (*AuditSearchResponse) Descriptor() ([]byte, []int) {
+	return file_audit_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AuditSearchResponse) GetMatches() []*AuditMatch {
+	if x != nil {
+		return x.Matches
+	}
+	return nil
+}
+
+func (x *AuditSearchResponse) GetNext() []byte {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *AuditSearchResponse) GetGaps() []*AuditGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+func (x *AuditSearchResponse) GetSearched() []*AuditCoverage {
+	if x != nil {
+		return x.Searched
+	}
+	return nil
+}
+
+type AuditMatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the member responded, in RFC 3339.
+	Time string `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// The name of the member that has the record.
+	Member string `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	// The line of the file, in JSON.
+	Record string `protobuf:"bytes,3,opt,name=record,proto3" json:"record,omitempty"`
+	// The effects that match the kinds of the request.
+	Changes []*AuditChange `protobuf:"bytes,4,rep,name=changes,proto3" json:"changes,omitempty"`
+	// If set, why the record does not prove those effects.
+	Uncertain     string `protobuf:"bytes,5,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditMatch) Reset() {
+	*x = AuditMatch{}
+	mi := &file_audit_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditMatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditMatch) ProtoMessage() {}
+
+func (x *AuditMatch) ProtoReflect() protoreflect.Message {
+	mi := &file_audit_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditMatch.ProtoReflect.Descriptor instead.
+func (*AuditMatch) Descriptor() ([]byte, []int) {
+	return file_audit_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AuditMatch) GetTime() string {
+	if x != nil {
+		return x.Time
+	}
+	return ""
+}
+
+func (x *AuditMatch) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *AuditMatch) GetRecord() string {
+	if x != nil {
+		return x.Record
+	}
+	return ""
+}
+
+func (x *AuditMatch) GetChanges() []*AuditChange {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *AuditMatch) GetUncertain() string {
+	if x != nil {
+		return x.Uncertain
+	}
+	return ""
+}
+
+type AuditChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	RangeEnd      []byte                 `protobuf:"bytes,3,opt,name=range_end,json=rangeEnd,proto3" json:"range_end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditChange) Reset() {
+	*x = AuditChange{}
+	mi := &file_audit_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditChange) ProtoMessage() {}
+
+func (x *AuditChange) ProtoReflect() protoreflect.Message {
+	mi := &file_audit_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditChange.ProtoReflect.Descriptor instead.
+func (*AuditChange) Descriptor() ([]byte, []int) {
+	return file_audit_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AuditChange) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *AuditChange) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *AuditChange) GetRangeEnd() []byte {
+	if x != nil {
+		return x.RangeEnd
+	}
+	return nil
+}
+
+// AuditGap is a reason why matching requests may be missing.
+type AuditGap struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Member        string                 `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	MemberId      string                 `protobuf:"bytes,2,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"` // hexadecimal
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                     // listed in docs/reference/audit.md
+	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditGap) Reset() {
+	*x = AuditGap{}
+	mi := &file_audit_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditGap) ProtoMessage() {}
+
+func (x *AuditGap) ProtoReflect() protoreflect.Message {
+	mi := &file_audit_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditGap.ProtoReflect.Descriptor instead.
+func (*AuditGap) Descriptor() ([]byte, []int) {
+	return file_audit_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AuditGap) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *AuditGap) GetMemberId() string {
+	if x != nil {
+		return x.MemberId
+	}
+	return ""
+}
+
+func (x *AuditGap) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *AuditGap) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+type AuditCoverage struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member string                 `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// The time of the oldest record that was read, in RFC 3339.
+	Since         string `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AuditCoverage) Reset() {
+	*x = AuditCoverage{}
+	mi := &file_audit_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AuditCoverage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AuditCoverage) ProtoMessage() {}
+
+func (x *AuditCoverage) ProtoReflect() protoreflect.Message {
+	mi := &file_audit_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AuditCoverage.ProtoReflect.Descriptor instead.
+func (*AuditCoverage) Descriptor() ([]byte, []int) {
+	return file_audit_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *AuditCoverage) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *AuditCoverage) GetSince() string {
+	if x != nil {
+		return x.Since
+	}
+	return ""
+}
+
 var File_audit_proto protoreflect.FileDescriptor
 
 const file_audit_proto_rawDesc = "" +
@@ -368,10 +838,48 @@ const file_audit_proto_rawDesc = "" +
 	"\x05limit\x18\t \x01(\rR\x05limit\"D\n" +
 	"\x14AuditRecordsResponse\x12\x18\n" +
 	"\arecords\x18\x01 \x03(\tR\arecords\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x04R\x04next2\x84\x02\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"\x91\x02\n" +
+	"\x12AuditSearchRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06method\x18\x02 \x01(\tR\x06method\x12\x1a\n" +
+	"\bdecision\x18\x03 \x01(\tR\bdecision\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\fR\x03key\x12\x1b\n" +
+	"\trange_end\x18\x05 \x01(\fR\brangeEnd\x12\x14\n" +
+	"\x05since\x18\x06 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05until\x18\a \x01(\x03R\x05until\x12\x14\n" +
+	"\x05kinds\x18\b \x03(\tR\x05kinds\x12\x14\n" +
+	"\x05about\x18\t \x01(\tR\x05about\x12\x14\n" +
+	"\x05limit\x18\n" +
+	" \x01(\rR\x05limit\x12\x16\n" +
+	"\x06cursor\x18\v \x01(\fR\x06cursor\"\xd1\x01\n" +
+	"\x13AuditSearchResponse\x127\n" +
+	"\amatches\x18\x01 \x03(\v2\x1d.conclave.audit.v1.AuditMatchR\amatches\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\x12/\n" +
+	"\x04gaps\x18\x03 \x03(\v2\x1b.conclave.audit.v1.AuditGapR\x04gaps\x12<\n" +
+	"\bsearched\x18\x04 \x03(\v2 .conclave.audit.v1.AuditCoverageR\bsearched\"\xa8\x01\n" +
+	"\n" +
+	"AuditMatch\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\tR\x04time\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\tR\x06member\x12\x16\n" +
+	"\x06record\x18\x03 \x01(\tR\x06record\x128\n" +
+	"\achanges\x18\x04 \x03(\v2\x1e.conclave.audit.v1.AuditChangeR\achanges\x12\x1c\n" +
+	"\tuncertain\x18\x05 \x01(\tR\tuncertain\"P\n" +
+	"\vAuditChange\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1b\n" +
+	"\trange_end\x18\x03 \x01(\fR\brangeEnd\"q\n" +
+	"\bAuditGap\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\x12\x1b\n" +
+	"\tmember_id\x18\x02 \x01(\tR\bmemberId\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\"=\n" +
+	"\rAuditCoverage\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\tR\x05since2\x83\x03\n" +
 	"\x05Audit\x12w\n" +
 	"\aAnchors\x12!.conclave.audit.v1.AnchorsRequest\x1a\".conclave.audit.v1.AnchorsResponse\"%\x82\xd3\xe4\x93\x02\x1f:\x01*\"\x1a/v3/conclave/audit/anchors\x12\x81\x01\n" +
-	"\aRecords\x12&.conclave.audit.v1.AuditRecordsRequest\x1a'.conclave.audit.v1.AuditRecordsResponse\"%\x82\xd3\xe4\x93\x02\x1f:\x01*\"\x1a/v3/conclave/audit/recordsB8Z6github.com/conclave-kv/conclave/internal/pb/conclavepbb\x06proto3"
+	"\aRecords\x12&.conclave.audit.v1.AuditRecordsRequest\x1a'.conclave.audit.v1.AuditRecordsResponse\"%\x82\xd3\xe4\x93\x02\x1f:\x01*\"\x1a/v3/conclave/audit/records\x12}\n" +
+	"\x06Search\x12%.conclave.audit.v1.AuditSearchRequest\x1a&.conclave.audit.v1.AuditSearchResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/audit/searchB8Z6github.com/conclave-kv/conclave/internal/pb/conclavepbb\x06proto3"
 
 var (
 	file_audit_proto_rawDescOnce sync.Once
@@ -385,25 +893,37 @@ func file_audit_proto_rawDescGZIP() []byte {
 	return file_audit_proto_rawDescData
 }
 
-var file_audit_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_audit_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_audit_proto_goTypes = []any{
 	(*AnchorsRequest)(nil),       // 0: conclave.audit.v1.AnchorsRequest
 	(*AnchorsResponse)(nil),      // 1: conclave.audit.v1.AnchorsResponse
 	(*Anchor)(nil),               // 2: conclave.audit.v1.Anchor
 	(*AuditRecordsRequest)(nil),  // 3: conclave.audit.v1.AuditRecordsRequest
 	(*AuditRecordsResponse)(nil), // 4: conclave.audit.v1.AuditRecordsResponse
+	(*AuditSearchRequest)(nil),   // 5: conclave.audit.v1.AuditSearchRequest
+	(*AuditSearchResponse)(nil),  // 6: conclave.audit.v1.AuditSearchResponse
+	(*AuditMatch)(nil),           // 7: conclave.audit.v1.AuditMatch
+	(*AuditChange)(nil),          // 8: conclave.audit.v1.AuditChange
+	(*AuditGap)(nil),             // 9: conclave.audit.v1.AuditGap
+	(*AuditCoverage)(nil),        // 10: conclave.audit.v1.AuditCoverage
 }
 var file_audit_proto_depIdxs = []int32{
-	2, // 0: conclave.audit.v1.AnchorsResponse.anchors:type_name -> conclave.audit.v1.Anchor
-	0, // 1: conclave.audit.v1.Audit.Anchors:input_type -> conclave.audit.v1.AnchorsRequest
-	3, // 2: conclave.audit.v1.Audit.Records:input_type -> conclave.audit.v1.AuditRecordsRequest
-	1, // 3: conclave.audit.v1.Audit.Anchors:output_type -> conclave.audit.v1.AnchorsResponse
-	4, // 4: conclave.audit.v1.Audit.Records:output_type -> conclave.audit.v1.AuditRecordsResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	2,  // 0: conclave.audit.v1.AnchorsResponse.anchors:type_name -> conclave.audit.v1.Anchor
+	7,  // 1: conclave.audit.v1.AuditSearchResponse.matches:type_name -> conclave.audit.v1.AuditMatch
+	9,  // 2: conclave.audit.v1.AuditSearchResponse.gaps:type_name -> conclave.audit.v1.AuditGap
+	10, // 3: conclave.audit.v1.AuditSearchResponse.searched:type_name -> conclave.audit.v1.AuditCoverage
+	8,  // 4: conclave.audit.v1.AuditMatch.changes:type_name -> conclave.audit.v1.AuditChange
+	0,  // 5: conclave.audit.v1.Audit.Anchors:input_type -> conclave.audit.v1.AnchorsRequest
+	3,  // 6: conclave.audit.v1.Audit.Records:input_type -> conclave.audit.v1.AuditRecordsRequest
+	5,  // 7: conclave.audit.v1.Audit.Search:input_type -> conclave.audit.v1.AuditSearchRequest
+	1,  // 8: conclave.audit.v1.Audit.Anchors:output_type -> conclave.audit.v1.AnchorsResponse
+	4,  // 9: conclave.audit.v1.Audit.Records:output_type -> conclave.audit.v1.AuditRecordsResponse
+	6,  // 10: conclave.audit.v1.Audit.Search:output_type -> conclave.audit.v1.AuditSearchResponse
+	8,  // [8:11] is the sub-list for method output_type
+	5,  // [5:8] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_audit_proto_init() }
@@ -417,7 +937,7 @@ func file_audit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_audit_proto_rawDesc), len(file_audit_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -10,6 +10,7 @@ package conclavepb
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -23,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Audit_Anchors_FullMethodName = "/conclave.audit.v1.Audit/Anchors"
 	Audit_Records_FullMethodName = "/conclave.audit.v1.Audit/Records"
+	Audit_Search_FullMethodName  = "/conclave.audit.v1.Audit/Search"
 )
 
 // AuditClient is the client API for Audit service.
@@ -36,6 +38,8 @@ type AuditClient interface {
 	Anchors(ctx context.Context, in *AnchorsRequest, opts ...grpc.CallOption) (*AnchorsResponse, error)
 	// Records returns the newest records of the member that is asked, from its file.
 	Records(ctx context.Context, in *AuditRecordsRequest, opts ...grpc.CallOption) (*AuditRecordsResponse, error)
+	// Search returns one page of the records of all members, and says what it could not search.
+	Search(ctx context.Context, in *AuditSearchRequest, opts ...grpc.CallOption) (*AuditSearchResponse, error)
 }
 
 type auditClient struct {
@@ -66,6 +70,16 @@ func (c *auditClient) Records(ctx context.Context, in *AuditRecordsRequest, opts
 	return out, nil
 }
 
+func (c *auditClient) Search(ctx context.Context, in *AuditSearchRequest, opts ...grpc.CallOption) (*AuditSearchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AuditSearchResponse)
+	err := c.cc.Invoke(ctx, Audit_Search_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AuditServer is the server API for Audit service.
 // All implementations must embed UnimplementedAuditServer
 // for forward compatibility.
@@ -77,6 +91,8 @@ type AuditServer interface {
 	Anchors(context.Context, *AnchorsRequest) (*AnchorsResponse, error)
 	// Records returns the newest records of the member that is asked, from its file.
 	Records(context.Context, *AuditRecordsRequest) (*AuditRecordsResponse, error)
+	// Search returns one page of the records of all members, and says what it could not search.
+	Search(context.Context, *AuditSearchRequest) (*AuditSearchResponse, error)
 	mustEmbedUnimplementedAuditServer()
 }
 
@@ -92,6 +108,9 @@ func (UnimplementedAuditServer) Anchors(context.Context, *AnchorsRequest) (*Anch
 }
 func (UnimplementedAuditServer) Records(context.Context, *AuditRecordsRequest) (*AuditRecordsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Records not implemented")
+}
+func (UnimplementedAuditServer) Search(context.Context, *AuditSearchRequest) (*AuditSearchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Search not implemented")
 }
 func (UnimplementedAuditServer) mustEmbedUnimplementedAuditServer() {}
 func (UnimplementedAuditServer) testEmbeddedByValue()               {}
@@ -150,6 +169,24 @@ func _Audit_Records_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Audit_Search_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AuditSearchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AuditServer).Search(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Audit_Search_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AuditServer).Search(ctx, req.(*AuditSearchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Audit_ServiceDesc is the grpc.ServiceDesc for Audit service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -164,6 +201,10 @@ var Audit_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Records",
 			Handler:    _Audit_Records_Handler,
+		},
+		{
+			MethodName: "Search",
+			Handler:    _Audit_Search_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -23,8 +23,8 @@ import (
 func auditCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "audit",
-		Usage: "Verify audit logs",
-		Subcommands: []*cli.Command{{
+		Usage: "Search and verify audit logs",
+		Subcommands: []*cli.Command{auditSearchCommand(), {
 			Name:      "verify",
 			Usage:     "Verify the integrity of a member's audit log",
 			ArgsUsage: "FILE...",

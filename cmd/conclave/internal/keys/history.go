@@ -31,7 +31,7 @@ func historyCommand() *cli.Command {
 		ArgsUsage: "<key>",
 		Description: "Lists each change with its time, its revision and a diff of the value, oldest first. By default, it begins at the last\n" +
 			"compaction, or with --backup-from at the start of the backups. With -w json, each change is one line with its values.\n" +
-			"History does not record who made a change; the audit log does.",
+			"History does not record who made a change; `conclave audit search` shows that.",
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "show all keys with this prefix"},
 			&cli.StringFlag{Name: "since", Usage: "show the changes after this time, such as " + timeline.Examples},

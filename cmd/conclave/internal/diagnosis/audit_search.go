@@ -1,0 +1,159 @@
+package diagnosis
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/auditsearch"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
+)
+
+func auditSearchCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "search",
+		Usage:     "Show who changed keys, access or the cluster",
+		ArgsUsage: "[key]",
+		Description: "Searches the audit logs of all members, and lists the changes, newest first. For a key, it finds puts and deletes,\n" +
+			"also by transactions, range deletes and imports. With authentication, it requires the root role.\n" +
+			"If records may be missing, as when a member is down, it says which, and the exit code is 1.\n" +
+			"Deletions by an expired or revoked lease cannot be found by key. The key's last put names its lease, and\n" +
+			"--kind lease lists the revocations.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "prefix", Usage: "search all keys with this prefix"},
+			&cli.StringFlag{Name: "by", Usage: "show the changes that this user made"},
+			&cli.StringFlag{Name: "about", Usage: "show the changes to this user, role or login rule"},
+			&cli.StringSliceFlag{Name: "kind", Usage: "show these kinds of change: " + strings.Join(auditsearch.Kinds, ", ")},
+			&cli.StringFlag{Name: "since", Usage: "show the changes from this time, such as " + timeline.Examples},
+			&cli.StringFlag{Name: "until", Usage: "show the changes up to this time"},
+		},
+		Action: runAuditSearch,
+	}
+}
+
+func runAuditSearch(c *cli.Context) error {
+	request, err := auditSearchRequest(c)
+	if err != nil {
+		return err
+	}
+
+	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
+		out := newAuditOutput(s)
+		for {
+			page, err := searchAuditPage(s, cl, request)
+			if err != nil {
+				return errors.Join(err, out.flush())
+			}
+			for _, match := range page.GetMatches() {
+				if err := out.add(match); err != nil {
+					return err
+				}
+			}
+
+			request.Cursor = page.GetNext()
+			if len(request.Cursor) == 0 {
+				return out.finish(page)
+			}
+		}
+	})
+}
+
+func auditSearchRequest(c *cli.Context) (r *conclavepb.AuditSearchRequest, err error) {
+	r = &conclavepb.AuditSearchRequest{User: c.String("by"), About: c.String("about"), Limit: audit.MaxFound}
+	for _, flag := range []string{"by", "about"} {
+		if c.IsSet(flag) && c.String(flag) == "" {
+			return nil, exit.Failf(exit.BadArgs, "--%s requires a name", flag)
+		}
+	}
+
+	switch key := c.Args().First(); {
+	case c.NArg() == 1 && c.Bool("prefix"):
+		op := clientv3.OpGet(key, clientv3.WithPrefix())
+		r.Key, r.RangeEnd = op.KeyBytes(), op.RangeBytes()
+	case c.NArg() == 1 && key != "":
+		r.Key = []byte(key)
+	case c.NArg() > 0 || c.Bool("prefix"):
+		return nil, exit.Failf(exit.BadArgs, "audit search takes at most one key, or --prefix and one prefix")
+	}
+
+	if r.Kinds, err = auditKinds(c); err != nil {
+		return nil, err
+	}
+	r.Since, r.Until, err = auditPeriod(c)
+	return r, err
+}
+
+func auditKinds(c *cli.Context) ([]string, error) {
+	if !c.IsSet("kind") {
+		if c.NArg() > 0 && !c.IsSet("about") {
+			return []string{auditsearch.Put, auditsearch.Delete}, nil
+		}
+		return auditsearch.Kinds, nil
+	}
+
+	kinds := strings.Split(strings.Join(c.StringSlice("kind"), ","), ",")
+	for _, kind := range kinds {
+		if !slices.Contains(auditsearch.Kinds, kind) {
+			return nil, exit.Failf(exit.BadArgs, "--kind %q: unknown kind; use %s", kind, strings.Join(auditsearch.Kinds, ", "))
+		}
+	}
+	return kinds, nil
+}
+
+// auditPeriod returns the first second to search, and the one after the last. 0 is no bound.
+func auditPeriod(c *cli.Context) (since, until int64, err error) {
+	if c.IsSet("since") {
+		at, err := session.ParseTime(c.String("since"))
+		if err != nil {
+			return 0, 0, err
+		}
+		since = max(at.Unix(), 0)
+	}
+
+	if c.IsSet("until") {
+		at, err := session.ParseTime(c.String("until"))
+		if err != nil {
+			return 0, 0, err
+		}
+		until = max(at.Unix(), 0) + 1
+		if until <= since {
+			return 0, 0, exit.Failf(exit.BadArgs, "--until is before --since")
+		}
+	}
+	return since, until, nil
+}
+
+// searchAuditPage requests one page. If an endpoint is too old for that, it tries each of the others.
+func searchAuditPage(s *session.Session, cl *clientv3.Client, r *conclavepb.AuditSearchRequest) (*conclavepb.AuditSearchResponse, error) {
+	ctx, cancel := context.WithTimeout(s.CLI.Context, s.CommandTimeout+auditsearch.MemberTimeout)
+	defer cancel()
+
+	page, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Search(ctx, r, client.WaitForReady)
+	if status.Code(err) != codes.Unimplemented {
+		return page, client.StripStatus(err)
+	}
+
+	for _, endpoint := range cl.Endpoints() {
+		conn, err := cl.Dial(endpoint)
+		if err != nil {
+			continue
+		}
+		page, err := conclavepb.NewAuditClient(conn).Search(ctx, r)
+		conn.Close()
+		if code := status.Code(err); code != codes.Unimplemented && code != codes.Unavailable {
+			return page, client.StripStatus(err)
+		}
+	}
+	return nil, errors.New("no endpoint can search the audit logs: set --endpoints to a member that is newer than conclave 0.5.0")
+}

@@ -1,0 +1,227 @@
+package auditsearch
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/audit"
+)
+
+// The kinds of change.
+const (
+	Put     = "put"
+	Delete  = "delete"
+	Lease   = "lease"
+	Access  = "access"
+	Cluster = "cluster"
+)
+
+// Kinds lists all kinds of change.
+var Kinds = []string{Put, Delete, Lease, Access, Cluster}
+
+// kindOfMethod has each method that changes something, except for transactions.
+var kindOfMethod = byMethod(map[string]string{
+	Put:    "KV/Put Lock/Lock Election/Campaign Election/Proclaim",
+	Delete: "KV/DeleteRange Lock/Unlock Election/Resign",
+	Lease:  "Lease/LeaseGrant Lease/LeaseRevoke",
+	Access: `Auth/AuthEnable Auth/AuthDisable Auth/UserAdd Auth/UserDelete Auth/UserChangePassword Auth/UserGrantRole
+		Auth/UserRevokeRole Auth/RoleAdd Auth/RoleDelete Auth/RoleGrantPermission Auth/RoleRevokePermission
+		Access/Apply Access/GrantRight Access/RevokeRight Shares/SetLimit Shares/RemoveLimit
+		PKI/Issue PKI/Revoke PKI/CreateJoinToken PKI/RevokeJoinToken PKI/SetLoginRule PKI/RemoveLoginRule conclave-join/1
+		PKI/RotateCA PKI/RetireCA PKI/RotateSecret PKI/ForgetSecret PKI/SetRecoveryKey Adoption/Adopt`,
+	Cluster: `Cluster/MemberAdd Cluster/MemberRemove Cluster/MemberUpdate Cluster/MemberPromote PKI/Evict
+		Membership/Readmit Membership/Resize Membership/AcceptCopy Upgrade/Finish Backups/Take Follow/Step KV/Compact
+		Maintenance/Alarm Maintenance/Defragment Maintenance/MoveLeader Maintenance/Downgrade
+		Member/Autopilot Member/CompactEarly Member/Repair`,
+})
+
+func byMethod(methodsOfKind map[string]string) map[string]string {
+	kinds := map[string]string{}
+	for kind, methods := range methodsOfKind {
+		for method := range strings.FieldsSeq(methods) {
+			kinds[method] = kind
+		}
+	}
+	return kinds
+}
+
+// KindOf returns the kind of change that a method makes. It is empty for reads, logins and transactions.
+func KindOf(method string) string { return kindOfMethod[ShortMethod(method)] }
+
+// ShortMethod returns the name of a method without its protobuf package, such as KV/Put.
+func ShortMethod(method string) string { return method[strings.LastIndexByte(method, '.')+1:] }
+
+// record has the fields of a line that a search needs. docs/reference/audit.md describes them.
+type record struct {
+	Seq      uint64         `json:"seq"`
+	Arrived  time.Time      `json:"time"`
+	Latency  float64        `json:"latency_ms"`
+	User     string         `json:"user"`
+	Method   string         `json:"rpc"`
+	Decision audit.Decision `json:"decision"`
+	Code     string         `json:"code"`
+
+	span
+	Ops        []operation `json:"ops"`
+	MoreOps    int         `json:"more_ops"`
+	MoreWrites *int        `json:"more_writes"` // nil up to version 0.5.0
+	Succeeded  *bool       `json:"succeeded"`
+	Deleted    *int64      `json:"deleted"`
+	Lease      int64       `json:"lease"`
+
+	Name   string `json:"name"`
+	Role   string `json:"role"`
+	CN     string `json:"cn"`
+	Rule   string `json:"rule"`
+	Limit  string `json:"limit"`
+	Action string `json:"action"`
+
+	StepsRecorded bool `json:"steps_recorded"`
+
+	Event   string `json:"event"`
+	Level   string `json:"level"`
+	Late    bool   `json:"late"`
+	Records uint64 `json:"records"`
+}
+
+// operation is a part of a transaction, or the only effect of another request.
+type operation struct {
+	Kind   string `json:"op"`
+	Branch string `json:"in"`
+	span
+}
+
+// responded returns the time of the response.
+func (r *record) responded() time.Time {
+	return r.Arrived.Add(time.Duration(math.Round(r.Latency*1000)) * time.Microsecond)
+}
+
+// automatic reports whether the member acted without a request. It records that at every level, and may do so
+// long afterwards.
+func (r *record) automatic() bool { return strings.HasPrefix(r.Method, "/conclave.Member/") }
+
+// outcomeUnknown reports whether the request failed in a way that does not rule out its effect.
+func (r *record) outcomeUnknown() bool {
+	switch r.Code {
+	case "Unavailable", "DeadlineExceeded", "Canceled", "Unknown", "Internal":
+		return r.Decision == audit.Failed
+	}
+	return false
+}
+
+// effects returns what the request did, or would have done if it had been executed.
+func (r *record) effects() []operation {
+	switch ShortMethod(r.Method) {
+	case "KV/Txn":
+		return r.executedOps()
+	case "Lock/Lock", "Election/Campaign":
+		return []operation{{Kind: Put, span: r.waiterKey()}}
+	}
+
+	deletedNothing := r.Deleted != nil && *r.Deleted == 0
+	onlyRead := r.Action == "GET" || r.Action == "VALIDATE"
+	if deletedNothing || onlyRead || r.StepsRecorded { // each step has its own record
+		return nil
+	}
+	return []operation{{Kind: KindOf(r.Method), span: r.span}}
+}
+
+// executedOps returns the operations of a transaction, without the branch that is known not to have run.
+func (r *record) executedOps() []operation {
+	if r.Succeeded == nil {
+		return r.Ops
+	}
+
+	branch := "else"
+	if *r.Succeeded {
+		branch = "then"
+	}
+	var ops []operation
+	for _, op := range r.Ops {
+		if strings.HasPrefix(op.Branch, branch) {
+			ops = append(ops, op)
+		}
+	}
+	return ops
+}
+
+// omitsWrites reports whether the record may lack puts or deletes that have run.
+func (r *record) omitsWrites() bool {
+	if r.MoreWrites != nil && *r.MoreWrites == 0 {
+		return false
+	}
+
+	succeeded := r.Succeeded != nil && *r.Succeeded
+	cutInElse := len(r.Ops) == audit.MaxOps && strings.HasPrefix(r.Ops[audit.MaxOps-1].Branch, "else")
+	onlySkippedOps := succeeded && cutInElse
+	return r.MoreOps > 0 && !onlySkippedOps
+}
+
+// omitsSteps reports whether this is an apply whose steps have no records, as up to version 0.5.0.
+func (r *record) omitsSteps() bool {
+	return ShortMethod(r.Method) == "Access/Apply" && !r.StepsRecorded
+}
+
+// waiterKey returns the key that a lock or campaign creates below its name.
+func (r *record) waiterKey() span {
+	switch {
+	case r.truncated():
+		return r.span
+	case r.Lease == 0: // the member chose the lease
+		prefix := fmt.Appendf(nil, "%s/", r.Key)
+		return span{Key: prefix, End: prefixEnd(prefix)}
+	}
+	return span{Key: fmt.Appendf(nil, "%s/%x", r.Key, r.Lease)}
+}
+
+// recordedKeyBytes is the length to which the log truncates keys.
+const recordedKeyBytes = 256
+
+// span is a key or a range, as in etcd's requests.
+type span struct {
+	Key []byte `json:"key"`
+	End []byte `json:"range_end"`
+}
+
+// truncated reports whether a recorded span may have lost the end of a key.
+func (s span) truncated() bool {
+	return len(s.Key) == recordedKeyBytes || len(s.End) == recordedKeyBytes
+}
+
+// widened returns all keys that a recorded span may stand for.
+func (s span) widened() span {
+	switch {
+	case len(s.End) == recordedKeyBytes:
+		s.End = prefixEnd(s.End)
+	case len(s.End) == 0 && len(s.Key) == recordedKeyBytes:
+		s.End = prefixEnd(s.Key)
+	}
+	return s
+}
+
+func (s span) overlaps(other span) bool {
+	return len(other.Key) > 0 && s.endsAfter(other.Key) && other.endsAfter(s.Key)
+}
+
+// endsAfter reports whether the span reaches key or a later one.
+func (s span) endsAfter(key []byte) bool {
+	switch string(s.End) {
+	case "":
+		return bytes.Compare(key, s.Key) <= 0
+	case "\x00":
+		return true
+	}
+	return bytes.Compare(key, s.End) < 0
+}
+
+func prefixEnd(prefix []byte) []byte {
+	for i := len(prefix) - 1; i >= 0; i-- {
+		if prefix[i] < 0xff {
+			return append(bytes.Clone(prefix[:i]), prefix[i]+1)
+		}
+	}
+	return []byte{0}
+}

@@ -1,0 +1,298 @@
+package auditsearch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/conclave-kv/conclave/audit"
+)
+
+const (
+	// A scan ends when it has read scanBytes, found pageBytes, or run for scanTime.
+	scanBytes = 8 << 20
+	pageBytes = 1 << 20
+	scanTime  = 500 * time.Millisecond
+	// flushTimeout bounds the wait for queued records.
+	flushTimeout = time.Second
+	// clockSlack is how far a scan reads beyond the start of the query, in case the clock was set back.
+	clockSlack = 10 * time.Minute
+	// queuedRecords is how many more records it reads. After a stall, the log writes up to that many old records
+	// behind the event that reports the dropped ones.
+	queuedRecords = 16 << 10
+	// scanAttempts bounds how often a scan is repeated because the files were rotated meanwhile.
+	scanAttempts = 3
+)
+
+// position is the progress of a search in one member's log. The zero position is its newest end.
+// The JSON of position, hit and page is part of the peer protocol.
+type position struct {
+	File   uint64 // a logFile's id
+	Offset int64
+	// Seq and Time are those of the record that was read last, and AtStart is set if that was a start event.
+	Seq     uint64
+	Time    time.Time
+	AtStart bool `json:",omitempty"`
+	// RunEnd is the end of the run of the member that is being read, while the level of that run is unknown.
+	RunEnd time.Time `json:",omitzero"`
+	// Older counts the consecutive records that are older than the query.
+	Older int `json:",omitempty"`
+	// Skipped is set if a file was skipped since the last record.
+	Skipped bool  `json:",omitempty"`
+	Gaps    []gap `json:",omitempty"`
+	Done    bool  `json:",omitempty"`
+}
+
+// abandoned returns the position of a search that cannot continue.
+func (p position) abandoned(reason, detail string) position {
+	p.Gaps = withGap(p.Gaps, gap{Reason: reason, To: p.Time, Detail: detail})
+	p.Done = true
+	return p
+}
+
+// hit is a matching record.
+type hit struct {
+	finding
+	Time   time.Time
+	Line   string
+	Resume position // from which it is found again
+}
+
+// page is the result of one scan.
+type page struct {
+	Hits []hit
+	End  position
+}
+
+// scanLog returns the next matches of the local log.
+func scanLog(ctx context.Context, log *audit.Log, q query, from position) page {
+	names, err := log.Files()
+	if errors.Is(err, audit.ErrNoFile) {
+		return page{End: from.abandoned(gapNoLog, "")}
+	}
+	if from.File == 0 {
+		from = newestPosition(ctx, log, q)
+	}
+
+	for range scanAttempts {
+		if err != nil {
+			return page{End: from.abandoned(gapUnreadable, err.Error())}
+		}
+		s := scanner{query: q, at: from, seeking: from.File != 0, deadline: time.Now().Add(scanTime)}
+		s.readFiles(names)
+
+		scanned := names
+		names, err = log.Files()
+		if !s.lostTrack || slices.Equal(names, scanned) {
+			return page{Hits: s.hits, End: s.at}
+		}
+	}
+	return page{End: from.abandoned(gapUnreadable, "they are rotated too quickly")}
+}
+
+// newestPosition waits for the queued records, and returns the position after them.
+func newestPosition(ctx context.Context, log *audit.Log, q query) position {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	head, err := log.Flush(ctx)
+
+	p := position{Seq: head.Seq + 1, Time: time.Now()}
+	if err != nil {
+		p.Gaps = withGap(p.Gaps, gap{Reason: gapUnwritten})
+	}
+	if !log.Records(audit.Writes) && q.Decision != audit.RefusedRight {
+		p.Gaps = withGap(p.Gaps, gap{Reason: gapLevel})
+	}
+	return p
+}
+
+// scanner reads one page.
+type scanner struct {
+	query     query
+	at        position
+	hits      []hit
+	seeking   bool // for the file of the position
+	lostTrack bool // in a way that a rotation could explain
+
+	read, found int // bytes
+	deadline    time.Time
+}
+
+func (s *scanner) full() bool {
+	enoughFound := len(s.hits) >= s.query.Limit || s.found >= pageBytes
+	outOfTime := s.read >= blockBytes && time.Now().After(s.deadline)
+	return enoughFound || outOfTime || s.read >= scanBytes
+}
+
+func (s *scanner) readFiles(names []string) {
+	for i, name := range names {
+		plain, compressed := strings.CutSuffix(name, ".gz")
+		if compressed && i > 0 {
+			if !slices.Contains(names, plain) { // both exist for a moment
+				s.skipFile(gapCompressed, "the newest is "+filepath.Base(name))
+			}
+			continue
+		}
+
+		paused, err := s.readFile(name)
+		if err != nil {
+			s.lostTrack = true
+			s.skipFile(gapUnreadable, err.Error())
+		}
+		if paused || s.at.Done {
+			return
+		}
+	}
+
+	if s.seeking {
+		s.lostTrack = true
+		s.at = s.at.abandoned(gapUnreadable, "a file was compressed or deleted during the search")
+		return
+	}
+	s.checkSequence(0, time.Time{})
+	s.at.Done = true
+}
+
+func (s *scanner) skipFile(reason, detail string) {
+	if !s.seeking {
+		s.noteLoss(gap{Reason: reason, To: s.at.Time, Detail: detail})
+		s.at.Skipped = true
+	}
+}
+
+// readFile reads a file until it ends, or the page is full.
+func (s *scanner) readFile(name string) (paused bool, err error) {
+	f, err := openLogFile(name)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+
+	if s.seeking {
+		if f.id != s.at.File {
+			return false, nil
+		}
+		f.start = min(f.start, s.at.Offset)
+		s.seeking = false
+	}
+
+	for f.offset() > 0 && !s.at.Done {
+		s.at.File, s.at.Offset = f.id, f.offset()
+		if s.full() {
+			return true, nil
+		}
+
+		line, err := f.previousLine()
+		if err != nil {
+			return false, err
+		}
+		s.read += len(line) + 1
+		s.readLine(line)
+	}
+	return false, nil
+}
+
+func (s *scanner) readLine(line []byte) {
+	var r record
+	if json.Unmarshal(line, &r) != nil || r.Seq == 0 {
+		return // if it was a record, the next number shows that
+	}
+
+	resume := s.at
+	s.advance(&r)
+	f, matches := s.query.match(&r)
+	if !matches {
+		return
+	}
+
+	at := r.responded()
+	if f.truncated {
+		s.note(gap{Reason: gapTruncated, From: at, To: at, Records: 1})
+	}
+	s.hits = append(s.hits, hit{finding: f, Time: at, Line: strings.ToValidUTF8(string(line), "\ufffd"), Resume: resume})
+	s.found += len(line)
+}
+
+// advance moves the position over a record, and notes the gaps that the record reveals.
+func (s *scanner) advance(r *record) {
+	at := r.responded()
+	if r.automatic() {
+		at = s.at.Time
+	}
+
+	s.checkSequence(r.Seq, at)
+	precedesStart := s.at.AtStart && r.Seq+1 == s.at.Seq
+	if precedesStart && r.Event != "stop" {
+		s.note(gap{Reason: gapCrash, From: at, To: s.at.Time})
+	}
+
+	switch {
+	case r.Event == "start":
+		s.readStart(r)
+	case r.Event == "dropped":
+		s.noteDropped(r)
+	case r.Decision == audit.Allowed && !r.automatic():
+		s.at.RunEnd = time.Time{} // this run logged writes
+	}
+
+	s.at.Seq, s.at.Time = r.Seq, at
+	s.at.AtStart = r.Event == "start"
+	s.at.Skipped = false
+
+	if at.Add(clockSlack).Unix() < s.query.Since {
+		s.at.Older++
+	} else {
+		s.at.Older = 0
+	}
+	s.at.Done = s.at.Older > queuedRecords && !s.needsLevel()
+}
+
+// noteDropped notes a dropped event. The log writes it when it recovers, and then the records that had filled the
+// queue. So the loss began after the next record in the file, which can be much older than the event.
+func (s *scanner) noteDropped(r *record) {
+	g := gap{Reason: gapDropped, From: r.Arrived, To: r.Arrived, Records: r.Records}
+	if s.at.Time.Before(g.From) {
+		g.From = s.at.Time
+	}
+	s.note(g)
+}
+
+func (s *scanner) readStart(r *record) {
+	if r.Level == audit.Denied.String() && s.query.Decision != audit.RefusedRight {
+		s.note(gap{Reason: gapLevel, From: r.Arrived, To: s.at.RunEnd})
+	}
+	if r.Late {
+		s.note(gap{Reason: gapLate, To: r.Arrived})
+	}
+	s.at.RunEnd = r.Arrived
+}
+
+// needsLevel reports whether the query includes a run that is not yet known to have logged writes.
+func (s *scanner) needsLevel() bool { return s.at.RunEnd.Unix() >= s.query.Since }
+
+// checkSequence notes the records that are missing between this one and the position.
+func (s *scanner) checkSequence(seq uint64, at time.Time) {
+	if seq+1 < s.at.Seq && !s.at.Skipped {
+		s.lostTrack = true
+		s.noteLoss(gap{Reason: gapMissing, From: at, To: s.at.Time, Records: s.at.Seq - seq - 1})
+	}
+}
+
+// noteLoss notes records that cannot be read. Even those before the query matter if they have a level that is needed.
+func (s *scanner) noteLoss(g gap) {
+	if s.needsLevel() && g.To.Unix() < s.query.Since {
+		g.To = s.at.RunEnd
+	}
+	s.note(g)
+}
+
+// note adds a gap, if it is within the time of the query.
+func (s *scanner) note(g gap) {
+	if s.query.covers(g.From, g.To) {
+		s.at.Gaps = withGap(s.at.Gaps, g)
+	}
+}
