@@ -56,7 +56,7 @@ func runCARotate(c *cli.Context) error {
 			return ExplainError(err)
 		}
 
-		next := fmt.Sprintf("next: renew every client's certificate (%s), then run %s",
+		next := fmt.Sprintf("next: renew every client's certificate (%s), restart those that read ca.pem only once, then run %s",
 			session.CommandLine(c.App, "cert", "renew", "--force", "FILE"), session.CommandLine(c.App, "cert", "ca", "retire"))
 		if req.GetClientCa() != nil {
 			next += fmt.Sprintf("\nkeep %s private: it can issue a certificate for any user", filepath.Join(dir, "ca-key.pem"))
