@@ -38,7 +38,7 @@
 //	reverts a prefix to a time                                           TestKeys_revertToTime
 //	tells who holds a lock or leads, and who waits                       TestLeases_revokedHolder
 //	explains rights, and who loses them                                  TestAccess_deletedRoleTellsWhoLosesWhat
-//	lists certificates, backups and the audit log                        TestCertificates_revoked, TestAuditLog_byKey, TestViews_named
+//	lists certificates, backups and the audit log                        TestCertificates_revoked, TestAuditLog_*, TestViews_named
 //	has the cluster's name typed before dangerous acts                   TestAccess_*, TestKeys_deletionUndone, TestLeases_*
 //	works with the keyboard alone, and has names for screen readers      TestKeyboard_alone, TestViews_named
 //	fits a phone, and the dark                                           TestPictures

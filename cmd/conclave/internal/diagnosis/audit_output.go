@@ -172,10 +172,10 @@ func auditTarget(change *conclavepb.AuditChange, record map[string]any, uncertai
 
 	for _, name := range auditDetails {
 		value, ok := record[name]
-		text := fmt.Sprint(value)
 		if !ok {
 			continue
 		}
+		text := fmt.Sprint(value)
 		if id, err := strconv.ParseInt(text, 10, 64); err == nil && (name == "lease" || name == "granted") {
 			text = fmt.Sprintf("%016x", id) // as the lease commands take it
 		}

@@ -28,8 +28,7 @@ func auditSearchCommand() *cli.Command {
 		Description: "Searches the audit logs of all members, and lists the changes, newest first. For a key, it finds puts and deletes,\n" +
 			"also by transactions, range deletes and imports. With authentication, it requires the root role.\n" +
 			"If records may be missing, as when a member is down, it says which, and the exit code is 1.\n" +
-			"Deletions by an expired or revoked lease cannot be found by key. The key's last put names its lease, and\n" +
-			"--kind lease lists the revocations.",
+			"Deletions by an expired or revoked lease cannot be found by key; --kind lease lists the revocations.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "search all keys with this prefix"},
 			&cli.StringFlag{Name: "by", Usage: "show the changes that this user made"},

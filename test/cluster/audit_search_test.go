@@ -1,0 +1,62 @@
+package cluster_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+)
+
+// A search reports each member whose writes it cannot see, but only for the time in which that matters.
+func TestAuditSearch_incompleteMembers(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		dir := t.TempDir()
+		levels := []string{"writes", "denied", "none"}
+		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
+			cfg.AuditLog, cfg.AuditLevel = filepath.Join(dir, cfg.Name+".log"), levels[i]
+		}})
+		cl := client(t, c.Members[0].ClientURL)
+		expect := func(since int64, want string) {
+			t.Helper()
+			resp, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Search(within(t), &conclavepb.AuditSearchRequest{Since: since})
+			var reasons []string
+			for _, gap := range resp.GetGaps() {
+				reasons = append(reasons, gap.GetReason())
+			}
+			if got := strings.Join(reasons, " "); err != nil || got != want {
+				t.Fatalf("gaps %v, error %v; want %q", resp.GetGaps(), err, want)
+			}
+		}
+		expect(0, "level no_log")
+
+		for i := 1; i < len(levels); i++ {
+			levels[i] = "writes"
+			c.Members[i].Stop()
+			c.Members[i].Launch()
+			c.Members[i].AwaitReady()
+		}
+		time.Sleep(10 * time.Second)
+		enabled := time.Now().Unix()
+		expect(0, "level enabled_later")
+		expect(enabled, "")
+
+		status, err := cl.Status(within(t), c.Members[2].ClientURL)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Members[2].Stop()
+		expect(enabled, "unreachable")
+
+		time.Sleep(10 * time.Second)
+		if _, err := cl.MemberRemove(within(t), status.Header.MemberId); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute) // for an anchor
+		expect(enabled, "removed")
+		expect(time.Now().Unix(), "")
+	})
+}
