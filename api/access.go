@@ -2,13 +2,14 @@ package api
 
 import (
 	"context"
+	"errors"
 
-	"go.etcd.io/etcd/api/v3/authpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -17,6 +18,7 @@ type accessService struct {
 	conclavepb.UnimplementedAccessServer
 	backend      AccessBackend
 	authn        authenticator
+	audit        *auditor // nil: nothing is recorded
 	watches      *openWatches
 	certificates *certificates // nil without the built-in CA
 }
@@ -67,7 +69,12 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 			return nil, status.Errorf(codes.InvalidArgument, "the request has no password for user %q, who has a password-file", u.Name)
 		}
 	}
+
+	ctx = s.audit.withStepRecords(ctx, r.GetFile())
 	steps, err := s.backend.Apply(ctx, want, r.GetPrune(), r.GetDryRun())
+	if errors.Is(err, wanted.ErrNoPasswordToKeep) {
+		return nil, status.Error(codes.FailedPrecondition, err.Error())
+	}
 	if err != nil && len(steps) > 0 {
 		st := status.Convert(toGRPC(err))
 		return nil, status.Errorf(st.Code(), "%s; %d other steps were taken: apply the file again for the rest", st.Message(), len(steps))
@@ -88,21 +95,5 @@ func (s *accessService) List(ctx context.Context, r *conclavepb.AccessListReques
 	if err := s.authn.backend.Confirm(ctx, conclavepb.Access_List_FullMethodName, r); err != nil {
 		return nil, err
 	}
-	view := s.authn.backend.AuthView()
-	resp := &conclavepb.AccessListResponse{Enabled: view.Enabled()}
-	for _, name := range view.Users() {
-		u := view.User(name)
-		resp.Users = append(resp.Users, &conclavepb.AccessUser{Name: name, Password: u.HasPassword(), Roles: u.Roles()})
-	}
-	for _, name := range view.Roles() {
-		role := view.Role(name)
-		listed := &conclavepb.AccessRole{Name: name, Rights: role.Rights()}
-		for _, p := range role.Permissions() {
-			listed.Permissions = append(listed.Permissions, &conclavepb.AccessPermission{
-				Key: p.GetKey(), RangeEnd: p.GetRangeEnd(), Read: p.GetPermType() != authpb.Permission_WRITE, Write: p.GetPermType() != authpb.Permission_READ,
-			})
-		}
-		resp.Roles = append(resp.Roles, listed)
-	}
-	return resp, nil
+	return effect.List(s.authn.backend.AuthView()), nil
 }

@@ -118,7 +118,7 @@ func (s *Server) register(to registrars, enc *accountingCodec, m *meter) {
 	grpc_health_v1.RegisterHealthServer(to, s.health)
 
 	conclavepb.RegisterMembershipServer(to, cluster)
-	access := &accessService{backend: b, authn: authn, watches: watches}
+	access := &accessService{backend: b, authn: authn, audit: s.audit, watches: watches}
 	conclavepb.RegisterAccessServer(to, access)
 	conclavepb.RegisterDebugServer(to, &debugService{
 		backend: b, header: b.Header, relay: s.relay, ready: o.Ready, watches: watches, trouble: &m.refusals.recent,

@@ -143,13 +143,15 @@ func stepsInNextEntry(steps []wanted.Step) (n int) {
 // leaves a role that gains a permission would briefly have too much access, or too little. It returns the steps
 // that succeeded, and the first error.
 func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (taken []string, err error) {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
 	requests := make([]proposal.Request, len(steps))
 	for i, step := range steps {
 		requests[i] = proposal.Request{Kind: kindOf(step.Request), Message: step.Request}
 	}
-	each, err := m.proposer.ProposeTogether(ctx, requests)
+	each, err := interceptSteps(ctx, steps, func() ([]error, error) {
+		ctx, cancel := m.withTimeout(ctx)
+		defer cancel()
+		return m.proposer.ProposeTogether(ctx, requests)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -166,4 +168,22 @@ func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (taken [
 		taken = append(taken, step.Text)
 	}
 	return taken, err
+}
+
+// A StepInterceptor surrounds the steps of one log entry. It calls take at most once, and returns its results:
+// the error of each step, or one that concerns all. The steps can contain password hashes.
+type StepInterceptor func(steps []wanted.Step, take func() ([]error, error)) (each []error, err error)
+
+type stepInterceptorKey struct{}
+
+// WithStepInterceptor returns a context with which Apply takes its steps through intercept.
+func WithStepInterceptor(ctx context.Context, intercept StepInterceptor) context.Context {
+	return context.WithValue(ctx, stepInterceptorKey{}, intercept)
+}
+
+func interceptSteps(ctx context.Context, steps []wanted.Step, take func() ([]error, error)) ([]error, error) {
+	if intercept, ok := ctx.Value(stepInterceptorKey{}).(StepInterceptor); ok {
+		return intercept(steps, take)
+	}
+	return take()
 }

@@ -54,6 +54,9 @@ type field struct {
 	read reader
 }
 
+// keepPassword is the only valid value of the key password.
+const keepPassword = "keep"
+
 // mapping parses a mapping with known keys, each given at most once. Errors call it what.
 func mapping(n *yaml.Node, what string, known ...field) error {
 	if n.Kind != yaml.MappingNode {
@@ -64,8 +67,9 @@ func mapping(n *yaml.Node, what string, known ...field) error {
 		key := n.Content[i]
 		at := slices.IndexFunc(known, func(f field) bool { return f.key == key.Value })
 		name, _, joined := strings.Cut(key.Value, ":") // the rest may be a password
+		keeps := at >= 0 && n.Content[i+1].Value == keepPassword
 		switch {
-		case name == "password":
+		case name == "password" && !keeps:
 			return fault(key, "plaintext passwords are not accepted: specify a bcrypt hash as password-hash")
 		case joined:
 			return fault(key, "a space is missing after %q", name+":")

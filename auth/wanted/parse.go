@@ -173,6 +173,7 @@ func (p *parser) user(n *yaml.Node) error {
 			return nil
 		})},
 		field{"password-file", text(&u.PasswordFile, "password-file")},
+		field{"password", choice(&u.KeepPassword, "password", []string{keepPassword}, map[string]bool{keepPassword: true})},
 		field{"certificate", choice(&certificate, "certificate", []string{"true", "false"}, switches)},
 		field{"roles", list("the roles of a user", scalar("a role of a user", func(n *yaml.Node, role string) error {
 			if slices.Contains(u.Roles, role) {
@@ -190,7 +191,9 @@ func (p *parser) user(n *yaml.Node) error {
 		return fault(n, "a user has no name")
 	case u.Hash != "" && u.PasswordFile != "":
 		return fault(n, "user %q has both a password-hash and a password-file; remove one", u.Name)
-	case certificate == (u.Hash+u.PasswordFile != ""):
+	case u.KeepPassword && (certificate || u.Hash+u.PasswordFile != ""):
+		return fault(n, "user %q has password: keep, and also a password-hash, password-file or certificate: true; remove one", u.Name)
+	case certificate == u.hasPassword():
 		return fault(n, "user %q requires either a password-hash or password-file, or certificate: true to authenticate only with a certificate of that name", u.Name)
 	}
 	slices.Sort(u.Roles)

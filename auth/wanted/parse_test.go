@@ -38,6 +38,7 @@ func TestParse_refuses(t *testing.T) {
 		{"no login", head + "users:\n- name: a\n", `line 4: user "a" requires either a password-hash or password-file, or certificate: true`},
 		{"two logins", head + "users:\n- {name: a, certificate: true, password-hash: " + hash + "}\n", "requires either"},
 		{"plain password", head + "users:\n- name: a\n  password: hunter2\n", "line 5: plaintext passwords are not accepted"},
+		{"kept password and certificate", head + "users:\n- {name: a, password: keep, certificate: true}\n", `line 4: user "a" has password: keep, and also`},
 		{"plain password without a space", head + "users:\n- {name: a, password:hunter2}\n", "line 4: plaintext passwords are not accepted"},
 		{"hash without a space", head + "users:\n- {name: a, password-hash:" + hash + "}\n", `line 4: a space is missing after "password-hash:"`},
 		{"no hash", head + "users:\n- name: a\n  password-hash: hunter2\n", "line 5: password-hash is not a bcrypt hash"},

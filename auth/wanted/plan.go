@@ -28,10 +28,13 @@ type Step struct {
 // authentication is on. For that the user has to be deleted and added again.
 var ErrRootLogin = errors.New("the user root cannot change between a password and a certificate while authentication is on; write for root in the file what the cluster has")
 
+// ErrNoPasswordToKeep means that a user with KeepPassword does not exist, or has no password.
+var ErrNoPasswordToKeep = errors.New("password: keep requires an existing user with a password; specify password-hash, password-file or certificate: true instead")
+
 // Plan returns the steps from the present state to the wanted one, none if there is nothing to do.
 // Users, roles and permissions that the file does not name stay, unless prune is set; the user root
 // and the role root always stay. The steps grant rights before they turn authentication on, and
-// before they revoke any. Error: ErrRootLogin.
+// before they revoke any. Errors: ErrRootLogin, ErrNoPasswordToKeep.
 func Plan(now *auth.View, want *State, prune bool) ([]Step, error) {
 	p := &planner{now: now, want: want}
 	p.addRoles()
@@ -63,12 +66,20 @@ func (p *planner) addStep(request proto.Message, format string, args ...any) {
 	p.steps = append(p.steps, Step{fmt.Sprintf(format, args...), request})
 }
 
-// roles returns the roles of the file, and the role root if a user has it, since etcd's tools
+// roles returns the roles of the file, and the role root if a user is granted it, since etcd's tools
 // show it like any other.
 func (p *planner) roles() []Role {
 	named := slices.ContainsFunc(p.want.Roles, func(r Role) bool { return r.Name == root })
-	used := slices.ContainsFunc(p.want.Users, func(u User) bool { return slices.Contains(u.Roles, root) })
-	if named || !used {
+	granted := slices.ContainsFunc(p.want.Users, func(u User) bool {
+		there := p.now.User(u.Name)
+		hasAlready := there != nil && slices.Contains(there.Roles(), root)
+		return slices.Contains(u.Roles, root) && !hasAlready
+	})
+	limited := slices.ContainsFunc(p.want.Limits, func(l *conclavepb.Limit) bool { // setting it requires the role
+		return l.GetSubject().GetRole() == root
+	})
+	needed := granted || limited
+	if named || !needed {
 		return p.want.Roles
 	}
 	return append([]Role{{Name: root}}, p.want.Roles...)
@@ -120,6 +131,11 @@ func (p *planner) addUsers() error {
 	for _, u := range p.want.Users {
 		var has []string
 		switch there := p.now.User(u.Name); {
+		case u.KeepPassword:
+			if there == nil || !there.HasPassword() {
+				return fmt.Errorf("user %q: %w", u.Name, ErrNoPasswordToKeep)
+			}
+			has = there.Roles()
 		case there == nil:
 			p.addUser(u)
 		case there.HasPassword() != (u.Hash != ""):

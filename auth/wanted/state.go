@@ -36,7 +36,12 @@ type User struct {
 	// and the member derives Hash from it before Plan.
 	PasswordFile, Password string
 	Roles                  []string
+	// KeepPassword says that the user must exist with a password, which stays as it is.
+	KeepPassword bool
 }
+
+// hasPassword reports whether the file gives the user a password, in any form.
+func (u User) hasPassword() bool { return u.Hash != "" || u.PasswordFile != "" || u.KeepPassword }
 
 // Role is one role that should exist.
 type Role struct {
@@ -51,7 +56,7 @@ var ErrRootCertificate = errors.New("the user root has no password-hash, and cli
 // NeedsCertificates reports whether authentication would be on, and root could log in only with a
 // certificate.
 func (s *State) NeedsCertificates() bool {
-	return s.Authentication && slices.ContainsFunc(s.Users, func(u User) bool { return u.Name == root && u.Hash+u.PasswordFile == "" })
+	return s.Authentication && slices.ContainsFunc(s.Users, func(u User) bool { return u.Name == root && !u.hasPassword() })
 }
 
 // Digest identifies the content of a file, byte for byte. It is the first 16 digits that sha256sum

@@ -99,6 +99,8 @@ var examples = map[string][]string{
 	"auth disable":           {"conclave auth disable"},
 	"auth status":            {"conclave auth status"},
 	"auth explain":           {"conclave auth explain put greeting", "conclave auth explain get --prefix /config/ --user alice"},
+	"auth who-can":           {"conclave auth who-can write /config/color", "conclave auth who-can read --prefix /config/", "conclave auth who-can backup"},
+	"auth export":            {"conclave auth export"},
 	"apply":                  {"conclave apply -f users.yaml --dry-run", "conclave apply -f users.yaml"},
 	"limits list":            {"conclave limits list"},
 	"limits set":             {"conclave limits set --user ci --reads 100 --writes 20", "conclave limits set --prefix /jobs/ --bytes 1MiB --report-only"},

@@ -99,6 +99,7 @@ func TestNames_cannotForgeLines(t *testing.T) {
 		"user add @ --no-password", "role add @", "user grant-role @ @", "role grant-permission @ read @ --dry-run",
 		"role grant-permission @ read @", "role grant-right @ backup", "user get @", "user get @ --detail", "role get @", "user list",
 		"auth explain get @ --user @", "auth explain backup --user @", "auth explain issue client @ --user @", "auth enable --dry-run",
+		"auth who-can read @", "auth who-can backup", "auth who-can issue client @", "auth export",
 		"role revoke-permission @ @", "user revoke-role @ @", "role delete @", "user delete @",
 	} {
 		var out bytes.Buffer

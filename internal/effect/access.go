@@ -132,19 +132,19 @@ func (a Access) String() string {
 }
 
 // String returns a text such as "read /motd (role app)".
-func (g Grant) String() string {
-	var what string
+func (g Grant) String() string { return g.Allows() + " (role " + g.Role + ")" }
+
+// Allows returns a text such as "read /motd".
+func (g Grant) Allows() string {
 	switch {
 	case g.Role == auth.Root:
-		what = "full access"
+		return "full access"
 	case g.Right != "":
-		what = "right " + g.Right
+		return "right " + g.Right
 	case g.Read && g.Write:
-		what = "readwrite " + g.Keys.String()
+		return "readwrite " + g.Keys.String()
 	case g.Write:
-		what = "write " + g.Keys.String()
-	default:
-		what = "read " + g.Keys.String()
+		return "write " + g.Keys.String()
 	}
-	return what + " (role " + g.Role + ")"
+	return "read " + g.Keys.String()
 }

@@ -4,5 +4,7 @@
 // Effect.Findings puts it into words. Preview is the three together. Members serve it to the commands and to the
 // console, and a command calls it directly if the server is etcd or an older member.
 //
+// For an access review, State.WhoCan lists the users who have some access, and State.Export writes a State as a users file.
+//
 // All functions are pure: the package has no clock, network or goroutine, and does not know where a State comes from.
 package effect

@@ -68,6 +68,12 @@ func (k Keys) overlap(s Span) bool {
 	return slices.ContainsFunc(k, func(own Span) bool { return own.endsAfter(s.From) && s.endsAfter(own.From) })
 }
 
+// isPrefix reports whether To is From with its last byte incremented.
+func (s Span) isPrefix() bool {
+	last := len(s.From) - 1
+	return last >= 0 && s.To == s.From[:last]+string([]byte{s.From[last] + 1})
+}
+
 // String writes a span as role get does.
 func (s Span) String() string {
 	switch {
@@ -79,8 +85,7 @@ func (s Span) String() string {
 		return s.From
 	}
 	text := "[" + s.From + ", " + s.To + ")"
-	last := len(s.From) - 1
-	if s.To == s.From[:last]+string([]byte{s.From[last] + 1}) {
+	if s.isPrefix() {
 		text += " (prefix " + s.From + ")"
 	}
 	return text

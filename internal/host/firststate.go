@@ -39,6 +39,9 @@ func (h *Host) ReadFirstState() (_ FirstState, err error) {
 		return FirstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
 	}
 	for i, u := range want.Users {
+		if u.KeepPassword {
+			return FirstState{}, fmt.Errorf("--first-state %q: user %q: %w", c.FirstState, u.Name, wanted.ErrNoPasswordToKeep)
+		}
 		if u.PasswordFile == "" {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -122,16 +123,30 @@ func (a *application) run(want *wanted.State) error {
 	return nil
 }
 
-func (a *application) send(dryRun bool) (*conclavepb.AccessApplyResponse, error) {
-	ctx, cancel := a.s.Timeout()
+// sendFile sends a file that this command has parsed to a member.
+func sendFile(s *session.Session, cl *clientv3.Client, r *conclavepb.AccessApplyRequest) (*conclavepb.AccessApplyResponse, error) {
+	ctx, cancel := s.Timeout()
 	defer cancel()
-	a.request.DryRun = dryRun
-	resp, err := conclavepb.NewAccessClient(a.cl.ActiveConnection()).Apply(ctx, a.request, client.WaitForReady)
-	if status.Code(err) == codes.Unimplemented {
-		return nil, errors.New("this member does not support apply: upgrade it, or select a newer one with --endpoints")
+	resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(ctx, r, client.WaitForReady)
+
+	const remedy = "upgrade it, or select a newer one with --endpoints"
+	switch refusal := status.Convert(err); {
+	case refusal.Code() == codes.Unimplemented:
+		return nil, errors.New("this member does not support apply: " + remedy)
+	case refusal.Code() == codes.InvalidArgument && strings.Contains(refusal.Message(), keepUnsupported):
+		return nil, errors.New(`this member does not support "password: keep": ` + remedy)
 	}
+	return resp, client.StripStatus(err)
+}
+
+// keepUnsupported is how members up to 0.5.0 refuse password: keep.
+const keepUnsupported = "plaintext passwords are not accepted"
+
+func (a *application) send(dryRun bool) (*conclavepb.AccessApplyResponse, error) {
+	a.request.DryRun = dryRun
+	resp, err := sendFile(a.s, a.cl, a.request)
 	if err != nil {
-		return nil, client.StripStatus(err)
+		return nil, err
 	}
 	for _, step := range a.tracked {
 		if !dryRun {

@@ -13,7 +13,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
-	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -117,14 +116,12 @@ func limitsBeyond(s *session.Session, cl *clientv3.Client, want *wanted.State) (
 	if !want.HasLimits || s.CLI.Bool("prune") {
 		return nil, nil
 	}
-	ctx, cancel := s.Timeout()
-	defer cancel()
-	list, err := conclavepb.NewSharesClient(cl.ActiveConnection()).ListLimits(ctx, &conclavepb.ListLimitsRequest{}, client.WaitForReady)
-	for _, state := range list.GetLimits() {
-		subject := state.GetLimit().GetSubject()
+	limits, err := listLimits(s, cl)
+	for _, limit := range limits {
+		subject := limit.GetSubject()
 		if !slices.ContainsFunc(want.Limits, func(l *conclavepb.Limit) bool { return proto.Equal(l.GetSubject(), subject) }) {
 			steps = append(steps, "remove the limit of "+subject.Text())
 		}
 	}
-	return steps, client.StripStatus(err)
+	return steps, err
 }

@@ -36,6 +36,8 @@ func authCommand() *cli.Command {
 				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(0, "auth disable command does not accept any arguments", runAuthDisable)},
 			{Name: "status", Usage: "Show the authentication status", Action: session.WithArgs(0, "auth status command does not accept any arguments", runAuthStatus)},
 			explainCommand(),
+			whoCanCommand(),
+			exportCommand(),
 		},
 	}
 }

@@ -99,7 +99,7 @@ func (from source) state(ctx context.Context) (*effect.State, error) {
 	}
 	now := &effect.State{Now: time.Now().Unix()}
 	now.NoInventory = from.readInventory(ctx, now)
-	now.Auth, err = viewOf(list)
+	now.Auth, err = effect.ViewOf(list)
 	return now, err
 }
 

@@ -6,11 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/effect"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -54,56 +53,6 @@ func (from source) listOneByOne(ctx context.Context, api etcdserverpb.AuthClient
 }
 
 func listedRole(name string, role *etcdserverpb.AuthRoleGetResponse) *pb.AccessRole {
-	listed := &pb.AccessRole{Name: name}
-	listed.Rights, _ = pb.RightsOf(role) // a field that cannot be read is not conclave's
-	for _, p := range role.GetPerm() {
-		listed.Permissions = append(listed.Permissions, &pb.AccessPermission{
-			Key: p.GetKey(), RangeEnd: p.GetRangeEnd(),
-			Read: p.GetPermType() != authpb.Permission_WRITE, Write: p.GetPermType() != authpb.Permission_READ,
-		})
-	}
-	return listed
-}
-
-// viewOf rebuilds a cluster's users and roles from their list.
-func viewOf(list *pb.AccessListResponse) (*auth.View, error) {
-	store := new(auth.View).Fork()
-	var errs []error
-	for _, role := range list.GetRoles() {
-		errs = append(errs, addRole(store, role))
-	}
-	for _, user := range list.GetUsers() {
-		options := &authpb.UserAddOptions{NoPassword: !user.GetPassword()}
-		errs = append(errs, store.UserAdd(&etcdserverpb.AuthUserAddRequest{Name: user.GetName(), Options: options}))
-		for _, role := range user.GetRoles() {
-			// It fails only for a role that was deleted meanwhile.
-			_ = store.UserGrantRole(&etcdserverpb.AuthUserGrantRoleRequest{User: user.GetName(), Role: role})
-		}
-	}
-	view, _ := store.Freeze()
-	if list.GetEnabled() {
-		view = view.Enforced()
-	}
-	return view, errors.Join(errs...)
-}
-
-func addRole(store *auth.Store, role *pb.AccessRole) error {
-	err := store.RoleAdd(&etcdserverpb.AuthRoleAddRequest{Name: role.GetName()})
-	for _, right := range role.GetRights() {
-		err = cmp.Or(err, store.RoleGrantRight(&pb.GrantRightRequest{Role: role.GetName(), Right: right}))
-	}
-	for _, p := range role.GetPermissions() {
-		perm := &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: p.GetKey(), RangeEnd: p.GetRangeEnd()}
-		if !p.GetWrite() {
-			perm.PermType = authpb.Permission_READ
-		} else if !p.GetRead() {
-			perm.PermType = authpb.Permission_WRITE
-		}
-		if len(perm.GetKey()) == 0 { // the store requires a key, and this is the first
-			perm.Key = []byte{0}
-		}
-		// It fails only for a range without keys, which allows nothing.
-		_ = store.RoleGrantPermission(&etcdserverpb.AuthRoleGrantPermissionRequest{Name: role.GetName(), Perm: perm})
-	}
-	return err
+	rights, _ := pb.RightsOf(role) // a field that cannot be read is not conclave's
+	return effect.ListedRole(name, role.GetPerm(), rights)
 }

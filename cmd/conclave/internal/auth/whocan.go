@@ -1,0 +1,172 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/effect"
+)
+
+func whoCanCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "who-can",
+		Usage:     "List the users who can read or write a key, or have a right",
+		ArgsUsage: "<read|write|backup|renew|issue> [key]",
+		Description: "Shows the roles and permissions that allow it, and who can obtain each user's certificate through a right or a login rule.\n" +
+			"Users with the role root can obtain any certificate. For those that already exist, see conclave cert list.\n" +
+			"Ask about read KEY (or get, watch), write KEY (or put, del), backup, renew, issue client NAME or issue server HOST.\n" +
+			"Requires the role root. Exits with 1 if the answer is incomplete.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "prefix", Usage: "keys with the given prefix; shows whether a user has access to all or some"},
+		},
+		Action: runWhoCan,
+	}
+}
+
+func runWhoCan(c *cli.Context) error {
+	q, err := parseWhoCan(c)
+	if err != nil {
+		return exit.With(exit.BadArgs, err)
+	}
+
+	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
+		now, err := preview.State(s, cl)
+		if err != nil {
+			return err
+		}
+
+		holders := now.WhoCan(q)
+		enforced := now.Auth.Enabled()
+		complete := now.NoInventory == nil || errors.Is(now.NoInventory, effect.ErrNoCA)
+		err = s.Print.Report(printing.Report{
+			Text:  func(w io.Writer) error { return term.Fprint(w, whoCanText(q, holders, enforced)) },
+			Value: session.Fields{"permissions_enforced": enforced, "complete": complete, "users": holdersJSON(holders)},
+		})
+		if err != nil || complete {
+			return err
+		}
+		return fmt.Errorf("the answer is incomplete: cannot list the login rules: %w", now.NoInventory)
+	})
+}
+
+// verbWrites says for each operation on keys whether it requires write permission.
+var verbWrites = map[string]bool{"read": false, "get": false, "watch": false, "write": true, "put": true, "del": true}
+
+func parseWhoCan(c *cli.Context) (q effect.Question, err error) {
+	verb := c.Args().First()
+	if write, onKeys := verbWrites[verb]; onKeys && c.NArg() == 2 {
+		if c.Args().Get(1) == "" && !c.Bool("prefix") {
+			return q, errors.New("the key is empty; for all keys, add --prefix")
+		}
+		key, end, err := permissionRange(c, c.Args().Tail())
+		return effect.Question{Key: []byte(key), End: []byte(end), Write: write}, err
+	}
+
+	q.Certificate = certificateAsked(c)
+	if c.NArg() == 1 && slices.Contains(auth.Rights, verb) {
+		q.Right = verb
+	}
+	switch {
+	case q.Certificate == nil && q.Right == "":
+		return q, errors.New("auth who-can command requires one of: read KEY, write KEY, backup, renew, issue client NAME, issue server HOST")
+	case c.Bool("prefix"):
+		return q, errors.New("--prefix applies only to read and write")
+	case strings.Contains(q.Certificate.GetCn(), "*"):
+		return q, errors.New("the answer depends on the name: specify one user or host, without *")
+	}
+	return q, nil
+}
+
+func questionText(q effect.Question) string {
+	switch {
+	case q.Certificate != nil:
+		return term.Escapef("issue a %s certificate for %s", q.Certificate.GetProfile(), q.Certificate.GetCn())
+	case q.Right == auth.Backup:
+		return "take and save snapshots"
+	case q.Right == auth.Renew:
+		return "renew their own certificates"
+	}
+	return keyAccess{key: string(q.Key), end: string(q.End), write: q.Write}.String()
+}
+
+func whoCanText(q effect.Question, holders []effect.Holder, enforced bool) string {
+	var b strings.Builder
+	if !enforced {
+		b.WriteString("Authentication is disabled, so every client that can connect has full access. Once it is enabled:\n")
+	}
+	fmt.Fprintf(&b, "%s can %s\n", printing.Count(len(holders), "user"), questionText(q))
+
+	for _, h := range holders {
+		b.WriteString(term.Escapef("user %s%s\n", h.User, extentText(q, h)))
+		for _, g := range h.Grants {
+			b.WriteString(term.Escapef("\tby role %s: %s\n", g.Role, g.Allows()))
+		}
+		for _, issuer := range h.Issuers {
+			for _, g := range issuer.Grants {
+				b.WriteString(term.Escapef("\tuser %s can issue its certificate, by role %s: %s\n", issuer.User, g.Role, g.Allows()))
+			}
+		}
+		for _, r := range h.Rules {
+			claims := strings.Join(r.ClaimList(), " and ")
+			b.WriteString(term.Escapef("\tlogin rule %s issues its certificate for %s from %s\n", r.GetName(), claims, r.GetIssuer()))
+			if r.CheckOwner() != nil {
+				b.WriteString("\t\tthe rule names no owner, so new logins are refused, but its certificates stay valid\n")
+			}
+		}
+	}
+	return b.String()
+}
+
+func extentText(q effect.Question, h effect.Holder) string {
+	switch {
+	case h.Extent == effect.ExtentNone:
+		return ": only in a snapshot"
+	case h.BySnapshot:
+		return ": some of these keys, and all in a snapshot"
+	case len(q.End) > 0:
+		return ": " + string(h.Extent) + " of these keys"
+	}
+	return ""
+}
+
+func holdersJSON(holders []effect.Holder) []session.Fields {
+	list := []session.Fields{}
+	for _, h := range holders {
+		issuers := []session.Fields{}
+		for _, issuer := range h.Issuers {
+			issuers = append(issuers, session.Fields{"user": issuer.User, "grants": grantsJSON(issuer.Grants)})
+		}
+
+		rules := []session.Fields{}
+		for _, r := range h.Rules {
+			rules = append(rules, session.Fields{
+				"name": r.GetName(), "issuer": r.GetIssuer(), "audience": r.GetAudience(), "claims": r.ClaimList(),
+			})
+		}
+
+		list = append(list, session.Fields{
+			"user": h.User, "extent": h.Extent, "by_snapshot": h.BySnapshot,
+			"grants": grantsJSON(h.Grants), "issuers": issuers, "login_rules": rules,
+		})
+	}
+	return list
+}
+
+func grantsJSON(grants []effect.Grant) (list []session.Fields) {
+	for _, g := range grants {
+		list = append(list, session.Fields{"role": g.Role, "allows": term.Escape(g.Allows())})
+	}
+	return list
+}

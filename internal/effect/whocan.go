@@ -1,0 +1,181 @@
+package effect
+
+import (
+	"errors"
+	"slices"
+
+	etcd "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/auth"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// Extent says how much of the access in a Question a user has.
+type Extent string
+
+// The extents. A user has a single key or a right either completely or not at all.
+const (
+	ExtentAll  Extent = "all"
+	ExtentSome Extent = "some"
+	ExtentNone Extent = "none"
+)
+
+// A Question is about a right, about issuing a certificate, or else about keys.
+type Question struct {
+	Right       string // one of auth.Rights
+	Certificate *pb.IssueRequest
+
+	Key, End []byte // as in etcd's requests
+	Write    bool
+}
+
+// A Holder is a user who has access.
+type Holder struct {
+	User   string
+	Extent Extent
+	// BySnapshot says that the user lacks permission to read all the keys, but can save a snapshot with them.
+	// Only then can Extent be ExtentNone.
+	BySnapshot bool
+	Grants     []Grant
+	// Issuers and Rules are the ways to obtain the user's certificate without the role root.
+	Issuers []Issuer
+	Rules   []*pb.LoginRule
+}
+
+// An Issuer is a user who can issue the certificate of another.
+type Issuer struct {
+	User   string
+	Grants []Grant
+}
+
+// WhoCan returns the users who have some access while authentication is enabled, sorted by name.
+// auth.Authorize makes every decision; the grants only explain it.
+func (s *State) WhoCan(q Question) (holders []Holder) {
+	v := s.Auth.Enforced()
+	var candidates []string
+	if !errors.Is(s.NoInventory, ErrNoCA) {
+		candidates = issuers(v, v, v.Users())
+	}
+
+	for _, name := range v.Users() {
+		h := principal{v, name}.answer(q)
+		if h.Extent == ExtentNone && !h.BySnapshot {
+			continue
+		}
+		h.Issuers = issuersOf(v, name, candidates)
+
+		// A certificate from a login cannot request others, but root can create a credential that can.
+		requestsCertificate := q.Certificate != nil || q.Right == auth.Renew
+		if !requestsCertificate || isRoot(v.User(name)) {
+			h.Rules = s.rulesOf(name)
+		}
+		holders = append(holders, h)
+	}
+	return holders
+}
+
+func issuersOf(v *auth.View, user string, candidates []string) (list []Issuer) {
+	certificate := &pb.IssueRequest{Profile: "client", Cn: subjectOf(user)}
+	for _, name := range candidates {
+		if name == user {
+			continue
+		}
+		if h := (principal{v, name}).issue(certificate); h.Extent == ExtentAll {
+			list = append(list, Issuer{User: name, Grants: h.Grants})
+		}
+	}
+	return list
+}
+
+// rulesOf returns the login rules whose certificates members accept for a user.
+func (s *State) rulesOf(user string) (rules []*pb.LoginRule) {
+	for _, r := range s.Rules {
+		if subjectOf(r.GetUser()) == subjectOf(user) && s.Auth.CheckLoginRule(r) == nil {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// A principal is a user in a view with authentication enabled.
+type principal struct {
+	view *auth.View
+	name string
+}
+
+func (p principal) answer(q Question) Holder {
+	switch {
+	case q.Certificate != nil:
+		return p.issue(q.Certificate)
+	case q.Right == auth.Renew:
+		return p.issue(&pb.IssueRequest{Profile: "client", Cn: p.name})
+	case q.Right == auth.Backup:
+		return p.backup()
+	}
+
+	h := p.keys(q)
+	if !q.Write && h.Extent != ExtentAll {
+		backup := p.backup()
+		h.BySnapshot = backup.Extent == ExtentAll
+		h.Grants = append(h.Grants, backup.Grants...)
+	}
+	return h
+}
+
+func (p principal) backup() Holder {
+	if !p.may(etcd.Maintenance_Snapshot_FullMethodName, &etcd.SnapshotRequest{}) {
+		return Holder{User: p.name, Extent: ExtentNone}
+	}
+	grants := p.grants(func(g Grant) bool { return g.Right == auth.Backup })
+	return Holder{User: p.name, Extent: ExtentAll, Grants: grants}
+}
+
+func (p principal) issue(r *pb.IssueRequest) Holder {
+	if !p.may(pb.PKI_Issue_FullMethodName, r) {
+		return Holder{User: p.name, Extent: ExtentNone}
+	}
+	own := r.GetProfile() == "client" && r.GetCn() == p.name
+	grants := p.grants(func(g Grant) bool {
+		renews := own && g.Right == auth.Renew
+		return renews || auth.Covers(g.Right, r)
+	})
+	return Holder{User: p.name, Extent: ExtentAll, Grants: grants}
+}
+
+func (p principal) keys(q Question) Holder {
+	span := spanOf(q.Key, q.End)
+	asked := Access{Read: Keys{span}}
+	if q.Write {
+		asked = Access{Write: Keys{span}}
+	}
+	h := Holder{User: p.name, Extent: ExtentNone}
+	h.Grants = p.grants(func(g Grant) bool { return g.allowsPartOf(asked) })
+
+	allowsFirstCommonKey := func(g Grant) bool {
+		return p.mayUse(q.Write, []byte(max(span.From, g.Keys.From)), nil)
+	}
+	switch {
+	case p.mayUse(q.Write, q.Key, q.End):
+		h.Extent = ExtentAll
+	case slices.ContainsFunc(h.Grants, allowsFirstCommonKey):
+		h.Extent = ExtentSome
+	}
+	return h
+}
+
+// grants returns the user's grants that match, and that of the role root.
+func (p principal) grants(match func(Grant) bool) []Grant {
+	all := grantsOf(p.view, p.view.User(p.name))
+	return slices.DeleteFunc(all, func(g Grant) bool { return g.Role != auth.Root && !match(g) })
+}
+
+func (p principal) mayUse(write bool, key, end []byte) bool {
+	if write {
+		return p.may(etcd.KV_DeleteRange_FullMethodName, &etcd.DeleteRangeRequest{Key: key, RangeEnd: end})
+	}
+	return p.may(etcd.KV_Range_FullMethodName, &etcd.RangeRequest{Key: key, RangeEnd: end})
+}
+
+func (p principal) may(method string, request any) bool {
+	return auth.Authorize(p.view, p.view.User(p.name).Holder(), method, request, nil) == nil
+}
