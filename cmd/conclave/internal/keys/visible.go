@@ -35,15 +35,15 @@ func visibleDiff(before, after []string) []revert.Line {
 	return lines
 }
 
-// foldFinalNewline removes the empty line after a final newline. If the other value has no final newline,
-// it becomes part of the last line.
+// foldFinalNewline removes the empty line after a final newline. The newline becomes part of the last line,
+// unless the other value exists and ends with one too.
 func foldFinalNewline(lines, other []string) []string {
 	hasNewline := func(lines []string) bool { return len(lines) > 1 && lines[len(lines)-1] == "" }
 	if !hasNewline(lines) {
 		return lines
 	}
 	lines = slices.Clone(lines[:len(lines)-1])
-	if other != nil && !hasNewline(other) {
+	if !hasNewline(other) {
 		lines[len(lines)-1] += "\n"
 	}
 	return lines
