@@ -46,6 +46,9 @@ func dispatch(line cmdline.Line, std cmdline.Streams) error {
 	if fips140.Enforced() && line.Words[0].Name != "version" {
 		return config.ErrFIPSOnly
 	}
+	if err := checkRepeated(line); err != nil {
+		return err
+	}
 	commands.ReportIgnored(line)
 	out := cmdline.NewOutput(std.Out)
 	app.Writer = out

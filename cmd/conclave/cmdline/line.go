@@ -264,16 +264,33 @@ func (l *Line) Argv() []string {
 			out = append(out, l.Words[i-1].Name)
 		}
 		for n, f := range l.Flags {
-			owner := l.owner(f.Name)
-			if n < l.early && flagOf(l.App.Flags, f.Name) != nil {
-				owner = 0
-			}
-			if owner == i {
+			if l.ownerAt(n) == i {
 				out = append(out, "--"+f.Name+"="+f.Value)
 			}
 		}
 	}
 	return append(append(out, "--"), l.Rest...)
+}
+
+// ownerAt is owner for Flags[n], which also depends on the flag's place.
+func (l *Line) ownerAt(n int) int {
+	name := l.Flags[n].Name
+	if n < l.early && flagOf(l.App.Flags, name) != nil {
+		return 0
+	}
+	return l.owner(name)
+}
+
+// HasDifferentValues reports whether a flag of the command is repeated with another value. A global flag of
+// the same name does not count.
+func (l *Line) HasDifferentValues(name string) bool {
+	values := map[string]bool{}
+	for n, f := range l.Flags {
+		if f.Name == name && l.ownerAt(n) > 0 {
+			values[f.Value] = true
+		}
+	}
+	return len(values) > 1
 }
 
 // checkPasted refuses flags with characters that only look like hyphens, which would otherwise
