@@ -1,9 +1,9 @@
 // Users and roles: who may do what, and why.
-import {addRole, addUser, allow, changePassword, forbid, giveRoles, removeRole, removeUser, typedRange} from './accesschange.js';
+import {addRole, addUser, allow, changePassword, forbid, giveRoles, grantRight, removeRole, removeUser, revokeRight, typedRange} from './accesschange.js';
 import {call} from './api.js';
 import {icon} from './icons.js';
 import {explain, scopes, shell, spanOf, words} from './ranges.js';
-import {badge, command, h, notice, pageHeader, quote, sectionHeader, show, table, visible} from './ui.js';
+import {badge, command, focusMessage, h, notice, pageHeader, quote, sectionHeader, show, showResult, table, visible} from './ui.js';
 
 export const id = 'access', title = 'Users and roles';
 export const may = session => !session.auth || session.root;
@@ -30,8 +30,11 @@ export function open(main, params, session) {
       const [text, followUp] = [await change()].flat();
       if (!text) return;
       show(told, notice('good', text), followUp);
-      await load();
-    } catch (e) { session.failed(e); }
+      await load().catch(session.failed);
+      if (followUp || document.activeElement === document.body) focusMessage(told);
+    } catch (e) {
+      showResult(told, notice('bad', e.message));
+    }
   };
 
   const draw = () => show(content,
@@ -50,9 +53,12 @@ export function open(main, params, session) {
     r.name === 'root' ? 'full access' : h('ul', {class: 'plain'}, (r.permissions ?? []).map(p => h('li', null,
       (p.read && p.write ? 'read and write ' : p.read ? 'read ' : 'write ') + words(spanOf(p)), ' ',
       button('Remove', 'Remove the permission on ' + words(spanOf(p)) + ' from ' + r.name, () => forbid(r, p, session.cluster)))),
-    (r.rights ?? []).map(right => h('li', null, right)), !r.permissions && !r.rights && h('li', {class: 'empty'}, 'none')),
+    (r.rights ?? []).map(right => h('li', null, right, ' ',
+      button('Remove', 'Remove the right ' + right + ' from ' + r.name, () => revokeRight(r, right, session.cluster)))),
+    !r.permissions && !r.rights && h('li', {class: 'empty'}, 'none')),
     access.users.filter(u => (u.roles ?? []).includes(r.name)).length,
     r.name !== 'root' && h('div', {class: 'row'}, button('Add permission', 'Add a permission to ' + r.name, () => allow(r)),
+      button('Add right', 'Add a right to ' + r.name, () => grantRight(r)),
       button('Delete', 'Delete role ' + r.name, () => removeRole(r, session.cluster), 'bad'))]);
 
   const button = (text, label, change, kind = '') => h('button', {type: 'button', class: 'quiet small ' + kind, 'aria-label': label, onclick: act(change)}, text);

@@ -99,6 +99,56 @@ export async function forbid(role, p, cluster) {
   return 'Removed the permission on ' + words(spanOf(p)) + ' from role ' + role.name + '.';
 }
 
+// The rights of a role. Those to issue certificates take a pattern and a limit.
+const rights = {
+  'renew': {about: 'Renew the user’s own certificate.'},
+  'backup': {about: 'Save snapshots, which contain all keys and all password hashes.'},
+  'issue client': {about: 'Issue certificates for matching users who have no more access than the requester.', example: 'app-*'},
+  'issue server': {about: 'Issue certificates for matching hosts, except those of members.', example: '*.example.com'},
+};
+
+export async function grantRight(role) {
+  const kind = h('select', null, Object.keys(rights).map(name => h('option', null, name)));
+  const hint = h('p', {class: 'hint'});
+  const pattern = h('input', {type: 'text', autocomplete: 'off', autocapitalize: 'none', spellcheck: 'false'});
+  const limit = h('input', {type: 'number', min: 1, value: '20'});
+  const issueFields = h('div', null, field('Name pattern', pattern), field('Maximum unexpired certificates per user', limit));
+  const request = {role: role.name};
+
+  const state = () => {
+    const {about, example = ''} = rights[kind.value];
+    show(hint, about);
+    issueFields.hidden = !example;
+    limit.disabled = !example;
+    pattern.placeholder = example;
+
+    const names = pattern.value.trim();
+    const complete = names !== '' && limit.value !== '';
+    request.right = example ? `${kind.value} ${names || 'PATTERN'} max ${Number(limit.value)}` : kind.value;
+    return {
+      ready: !example || complete,
+      changes: [{grant_right: {...request}}],
+      line: 'conclave role grant-right ' + quote(role.name) + ' ' + quote(request.right),
+    };
+  };
+
+  const fields = [h('p', null, 'Role ', h('b', null, role.name)), field('Right', kind), hint, issueFields];
+  if (!await ask('Add a right', fields, state)) return '';
+  await call('conclave/access/grant-right', request);
+  return 'Role ' + role.name + ' has the right ' + request.right + '.';
+}
+
+export async function revokeRight(role, right, cluster) {
+  const request = {role: role.name, right};
+  const effect = preview({revoke_right: request});
+  const line = 'conclave role revoke-right ' + quote(role.name) + ' ' + quote(right);
+  if (!await danger('Remove right', cluster, line, effect.element)) return '';
+
+  await effect.loaded;
+  await call('conclave/access/revoke-right', request);
+  return ['Removed the right ' + right + ' from role ' + role.name + '.', effect.followUp()];
+}
+
 export async function removeUser(user, cluster) {
   const request = {name: user.name}, effect = preview({user_delete: request});
   if (!await danger('Delete user ' + user.name, cluster, 'conclave user delete ' + quote(user.name), effect.element)) return '';

@@ -3,7 +3,7 @@ import {call, signOut} from './api.js';
 import {connectionFlags, learn, onSilence, watchMember} from './alive.js';
 import {icon} from './icons.js';
 import {askAgain, askWho, userMenu, whoAmI} from './signin.js';
-import {h, healthKind, notice, setConnectionFlags, show, statusIcon, withCode} from './ui.js';
+import {h, healthKind, notice, reveal, setConnectionFlags, show, statusIcon, withCode} from './ui.js';
 import {viewIcons, views} from './views.js';
 
 const main = h('main', {id: 'main', tabindex: -1}), menu = h('nav', {'aria-label': 'Console'}), who = h('div');
@@ -16,7 +16,12 @@ const session = {
     const at = place(), text = String(new URLSearchParams(params));
     if (text !== String(at.params)) history.replaceState(null, '', '#' + at.id + '?' + text); // browsers take long for it
   },
-  failed(error) { if (error.name !== 'AbortError') show(told, notice('bad', error.message)); },
+  failed(error) {
+    if (error.name === 'AbortError') return;
+    const previous = told.textContent;
+    show(told, notice('bad', error.message));
+    if (told.textContent !== previous) reveal(told); // a failing poll must not keep the user from scrolling
+  },
   showHealth,
 };
 let leave = () => {};

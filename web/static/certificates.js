@@ -5,7 +5,7 @@ import {preview} from './effect.js';
 import {icon} from './icons.js';
 import {addClient, tokenID} from './jointoken.js';
 import {loginRules, loginWarning} from './loginrules.js';
-import {badge, command, danger, h, notice, number, pagedTable, pageHeader, sectionHeader, show, table, visible, when} from './ui.js';
+import {badge, command, danger, h, notice, number, pagedTable, pageHeader, sectionHeader, show, showResult, table, visible, when} from './ui.js';
 
 export const id = 'certificates', title = 'Certificates';
 export const may = session => !session.auth || session.root;
@@ -66,10 +66,11 @@ export function open(main, params, session) {
     try {
       const [text, ...advice] = [await change()].flat();
       if (!text) return;
-      show(told, notice('good', text), advice);
-      told.scrollIntoView({block: 'nearest'});
+      showResult(told, notice('good', text), advice);
       load();
-    } catch (e) { session.failed(e); }
+    } catch (e) {
+      showResult(told, notice('bad', e.message));
+    }
   };
 
   // part shows what a call answers, or why it cannot.
@@ -185,7 +186,7 @@ export function open(main, params, session) {
     part(tokens, 'join-tokens/list', drawTokens);
   };
   show(main,
-    pageHeader(title, 'Issued by the built-in CA, sorted by expiry.', h('button', {type: 'button', class: 'primary', onclick: act(() => addClient(session.cluster))}, icon('plus'), 'Add a client')),
+    pageHeader(title, 'Issued by the built-in CA, sorted by expiry.', h('button', {type: 'button', class: 'primary', onclick: act(() => addClient(session))}, icon('plus'), 'Add a client')),
     told, h('section', {'aria-label': 'Inventory'}, inventory),
     h('section', {'aria-label': 'Join tokens'}, sectionHeader('Join tokens'), tokens),
     h('section', {'aria-label': 'CAs'}, sectionHeader('Certificate authorities'), authorities));

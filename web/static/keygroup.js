@@ -113,6 +113,7 @@ export function pastNotice(prefix, revision, write, cluster, link) {
     back.disabled = true;
     await revertAll(prefix, revision, cluster, link, told).catch(e => show(told, e.message));
     back.disabled = false;
+    if (document.activeElement === document.body) back.focus(); // a disabled button loses the focus
   };
   const back = h('button', {type: 'button', onclick}, 'Revert to this revision');
   return notice(

@@ -9,7 +9,7 @@ import {spell, toBase64} from './keyname.js';
 import {valueView} from './keyvalue.js';
 import {history} from './time.js';
 import {revisionAndTime, timeOf} from './timeline.js';
-import {bytes, h, notice, show} from './ui.js';
+import {bytes, h, notice, show, showResult} from './ui.js';
 
 // openKey shows a key in an element, as of a revision or, for 0, as it is. place has {session, rights,
 // past, mark(past), close()}: past tells whether its history is open. It returns a function that ends it.
@@ -130,24 +130,24 @@ export function openKey(into, key, revision, place) {
       own = r.revision;
       kv = null;
       draw();
-      const back = button('Undo', async () => {
-        try {
-          const made = await put(key, decode(old.value), 0);
-          show(
-            told,
-            made.done
-              ? notice('good', 'Restored the key.')
-              : notice('warn', 'The key has been recreated. Nothing was written.'),
-          );
-          load();
-        } catch (e) {
-          failed(e);
-        }
-      });
+      const back = button('Undo', () => undo(old));
       show(told, notice('good', 'Deleted at revision ' + r.revision + '. ', back));
       back.focus();
     } catch (e) {
-      failed(e);
+      showResult(told, notice('bad', e.message));
+    }
+  }
+
+  // undo restores a deleted key with its lease. Without it, a lock or registration would never expire.
+  async function undo(old) {
+    try {
+      const result = await put(key, decode(old.value), 0, old.lease);
+      if (result.done) showResult(told, notice('good', old.lease ? 'Restored the key with its lease.' : 'Restored the key.'));
+      else showResult(told, notice('warn', 'The key has been recreated. Nothing was written.'));
+      load();
+    } catch (e) {
+      const leaseGone = old.lease && e.code === 5; // NotFound
+      showResult(told, notice('bad', leaseGone ? 'The key was not restored, because its lease has expired or was revoked.' : e.message));
     }
   }
 

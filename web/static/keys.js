@@ -10,7 +10,7 @@ import {openKey, panelHeader} from './keypanel.js';
 import {keySearch, readableRanges} from './keysearch.js';
 import {keySizes} from './keysizes.js';
 import {rightsOf} from './rights.js';
-import {countOf, h, notice, pageHeader, show} from './ui.js';
+import {countOf, h, notice, pageHeader, show, showResult} from './ui.js';
 
 export const id = 'keys';
 export const title = 'Keys';
@@ -314,9 +314,10 @@ export function open(main, params, session) {
 
   async function erase() {
     try {
-      show(messages, await eraseAll(at.prefix, session.cluster, revision => link({revision})));
+      const result = await eraseAll(at.prefix, session.cluster, revision => link({revision}));
+      if (result) showResult(messages, result);
     } catch (error) {
-      show(messages, notice('bad', error.message));
+      showResult(messages, notice('bad', error.message));
     }
   }
 

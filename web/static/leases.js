@@ -5,7 +5,7 @@ import {icon} from './icons.js';
 import {fromBytes} from './keyname.js';
 import {rightsOf} from './rights.js';
 import {revisionAndTime} from './timeline.js';
-import {badge, countOf, danger, h, notice, pageHeader, sectionHeader, show, table, withCode} from './ui.js';
+import {badge, countOf, danger, h, notice, pageHeader, sectionHeader, show, showResult, table, withCode} from './ui.js';
 
 export const id = 'leases', title = 'Leases';
 
@@ -58,6 +58,7 @@ export function open(main, params, session) {
   const end = new AbortController(), {signal} = end, clocks = new Map();
   const locks = h('section', {class: 'stacked', 'aria-label': 'Locks and elections'}), leases = h('section', {class: 'stacked', 'aria-label': 'Leases'});
   const field = h('input', {type: 'search', value: params.get('name') ?? '', spellcheck: 'false', autocomplete: 'off', 'aria-label': 'Name prefix', placeholder: 'Filter locks by prefix'});
+  const told = h('div', {'aria-live': 'polite'});
   let shown = page, timer, turn = 0, rights;
 
   // left is the time that a lease has, counted down.
@@ -110,7 +111,10 @@ export function open(main, params, session) {
       if (!await danger('Revoke lease', session.cluster, 'conclave lease revoke ' + hex(ID), what)) return;
       await call('lease/revoke', {ID}, {signal});
       await load();
-    } catch (e) { session.failed(e); }
+      showResult(told, notice('good', 'Revoked lease ' + hex(ID) + '.'));
+    } catch (e) {
+      showResult(told, notice('bad', e.message));
+    }
   }
 
   // named shows one name to a user who may not see all leases.
@@ -153,7 +157,7 @@ export function open(main, params, session) {
   }
 
   field.addEventListener('input', () => { session.mark(field.value ? {name: field.value} : {}); load(); });
-  show(main, pageHeader(title, 'Leases, and the locks and elections that are built on them.', field), locks, leases);
+  show(main, pageHeader(title, 'Leases, and the locks and elections that are built on them.', field), told, locks, leases);
   show(locks, h('p', {class: 'empty', role: 'status'}, 'Loading...'));
   load();
   return () => { end.abort(); clearInterval(tick); clearTimeout(timer); };

@@ -5,7 +5,7 @@ import {put} from './changes.js';
 import {difference} from './difference.js';
 import {after, fromBase64, toBase64} from './keyname.js';
 import {timeOf} from './timeline.js';
-import {dialog, h, notice, show} from './ui.js';
+import {dialog, h, notice, show, showResult} from './ui.js';
 import {comparable} from './valueforms.js';
 
 const listed = 1000; // changes
@@ -169,7 +169,7 @@ export function history(into, key, panel) {
     if (!sure) return;
     try {
       const r = await put(key, value, seen);
-      show(
+      showResult(
         panel.told,
         r.done
           ? notice('good', 'Restored at revision ' + r.revision + '. The previous value is in the history.')
@@ -180,7 +180,7 @@ export function history(into, key, panel) {
       );
       panel.changed();
     } catch (e) {
-      show(panel.told, notice('bad', e.message));
+      showResult(panel.told, notice('bad', e.message));
     }
   };
 

@@ -30,9 +30,37 @@ export function h(tag, props, ...children) {
   return e;
 }
 
-// show replaces what is in an element.
+const nameOf = button => button.getAttribute('aria-label') ?? button.textContent;
+
+// show replaces what is in an element. If that removes the focused button, its replacement gets the focus.
 export function show(into, ...children) {
+  const focused = document.activeElement;
   into.replaceChildren(...nodes(children));
+  if (focused?.tagName !== 'BUTTON' || focused.isConnected) return;
+
+  const replacements = [...into.querySelectorAll('button')].filter(button => nameOf(button) === nameOf(focused));
+  if (replacements.length === 1) replacements[0].focus({preventScroll: true});
+}
+
+// reveal scrolls to an element if its top is outside the window, or covered.
+export function reveal(element) {
+  const {left, top, width} = element.getBoundingClientRect();
+  const onTop = document.elementFromPoint(left + width / 2, top + 1);
+  const nearBottom = top > innerHeight * 0.8;
+  if (nearBottom || !element.contains(onTop)) element.scrollIntoView({block: 'center'});
+}
+
+// focusMessage takes the user to the message in an element.
+export function focusMessage(element) {
+  element.tabIndex = -1;
+  element.focus({preventScroll: true});
+  reveal(element.firstElementChild ?? element);
+}
+
+// showResult shows the result of the user's action, whose button may be far away or gone.
+export function showResult(into, ...children) {
+  show(into, children);
+  focusMessage(into);
 }
 
 // table has a head, and a row for each list of cells. A cell is any child that h accepts, and has its head

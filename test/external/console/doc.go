@@ -35,6 +35,9 @@
 //	shows times beside revisions, and the recent changes of a prefix     TestKeys_times, TestChanges_*
 //	shows the sizes that conclave tree shows, in bounded memory          TestSizes_*
 //	shows what a deletion takes, and undoes it                           TestKeys_deletionUndone
+//	restores a deleted key with its lease, or not at all                 TestKeys_undoKeepsLease
+//	shows the result of an action on the screen, and keeps the focus     TestResults_*
+//	grants and revokes rights                                            TestAccess_rights
 //	reverts a prefix to a time                                           TestKeys_revertToTime
 //	tells who holds a lock or leads, and who waits                       TestLeases_revokedHolder
 //	explains rights, and who loses them                                  TestAccess_deletedRoleTellsWhoLosesWhat
