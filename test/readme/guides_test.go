@@ -18,7 +18,7 @@ func followGuide(t *testing.T, name string) terminals {
 	c := testproc.NewCluster(t, 1)
 	c.Secret = filepath.Join(c.Dir, "cluster.secret")
 	testproc.Run(t, c.Dir, testproc.Binary(t), "cluster-secret", "new", "--out", c.Secret)
-	c.Launch()
+	c.Launch("--audit-log", filepath.Join(c.Dir, "audit.log"))
 	c.AwaitReady()
 	m := c.Members[0]
 	m.Retry("checksums active", testproc.Binary(t), "status") // the cluster has reached its feature level

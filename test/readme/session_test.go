@@ -23,8 +23,8 @@ func readFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// shownTime is a time as a terminal shows it. A pipe gets another format.
-var shownTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d [^,]+`)
+// shownTime is a time at the start of a line, in the format for a terminal or for a pipe.
+var shownTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d[ T][^,]+`)
 
 // outputPattern returns the expression for a line of output on a page, where "..." stands for any lines, or for a part of one.
 func outputPattern(line string) string {
