@@ -81,7 +81,7 @@ async function search(filters, cursor, signal, session) {
 
 // summary says what a search has read so far, and what is missing.
 function summary({gaps = [], searched = [], next}, empty) {
-  const logs = searched.map((log, i) => [i ? ', ' : '', h('b', null, log.member), ' (oldest record read: ', when(Date.parse(log.since) / 1000), ')']);
+  const logs = searched.map((log, i) => [i ? ', ' : '', h('b', null, log.member), ' (back to ', when(Date.parse(log.since) / 1000), ')']);
   const nothing = next ? 'No matches among the newest records.' : 'No matching records' + (gaps.length ? ' in the logs that were searched.' : '.');
   return [
     gaps.length > 0 && notice('warn', h('span', null, h('b', null, 'The result is incomplete.'), gaps.map(gap => [h('br'), gap.message]))),
@@ -95,7 +95,7 @@ export function open(main, params, session) {
   if (!(at.method in methods)) at.method = Object.keys(methodOfKinds).find(kinds => methodOfKinds[kinds] === at.method);
   const choice = (name, label, options) => h('select', {'aria-label': label}, Object.entries(options).map(([v, t]) => h('option', {value: v, selected: v === (at[name] ?? '')}, t)));
   const user = h('input', {type: 'search', value: at.user ?? '', placeholder: 'By any user', 'aria-label': 'User', autocomplete: 'off', spellcheck: 'false'});
-  const subject = h('input', {type: 'search', value: at.about ?? '', placeholder: 'About any user or role', 'aria-label': 'Affected user or role', autocomplete: 'off', spellcheck: 'false'});
+  const subject = h('input', {type: 'search', value: at.about ?? '', placeholder: 'About anyone', 'aria-label': 'Affected user or role', autocomplete: 'off', spellcheck: 'false'});
   const method = choice('method', 'Operation', methods), decision = choice('decision', 'Result', decisions), time = choice('time', 'Time', times);
   const scope = choice('scope', 'Range', {'': scopes.below, key: scopes.key}), key = h('input', {type: 'search', class: 'key', value: at.key ?? '', placeholder: 'Any key', 'aria-label': 'Key', autocomplete: 'off', spellcheck: 'false'});
   const rows = h('tbody'), told = h('div', {'aria-live': 'polite'}), older = h('button', {type: 'button', hidden: true, onclick: () => look(next)}, 'Search older records');

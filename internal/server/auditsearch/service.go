@@ -92,7 +92,7 @@ func (s *Service) Search(ctx context.Context, r *conclavepb.AuditSearchRequest) 
 
 	resp := &conclavepb.AuditSearchResponse{Matches: merge(sources, q.Limit)}
 	for _, src := range slices.Concat(sources, removedSources(view, q)) {
-		src.report(resp)
+		src.report(resp, q)
 	}
 	if slices.ContainsFunc(sources, func(src source) bool { return !src.At.Done }) {
 		resp.Next, err = json.Marshal(sources)
@@ -155,14 +155,15 @@ func removedSources(view *fsm.View, q query) (sources []source) {
 }
 
 // report adds the gaps and the coverage of a source to a response.
-func (src *source) report(resp *conclavepb.AuditSearchResponse) {
+func (src *source) report(resp *conclavepb.AuditSearchResponse, q query) {
 	id := strconv.FormatUint(src.ID, 16)
 	name := cmp.Or(src.Name, id)
 	for _, g := range src.At.Gaps {
 		resp.Gaps = append(resp.Gaps, &conclavepb.AuditGap{Member: name, MemberId: id, Reason: g.Reason, Message: g.message(name)})
 	}
 	if src.At.File != 0 {
-		resp.Searched = append(resp.Searched, &conclavepb.AuditCoverage{Member: name, Since: src.At.Time.UTC().Format(time.RFC3339)})
+		since := time.Unix(max(src.At.Time.Unix(), q.Since), 0) // a scan reads further than the query matches
+		resp.Searched = append(resp.Searched, &conclavepb.AuditCoverage{Member: name, Since: since.UTC().Format(time.RFC3339)})
 	}
 }
 

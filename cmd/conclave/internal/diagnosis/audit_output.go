@@ -25,7 +25,7 @@ const auditTableRows = 1000
 // auditDetails are the fields of a record that a row shows. JSON has all of them.
 var auditDetails = []string{
 	"name", "cn", "role", "permission", "right", "rule", "limit", "serial", "action", "alarm", "id", "added", "peer_urls", "size",
-	"lease", "granted", "ttl", "deleted", "compact_revision",
+	"lease_id", "ttl", "deleted", "compact_revision",
 }
 
 // auditOutput prints the matches of a search as they arrive.
@@ -41,16 +41,14 @@ func newAuditOutput(s *session.Session) *auditOutput {
 }
 
 func (o *auditOutput) add(m *conclavepb.AuditMatch) error {
-	o.found++
-	if o.json {
-		return o.addJSON(m)
+	record, err := decodeAuditRecord(m.GetRecord())
+	if err != nil {
+		return fmt.Errorf("invalid audit record from member %s: %w", m.GetMember(), err)
 	}
 
-	var record map[string]any
-	decoder := json.NewDecoder(strings.NewReader(m.GetRecord()))
-	decoder.UseNumber()
-	if err := decoder.Decode(&record); err != nil {
-		return fmt.Errorf("invalid audit record from member %s: %w", m.GetMember(), err)
+	o.found++
+	if o.json {
+		return o.addJSON(m, record)
 	}
 
 	at := m.GetTime()
@@ -77,15 +75,32 @@ func (o *auditOutput) add(m *conclavepb.AuditMatch) error {
 	return o.flush()
 }
 
+// decodeAuditRecord returns the fields of a line. It adds lease_id, in the form that the lease commands accept.
+func decodeAuditRecord(line string) (record map[string]any, err error) {
+	decoder := json.NewDecoder(strings.NewReader(line))
+	decoder.UseNumber()
+	if err := decoder.Decode(&record); err != nil {
+		return nil, err
+	}
+
+	for _, name := range []string{"lease", "granted"} {
+		number, _ := record[name].(json.Number)
+		if id, err := number.Int64(); err == nil {
+			record["lease_id"] = fmt.Sprintf("%016x", id)
+		}
+	}
+	return record, nil
+}
+
 // addJSON prints one element of the result's list. finishJSON closes the list.
-func (o *auditOutput) addJSON(m *conclavepb.AuditMatch) error {
+func (o *auditOutput) addJSON(m *conclavepb.AuditMatch, record map[string]any) error {
 	element, err := json.Marshal(struct {
 		Time      string                    `json:"time"`
 		Member    string                    `json:"member"`
 		Changes   []*conclavepb.AuditChange `json:"changes,omitempty"`
 		Uncertain string                    `json:"uncertain,omitempty"`
-		Record    json.RawMessage           `json:"record"`
-	}{m.GetTime(), m.GetMember(), m.GetChanges(), m.GetUncertain(), json.RawMessage(m.GetRecord())})
+		Record    map[string]any            `json:"record"`
+	}{m.GetTime(), m.GetMember(), m.GetChanges(), m.GetUncertain(), record})
 	if err != nil {
 		return err
 	}
@@ -171,15 +186,9 @@ func auditTarget(change *conclavepb.AuditChange, record map[string]any, uncertai
 	}
 
 	for _, name := range auditDetails {
-		value, ok := record[name]
-		if !ok {
-			continue
+		if value, ok := record[name]; ok {
+			parts = append(parts, name+"="+auditWord(fmt.Sprint(value)))
 		}
-		text := fmt.Sprint(value)
-		if id, err := strconv.ParseInt(text, 10, 64); err == nil && (name == "lease" || name == "granted") {
-			text = fmt.Sprintf("%016x", id) // as the lease commands take it
-		}
-		parts = append(parts, name+"="+auditWord(text))
 	}
 
 	onKeys := change.GetKind() == auditsearch.Put || change.GetKind() == auditsearch.Delete
