@@ -19,6 +19,24 @@ import (
 
 // serve creates the server for clients. It admits them when Ready is closed.
 func (a *attempt) serve(context.Context) error {
+	server, err := api.New(a.serverOptions())
+	if err != nil {
+		return err
+	}
+	a.server = server
+	a.registry.MustRegister(expiryCollector{a.security})
+	a.onCloseIndependent("client port", a.closing("client port", server.Close))
+	a.work.Go(func() { a.reporter.history.Run(a.ctx, a.reporter.sampleLoad) })
+	a.work.Go(func() {
+		if err := server.Serve(); err != nil {
+			a.fail(err)
+		}
+	})
+	return nil
+}
+
+// serverOptions connects the server for clients with the settings and the other parts of the process.
+func (a *attempt) serverOptions() api.Options {
 	c := &a.host.Config
 	o := api.Options{
 		Backend:             a.member,
@@ -75,20 +93,7 @@ func (a *attempt) serve(context.Context) error {
 	if s := a.security.settings; s != nil {
 		o.TLS, o.Revoked = host.WithSNI(s.ClientServer(), a.security.sni), s.ClientRevoked
 	}
-	server, err := api.New(o)
-	if err != nil {
-		return err
-	}
-	a.server = server
-	a.registry.MustRegister(expiryCollector{a.security})
-	a.onCloseIndependent("client port", a.closing("client port", server.Close))
-	a.work.Go(func() { a.reporter.history.Run(a.ctx, a.reporter.sampleLoad) })
-	a.work.Go(func() {
-		if err := server.Serve(); err != nil {
-			a.fail(err)
-		}
-	})
-	return nil
+	return o
 }
 
 // console returns the handler for the console's files; nil if the console is disabled.
