@@ -16,7 +16,8 @@ import (
 // A watch far behind gets much history at a time, even if the archive has small segments
 // because other watches had nearly caught up. It never gets more than its limit.
 func TestArchive_joinsShortChapters(t *testing.T) {
-	k, l := []byte("k"), []byte("l")
+	k := []byte("k")
+	l := []byte("l")
 	for _, tt := range []struct {
 		name   string
 		w      Watch
@@ -76,7 +77,8 @@ func TestArchive_random(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		limits := replayLimits{revisions: 1 + rnd.IntN(12), bytes: 1 + rnd.IntN(200)}
 		f := newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, limits})
-		views, history := []*View{f.s.View()}, []*Event(nil)
+		views := []*View{f.s.View()}
+		history := []*Event(nil)
 		for range 300 {
 			if rnd.IntN(5) == 0 {
 				views = append(views, f.randomWrite(rnd))
@@ -84,7 +86,7 @@ func TestArchive_random(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if len(history) == 0 || len(events) > 0 && events[0].Rev() > history[len(history)-1].Rev() {
+				if len(history) == 0 || (len(events) > 0 && events[0].Rev() > history[len(history)-1].Rev()) {
 					history = append(history, events...)
 				}
 			}
@@ -93,7 +95,8 @@ func TestArchive_random(t *testing.T) {
 				views = append(views, f.compact(f.s.View().compactRev+1+rnd.Int64N(rev-f.s.View().compactRev-1)))
 			}
 			v := views[max(0, len(views)-1-rnd.IntN(6))]
-			spec, of := Watch{Key: []byte{'a' + byte(rnd.IntN(4))}}, scope{}
+			spec := Watch{Key: []byte{'a' + byte(rnd.IntN(4))}}
+			of := scope{}
 			switch rnd.IntN(3) {
 			case 0:
 				of = scope{string(spec.Key), true}
@@ -109,7 +112,7 @@ func TestArchive_random(t *testing.T) {
 			if errors.Is(err, ErrCompacted) && from < f.s.View().compactRev {
 				continue
 			}
-			if err != nil || end < from && from <= v.rev {
+			if err != nil || (end < from && from <= v.rev) {
 				t.Fatalf("seed %d: from %d of %d up to %d: %v", seed, from, v.rev, end, err)
 			}
 			var want []*Event

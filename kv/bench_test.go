@@ -125,7 +125,8 @@ func BenchmarkStore_memory(b *testing.B) {
 	f := filled(b, benchKeys)
 	b.ReportMetric(float64(liveHeap()-empty)/benchKeys, "written-B/key")
 	for b.Loop() {
-		f.s, f.queue = nil, nil
+		f.s = nil
+		f.queue = nil
 		b.StopTimer()
 		empty = liveHeap()
 		b.StartTimer()

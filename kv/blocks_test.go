@@ -68,7 +68,8 @@ func TestHashKV_blockChangesBetweenSteps(t *testing.T) {
 
 // A copy between checksummed files verifies a record, and does not encode it again.
 func TestRecordWriter_copyKeepsEnvelope(t *testing.T) {
-	from, to := newDamageFixture(t, Options{}), newDamageFixture(t, Options{})
+	from := newDamageFixture(t, Options{})
+	to := newDamageFixture(t, Options{})
 	from.put("a", "1")
 	from.flushAll()
 	records, _ := from.stored()

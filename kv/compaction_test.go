@@ -202,7 +202,8 @@ func TestStore_prunesInTheOrderOfTheFile(t *testing.T) {
 	var drops []revision
 	for f.s.Pruning() {
 		_, c := f.s.Prune()
-		f.queue, drops = append(f.queue, c), append(drops, c.drops...)
+		f.queue = append(f.queue, c)
+		drops = append(drops, c.drops...)
 	}
 	if want := 2*keys + 2*100; len(drops) != want {
 		t.Errorf("%d records were removed, want %d", len(drops), want)

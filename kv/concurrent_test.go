@@ -76,7 +76,7 @@ func readBesideWriter(t *testing.T, packs bool) {
 			c.Done()
 		}
 	})
-	for i := 1; i < batches || reads.Load() < 100 && !t.Failed(); i++ {
+	for i := 1; i < batches || (reads.Load() < 100 && !t.Failed()); i++ {
 		write(i)
 	}
 	for f.s.Pruning() {

@@ -252,7 +252,9 @@ func (c *damageCampaign) examine(fault string) *Damage {
 			if err != nil {
 				refused(store+", "+name, err)
 			}
-			if err == nil && got != c.want[name] || strings.HasPrefix(name, "watch") && !strings.HasPrefix(c.want[name], got) {
+			wrongResult := err == nil && got != c.want[name]
+			wrongEvents := strings.HasPrefix(name, "watch") && !strings.HasPrefix(c.want[name], got)
+			if wrongResult || wrongEvents {
 				c.t.Fatalf("%s, %s, %s: got %q, want %q", fault, store, name, got, c.want[name])
 			}
 		}
@@ -280,7 +282,7 @@ func TestStore_everyFlippedBit(t *testing.T) {
 		for bit := range 8 * len(stored) {
 			c.set(id, flipped(stored, bit))
 			d := c.examine(fmt.Sprintf("bit %d of record %v", bit, r))
-			if !bytes.Equal(d.ID, id) || d.Revision != r.main || d.Kind == DamagedValue && !bytes.Equal(d.Key, e.key) {
+			if !bytes.Equal(d.ID, id) || d.Revision != r.main || (d.Kind == DamagedValue && !bytes.Equal(d.Key, e.key)) {
 				t.Fatalf("bit %d of record %v: %+v", bit, r, d)
 			}
 			if d.Kind == DamagedValue {
@@ -346,7 +348,8 @@ func TestStore_commitsDoNotHideDamage(t *testing.T) {
 // A scrub and a hash take several steps, which end within blocks.
 func TestStore_verifiesInSteps(t *testing.T) {
 	t.Parallel()
-	f, legacy := newDamageFixture(t, Options{}), newFixture(t, Options{})
+	f := newDamageFixture(t, Options{})
+	legacy := newFixture(t, Options{})
 	for _, f := range []*fixture{f.fixture, legacy} {
 		for i := range 2500 {
 			f.put(fmt.Sprint("k", i), "v")
@@ -374,7 +377,8 @@ func TestStore_verifiesInSteps(t *testing.T) {
 // Copies between all forms of files have the same history, even if records and changes are written twice.
 func TestRecordWriter_copies(t *testing.T) {
 	for form := range 16 {
-		from, to := newFixtureOf(t, Options{}, form&1 != 0), newFixtureOf(t, Options{}, form&2 != 0)
+		from := newFixtureOf(t, Options{}, form&1 != 0)
+		to := newFixtureOf(t, Options{}, form&2 != 0)
 		from.packs, to.packs = form&4 != 0, form&8 != 0
 		from.open()
 		to.open()

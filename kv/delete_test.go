@@ -118,7 +118,8 @@ func TestBatch_comparesAreBounded(t *testing.T) {
 		}
 		return r
 	}
-	perKey, perValue := MaxCompared/keys, MaxCompared/keys/valueWeight
+	perKey := MaxCompared / keys
+	perValue := MaxCompared / keys / valueWeight
 	for name, c := range map[string]struct {
 		r    *pb.TxnRequest
 		want error
@@ -133,7 +134,7 @@ func TestBatch_comparesAreBounded(t *testing.T) {
 	} {
 		rev := f.s.View().Rev()
 		v := f.batch(func(b *Batch) {
-			if _, err := b.Txn(c.r, None); !errors.Is(err, c.want) || c.want != nil && !IsRequestError(err) {
+			if _, err := b.Txn(c.r, None); !errors.Is(err, c.want) || (c.want != nil && !IsRequestError(err)) {
 				t.Errorf("%s: %v, want %v", name, err, c.want)
 			}
 		})

@@ -37,7 +37,8 @@ func TestEntry_versions(t *testing.T) {
 			switch keep := rng.IntN(12); {
 			case keep == 0 && len(want) > 0:
 				n := rng.IntN(len(want) + 1)
-				e, want = e.without(n), slices.Clone(want[n:])
+				e = e.without(n)
+				want = slices.Clone(want[n:])
 			default:
 				rec := record{value: make([]byte, rng.IntN(40))}
 				if rng.IntN(5) > 0 {

@@ -121,7 +121,8 @@ func (f *fixture) save() {
 	if err := f.s.View().SaveIndex(&b, func() error { return nil }); err != nil {
 		f.t.Fatal(err)
 	}
-	f.index, f.saved = b.Bytes(), true
+	f.index = b.Bytes()
+	f.saved = true
 }
 
 func (f *fixture) flushAll() { f.t.Helper(); f.flush(len(f.queue)) }

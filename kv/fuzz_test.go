@@ -119,7 +119,8 @@ func FuzzEnvelope_roundTrip(tf *testing.F) {
 	}
 	f.Add([]byte("\x0a\x01k"), uint8(0), true)
 	f.Fuzz(func(t *testing.T, body []byte, kind uint8, tomb bool) {
-		mark, r := sealable[int(kind)%len(sealable)].mark, revision{main: 300, sub: 1, tomb: tomb}
+		mark := sealable[int(kind)%len(sealable)].mark
+		r := revision{main: 300, sub: 1, tomb: tomb}
 		stored, err := appendSealed(nil, r, mark, body)
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) {
@@ -149,7 +150,8 @@ func FuzzEnvelope_roundTrip(tf *testing.F) {
 // Only the records that were written pass verification.
 func FuzzEnvelope_damaged(tf *testing.F) {
 	f := testfuzz.New(tf, 500)
-	r, written := revision{main: 300}, map[string]bool{}
+	r := revision{main: 300}
+	written := map[string]bool{}
 	for _, s := range sealable {
 		stored, err := appendSealed(nil, r, s.mark, s.body)
 		if err != nil {
@@ -160,7 +162,7 @@ func FuzzEnvelope_damaged(tf *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, stored []byte) {
 		err := VerifyRecord(appendRevKey(nil, r), stored)
-		if _, isDamage := errors.AsType[*Damage](err); (err == nil) != written[string(stored)] || err != nil && !isDamage {
+		if _, isDamage := errors.AsType[*Damage](err); (err == nil) != written[string(stored)] || (err != nil && !isDamage) {
 			t.Errorf("written: %t, error: %v", written[string(stored)], err)
 		}
 	})
@@ -169,7 +171,8 @@ func FuzzEnvelope_damaged(tf *testing.F) {
 // The records of leases, renewals and lost values are rejected as corrupt, or load as the file has them.
 func FuzzOpen_otherRecords(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
-	fix, lease := newFixture(f, Options{}), Lease{ID: 7, TTL: 60, Deadline: 61000}
+	fix := newFixture(f, Options{})
+	lease := Lease{ID: 7, TTL: 60, Deadline: 61000}
 	rows := []struct{ bucket, key, value []byte }{
 		{bucketLease, leaseKey(lease.ID), lease.encode()},
 		{bucketLease, leaseKey(8), []byte("\x08\x08\x10\x3c\x18\x1e")}, // by etcd

@@ -112,7 +112,8 @@ func TestBatch_compareEndsBeforeUnreadableValue(t *testing.T) {
 }
 
 func TestBatch_onlyResponseNeedsUnreadableValue(t *testing.T) {
-	b, get := []byte("b"), &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("b")}}}
+	b := []byte("b")
+	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("b")}}}
 	for name, op := range map[string]*pb.RequestOp{
 		"put":          putOf(&pb.PutRequest{Key: b, PrevKv: true}),
 		"ignore_lease": putOf(&pb.PutRequest{Key: b, PrevKv: true, IgnoreLease: true}),
@@ -130,7 +131,7 @@ func TestBatch_onlyResponseNeedsUnreadableValue(t *testing.T) {
 						later = b.Deferred()
 					})
 					defer later.Drop()
-					if v.Rev() != 5 || v.Count([]byte("last"), nil) != 1 || mode != Full && err != nil {
+					if v.Rev() != 5 || v.Count([]byte("last"), nil) != 1 || (mode != Full && err != nil) {
 						t.Fatalf("not applied: revision %d, %v", v.Rev(), err)
 					}
 					if mode == None {

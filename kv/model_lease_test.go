@@ -72,7 +72,8 @@ func (r *runner) leaseStep(b *Batch) {
 	case 2:
 		got, want = b.Revoke(id), r.m.Revoke(id)
 	default:
-		clock, ids := r.m.clock+r.rnd.Int64N(5000)-1000, []int64{id, r.leaseID()}
+		clock := r.m.clock + r.rnd.Int64N(5000) - 1000
+		ids := []int64{id, r.leaseID()}
 		b.AdvanceLeases(clock, ids)
 		r.m.AdvanceLeases(clock, ids)
 	}

@@ -95,7 +95,8 @@ func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 		return resp, nil
 	}
 	filters := r.MinModRevision != 0 || r.MaxModRevision != 0 || r.MinCreateRevision != 0 || r.MaxCreateRevision != 0
-	natural := r.SortOrder == pb.RangeRequest_NONE || r.SortOrder == pb.RangeRequest_ASCEND && r.SortTarget == pb.RangeRequest_KEY
+	ascendingByKey := r.SortOrder == pb.RangeRequest_ASCEND && r.SortTarget == pb.RangeRequest_KEY
+	natural := r.SortOrder == pb.RangeRequest_NONE || ascendingByKey
 	if natural && !filters && r.Limit > 0 && int64(len(kvs)) > r.Limit+1 {
 		kvs = kvs[:r.Limit+1]
 	}
@@ -108,7 +109,8 @@ func (m *model) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	}
 	m.sort(kept, r)
 	if r.Limit > 0 && int64(len(kept)) > r.Limit {
-		kept, resp.More = kept[:r.Limit], true
+		kept = kept[:r.Limit]
+		resp.More = true
 	}
 	for _, kv := range kept {
 		if r.KeysOnly {
@@ -151,7 +153,8 @@ func (m *model) putOp(r *pb.PutRequest) (*pb.PutResponse, error) {
 	}
 	kv := &mvccpb.KeyValue{Key: r.Key, Value: r.Value, CreateRevision: m.rev + 1, ModRevision: m.rev + 1, Version: 1, Lease: r.Lease}
 	if prev != nil {
-		kv.CreateRevision, kv.Version = prev.CreateRevision, prev.Version+1
+		kv.CreateRevision = prev.CreateRevision
+		kv.Version = prev.Version + 1
 		if r.IgnoreValue {
 			kv.Value = prev.Value
 		}

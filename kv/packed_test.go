@@ -58,7 +58,8 @@ func (f *fixture) hash() Hash {
 // A store with compressed values answers as one without, before and after a restart, and has the
 // same hash.
 func TestStore_packed(t *testing.T) {
-	plain, packed := newFixture(t, Options{}), newFixture(t, Options{})
+	plain := newFixture(t, Options{})
+	packed := newFixture(t, Options{})
 	packed.packs = true
 	packed.open()
 	for _, f := range []*fixture{plain, packed} {

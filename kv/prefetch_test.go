@@ -28,7 +28,8 @@ func TestBatch_prefetch(t *testing.T) {
 				}
 				keys = append(keys, key)
 			}
-			rev, recs := b.rev, len(b.ch.recs)
+			rev := b.rev
+			recs := len(b.ch.recs)
 			b.Prefetch(keys)
 			if b.rev != rev || len(b.ch.recs) != recs {
 				t.Errorf("%d keys: revision %d and %d records became %d and %d", n, rev, recs, b.rev, len(b.ch.recs))

@@ -173,7 +173,7 @@ func (r *runner) txnReq(depth int) *pb.TxnRequest {
 // same fails the test unless both answers are equal.
 func (r *runner) same(req, got proto.Message, gotErr error, want proto.Message, wantErr error) {
 	r.t.Helper()
-	if !errors.Is(gotErr, wantErr) || gotErr != nil && wantErr == nil {
+	if !errors.Is(gotErr, wantErr) || (gotErr != nil && wantErr == nil) {
 		r.t.Fatalf("%v\nerror %v, want %v", req, gotErr, wantErr)
 	}
 	if gotErr == nil && !proto.Equal(got, want) {
@@ -250,10 +250,13 @@ func (r *runner) crash() {
 		r.packs = r.rnd.IntN(3) > 0
 	}
 	r.open()
-	r.marks, r.owed = nil, nil
-	r.m.recs, r.m.compactRev = r.m.recs[:r.disk.recs], r.disk.compactRev
+	r.marks = nil
+	r.owed = nil
+	r.m.recs = r.m.recs[:r.disk.recs]
+	r.m.compactRev = r.disk.compactRev
 	r.m.rev = r.disk.rev
-	r.m.leases, r.m.clock = maps.Clone(r.disk.leases), r.disk.clock
+	r.m.leases = maps.Clone(r.disk.leases)
+	r.m.clock = r.disk.clock
 	r.m.first = len(r.m.recs)
 	v := r.s.View()
 	if v.Rev() != r.m.rev || v.CompactRev() != r.m.compactRev {
@@ -334,7 +337,8 @@ func TestStore_randomAgainstModel(t *testing.T) {
 							rnd: rand.New(rand.NewPCG(seed, uint64(keys)))}
 						r.disk = r.mark()
 						if strings.HasPrefix(name, "packed") {
-							r.mayPack, r.packs = true, true
+							r.mayPack = true
+							r.packs = true
 							r.open()
 						}
 						r.run(120)

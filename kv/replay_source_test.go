@@ -38,7 +38,8 @@ func TestReplay_skipsTheHistoryOfOtherKeys(t *testing.T) {
 	} {
 		f.hub.Reset(f.s.View())
 		s, _ := f.watching(tt.watch)
-		events, segments := len(f.rest(s)), len(f.hub.archive.kept)
+		events := len(f.rest(s))
+		segments := len(f.hub.archive.kept)
 		if events != tt.events || segments != tt.segments {
 			t.Errorf("%s: %d events from %d segments, want %d from %d", tt.name, events, segments, tt.events, tt.segments)
 		}
@@ -47,7 +48,8 @@ func TestReplay_skipsTheHistoryOfOtherKeys(t *testing.T) {
 
 // The index and the records give the same events, for any range, filter and limit.
 func TestPlan_random(t *testing.T) {
-	f, rnd := newRoomyHub(t), rand.New(rand.NewPCG(1, 2))
+	f := newRoomyHub(t)
+	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
 		v := f.randomWrite(rnd)
 		from := max(v.compactRev, 1+rnd.Int64N(v.rev))

@@ -137,7 +137,8 @@ func TestStream_progressNotBehindHistory(t *testing.T) {
 	s.AskProgress()
 	v := f.put("k", "2")
 	f.hub.Publish(v, f.queue[len(f.queue)-1]) // Route comes later
-	told, progress := int64(0), false
+	told := int64(0)
+	progress := false
 	take := func() {
 		for {
 			u, ok, err := s.Next()

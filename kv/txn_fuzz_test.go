@@ -95,7 +95,7 @@ func FuzzBatch_txn(tf *testing.F) {
 			if gotErr != nil && !IsRequestError(gotErr) {
 				t.Fatal(gotErr)
 			}
-			if !errors.Is(gotErr, wantErr) || gotErr != nil && wantErr == nil {
+			if !errors.Is(gotErr, wantErr) || (gotErr != nil && wantErr == nil) {
 				t.Fatalf("error %v, want %v", gotErr, wantErr)
 			}
 			if gotErr == nil && !proto.Equal(got, want) {

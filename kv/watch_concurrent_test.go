@@ -167,7 +167,8 @@ func (c *liveClient) create(id int64, rnd *rand.Rand) {
 	spec := Watch{Key: []byte{0}, End: []byte{0}, Notify: true, PrevKV: rnd.IntN(2) == 0}
 	if rnd.IntN(2) == 0 {
 		w.key = liveKeys[rnd.IntN(len(liveKeys))]
-		spec.Key, spec.End = []byte(w.key), nil
+		spec.Key = []byte(w.key)
+		spec.End = nil
 	}
 	if rnd.IntN(2) == 0 {
 		w.next = max(2, c.newest()-rnd.Int64N(12)) // the first write is revision 2

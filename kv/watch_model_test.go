@@ -84,12 +84,14 @@ func (r *watchRunner) write() {
 func (r *watchRunner) owed(w *watcher) []*mvccpb.Event {
 	var all []*mvccpb.Event
 	for _, rec := range r.m.recs {
-		if rec.main < w.from || !within(rec.kv.Key, w.spec.Key, w.spec.End) || rec.tomb && w.spec.NoDelete || !rec.tomb && w.spec.NoPut {
+		filteredOut := (rec.tomb && w.spec.NoDelete) || (!rec.tomb && w.spec.NoPut)
+		if rec.main < w.from || !within(rec.kv.Key, w.spec.Key, w.spec.End) || filteredOut {
 			continue
 		}
 		ev := &mvccpb.Event{Kv: rec.kv}
 		if rec.tomb {
-			ev.Type, ev.Kv = mvccpb.Event_DELETE, &mvccpb.KeyValue{Key: rec.kv.Key, ModRevision: rec.main}
+			ev.Type = mvccpb.Event_DELETE
+			ev.Kv = &mvccpb.KeyValue{Key: rec.kv.Key, ModRevision: rec.main}
 		}
 		all = append(all, ev)
 	}
@@ -183,7 +185,8 @@ func (r *watchRunner) events(w *watcher, u Update) {
 				r.t.Fatalf("%v before is %v, want %v", e.Proto(), prev, was)
 			}
 		}
-		w.seen, w.last = w.seen+1, e.Rev()
+		w.seen = w.seen + 1
+		w.last = e.Rev()
 	}
 	if w.seen < len(owed) && owed[w.seen].Kv.ModRevision == w.last {
 		r.t.Fatalf("an update ends inside revision %d", w.last)

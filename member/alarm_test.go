@@ -52,7 +52,8 @@ func TestAlarm_knownEverywhere(t *testing.T) {
 // ClearAlarm clears an own alarm, through any member.
 func TestRaiseAlarm_andClear(t *testing.T) {
 	all := startCluster(t, 1)
-	ctx, f := limited(t), all[0]
+	ctx := limited(t)
+	f := all[0]
 	for range 2 {
 		if err := f.RaiseAlarm(ctx, pb.AlarmType_CORRUPT, 5); err != nil {
 			t.Fatal(err)

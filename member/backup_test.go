@@ -66,7 +66,8 @@ func TestAgrees_majority(t *testing.T) {
 	voter := func(sum uint32, compacted int64) corruption.Hashed {
 		return corruption.Hashed{Voter: true, Hash: kv.Hash{Sum: sum, Revision: 9, CompactRev: compacted}}
 	}
-	silent, learner := corruption.Hashed{Voter: true, Err: errors.New("gone")}, corruption.Hashed{Hash: kv.Hash{Sum: 2, CompactRev: 5}}
+	silent := corruption.Hashed{Voter: true, Err: errors.New("gone")}
+	learner := corruption.Hashed{Hash: kv.Hash{Sum: 2, CompactRev: 5}}
 	for name, tt := range map[string]struct {
 		all           []corruption.Hashed
 		good, differs bool

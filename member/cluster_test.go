@@ -234,7 +234,8 @@ func leaderAndOther(t testing.TB, all []*fixture) (leader, other *fixture) {
 // changed without it.
 func moveLeader(t testing.TB, from, to *fixture) {
 	t.Helper()
-	ctx, err := limited(t), ErrBadTransferee
+	ctx := limited(t)
+	err := ErrBadTransferee
 	for (errors.Is(err, ErrBadTransferee) || errors.Is(err, ErrTransferTimeout)) && ctx.Err() == nil {
 		err = from.MoveLeader(ctx, to.ID())
 	}

@@ -12,16 +12,19 @@ func TestCompactor_keepsAPeriod(t *testing.T) {
 	for _, period := range []time.Duration{30 * time.Minute, time.Hour, 5 * time.Hour} {
 		c := &compactor{keep: Compaction{Period: period}}
 		start := time.Now()
-		compacted, times := int64(-1), 0
+		compacted := int64(-1)
+		times := 0
 		for at := time.Duration(0); at < 48*time.Hour; at += c.every() {
-			now, rev := start.Add(at), int64(at/time.Minute)+1
+			now := start.Add(at)
+			rev := int64(at/time.Minute) + 1
 			c.addSample(now, rev)
 			if got := c.due(now, compacted); got > 0 {
 				age := time.Duration(rev-got) * time.Minute
 				if age < period || age > period+c.every()+time.Minute {
 					t.Fatalf("%v: at %v a revision was compacted that was %v old", period, at, age)
 				}
-				compacted, c.last = got, now
+				compacted = got
+				c.last = now
 				times++
 			}
 		}
@@ -39,9 +42,11 @@ func TestCompactor_keepsAPeriod(t *testing.T) {
 // A new leader uses the samples that it took before.
 func TestCompactor_othersAndFailures(t *testing.T) {
 	c := &compactor{keep: Compaction{Period: time.Hour}}
-	now, rev := time.Now(), int64(100)
+	now := time.Now()
+	rev := int64(100)
 	step := func() {
-		now, rev = now.Add(c.every()), rev+10
+		now = now.Add(c.every())
+		rev = rev + 10
 		c.addSample(now, rev)
 	}
 	for range 11 {
@@ -54,12 +59,14 @@ func TestCompactor_othersAndFailures(t *testing.T) {
 	if got := c.due(now, 110); got != 0 {
 		t.Errorf("%d is due, which was compacted", got)
 	}
-	c.last, c.failed = now, true
+	c.last = now
+	c.failed = true
 	step()
 	if got := c.due(now, -1); got != 120 {
 		t.Errorf("after a failure %d is due", got)
 	}
-	c.last, c.failed = now, false
+	c.last = now
+	c.failed = false
 	for range 9 {
 		step()
 		if got := c.due(now, 120); got != 0 {

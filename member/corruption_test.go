@@ -85,7 +85,8 @@ func reopen(t *testing.T, f *fixture) {
 	t.Cleanup(func() { machine.Close() })
 	f.machine = machine
 	machine.SetSink(sink{f.Member})
-	f.committer.write, f.compactions.machine = machine.Commit, machine
+	f.committer.write = machine.Commit
+	f.compactions.machine = machine
 }
 
 // prefill writes records into a state file that no member has opened.
@@ -139,7 +140,8 @@ func onlyAlarm(t *testing.T, all []*fixture, bad *fixture) {
 func TestCorruption_foundAfterCompaction(t *testing.T) {
 	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) {
-		f.cfg.CompactHashCheck, f.cfg.CompactHashCheckTime = true, 50*time.Millisecond
+		f.cfg.CompactHashCheck = true
+		f.cfg.CompactHashCheckTime = 50 * time.Millisecond
 	})
 	good := all[0]
 	if _, err := good.Compact(limited(t), &pb.CompactionRequest{Revision: 6}); err != nil {
@@ -234,8 +236,10 @@ func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
 	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
 	for _, f := range all {
-		f.cfg.CompactHashCheck, f.cfg.CompactHashCheckTime = true, 10*time.Millisecond
-		f.cfg.CorruptCheckTime, f.cfg.InitialCorruptCheck = 10*time.Millisecond, true
+		f.cfg.CompactHashCheck = true
+		f.cfg.CompactHashCheckTime = 10 * time.Millisecond
+		f.cfg.CorruptCheckTime = 10 * time.Millisecond
+		f.cfg.InitialCorruptCheck = true
 		f.begin(t)
 	}
 	for i := range 400 {

@@ -20,7 +20,8 @@ import (
 // waste writes values and compacts them, until most of each state file is free.
 func waste(t *testing.T, all []*fixture) {
 	t.Helper()
-	ctx, value := limited(t), bytes.Repeat([]byte("v"), 100<<10)
+	ctx := limited(t)
+	value := bytes.Repeat([]byte("v"), 100<<10)
 	var revision int64
 	for i := range 60 {
 		resp, err := all[0].Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%3), Value: value})
@@ -146,7 +147,8 @@ func TestDefragment_inTheBackground(t *testing.T) {
 	all := newFixturesWith(t, 3, steadyElection)
 	var active sync.Mutex
 	for _, f := range all {
-		f.cfg.BackgroundDefrag, f.cfg.DefragFree = true, 2<<20
+		f.cfg.BackgroundDefrag = true
+		f.cfg.DefragFree = 2 << 20
 		f.diskFree = func(string) (int64, error) { return 1 << 40, nil }
 	}
 	for _, f := range all {
@@ -171,7 +173,8 @@ func TestDefragment_inTheBackground(t *testing.T) {
 			}
 		}
 	})
-	ctx, value := limited(t), bytes.Repeat([]byte("v"), 100<<10)
+	ctx := limited(t)
+	value := bytes.Repeat([]byte("v"), 100<<10)
 	for i := range 60 {
 		resp, err := all[0].Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i%3), Value: value})
 		if err != nil {

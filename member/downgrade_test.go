@@ -38,11 +38,11 @@ func TestDowngrade_asEtcdAnswers(t *testing.T) {
 	} {
 		f := all[i%len(all)]
 		resp, err := f.Downgrade(ctx, &pb.DowngradeRequest{Action: c.action, Version: c.version})
-		if !errors.Is(err, c.want) || err == nil && resp.Version != "3.7.0" {
+		if !errors.Is(err, c.want) || (err == nil && resp.Version != "3.7.0") {
 			t.Errorf("%d: %s %q: %v, %v, want %v", i, c.action, c.version, resp, err, c.want)
 		}
 		st, err := f.Status(ctx)
-		if err != nil || st.DowngradeInfo == nil || st.DowngradeInfo.Enabled != c.enabled || c.enabled && st.DowngradeInfo.TargetVersion != "3.6.0" {
+		if err != nil || st.DowngradeInfo == nil || st.DowngradeInfo.Enabled != c.enabled || (c.enabled && st.DowngradeInfo.TargetVersion != "3.6.0") {
 			t.Errorf("%d: status %v, %v", i, st, err)
 		}
 	}

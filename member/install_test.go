@@ -113,7 +113,8 @@ func TestInstall_readsGoOn(t *testing.T) {
 		}
 	}
 	install()
-	stop, read := make(chan struct{}), make(chan error)
+	stop := make(chan struct{})
+	read := make(chan error)
 	go func() {
 		for {
 			resp, err := read1(f, "k")

@@ -136,7 +136,8 @@ func TestLease_corruptAlarm(t *testing.T) {
 		left, _, err := f.lessor.Remaining(short.ID)
 		return err == nil && left < 0
 	})
-	applied, clock := f.View().Applied, f.View().KV.LeaseClock()
+	applied := f.View().Applied
+	clock := f.View().KV.LeaseClock()
 	testkit.Until(t, "the clock", func() bool { return f.View().KV.LeaseClock() > clock+3000 })
 	// One entry a second comes from the clock.
 	if n := f.View().Applied - applied; n > 6 {

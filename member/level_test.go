@@ -28,7 +28,8 @@ func newerFixtures(t *testing.T, n int) []*fixture {
 		}
 		t.Cleanup(func() { machine.Close() })
 		cfg := f.cfg
-		cfg.Level, cfg.Registry = fsm.NewestLevel+1, prometheus.NewRegistry()
+		cfg.Level = fsm.NewestLevel + 1
+		cfg.Registry = prometheus.NewRegistry()
 		f.Member = New(cfg, f.peer, machine)
 	}
 	return all
@@ -42,7 +43,8 @@ func TestMember_levelOfTheOldest(t *testing.T) {
 	for _, f := range all {
 		f.begin(t)
 	}
-	old, newer := all[0], all[1:]
+	old := all[0]
+	newer := all[1:]
 	testkit.Until(t, "all have told their level", func() bool {
 		return newer[0].View().Members.Capable() == fsm.NewestLevel
 	})

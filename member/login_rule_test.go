@@ -54,7 +54,8 @@ func TestAuthorize_userRequired(t *testing.T) {
 		t.Fatalf("the rule was not set: %v", err)
 	}
 	root := auth.NewContext(limited(t), m.AuthView().User(auth.Root).Holder())
-	key, identified := []byte("k"), true
+	key := []byte("k")
+	identified := true
 	login := auth.WithUserRequired(root, func() bool { return identified })
 	check := func(ctx context.Context, when string, want error) {
 		t.Helper()

@@ -325,7 +325,9 @@ func TestMembership_strictCheck(t *testing.T) {
 			c.HealthInterval = time.Hour
 		}
 	})
-	f, patient, down := all[0], all[1], all[2]
+	f := all[0]
+	patient := all[1]
+	down := all[2]
 	for _, e := range all {
 		awaitTable(t, f, "all names", hasStarted(e.ID()))
 		awaitTable(t, patient, "all names", hasStarted(e.ID()))

@@ -23,7 +23,8 @@ func (f *fixture) figures(t *testing.T) map[string]float64 {
 		for _, m := range family.Metric {
 			out[family.GetName()] = m.GetCounter().GetValue() + m.GetGauge().GetValue()
 			if h := m.GetHistogram(); h != nil {
-				out[family.GetName()+"_sum"], out[family.GetName()+"_count"] = h.GetSampleSum(), float64(h.GetSampleCount())
+				out[family.GetName()+"_sum"] = h.GetSampleSum()
+				out[family.GetName()+"_count"] = float64(h.GetSampleCount())
 			}
 		}
 	}
@@ -34,7 +35,8 @@ func (f *fixture) figures(t *testing.T) map[string]float64 {
 func TestMember_prunesAtAPace(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	const sleep = 50 * time.Millisecond
-	f.cfg.CompactionSleep, f.cfg.CompactionBatch = sleep, kv.DefaultPruneStep
+	f.cfg.CompactionSleep = sleep
+	f.cfg.CompactionBatch = kv.DefaultPruneStep
 	f.begin(t)
 	const keys = 2000
 	for round := range 2 {

@@ -16,7 +16,8 @@ import (
 func TestRead_newestWhileCompacted(t *testing.T) {
 	parallelUnlessShort(t)
 	f := startCluster(t, 1)[0]
-	key, value := []byte("k"), bytes.Repeat([]byte("v"), 64<<10) // not kept in memory
+	key := []byte("k")
+	value := bytes.Repeat([]byte("v"), 64<<10) // not kept in memory
 	put := func() {
 		t.Helper()
 		if _, err := f.Put(limited(t), &pb.PutRequest{Key: key, Value: value}); err != nil {

@@ -169,7 +169,7 @@ func TestMember_writesOnceUnderConnectionLoss(t *testing.T) {
 	acked := 0
 	for _, w := range writes {
 		got := timesWritten(t, all[0], w.key)
-		if got > 1 || w.acked && got == 0 {
+		if got > 1 || (w.acked && got == 0) {
 			t.Errorf("seed %d: %s was applied %d times, acknowledged %v", seed, w.key, got, w.acked)
 		}
 		if w.acked {

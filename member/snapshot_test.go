@@ -110,7 +110,8 @@ func TestHash_equalOnAllMembers(t *testing.T) {
 		if k.HashRevision != last || k.Header.Revision != last || h.Header.Revision != last || k.CompactRevision != -1 {
 			t.Errorf("HashKV %v, Hash %v", k, h)
 		}
-		hashes, histories = append(hashes, h.Hash), append(histories, k.Hash)
+		hashes = append(hashes, h.Hash)
+		histories = append(histories, k.Hash)
 	}
 	for i := range all {
 		if hashes[i] != hashes[0] || histories[i] != histories[0] {

@@ -151,7 +151,8 @@ func TestPR22139_nestedTransactionsAndTheQuota(t *testing.T) {
 func TestSpace_alarmStaysAWhile(t *testing.T) {
 	all := newFixtures(t, 1)
 	f := all[0]
-	f.space.quota, f.space.times.look = 256<<10, time.Hour // the test looks
+	f.space.quota = 256 << 10
+	f.space.times.look = time.Hour // the test looks
 	f.begin(t)
 	leaderAndOther(t, all)
 	fill(t, f)

@@ -43,7 +43,9 @@ func TestTxn_longAnswers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, gone, after := resp.Responses[0].GetResponseRange(), resp.Responses[1].GetResponseDeleteRange(), resp.Responses[2].GetResponseRange()
+	before := resp.Responses[0].GetResponseRange()
+	gone := resp.Responses[1].GetResponseDeleteRange()
+	after := resp.Responses[2].GetResponseRange()
 	if len(before.Kvs) != keys || gone.Deleted != keys || len(gone.PrevKvs) != keys || len(after.Kvs) != 0 {
 		t.Errorf("%d keys before, %d deleted with %d old values, %d keys after", len(before.Kvs), gone.Deleted, len(gone.PrevKvs), len(after.Kvs))
 	}

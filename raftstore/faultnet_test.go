@@ -320,7 +320,8 @@ func (h *memHalf) wait(deadline *time.Time, try func() (int, error, bool)) (int,
 			close(h.changed)
 			h.changed = make(chan struct{})
 		}
-		changed, by := h.changed, *deadline
+		changed := h.changed
+		by := *deadline
 		h.mu.Unlock()
 		if ok {
 			return n, err

@@ -43,7 +43,8 @@ func contents(t *testing.T, dir string) string {
 func TestInspect_changesNothing(t *testing.T) {
 	for name, entries := range map[string]int{"one file": 5, "many files": 400} {
 		t.Run(name, func(t *testing.T) {
-			live, dir := t.TempDir(), t.TempDir()
+			live := t.TempDir()
+			dir := t.TempDir()
 			w := smallLog(t, live)
 			conf := raft.EncodeConfiguration(encodeConfiguration(loneMember()))
 			testkit.Must(t, w.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: conf}))
@@ -93,7 +94,8 @@ func TestInspect_noLog(t *testing.T) {
 
 // Only opening the log for writing erases a torn write.
 func TestInspect_tornWrite(t *testing.T) {
-	live, dir := t.TempDir(), t.TempDir()
+	live := t.TempDir()
+	dir := t.TempDir()
 	logs := smallLog(t, live)
 	data := bytes.Repeat([]byte("x"), 700)
 	if err := logs.StoreLogs([]*raft.Log{{Index: 1, Data: data}, {Index: 2, Data: data}}); err != nil {

@@ -218,7 +218,8 @@ func copySparse(from, to string) error {
 		return err
 	}
 	defer out.Close()
-	buf, zero := make([]byte, 1<<20), make([]byte, 1<<20)
+	buf := make([]byte, 1<<20)
+	zero := make([]byte, 1<<20)
 	var size int64
 	for {
 		n, err := io.ReadFull(in, buf)

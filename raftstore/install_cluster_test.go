@@ -51,7 +51,8 @@ func newShortLogs(t *testing.T, seed int64) *shortLogs {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
-		c.nodes, c.machines = append(c.nodes, n), append(c.machines, machine)
+		c.nodes = append(c.nodes, n)
+		c.machines = append(c.machines, machine)
 	}
 	return c
 }
@@ -208,7 +209,8 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 		time.Sleep(time.Duration(500+rng.IntN(300)) * time.Millisecond) // how long that fault lasts
 		c.net.heal()
 	}
-	before, target := len(c.known()), other.CommitIndex()
+	before := len(c.known())
+	target := other.CommitIndex()
 	testkit.Until(t, "progress after the links are healed", func() bool { return len(c.known()) > before })
 	testkit.Until(t, "the member that was away is level", func() bool { return c.machines[away].Applied() >= target })
 }
@@ -245,7 +247,8 @@ func TestNode_stopsWhileSending(t *testing.T) {
 		c := newShortLogs(t, 2)
 		at := c.leader(t)
 		away := (at + 1) % 3
-		loading, loaded := make(chan struct{}), make(chan struct{})
+		loading := make(chan struct{})
+		loaded := make(chan struct{})
 		c.machines[away].preparing = func() { close(loading); <-loaded }
 		ctx, stop := context.WithCancel(context.Background())
 		var work sync.WaitGroup

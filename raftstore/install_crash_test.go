@@ -197,9 +197,11 @@ func crashInRecovery(t *testing.T, p crashPoint) {
 func checkCrash(t *testing.T, p crashPoint) {
 	b := openBed(t, p.dir, nil)
 	defer b.close()
-	want, last := numbers(8), uint64(10)
+	want := numbers(8)
+	last := uint64(10)
 	if p.renewed {
-		want, last = numbers(50), 50
+		want = numbers(50)
+		last = 50
 	}
 	b.holds(t, want)
 	if got := b.node.LastIndex(); got != last {

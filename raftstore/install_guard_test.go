@@ -38,7 +38,7 @@ func TestGuardState(t *testing.T) {
 	for n := int32(1); n <= 3; n++ {
 		b.mesh.GuardState(refuseAt(t, n, 1))
 		_, err := Fetch(t.Context(), b.leader.mesh, 2, 1, statePath(t.TempDir()))
-		if refused := err != nil && strings.Contains(err.Error(), errLastCopy.Error()); refused != (n < 3) || n == 3 && err != nil {
+		if refused := err != nil && strings.Contains(err.Error(), errLastCopy.Error()); refused != (n < 3) || (n == 3 && err != nil) {
 			t.Errorf("pull, refused at call %d: %v", n, err)
 		}
 	}

@@ -67,7 +67,8 @@ func (h *pacedHost) put() bool {
 // writes took.
 func (h *pacedHost) send(during time.Duration) (rate, slower float64) {
 	h.mu.Lock()
-	h.writes, h.slower = 0, 0
+	h.writes = 0
+	h.slower = 0
 	h.mu.Unlock()
 	chunks := 0
 	for start := time.Now(); time.Since(start) < during; chunks++ {
@@ -186,7 +187,8 @@ func TestInstallPace_rareWrites(t *testing.T) {
 func TestInstallPace_busyHost(t *testing.T) {
 	paced(t, 20, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		h.mu.Lock()
-		h.stalls, h.write = time.Second, 20*time.Millisecond
+		h.stalls = time.Second
+		h.write = 20 * time.Millisecond
 		h.mu.Unlock()
 		rate, slower := h.send(3 * time.Minute)
 		if rate < 100 {
@@ -201,7 +203,8 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 		set := func(speed float64, write time.Duration) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.speed, h.write = speed, write
+			h.speed = speed
+			h.write = write
 		}
 		h.send(10 * time.Second)
 		set(150<<20, paceQuick)

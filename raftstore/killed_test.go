@@ -21,7 +21,8 @@ import (
 // which syncs at other times.
 func TestRecover_killedBeforeSync(t *testing.T) {
 	disk := faultdisktest.Forgetful(t, "..")
-	state, dir := filepath.Join(disk.Path, "db"), filepath.Join(t.TempDir(), "wal")
+	state := filepath.Join(disk.Path, "db")
+	dir := filepath.Join(t.TempDir(), "wal")
 	logs, err := wal.Open(dir, wal.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -101,7 +101,9 @@ func (b *repairBed) stop(members ...*repairMember) {
 		if m.node != nil {
 			_ = m.node.Close() // a damaged log returns its damage
 		}
-		m.mesh, m.node, m.repair = nil, nil, nil
+		m.mesh = nil
+		m.node = nil
+		m.repair = nil
 	}
 }
 

@@ -50,7 +50,8 @@ func TestLogRepair_lostTailAndLostVote(t *testing.T) {
 	for _, leaderLosesTail := range []bool{false, true} {
 		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 			vote, others := b.roles()
-			tail, behind := others[0], others[1]
+			tail := others[0]
+			behind := others[1]
 			if leaderLosesTail {
 				vote, tail = tail, vote
 			}
@@ -86,8 +87,10 @@ func TestLogRepair_lostTailAndLostVote(t *testing.T) {
 func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 		vote, others := b.roles()
-		older, candidate := others[0], others[1]
-		forgotten, earlier := vote.node.Term()+5, t.TempDir()
+		older := others[0]
+		candidate := others[1]
+		forgotten := vote.node.Term() + 5
+		earlier := t.TempDir()
 		b.stop(candidate)
 		if err := os.CopyFS(earlier, os.DirFS(older.wal())); err != nil {
 			t.Fatal(err)
@@ -122,7 +125,8 @@ func TestLogRepair_twoLostTails(t *testing.T) {
 	for _, voteToo := range []bool{false, true} {
 		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 			second, others := b.roles()
-			tail, behind := others[0], others[1]
+			tail := others[0]
+			behind := others[1]
 			b.stop(behind)
 			b.write("acknowledged")
 			b.stop(second, tail)
@@ -143,7 +147,9 @@ func TestLogRepair_twoLostTails(t *testing.T) {
 func TestLogRepair_peersLackCommittedEntry(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 		second, others := b.roles()
-		tail, behind, earlier := others[0], others[1], t.TempDir()
+		tail := others[0]
+		behind := others[1]
+		earlier := t.TempDir()
 		b.stop(behind)
 		if err := os.CopyFS(earlier, os.DirFS(second.wal())); err != nil {
 			t.Fatal(err)
@@ -167,7 +173,8 @@ func TestLogRepair_peersLackCommittedEntry(t *testing.T) {
 func TestLogRepair_outdatedFirstRound(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 		vote, others := b.roles()
-		tail, behind := others[0], others[1]
+		tail := others[0]
+		behind := others[1]
 		outdated, err := behind.node.answerLogStatus(t.Context(), tail.id, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -193,7 +200,8 @@ func TestLogRepair_outdatedFirstRound(t *testing.T) {
 func TestLogRepair_olderLogBesideLeader(t *testing.T) {
 	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
 		_, others := b.roles()
-		older, earlier := others[0], t.TempDir()
+		older := others[0]
+		earlier := t.TempDir()
 		if err := os.CopyFS(earlier, os.DirFS(older.wal())); err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +222,8 @@ func TestLogRepair_olderLogBesideLeader(t *testing.T) {
 func TestLogRepair_twoLostTailsOfFive(t *testing.T) {
 	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
 		second, others := b.roles()
-		tail, vote := others[0], others[1]
+		tail := others[0]
+		vote := others[1]
 		b.stop(others[2:]...)
 		b.write("acknowledged")
 		b.stop(second, tail, vote)
@@ -239,7 +248,8 @@ func TestLogRepair_twoLostTailsOfFive(t *testing.T) {
 func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
 	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 		vote, others := b.roles()
-		tail, behind := others[0], others[1]
+		tail := others[0]
+		behind := others[1]
 		b.stop(behind)
 		b.write("acknowledged")
 		b.stop(tail)
@@ -261,7 +271,8 @@ func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 	for _, connects := range []bool{false, true} {
 		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 			vote, others := b.roles()
-			tail, behind := others[0], others[1]
+			tail := others[0]
+			behind := others[1]
 			if !connects {
 				b.stop(behind)
 			}
@@ -287,7 +298,9 @@ func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 
 func TestNewestLog(t *testing.T) {
 	members := raft.Configuration{Servers: []raft.Server{{ID: serverID(1)}, {ID: serverID(2)}, {ID: serverID(3)}, {ID: serverID(4), Suffrage: raft.Nonvoter}}}
-	old, longer, later := logStatus{Last: entryID{Index: 5, Term: 2}}, logStatus{Last: entryID{Index: 9, Term: 2}}, logStatus{Last: entryID{Index: 4, Term: 3}}
+	old := logStatus{Last: entryID{Index: 5, Term: 2}}
+	longer := logStatus{Last: entryID{Index: 9, Term: 2}}
+	later := logStatus{Last: entryID{Index: 4, Term: 3}}
 	for name, c := range map[string]struct {
 		all  map[uint64]logStatus
 		want uint64

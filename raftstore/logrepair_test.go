@@ -92,7 +92,8 @@ func TestLogRepair_onlyOtherCopyIsDown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
 				lead, others := b.leader()
-				m, behind := others[0], others[1]
+				m := others[0]
+				behind := others[1]
 				b.stop(behind)
 				list, err := os.ReadFile(filepath.Join(m.wal(), "log-meta"))
 				b.write("acknowledged")
@@ -152,7 +153,9 @@ func TestLogRepair_abandonedEntries(t *testing.T) {
 func TestLogRepair_lostVote(t *testing.T) {
 	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
 		lead, others := b.leader()
-		m, second, candidate := others[0], others[1], others[2]
+		m := others[0]
+		second := others[1]
+		candidate := others[2]
 		b.stop(m, candidate)
 		forgotten := lead.node.Term() + 5
 		for _, voter := range []*repairMember{m, candidate} {
@@ -187,7 +190,8 @@ func TestLogRepair_lostVote(t *testing.T) {
 func TestLogRepair_lostVoteAndMembershipChanges(t *testing.T) {
 	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
 		lead, others := b.leader()
-		m, removed := others[0], others[1]
+		m := others[0]
+		removed := others[1]
 		b.stop(m)
 		m.damage("CurrentTerm")
 		added := &repairMember{bed: b, id: 6, dir: t.TempDir(), fatal: make(chan error, 4)}

@@ -31,7 +31,8 @@ func tcpPair(t testing.TB) (a, b *Mesh) {
 		m := NewMesh(mesh.Config{Self: id, ClusterID: 0xc1, Instance: fmt.Sprint(id), ElectionTimeout: time.Second, Log: zerolog.Nop()})
 		t.Cleanup(m.Close)
 		m.Serve(ln)
-		all, urls[id] = append(all, m), []string{"http://" + ln.Addr().String()}
+		all = append(all, m)
+		urls[id] = []string{"http://" + ln.Addr().String()}
 	}
 	for i, m := range all {
 		m.SetPeers(urls)

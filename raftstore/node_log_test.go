@@ -10,7 +10,8 @@ import (
 
 // A member that cannot write its log reports that, and acknowledges nothing.
 func TestNode_logWriteFails(t *testing.T) {
-	disk, fatal := newSimDisk(1), make(chan error, 1)
+	disk := newSimDisk(1)
+	fatal := make(chan error, 1)
 	n := openLone(t, t.TempDir(), &toyMachine{}, func(cfg *Config) {
 		cfg.logs, cfg.Fatal = openSim(t, disk), func(err error) { fatal <- err }
 	})

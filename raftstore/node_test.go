@@ -49,7 +49,8 @@ func (p toyPosition) Membership() (uint64, *conclavepb.Configuration) {
 func (m *toyMachine) Command(index, term uint64, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.at.index, m.at.term = index, term
+	m.at.index = index
+	m.at.term = term
 	if string(data) == "open" {
 		m.opened++
 		return

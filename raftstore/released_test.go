@@ -28,7 +28,10 @@ func (instantLog) Refused(_, _ uint64)              {}
 // this package.
 func TestMesh_releasedNames(t *testing.T) {
 	var cfg raftstore.MeshConfig
-	cfg.Self, cfg.ClusterID, cfg.Log, cfg.ElectionTimeout = 1, 2, zerolog.Nop(), time.Second
+	cfg.Self = 1
+	cfg.ClusterID = 2
+	cfg.Log = zerolog.Nop()
+	cfg.ElectionTimeout = time.Second
 	cfg.Admit = func(h raftstore.Hello) error { return raftstore.NewClaims().Admit(h) }
 	m := raftstore.NewMesh(cfg)
 	defer m.Close()

@@ -61,7 +61,8 @@ func TestNode_readsDoNotWaitForTheDisk(t *testing.T) {
 		}()
 		for range 20 {
 			for _, run := range s.runs() {
-				began, durable := time.Now(), run.node.logs.Durable()
+				began := time.Now()
+				durable := run.node.logs.Durable()
 				if err := run.node.ReadIndex(t.Context()); err != nil {
 					t.Fatal(err)
 				}

@@ -17,7 +17,8 @@ func (s *simulation) durable(index, term uint64) bool {
 		has[uint64(i+1)] = d.holds(index, term)
 	}
 	for _, conf := range s.memberships(index, disks) {
-		yes, all := 0, 0
+		yes := 0
+		all := 0
 		for _, v := range conf.Servers {
 			if v.Learner || v.Pending {
 				continue
@@ -120,7 +121,7 @@ func (s *simulation) checkLogs(i, j int, a, b *simDisk) {
 	for index := last; index >= first && index > 0; index-- {
 		l, r := x[index-x[0].Index], y[index-y[0].Index]
 		equal := l.Term == r.Term
-		if equal && string(l.Data) != string(r.Data) || same && !equal {
+		if (equal && string(l.Data) != string(r.Data)) || (same && !equal) {
 			s.history.fail("the logs of members %d and %d agree after entry %d and differ in it", i+1, j+1, index)
 			return
 		}

@@ -156,7 +156,8 @@ func (s *simulation) start(id uint64) {
 	m.mu.Lock()
 	gone := run.gone.Load()
 	if err == nil && !gone {
-		run.node, m.run = node, run
+		run.node = node
+		m.run = run
 		run.startClients()
 	}
 	m.mu.Unlock()
@@ -222,7 +223,8 @@ func (s *simulation) open(run *simRun, log zerolog.Logger) (*Node, error) {
 	}
 	if s.states != nil {
 		cfg.State = run.disk.files.path()
-		cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = simTruncate, simCatchUp
+		cfg.SnapshotCount = simTruncate
+		cfg.SnapshotCatchUpEntries = simCatchUp
 		cfg.afterStep = run.afterStep
 	}
 	return Open(cfg)
@@ -328,7 +330,7 @@ func (r *simRun) hook(next mesh.Interceptor) mesh.Interceptor {
 // appendIn returns the append or commit message in a frame, and nil for other frames.
 func appendIn(raw []byte) *raft.AppendEntriesRequest {
 	f, ok := mesh.Peek(raw)
-	if !ok || f.Kind != kindAppend && f.Kind != kindCommit {
+	if !ok || (f.Kind != kindAppend && f.Kind != kindCommit) {
 		return nil
 	}
 	m, err := decodeRequest(f.Kind, slices.Clone(f.Payload))

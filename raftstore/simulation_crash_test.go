@@ -23,10 +23,13 @@ type crashRoles struct{ current, lagging, leader uint64 }
 // every member.
 func TestCrashAtEveryWrite(t *testing.T) {
 	t.Parallel()
-	roles, power, scenarios := []crashRoles{{1, 2, 3}}, []bool{false}, testkit.Cases(crashScenarios[:1], crashScenarios)
+	roles := []crashRoles{{1, 2, 3}}
+	power := []bool{false}
+	scenarios := testkit.Cases(crashScenarios[:1], crashScenarios)
 	if *allCrashes {
 		roles = []crashRoles{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}}
-		power, scenarios = []bool{false, true}, crashScenarios
+		power = []bool{false, true}
+		scenarios = crashScenarios
 	}
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
@@ -93,7 +96,8 @@ type crashRun struct {
 func (c *crashRun) play(t *testing.T, sc crashScenario) {
 	with := schedule{seed: uint64(c.point), members: 3, spares: sc.spares, installs: sc.installs}
 	directedWith(t, with, func(t *testing.T, s *simulation) {
-		c.t, c.s = t, s
+		c.t = t
+		c.s = s
 		c.starts = make(chan uint64, 8) // inside the bubble, or waiting for it would stop the clock
 		s.onCrashPoint.Store(new(c.reach))
 		var starter sync.WaitGroup

@@ -14,7 +14,8 @@ func TestNode_goneByAMajority(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, _ := s.leader(t)
 		others := s.others(lead)
-		out, other := others[0], others[1]
+		out := others[0]
+		other := others[1]
 		removed := func(id uint64) bool { return id == out.id }
 		// The other member no longer has it among its peers, and tells it why.
 		other.mesh.KnowRemoved(removed)
@@ -53,7 +54,8 @@ func TestNode_goneWithoutAMajority(t *testing.T) {
 		propose(t, lead.node, term, "x")
 		s.have(t, s.runs(), "x")
 		others := s.others(lead)
-		leaving, down := others[:2], others[2]
+		leaving := others[:2]
+		down := others[2]
 		s.isolate(down.id)
 		for _, out := range leaving {
 			index, _ := lead.node.Membership()

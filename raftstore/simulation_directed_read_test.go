@@ -19,7 +19,8 @@ func (n *faultNet) late(to uint64, by time.Duration) {
 		if at != to {
 			return true
 		}
-		inject, again := n.latest[[2]uint64{from, at}], slices.Clone(raw)
+		inject := n.latest[[2]uint64{from, at}]
+		again := slices.Clone(raw)
 		if inject == nil {
 			return true
 		}

@@ -65,7 +65,8 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			propose(t, lead.node, term, "x")
 			s.have(t, s.runs(), "x")
 			time.Sleep(simElection)
-			disk, logs := far.disk, far.node.logs
+			disk := far.disk
+			logs := far.node.logs
 			disk.mu.Lock()
 			disk.delay = 0
 			disk.mu.Unlock()

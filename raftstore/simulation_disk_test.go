@@ -225,7 +225,8 @@ func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 	copies := make([]*raft.Log, len(logs))
 	for i, l := range logs {
 		c := *l
-		c.Data, c.Extensions = slices.Clone(l.Data), slices.Clone(l.Extensions)
+		c.Data = slices.Clone(l.Data)
+		c.Extensions = slices.Clone(l.Extensions)
 		copies[i] = &c
 	}
 	d.mu.Lock()
@@ -336,5 +337,6 @@ func (d *simDisk) failNext() {
 func (d *simDisk) clear() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.faulty, d.trap = false, 0
+	d.faulty = false
+	d.trap = 0
 }

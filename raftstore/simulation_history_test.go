@@ -100,7 +100,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	var term, id uint64
 	if n, _ := fmt.Sscanf(e.value, "open %d by %d", &term, &id); n == 2 {
 		// A leader that got no answer may propose the same value again.
-		if old, ok := h.openers[e.term]; ok && old != e.value || term != e.term {
+		if old, ok := h.openers[e.term]; (ok && old != e.value) || term != e.term {
 			h.failLocked("%s, and the term was opened by %q", who, old)
 		}
 		h.openers[e.term] = e.value
@@ -131,7 +131,8 @@ func (h *history) membershipAt(index uint64) *conclavepb.Configuration {
 // reconfigured checks a committed membership: its quorums overlap with those of the one before,
 // because they differ by one voter at most.
 func (h *history) reconfigured(who string, e simEntry) {
-	before, moved := h.membershipAt(e.index), 0
+	before := h.membershipAt(e.index)
+	moved := 0
 	for id := range uint64(len(h.sim.members)) {
 		if votes(before, id+1) != votes(e.conf, id+1) {
 			moved++

@@ -55,9 +55,11 @@ func (m *simMachine) Configure(index, term uint64, conf *conclavepb.Configuratio
 func (m *simMachine) add(e simEntry) {
 	m.mu.Lock()
 	before := m.at.index
-	m.at.index, m.at.term = e.index, e.term
+	m.at.index = e.index
+	m.at.term = e.term
 	if e.conf != nil {
-		m.at.confIndex, m.at.conf = e.index, e.conf
+		m.at.confIndex = e.index
+		m.at.conf = e.conf
 	}
 	m.entries = append(m.entries, e)
 	m.mu.Unlock()
@@ -70,7 +72,8 @@ func (m *simMachine) Publish() {
 	if m.published.confIndex != m.at.confIndex {
 		defer m.noteRemoved()
 	}
-	m.published, m.shown = m.at, len(m.entries)
+	m.published = m.at
+	m.shown = len(m.entries)
 }
 
 func (m *simMachine) Applied() uint64 {

@@ -74,7 +74,7 @@ func (s *simulation) endFailed(ctx context.Context) {
 func (s *simulation) who(id uint64) *simRun {
 	for _, run := range s.runs() {
 		lead, _ := run.node.Leadership()
-		if id == run.id || id == leading && lead.Leader == run.id {
+		if id == run.id || (id == leading && lead.Leader == run.id) {
 			return run
 		}
 	}
@@ -231,7 +231,8 @@ func (s *simulation) recover() {
 		s.net.reset(0, 0)
 	}
 	limit := time.Now().Add(simRecovery)
-	before, marked := s.history.countAcked(), uint64(0)
+	before := s.history.countAcked()
+	marked := uint64(0)
 	for s.history.failure() == nil {
 		if time.Now().After(limit) {
 			s.history.fail("no recovery within %v of the last fault", simRecovery)

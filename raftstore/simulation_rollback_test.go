@@ -94,7 +94,8 @@ func (r *rollback) restartKeeper() {
 // expectStop reconnects the keeper. It must stop with its data, also after a restart, and the others
 // must continue.
 func (r *rollback) expectStop() {
-	t, keeper := r.t, r.who(r.keeper)
+	t := r.t
+	keeper := r.who(r.keeper)
 	last := keeper.node.LastIndex()
 	term := termAt(keeper.node.logs, last)
 	r.net.heal()
@@ -173,7 +174,8 @@ func TestNode_divergedFollowerConfirmsNoRead(t *testing.T) {
 		s.net.mu.Lock()
 		s.net.filter = func(from, to uint64, raw []byte) bool {
 			m := appendIn(raw)
-			return from != r.keeper && to != r.keeper || m == nil || m.PrevLogEntry == 0
+			betweenOthers := from != r.keeper && to != r.keeper
+			return betweenOthers || m == nil || m.PrevLogEntry == 0
 		}
 		s.net.mu.Unlock()
 		s.net.reset(r.keeper, 0)

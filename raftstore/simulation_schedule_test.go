@@ -162,7 +162,8 @@ func (d *drawing) membership() {
 		if d.rng.IntN(3) == 0 {
 			kind = stepLearn
 		}
-		at, id := d.time(), uint64(d.members+i+1)
+		at := d.time()
+		id := uint64(d.members + i + 1)
 		d.add(at, simStep{kind: kind, a: id})
 		d.add(at+d.lasting(), simStep{kind: stepStart})
 	}
@@ -179,7 +180,8 @@ func (d *drawing) membership() {
 // schedules also end the member while it receives the state.
 func (d *drawing) lagging() {
 	d.length += 3 * time.Second
-	id, at := d.member(), d.time()/2
+	id := d.member()
+	at := d.time() / 2
 	back := at + 2500*time.Millisecond + d.lasting()
 	if d.rng.IntN(2) == 0 {
 		d.add(at, simStep{kind: stepPower, a: id})

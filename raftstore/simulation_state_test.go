@@ -244,7 +244,9 @@ func (s *simSnapshot) Install() func() error {
 	m := s.machine
 	m.mu.Lock()
 	was := m.published.index
-	m.state, m.at, m.published = s.state, s.state.position, s.state.position
+	m.state = s.state
+	m.at = s.state.position
+	m.published = s.state.position
 	m.entries = s.state.entries[:len(s.state.entries):len(s.state.entries)]
 	m.shown = len(m.entries)
 	m.noteRemoved()

@@ -123,8 +123,13 @@ func (p *toyPrepared) Install() func() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	at := p.position()
-	m.commands, m.kept, m.pending, m.padding = p.Commands, p.Commands, nil, p.Padding
-	m.at, m.applied, m.synced = at, at, at
+	m.commands = p.Commands
+	m.kept = p.Commands
+	m.pending = nil
+	m.padding = p.Padding
+	m.at = at
+	m.applied = at
+	m.synced = at
 	m.installed++
 	return func() error {
 		m.mu.Lock()

@@ -81,7 +81,9 @@ func quietCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duratio
 		m.mesh.SetPeers(memPeers(id, ids...))
 		cfg := raft.DefaultConfig()
 		cfg.LocalID = raft.ServerID(memberText(id))
-		cfg.ElectionTimeout, cfg.HeartbeatTimeout, cfg.LeaderLeaseTimeout = time.Second, 500*time.Millisecond, 500*time.Millisecond
+		cfg.ElectionTimeout = time.Second
+		cfg.HeartbeatTimeout = 500 * time.Millisecond
+		cfg.LeaderLeaseTimeout = 500 * time.Millisecond
 		cfg.CommitTimeout = commitTimeout
 		cfg.MaxAppendEntries = 16
 		cfg.Logger = hclog.NewNullLogger()

@@ -436,7 +436,8 @@ func (allDurable) Refused(_, _ uint64)              {}
 func TestTransport_largeAppendGetsMoreTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := transportPair(t)
-		args, called := entry(1), make(chan error, 1)
+		args := entry(1)
+		called := make(chan error, 1)
 		args.Entries[0].Data = make([]byte, appendBytes)
 		go func() { called <- a.AppendEntries(peer2, "", args, &raft.AppendEntriesResponse{}) }()
 		rpc := receiveRPC(t, b)

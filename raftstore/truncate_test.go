@@ -58,7 +58,8 @@ func TestKeepFrom_bounds(t *testing.T) {
 func TestLogHolds_expire(t *testing.T) {
 	h := newLogHolds(holdAfter)
 	now := time.Now()
-	a, b := h.retain(100), h.retain(50)
+	a := h.retain(100)
+	b := h.retain(50)
 	if low := h.lowest(now.Add(time.Hour)); low.index != 50 {
 		t.Fatalf("an install under way does not hold: %+v", low)
 	}
@@ -89,7 +90,8 @@ func TestTruncate_behindTheState(t *testing.T) {
 	for len(data) > 0 {
 		n := min(len(data), 16)
 		b.follow(t, 1, prev, 1, prev+uint64(n), data[:n]...)
-		prev, data = prev+uint64(n), data[n:]
+		prev = prev + uint64(n)
+		data = data[n:]
 	}
 	testkit.Until(t, "all is applied", func() bool { return b.machine.Applied() == 200 })
 	first := func() uint64 { first, _, _ := b.node.logs.Span(); return first }
@@ -112,7 +114,9 @@ func TestTruncate_behindTheState(t *testing.T) {
 func TestTruncate_crashAnywhere(t *testing.T) {
 	t.Parallel()
 	b, c := crashBed(t, func(cfg *Config) {
-		cfg.SnapshotCount, cfg.SnapshotCatchUpEntries, cfg.truncateEvery = 1, 30, time.Hour // by hand, below
+		cfg.SnapshotCount = 1
+		cfg.SnapshotCatchUpEntries = 30
+		cfg.truncateEvery = time.Hour // by hand, below
 	})
 	// Several segments, of 64 KiB: entries are padded.
 	pad := strings.Repeat("x", 4<<10)
@@ -124,7 +128,8 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 	for len(data) > 0 {
 		n := min(len(data), 9)
 		b.follow(t, 1, prev, 1, min(prev+uint64(n), 95), data[:n]...)
-		prev, data = prev+uint64(n), data[n:]
+		prev = prev + uint64(n)
+		data = data[n:]
 	}
 	testkit.Until(t, "95 entries are applied", func() bool { return b.machine.Applied() == 95 })
 	b.machine.sync()

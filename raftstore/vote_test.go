@@ -75,7 +75,8 @@ func TestNode_halfWrittenVoteIsNotRepeated(t *testing.T) {
 func TestTransport_sendsNothingForAnEndedTerm(t *testing.T) {
 	directed(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.level(t)
-		transport, to := lead.node.raft().transport, serverID(s.others(lead)[0].id)
+		transport := lead.node.raft().transport
+		to := serverID(s.others(lead)[0].id)
 		old := &raft.AppendEntriesRequest{Term: term - 1, PrevLogEntry: 1, PrevLogTerm: 1}
 		pipeline, err := transport.AppendEntriesPipeline(to, "")
 		if err != nil {

@@ -56,7 +56,9 @@ func fill(t *testing.T, db *bbolt.DB, w *Writer, n int, kinds ...string) (frames
 // Each group of keys gets a dictionary, with which its values become much smaller. All values can be
 // read afterwards, also by a Reader that was opened before, and by a Writer's successor.
 func TestWriter_learns(t *testing.T) {
-	db, w, r := open(t), NewWriter(Limits{Value: 256, Dictionary: 8 << 10}), &Reader{}
+	db := open(t)
+	w := NewWriter(Limits{Value: 256, Dictionary: 8 << 10})
+	r := &Reader{}
 	frames := fill(t, db, w, 400, "pods", "nodes")
 	frames = append(frames, fill(t, db, NewWriter(DefaultLimits), 1, "pods", "nodes")...)
 	testkit.Must(t, db.View(func(tx *bbolt.Tx) error {
@@ -85,7 +87,8 @@ func TestWriter_learns(t *testing.T) {
 
 // A transaction that is rolled back leaves no dictionary behind.
 func TestWriter_rolledBack(t *testing.T) {
-	db, w := open(t), NewWriter(Limits{Value: 256, Dictionary: 8 << 10})
+	db := open(t)
+	w := NewWriter(Limits{Value: 256, Dictionary: 8 << 10})
 	fill(t, db, w, 181, "pods") // enough samples
 	stop := errors.New("stop")
 	err := db.Update(func(tx *bbolt.Tx) error {
@@ -109,7 +112,8 @@ func TestWriter_rolledBack(t *testing.T) {
 
 // The number of dictionaries is bounded, and so is the memory for samples of many groups.
 func TestWriter_bounds(t *testing.T) {
-	db, w := open(t), NewWriter(Limits{Value: 256, Dictionary: 300})
+	db := open(t)
+	w := NewWriter(Limits{Value: 256, Dictionary: 300})
 	for i := range 3 * maxSampled {
 		fill(t, db, w, 20, fmt.Sprint("kind", i))
 		if len(w.samples.groups) > maxSampled {
@@ -123,7 +127,8 @@ func TestWriter_bounds(t *testing.T) {
 
 // Small values and those that do not shrink stay as they are.
 func TestWriter_leavesOut(t *testing.T) {
-	db, w := open(t), NewWriter(DefaultLimits)
+	db := open(t)
+	w := NewWriter(DefaultLimits)
 	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error { return w.Begin(tx, true) }))
 	random := make([]byte, 10_000)
 	_, _ = rand.Read(random)

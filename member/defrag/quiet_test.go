@@ -59,7 +59,8 @@ func wasted(t *testing.T) *fsm.Machine {
 
 // While a client reads a snapshot, nothing is defragmented without a request.
 func TestQuiet_waitsForReaders(t *testing.T) {
-	host, machine := &testHost{read: true}, wasted(t)
+	host := &testHost{read: true}
+	machine := wasted(t)
 	d := New(Config{ID: 1, Unasked: true, FreeFrom: 1 << 20, Log: zerolog.Nop(), DiskFree: func(string) (int64, error) { return 1 << 40, nil }}, host, machine)
 	size := func() int64 {
 		total, _, err := machine.Size()
@@ -68,7 +69,8 @@ func TestQuiet_waitsForReaders(t *testing.T) {
 		}
 		return total
 	}
-	before, q := size(), newQuiet(d)
+	before := size()
+	q := newQuiet(d)
 	if q.defragmentIfWorth(t.Context()); size() != before {
 		t.Errorf("%d bytes became %d while a snapshot was read", before, size())
 	}

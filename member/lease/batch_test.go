@@ -53,7 +53,8 @@ func TestLessor_frequentRenewalsShareEntries(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					const leases = 500
 					g := newAgedGroup(t, leases)
-					start, before := time.Now(), g.entryCount()
+					start := time.Now()
+					before := g.entryCount()
 
 					var clients sync.WaitGroup
 					for id := range int64(leases) {

@@ -62,7 +62,8 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 	t.Helper()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	v, age := g.store.View(), time.Since(h.answered)
+	v := g.store.View()
+	age := time.Since(h.answered)
 	e, exists := v.Lease(id)
 	var left time.Duration
 	if exists {
@@ -87,15 +88,18 @@ func TestLessor_boundAtEveryMoment(t *testing.T) {
 		for seed, ttls := range [][]int{{2, 3, 5}, {10}, {7, 12, 20}, {60}, {2, 10, 600}, {3600, 3600, 30, 2}} {
 			t.Run(fmt.Sprint("level ", level, " seed ", seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					g, rnd := newLedGroup(t, level), rand.New(rand.NewPCG(uint64(seed), 0))
+					g := newLedGroup(t, level)
+					rnd := rand.New(rand.NewPCG(uint64(seed), 0))
 					holders := map[int64]holder{}
 					for n := range int64(25) {
-						id, sent := rnd.Int64N(n+1), time.Now()
+						id := rnd.Int64N(n + 1)
+						sent := time.Now()
 						h, found := holders[id]
 						if found && time.Since(h.sent) < h.ttl {
 							g.keep(t, id, h.ttl)
 						} else {
-							id, h.ttl = n, time.Duration(ttls[rnd.IntN(len(ttls))])*time.Second
+							id = n
+							h.ttl = time.Duration(ttls[rnd.IntN(len(ttls))]) * time.Second
 							g.grant(t, id, h.ttl)
 							if rnd.IntN(2) == 0 { // as etcd's client does
 								g.keep(t, id, h.ttl)

@@ -89,7 +89,8 @@ func (g *group) lead(member int) {
 	if g.leader >= 0 {
 		g.led += time.Since(g.since)
 	}
-	g.leader, g.since = member, time.Now()
+	g.leader = member
+	g.since = time.Now()
 	g.term++
 	close(g.changed)
 	g.changed = make(chan struct{})
@@ -111,7 +112,8 @@ func (g *group) rotate(term, election, within time.Duration) bool {
 func (g *group) renew(ctx context.Context) (ttl time.Duration, err error) {
 	for {
 		g.mu.Lock()
-		leader, changed := g.leader, g.changed
+		leader := g.leader
+		changed := g.changed
 		g.mu.Unlock()
 		if leader >= 0 {
 			l := g.lessors[leader]
@@ -182,7 +184,8 @@ func (h groupHost) ReplicateExpiry(_ context.Context, term uint64, ids []int64) 
 	_ = h.commit(term, func(b *kv.Batch) { // a Host does not report that the term is over
 		for _, id := range ids {
 			if b.Revoke(id) == nil && id == theLease {
-				h.ended, h.ledThen = time.Now(), h.led+time.Since(h.since)
+				h.ended = time.Now()
+				h.ledThen = h.led + time.Since(h.since)
 				close(h.expired)
 			}
 		}

@@ -21,8 +21,11 @@ type testLessor struct {
 func newTestLessor(clock int64, leases ...kv.Lease) *testLessor {
 	l := &testLessor{Lessor: New(nil)}
 	l.since = func() time.Duration { return l.time }
-	l.term, l.confirmed, l.clock = 1, true, clock
-	l.leases, l.waiting = map[int64]*promise{}, map[int64]chan struct{}{}
+	l.term = 1
+	l.confirmed = true
+	l.clock = clock
+	l.leases = map[int64]*promise{}
+	l.waiting = map[int64]chan struct{}{}
 	for _, e := range leases {
 		l.Apply([]kv.LeaseChange{{Lease: e}})
 	}

@@ -8,7 +8,8 @@ import (
 )
 
 func TestCheckChange_protectsQuorum(t *testing.T) {
-	add, addLearner := raftstore.Change{Op: raftstore.OpAdd, ID: 9}, raftstore.Change{Op: raftstore.OpAddLearner, ID: 9}
+	add := raftstore.Change{Op: raftstore.OpAdd, ID: 9}
+	addLearner := raftstore.Change{Op: raftstore.OpAddLearner, ID: 9}
 	remove := func(id uint64) raftstore.Change { return raftstore.Change{Op: raftstore.OpRemove, ID: id} }
 	for _, tt := range []struct {
 		name, cluster string

@@ -41,10 +41,11 @@ func TestStandbys_whichRequestsCount(t *testing.T) {
 		{name: "a token for a removed ID", at: 9, id: 5},
 	} {
 		host := hostAt(tt.at)
-		host.ID, host.Refused = tt.id, tt.refused
+		host.ID = tt.id
+		host.Refused = tt.refused
 		m.Request(host)
 		got := m.standbys(time.Time{})
-		if (len(got) == 1) != tt.counts || tt.counts && got[0].Replaces != tt.replaces {
+		if (len(got) == 1) != tt.counts || (tt.counts && got[0].Replaces != tt.replaces) {
 			t.Errorf("%s: the standbys are %+v", tt.name, got)
 		}
 		if got := m.standbys(time.Now().Add(2 * requestLifetime)); len(got) > 0 {
@@ -77,7 +78,8 @@ func TestStandbys_requestOutlastsTheReplacedMember(t *testing.T) {
 
 func TestStandbys_credentialsNoLongerValid(t *testing.T) {
 	m, _ := withAutopilot(t, "VV")
-	host, valid := hostAt(3), true
+	host := hostAt(3)
+	valid := true
 	host.Valid = func() bool { return valid }
 	m.Request(host)
 	got := m.standbys(time.Time{})

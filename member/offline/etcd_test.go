@@ -17,7 +17,8 @@ import (
 func TestEtcd_replaysMembershipChanges(t *testing.T) {
 	type table = map[uint64]fsm.Member
 	const fresh, taken, promotion = `{"peerURLs":["new"]}`, `{"peerURLs":["old"]}`, `{"isPromote":true}`
-	oldURLs, newURLs := []string{"old"}, []string{"new"}
+	oldURLs := []string{"old"}
+	newURLs := []string{"new"}
 	learner := fsm.Member{Name: "a", PeerURLs: oldURLs, Learner: true}
 	for name, tt := range map[string]struct {
 		kind    etcdwal.ChangeKind

@@ -20,7 +20,8 @@ import (
 // The lost members may have acknowledged entries that the survivor does not know to be committed,
 // so Recover applies the whole log.
 func TestRecover_appliesUncommittedEntries(t *testing.T) {
-	old, to := stoppedMember(t, []string{"a"}, []string{"b", "c", "d"}, 3), newFiles(t)
+	old := stoppedMember(t, []string{"a"}, []string{"b", "c", "d"}, 3)
+	to := newFiles(t)
 	before := read(t, old.state)
 	got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9), Bump: 10})
 	testkit.Must(t, err)
@@ -39,7 +40,8 @@ func TestRecover_appliesUncommittedEntries(t *testing.T) {
 
 // Without the state file, a truncated log lacks data. Recover must not return the rest as complete.
 func TestRecover_rejectsGapBeforeLog(t *testing.T) {
-	old, to := stoppedMember(t, []string{"a"}, []string{"b"}, 2), newFiles(t)
+	old := stoppedMember(t, []string{"a"}, []string{"b"}, 2)
+	to := newFiles(t)
 	testkit.Must(t, os.Remove(old.state))
 	_, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: to.state, Log: to.log, Members: members(9)})
 	if !errors.Is(err, raftstore.ErrLogAheadOfState) {
@@ -49,7 +51,8 @@ func TestRecover_rejectsGapBeforeLog(t *testing.T) {
 
 // A member without CAs must not replace the ledger of the restored state with an empty one.
 func TestLedgerFromMember_rejectsMemberWithoutCAs(t *testing.T) {
-	newer, state := stoppedMember(t, []string{"a"}, []string{"b"}, 2), stoppedMember(t, nil, nil, 0).state
+	newer := stoppedMember(t, []string{"a"}, []string{"b"}, 2)
+	state := stoppedMember(t, nil, nil, 0).state
 	if err := LedgerFromMember(state, newer.state, newer.log, zerolog.Nop()); err == nil || !strings.Contains(err.Error(), "no built-in CA") {
 		t.Errorf("the ledger was replaced: %v", err)
 	}
@@ -71,7 +74,8 @@ func TestLedgerFromSnapshot_verifiesChecksum(t *testing.T) {
 // A recovery keeps the checksums, so a damaged value is named and never served. Other damage stops it.
 func TestRecover_damagedSurvivor(t *testing.T) {
 	for damaged, recovers := range map[string]bool{"value of a": true, "consistent_index": false} {
-		old, to := newFiles(t), newFiles(t)
+		old := newFiles(t)
+		to := newFiles(t)
 		testkit.Must(t, digest.NewFile(old.state))
 		old.write(t, []string{"a", "b"}, []string{"c"}, 3)
 		flipped := []byte(damaged)

@@ -155,7 +155,8 @@ func TestRestore_neverOverwritesState(t *testing.T) {
 }
 
 func TestRestore_stopsIfPrepareFails(t *testing.T) {
-	to, failed := newFiles(t), errors.New("prepare failed")
+	to := newFiles(t)
+	failed := errors.New("prepare failed")
 	_, err := Restore(RestoreOptions{
 		Snapshot: snapshotOf(t, "a"), State: to.state, Log: to.log, Members: members(7),
 		Prepare: func(string) error { return failed },

@@ -15,7 +15,8 @@ import (
 // client has gone.
 func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 	p := newTestProposer(t)
-	first, second := newWaiter(), newWaiter()
+	first := newWaiter()
+	second := newWaiter()
 	if err := p.acquireHeavy(t.Context(), shares.Flow{}, first); err != nil {
 		t.Fatal(err)
 	}

@@ -75,7 +75,8 @@ func count(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
 	}
 	for range n {
 		r := <-results
-		done, refused = done+r.done, refused+r.refused
+		done = done + r.done
+		refused = refused + r.refused
 	}
 	return done, refused
 }
@@ -250,7 +251,8 @@ func TestLimiter_reportOnly(t *testing.T) {
 // others.
 func TestLimiter_memory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		role, user := forRole("apps", &conclavepb.Limit{Writes: 1}), forUser("alice", &conclavepb.Limit{Writes: 1})
+		role := forRole("apps", &conclavepb.Limit{Writes: 1})
+		user := forUser("alice", &conclavepb.Limit{Writes: 1})
 		l := limited(role)
 		for n := range 5 * pacesSwept {
 			if _, _, err := l.Admit(t.Context(), put(strings.Repeat("x", n), "k", "apps")); err != nil {

@@ -98,7 +98,8 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 	b.must(KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 100})
 	b.must(KindPut, &pb.PutRequest{Key: []byte("b/1"), Lease: 7})
 	alice := b.origin("alice")
-	before, revision := b.m.View().KV.Rev(), b.m.View().Auth.Revision()
+	before := b.m.View().KV.Rev()
+	revision := b.m.View().Auth.Revision()
 	for kind, msg := range map[Kind]proto.Message{
 		KindPut:                 &pb.PutRequest{Key: []byte("b/1")},
 		KindDeleteRange:         &pb.DeleteRangeRequest{Key: []byte("a/"), RangeEnd: []byte("b0")},
@@ -137,7 +138,8 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 func TestAuthorize_atApply(t *testing.T) {
 	b := newAuthBed(t)
 	b.setUp()
-	alice, bob := b.origin("alice"), b.origin("bob")
+	alice := b.origin("alice")
+	bob := b.origin("bob")
 	b.must(KindRoleRevokePermission, &pb.AuthRoleRevokePermissionRequest{Role: "a", Key: []byte("a/"), RangeEnd: []byte("a0")})
 	if r := b.as(alice, KindPut, &pb.PutRequest{Key: []byte("a/1")}); !errors.Is(r.Err, auth.ErrOldRevision) {
 		t.Error(r.Err)
@@ -175,7 +177,8 @@ func TestAuthorize_atApply(t *testing.T) {
 func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
 	b := newAuthBed(t)
 	b.setUp()
-	name, lagging := "bob", b.m.View().Auth
+	name := "bob"
+	lagging := b.m.View().Auth
 	id, put := lagging.Certify(name, func() string { return name }), &pb.PutRequest{Key: []byte("b/1")}
 	check := func(when string, allowed bool) {
 		t.Helper()
@@ -221,7 +224,8 @@ func TestAuthorize_withoutWaitingClient(t *testing.T) {
 
 // authHistory is a random sequence of changes of rights, logins and writes.
 func authHistory(t *testing.T, rng *rand.Rand, n int) [][]byte {
-	users, roles := []string{auth.Root, "u1", "u2"}, []string{"r1", "r2", auth.Root}
+	users := []string{auth.Root, "u1", "u2"}
+	roles := []string{"r1", "r2", auth.Root}
 	pick := func(of []string) string { return of[rng.IntN(len(of))] }
 	key := func() []byte { return []byte(fmt.Sprintf("k%d", rng.IntN(9))) }
 	var out [][]byte

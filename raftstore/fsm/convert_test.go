@@ -70,8 +70,10 @@ func TestConvert_randomHistories(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		entries := slices.Concat(history(t, rng, 300), authHistory(t, rng, 100))
 		rng.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] })
-		m, peer := atChecksumLevel(t, seed == 1), atChecksumLevel(t, false)
-		m.defrag.records, peer.file.Load().readAtMark = 40, 0
+		m := atChecksumLevel(t, seed == 1)
+		peer := atChecksumLevel(t, false)
+		m.defrag.records = 40
+		peer.file.Load().readAtMark = 0
 		if seed == 2 {
 			m.defrag.kept = 1 << 20 // so the new file takes changes while it is read
 		}
@@ -91,7 +93,8 @@ func TestConvert_randomHistories(t *testing.T) {
 		}
 		some(150)
 		d := copied(t, m, func() { some(4) })
-		done, peerDone := m.ExpectMark(), peer.ExpectMark()
+		done := m.ExpectMark()
+		peerDone := peer.ExpectMark()
 		both(entryOf(t, 2, 0, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev() - 3}))
 		for m.Prune() {
 			continue
@@ -178,7 +181,8 @@ func TestDefragment_refusesDamage(t *testing.T) {
 		"changed user":   {func(tx *bbolt.Tx) error { return flipStored(tx, "authUsers", nil) }, true},
 		"missing bucket": {func(tx *bbolt.Tx) error { return tx.DeleteBucket([]byte("lease")) }, true},
 	} {
-		m, reported := converted(t), false
+		m := converted(t)
+		reported := false
 		m.keys.OnDamage = new(func(*kv.Damage) { reported = true })
 		succeeds(t, m.file.Load().db.Load().Update(c.damage))
 		old, err := defragment(m, func() {})

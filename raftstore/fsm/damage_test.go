@@ -205,7 +205,8 @@ func TestOpen_damage(t *testing.T) {
 		kind := binary.NativeEndian.Uint16(good[at+8:])
 		step, limit := 1, 80 // heads and first elements of each kind of page, then samples
 		if pages[kind]++; pages[kind] > testkit.Cases(0, 1) {
-			step, limit = 7, 40
+			step = 7
+			limit = 40
 		}
 		for i := 0; i < limit; i += step {
 			flip(at+i, 1<<(i%8))

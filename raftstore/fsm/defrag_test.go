@@ -135,11 +135,13 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 // meanwhile and any division into steps.
 func TestDefragment_randomHistories(t *testing.T) {
 	t.Parallel()
-	rounds, seeds := 0, testkit.Cases(3, 12)
+	rounds := 0
+	seeds := testkit.Cases(3, 12)
 	for seed := range uint64(seeds) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		entries := history(t, rng, 300)
-		m, plain := openMachine(t, filepath.Join(t.TempDir(), "db")), openMachine(t, filepath.Join(t.TempDir(), "db"))
+		m := openMachine(t, filepath.Join(t.TempDir(), "db"))
+		plain := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		m.defrag.records = 5 + rng.IntN(40)
 		next := 0
 		some := func() {
@@ -213,7 +215,8 @@ func TestDefragment_oneAtATime(t *testing.T) {
 func TestDefragment_outrun(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	m.defrag.kept, m.defrag.bytes = 20*large, 4*large
+	m.defrag.kept = 20 * large
+	m.defrag.bytes = 4 * large
 	feed(t, m, "k", 1, 40)
 	commit(t, m)
 	writes := func(n uint64) func() {
@@ -397,7 +400,8 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 		feed(t, m, "k", m.Applied()+1, m.Applied()+1) // applied, and not committed
 	})
 	m.after = nil
-	want, last := hashOf(t, m), m.Applied()
+	want := hashOf(t, m)
+	last := m.Applied()
 	closeMachine(t, m)
 	if len(points) < 12 {
 		t.Fatalf("%d points", len(points))

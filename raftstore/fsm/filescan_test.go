@@ -91,7 +91,7 @@ func TestCopies_ofAChecksummedFile(t *testing.T) {
 				t.Errorf("%s: imported %+v, %v", name, found, err)
 			}
 			err = viewSnapshot(path, func(tx *bbolt.Tx) error {
-				if packed := tx.Bucket(kv.BucketDictionaries) != nil; digest.Enabled(tx) != (name == "raw") || packed && name == "plain" {
+				if packed := tx.Bucket(kv.BucketDictionaries) != nil; digest.Enabled(tx) != (name == "raw") || (packed && name == "plain") {
 					t.Errorf("%s: checksummed %v, compressed %v", name, digest.Enabled(tx), packed)
 				}
 				return nil
@@ -164,7 +164,7 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 			_, errStatus := InspectSnapshot(savedAs(t, content))
 			_, errSource := OpenSource(savedAs(t, content))
 			for i, err := range []error{errPlain, errNative, errHash, errStatus, errSource} {
-				if err == nil || tt.value && !strings.Contains(err.Error(), `"ki" at revision 1100`) {
+				if err == nil || (tt.value && !strings.Contains(err.Error(), `"ki" at revision 1100`)) {
 					t.Errorf("reader %d: %v", i, err)
 				}
 			}

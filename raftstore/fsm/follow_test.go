@@ -315,7 +315,9 @@ func recordAt(t *testing.T, key string, main int64, sub uint32, deleted bool) *c
 	t.Helper()
 	r := &mvccpb.KeyValue{Key: []byte(key)}
 	if !deleted {
-		r.CreateRevision, r.ModRevision, r.Version = main, main, 1
+		r.CreateRevision = main
+		r.ModRevision = main
+		r.Version = 1
 	}
 	value, err := proto.Marshal(r)
 	if err != nil {

@@ -85,7 +85,8 @@ func TestStoreFreelist_crash(t *testing.T) {
 		content, err := os.ReadFile(path)
 		succeeds(t, err)
 		slot := int(m.Txn%2) * int(m.PageSize)
-		end, torn := slot+boltfile.HeaderSize+64, slot+boltfile.HeaderSize+36
+		end := slot + boltfile.HeaderSize + 64
+		torn := slot + boltfile.HeaderSize + 36
 		switch written {
 		case "nothing":
 			content = good

@@ -16,7 +16,8 @@ import (
 // withDamagedValue returns a state file at index 2, in which the value of key "a" is damaged.
 func withDamagedValue(t *testing.T) string {
 	t.Helper()
-	path, value := filepath.Join(t.TempDir(), "db"), bytes.Repeat([]byte("amount=1000 "), 500)
+	path := filepath.Join(t.TempDir(), "db")
+	value := bytes.Repeat([]byte("amount=1000 "), 500)
 	if err := digest.NewFile(path); err != nil {
 		t.Fatal(err)
 	}

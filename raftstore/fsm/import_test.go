@@ -313,7 +313,8 @@ func TestImport_refuses(t *testing.T) {
 	for name, tt := range files {
 		path := fileOf(t, tt.data)
 		_, err := Import(path, ImportOptions{Members: members(1)})
-		if !errors.Is(err, ErrNotSnapshot) && !errors.Is(err, ErrNewerFormat) || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "\n") {
+		wrongError := !errors.Is(err, ErrNotSnapshot) && !errors.Is(err, ErrNewerFormat)
+		if wrongError || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: %v", name, err)
 		}
 
@@ -333,7 +334,8 @@ func TestImport_flippedBitsOfRealSnapshots(t *testing.T) {
 	t.Parallel()
 	for _, minor := range []string{"3.4", "3.5", "3.6", "3.7"} {
 		good := realSnapshot(t, minor)
-		refused, step := 0, testkit.Cases(1409, 211)
+		refused := 0
+		step := testkit.Cases(1409, 211)
 		for at := 3; at < len(good); at += step {
 			path := fileOf(t, flipped(good, at))
 			_, told := InspectSnapshot(path)

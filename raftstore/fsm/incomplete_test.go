@@ -16,7 +16,8 @@ import (
 func TestMakeBackup_lostValue(t *testing.T) {
 	m, _ := copySource(t, true, true)
 	update := func(change func(*bbolt.Tx) error) { succeeds(t, m.file.Load().db.Load().Update(change)) }
-	id, other := revisionKey(1200, 0), revisionKey(1100, 0)
+	id := revisionKey(1200, 0)
+	other := revisionKey(1100, 0)
 	record, err := m.ReadValue(id, []byte("ke"))
 	succeeds(t, err)
 	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
@@ -48,7 +49,7 @@ func TestMakeBackup_lostValue(t *testing.T) {
 		file, err := OpenSnapshot(path)
 		succeeds(t, err)
 		got, err := file.Range(&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")})
-		if !errors.Is(err, want) || err == nil && len(got.Kvs[4].Value) != 300 {
+		if !errors.Is(err, want) || (err == nil && len(got.Kvs[4].Value) != 300) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 		succeeds(t, file.Close())

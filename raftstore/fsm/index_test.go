@@ -75,7 +75,7 @@ func (x *indexed) loads() int {
 	if err := f.db.Load().View(f.keys.Check); err != nil {
 		x.t.Error(err)
 	}
-	if got, err := content(x.m); err != nil || x.want != "" && got != x.want {
+	if got, err := content(x.m); err != nil || (x.want != "" && got != x.want) {
 		x.t.Errorf("other content (%v):\n%s\nwant\n%s", err, got, x.want)
 	}
 	x.close()

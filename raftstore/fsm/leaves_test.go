@@ -106,7 +106,8 @@ func TestUnreadLeaves_damage(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "repeats one check for many damaged pages")
 	t.Parallel()
 	x := newUnread(t)
-	old, newest := x.leaves[3], x.leaves[len(x.leaves)-1]
+	old := x.leaves[3]
+	newest := x.leaves[len(x.leaves)-1]
 	for name, damage := range leafDamages {
 		t.Run(name, func(t *testing.T) {
 			x.t = t

@@ -62,7 +62,7 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer m.Close()
-			if got := m.View(); got.Level != c.want || len(c.told) == 2 && got.Members.Capable() != min(c.told[0].Level, c.told[1].Level) {
+			if got := m.View(); got.Level != c.want || (len(c.told) == 2 && got.Members.Capable() != min(c.told[0].Level, c.told[1].Level)) {
 				t.Errorf("after reopening level %d is in force, and all understand %d", got.Level, got.Members.Capable())
 			}
 		})

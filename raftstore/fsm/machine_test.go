@@ -88,7 +88,8 @@ func history(t *testing.T, rng *rand.Rand, n int) [][]byte {
 
 // discoveryRequest is a random request about one of a few discovery tokens.
 func discoveryRequest(rng *rand.Rand, i int) *conclavepb.RegistryCommand {
-	token, now := fmt.Sprint("t", rng.IntN(3)), int64(i)
+	token := fmt.Sprint("t", rng.IntN(3))
+	now := int64(i)
 	switch rng.IntN(4) {
 	case 0:
 		return &conclavepb.RegistryCommand{Now: now, Kind: &conclavepb.RegistryCommand_SetSize{
@@ -372,7 +373,8 @@ func FuzzDecodePut(tf *testing.F) {
 	var reused pb.PutRequest
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var want pb.PutRequest
-		errWant, err := proto.Unmarshal(data, &want), decodePut(data, &reused)
+		errWant := proto.Unmarshal(data, &want)
+		err := decodePut(data, &reused)
 		if (errWant == nil) != (err == nil) {
 			t.Fatalf("%v, want %v", err, errWant)
 		}

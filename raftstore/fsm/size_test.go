@@ -9,7 +9,8 @@ import (
 
 func TestMembers_size(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
-	m, index := openMachine(t, path), uint64(1)
+	m := openMachine(t, path)
+	index := uint64(1)
 	apply := func(parts ...any) {
 		index++
 		m.Command(index, 1, entryOf(t, 1, index, parts...))

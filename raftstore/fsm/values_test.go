@@ -105,7 +105,8 @@ func TestCompressValues_amongMembers(t *testing.T) {
 	}
 	closeMachine(t, early)
 
-	plain, packs := openPacking(t, filepath.Join(dir, "a"), false, PackedLevel), openPacking(t, filepath.Join(dir, "b"), true, PackedLevel)
+	plain := openPacking(t, filepath.Join(dir, "a"), false, PackedLevel)
+	packs := openPacking(t, filepath.Join(dir, "b"), true, PackedLevel)
 	for _, m := range []*Machine{plain, packs} {
 		feedObjects(t, m, 1, 900)
 	}
@@ -177,7 +178,7 @@ func TestCompressValues_defragment(t *testing.T) {
 			feedObjects(t, twin, i+1, i+100)
 		})
 		packed, all, dictionaries := packedRecords(t, m)
-		if compress && (packed != all || dictionaries != 1) || !compress && packed+dictionaries != 0 {
+		if (compress && (packed != all || dictionaries != 1)) || (!compress && packed+dictionaries != 0) {
 			t.Errorf("compress %v: %d of %d records are compressed, with %d dictionaries", compress, packed, all, dictionaries)
 		}
 		sameHashes(t, fmt.Sprint("compress ", compress), m, twin)

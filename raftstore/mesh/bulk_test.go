@@ -148,7 +148,8 @@ func TestBulkProgress_withinAFrame(t *testing.T) {
 func TestBulk_deadConnectionIsReplacedAlone(t *testing.T) {
 	withDistantPair(t, func(t *testing.T, d *distantPair) {
 		awaitBulk(t, outboundTo(d.a, 2)).raw.(*lossyConn).dead.Store(true)
-		changedA, changedB := d.a.Changed(), d.b.Changed()
+		changedA := d.a.Changed()
+		changedB := d.b.Changed()
 		if err := call(t, d.a, 2, megabyte, 7*time.Second); !errors.Is(err, ErrConnectionLost) {
 			t.Errorf("call on the dead connection: %v", err)
 		}
@@ -222,7 +223,8 @@ func TestBulk_closesWhenTrustEnds(t *testing.T) {
 				return nil
 			}
 			ca := newTestCA(t)
-			one, two := ca.secured(t, 1, time.Hour), ca.secured(t, 2, time.Hour)
+			one := ca.secured(t, 1, time.Hour)
+			two := ca.secured(t, 2, time.Hour)
 			if reason == "adopted" {
 				two = sharedCertificate(t)
 				one = ca.adopting(t, 1, two)

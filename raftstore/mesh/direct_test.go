@@ -130,7 +130,8 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 	m := New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.Nop(), Times: Times{Ping: time.Hour, Write: 2 * patience}})
 	defer m.Close()
 	s := newSession(m, ours, ours, nil)
-	s.peer, s.inbound = newPeer(m, 2), true
+	s.peer = newPeer(m, 2)
+	s.inbound = true
 	s.br = newFrameReader(s.conn)
 	const frames = 3000
 	payload := bytes.Repeat([]byte{7}, 4000)

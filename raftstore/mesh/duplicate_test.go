@@ -38,7 +38,8 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	for i := range meshes {
 		id := uint64(i + 1)
 		m, url := tcpMesh(t, id, patient)
-		meshes[i], peers[id] = m, []string{url}
+		meshes[i] = m
+		peers[id] = []string{url}
 	}
 	for _, m := range meshes {
 		m.SetPeers(peers)

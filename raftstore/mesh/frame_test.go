@@ -47,7 +47,7 @@ func TestPR22147_unboundedFrames(t *testing.T) {
 	}
 	for cut := range raw {
 		_, err := readFrame(bufio.NewReader(bytes.NewReader(raw[:cut])))
-		if cut > 0 && !errors.Is(err, io.ErrUnexpectedEOF) || cut == 0 && !errors.Is(err, io.EOF) {
+		if (cut > 0 && !errors.Is(err, io.ErrUnexpectedEOF)) || (cut == 0 && !errors.Is(err, io.EOF)) {
 			t.Errorf("cut at %d: %v", cut, err)
 		}
 	}

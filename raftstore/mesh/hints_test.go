@@ -81,7 +81,8 @@ func (w *hintWorld) dial(ctx context.Context, from uint64, addr string) (net.Con
 
 // start connects the members, and returns member 1.
 func (w *hintWorld) start(t *testing.T) *Mesh {
-	first, second := w.members[1], w.members[2]
+	first := w.members[1]
+	second := w.members[2]
 	first.SetPeers(map[uint64][]string{2: {"https://m2:2380"}})
 	second.SetPeers(map[uint64][]string{3: {"https://m3:2380"}})
 	testkit.Until(t, "member 2 is connected", func() bool { return statusOf(first, 2).Outbound && statusOf(second, 3).Outbound })

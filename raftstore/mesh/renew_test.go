@@ -77,7 +77,8 @@ func (ca *testCA) rotating(t *testing.T, id uint64, life time.Duration) func(*Co
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(made) > life/2 {
-			cert, made = ca.member(t, id, life), time.Now()
+			cert = ca.member(t, id, life)
+			made = time.Now()
 		}
 		return cert
 	}

@@ -280,7 +280,7 @@ func TestMesh_callsDuringReconnects(t *testing.T) {
 			}
 		})
 	}
-	for i := 0; i < 20 || answered.Load() < 8 && ctx.Err() == nil; i++ {
+	for i := 0; i < 20 || (answered.Load() < 8 && ctx.Err() == nil); i++ {
 		before := outboundTo(a, 2)
 		p.drop()
 		testkit.Until(t, "reconnected", func() bool {

@@ -130,7 +130,8 @@ func TestMesh_overTLS(t *testing.T) {
 }
 
 func TestMesh_tlsRefusals(t *testing.T) {
-	ca, other := newTestCA(t), newTestCA(t)
+	ca := newTestCA(t)
+	other := newTestCA(t)
 	_, urlB := tcpMesh(t, 2, ca.secured(t, 2, time.Hour))
 	_, plain := tcpMesh(t, 2, nil)
 	for name, c := range map[string]struct {

@@ -15,7 +15,8 @@ func BenchmarkLog_store(b *testing.B) {
 			must(b, err)
 			defer s.Close()
 			b.ReportAllocs()
-			data, index := make([]byte, 1000), uint64(0)
+			data := make([]byte, 1000)
+			index := uint64(0)
 			for b.Loop() {
 				logs := make([]*raft.Log, group)
 				for i := range logs {

@@ -24,7 +24,8 @@ func TestCheck_anyByte(t *testing.T) {
 	step := testkit.Cases(240, 24)
 	for _, file := range s.parts {
 		used := s.used(t, file)
-		tried, refused := 0, 0
+		tried := 0
+		refused := 0
 		// A step of 1 takes minutes, and was tried.
 		for at := 0; at < used+600; at += 1 + rng.IntN(step) {
 			tried++

@@ -80,7 +80,8 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 	record("")
 
 	at := rng.IntN(len(copies))
-	left, last := copies[at], at == len(copies)-1
+	left := copies[at]
+	last := at == len(copies)-1
 	if !last {
 		left = tornCopy(t, rng, left, copies[at+1])
 	}
@@ -108,7 +109,8 @@ func TestLog_crashAnywhere(t *testing.T) {
 	for seed := range rounds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
-			dir, want := t.TempDir(), newNaiveLog()
+			dir := t.TempDir()
+			want := newNaiveLog()
 			for range 25 {
 				dir, want = crashed(t, rng, dir, want)
 			}

@@ -49,7 +49,8 @@ func newMemoryDisk() *memoryDisk { return &memoryDisk{stable: map[string][]byte{
 func (b *memoryDisk) hooks(delay func(string) time.Duration, fail func(string) error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.delay, b.fail = delay, fail
+	b.delay = delay
+	b.fail = fail
 }
 
 // crash ends this disk, and calls in progress fail. It returns the disk that the next process
@@ -60,7 +61,9 @@ func (b *memoryDisk) crash(kept bool) *memoryDisk {
 	defer b.mu.Unlock()
 	b.down = errCrashed
 	next := newMemoryDisk()
-	next.first, next.logs, next.stable = b.first, slices.Clone(b.logs), maps.Clone(b.stable)
+	next.first = b.first
+	next.logs = slices.Clone(b.logs)
+	next.stable = maps.Clone(b.stable)
 	if kept && len(b.flight) > 0 {
 		next.append(b.flight)
 	}
@@ -77,7 +80,8 @@ func (b *memoryDisk) Close() error {
 
 // await runs the hooks of op. The caller holds b.mu, which is released while they run.
 func (b *memoryDisk) await(op string) error {
-	delay, fail := b.delay, b.fail
+	delay := b.delay
+	fail := b.fail
 	b.mu.Unlock()
 	defer b.mu.Lock()
 	if delay != nil {
@@ -109,7 +113,9 @@ func (b *memoryDisk) StoreLogs(logs []*raft.Log) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, l := range logs {
-		if i > 0 && l.Index != logs[i-1].Index+1 || i == 0 && len(b.logs) > 0 && l.Index != b.last()+1 {
+		gapInBatch := i > 0 && l.Index != logs[i-1].Index+1
+		gapBeforeBatch := i == 0 && len(b.logs) > 0 && l.Index != b.last()+1
+		if gapInBatch || gapBeforeBatch {
 			return fmt.Errorf("entry %d does not follow", l.Index)
 		}
 	}
@@ -128,7 +134,8 @@ func (b *memoryDisk) append(logs []*raft.Log) {
 	}
 	for _, l := range logs {
 		c := *l
-		c.Data, c.Extensions = bytes.Clone(l.Data), bytes.Clone(l.Extensions)
+		c.Data = bytes.Clone(l.Data)
+		c.Extensions = bytes.Clone(l.Extensions)
 		b.logs = append(b.logs, &c)
 	}
 }

@@ -43,7 +43,8 @@ func TestEntry_everyField(t *testing.T) {
 	full := fullEntry(t)
 	logs := []*raft.Log{full, {Index: 1}, {Index: 1 << 63, Term: 1<<64 - 1, Type: raft.LogNoop}}
 	for i := range reflect.TypeFor[raft.Log]().NumField() { // each field empty, and each alone
-		without, alone := *full, raft.Log{Index: 9}
+		without := *full
+		alone := raft.Log{Index: 9}
 		reflect.ValueOf(&without).Elem().Field(i).SetZero()
 		reflect.ValueOf(&alone).Elem().Field(i).Set(reflect.ValueOf(full).Elem().Field(i))
 		logs = append(logs, &without, &alone)

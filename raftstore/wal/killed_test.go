@@ -66,7 +66,8 @@ func TestCheck_killedBeforeSync(t *testing.T) {
 // entries were on the disk.
 func TestCheck_killedBeforeSyncOfSeal(t *testing.T) {
 	disk := faultdisktest.Forgetful(t, filepath.Join("..", ".."))
-	live, dir := t.TempDir(), filepath.Join(disk.Path, "wal")
+	live := t.TempDir()
+	dir := filepath.Join(disk.Path, "wal")
 	rng := rand.New(rand.NewPCG(13, 13))
 	s := mustOpenSmall(t, live)
 	must(t, errors.Join(s.StoreLogs(noise(rng, 1, 6, 300)), s.Close()))
@@ -89,7 +90,8 @@ func TestCheck_killedBeforeSyncOfSeal(t *testing.T) {
 // The same for a vote.
 func TestLogMeta_killedBeforeSync(t *testing.T) {
 	disk := faultdisktest.Forgetful(t, filepath.Join("..", ".."))
-	live, dir := t.TempDir(), filepath.Join(disk.Path, "wal")
+	live := t.TempDir()
+	dir := filepath.Join(disk.Path, "wal")
 	s := mustOpenSmall(t, live)
 	durably(t, live, dir)
 	must(t, s.SetUint64(keyLastVoteTerm, 7))

@@ -45,7 +45,8 @@ func (m *model) next() *memoryDisk {
 func (m *model) crashed(disk *memoryDisk) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.after, m.fuse = disk, 0
+	m.after = disk
+	m.fuse = 0
 }
 
 // hook is asked before each disk operation.
@@ -109,7 +110,8 @@ func (m *model) holds(disk Disk, durable uint64) error {
 
 // restart takes what the crash left, checks it, and opens it.
 func (m *model) restart() {
-	next, durable := m.next(), m.store.Durable()
+	next := m.next()
+	durable := m.store.Durable()
 	mark := uint64(0)
 	if raw, _ := next.Get(keyStart); len(raw) == 8 {
 		mark = binary.LittleEndian.Uint64(raw)
@@ -119,14 +121,16 @@ func (m *model) restart() {
 	if !reset || mark != m.start { // opening ends a Reset whose mark is there
 		err = m.holds(next, durable)
 	}
-	if m.pending != nil && (err != nil || reset && mark != m.start) {
-		m.logs, m.start = m.pending.logs, m.pending.start
+	if m.pending != nil && (err != nil || (reset && mark != m.start)) {
+		m.logs = m.pending.logs
+		m.start = m.pending.start
 		err = m.holds(next, min(durable, m.end()))
 	}
 	if err != nil {
 		m.t.Fatalf("after a crash: %v", err)
 	}
-	m.disk, m.pending = next, nil
+	m.disk = next
+	m.pending = nil
 	m.crashed(nil)
 	m.open()
 	last := m.store.Durable()
@@ -141,7 +145,7 @@ func (m *model) fell(err error) bool {
 	if err == nil && m.next() == nil {
 		return false
 	}
-	if m.next() == nil || err != nil && !errors.Is(err, errCrashed) {
+	if m.next() == nil || (err != nil && !errors.Is(err, errCrashed)) {
 		m.t.Fatal(err)
 	}
 	m.restart()
@@ -204,7 +208,8 @@ func (m *model) step() {
 			}
 			m.start = after
 			m.logs = nil
-			m.pending, before.reset = before, true
+			m.pending = before
+			before.reset = true
 			m.fell(s.Reset(m.start))
 			m.pending = nil
 		}

@@ -29,7 +29,8 @@ func (n *naiveLog) StoreLogs(logs []*raft.Log) error {
 		n.first = logs[0].Index
 	}
 	for _, l := range logs {
-		n.entries[l.Index], n.last = l, l.Index
+		n.entries[l.Index] = l
+		n.last = l.Index
 	}
 	return nil
 }
@@ -47,7 +48,9 @@ func (n *naiveLog) DeleteRange(lo, hi uint64) error {
 }
 
 func (n *naiveLog) Reset(after uint64) error {
-	n.first, n.last, n.start = 0, after, after
+	n.first = 0
+	n.last = after
+	n.start = after
 	return nil
 }
 

@@ -83,7 +83,8 @@ func takeTurns(t *testing.T, r released.Release) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 2))
-			dir, want := t.TempDir(), newNaiveLog()
+			dir := t.TempDir()
+			want := newNaiveLog()
 			for turn := range 12 {
 				script := ""
 				for range 1 + rng.IntN(12) {

@@ -32,7 +32,8 @@ func TestLog_Repair(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			s, want := mustOpenSmall(t, dir), noise(rand.New(rand.NewPCG(1, 1)), 1, 27, 330)
+			s := mustOpenSmall(t, dir)
+			want := noise(rand.New(rand.NewPCG(1, 1)), 1, 27, 330)
 			if !c.cached {
 				s.cache.limit = 0
 			}
@@ -78,7 +79,8 @@ func TestLog_Repair(t *testing.T) {
 
 // Appends, conflicts and truncations during a scrub are not damage.
 func TestLog_Scrub_whileChanged(t *testing.T) {
-	s, rng := mustOpenSmall(t, t.TempDir()), rand.New(rand.NewPCG(1, 1))
+	s := mustOpenSmall(t, t.TempDir())
+	rng := rand.New(rand.NewPCG(1, 1))
 	next := uint64(1)
 	write := func(n int) (err error) {
 		for range n {

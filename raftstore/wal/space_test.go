@@ -15,7 +15,9 @@ func TestLog_lowSpace(t *testing.T) {
 		if s.LowSpace() {
 			t.Error("a log without a disk is low")
 		}
-		free, asked, failed := int64(LowSpaceBytes), 0, error(nil)
+		free := int64(LowSpaceBytes)
+		asked := 0
+		failed := error(nil)
 		s.space.free = func() (int64, error) {
 			asked++
 			return free, failed

@@ -19,7 +19,7 @@ func (s *sample) survey(t *testing.T, what string) (v *Survey, lost int) {
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
-	if last := s.logs[len(s.logs)-1].Index; v.Last > last || v.Complete && v.Last != last {
+	if last := s.logs[len(s.logs)-1].Index; v.Last > last || (v.Complete && v.Last != last) {
 		t.Fatalf("%s: the log ends at %d, not %d (complete: %v)", what, v.Last, last, v.Complete)
 	}
 	for _, want := range s.logs {
@@ -50,7 +50,9 @@ func TestExamine_flippedBit(t *testing.T) {
 				what := fmt.Sprintf("%s, byte %d of %d", file, at, used)
 				v, lost := s.survey(t, what)
 				inLastBatch := file == s.tailName() && at >= last && at < used
-				if lost > 4 || !v.Complete && !inLastBatch || v.ListLost != (file == listName) || at >= used && lost > 0 {
+				wronglyIncomplete := !v.Complete && !inLastBatch
+				lostToUnusedByte := at >= used && lost > 0
+				if lost > 4 || wronglyIncomplete || v.ListLost != (file == listName) || lostToUnusedByte {
 					t.Errorf("%s: %d entries lost, complete %v, list lost %v", what, lost, v.Complete, v.ListLost)
 				}
 			})
@@ -83,7 +85,8 @@ func TestExamine_sectorsAndFiles(t *testing.T) {
 
 // A log that was closed, opened again and then killed does not claim to know its end.
 func TestExamine_closedOnlyUntilTheNextEntry(t *testing.T) {
-	live, dir := t.TempDir(), t.TempDir()
+	live := t.TempDir()
+	dir := t.TempDir()
 	rng := rand.New(rand.NewPCG(1, 2))
 	s := mustOpenSmall(t, live)
 	must(t, errors.Join(s.StoreLogs(noise(rng, 1, 2, 100)), s.Close()))
