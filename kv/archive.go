@@ -75,7 +75,7 @@ func (a *archive) replay(v *View, w *watch, of scope, from int64, bytes int) (ev
 		for ; n < len(rest) && (size < bytes || rest[n].rev.main == rest[n-1].rev.main); n++ {
 			e := rest[n]
 			read += len(e.enc)
-			if of.one || !w.ignores(e.rev.tomb) && w.holds(e.Key()) {
+			if of.one || (!w.ignores(e.rev.tomb) && w.holds(e.Key())) {
 				events = append(events, e)
 				size += len(e.enc)
 			}
@@ -110,7 +110,8 @@ func (a *archive) segment(v *View, of scope, rev int64) (c *segment, cost int, e
 		c.events, c.end, err = v.replayAll(rev, a.limits)
 	}
 	if errors.Is(err, errLargeRevision) {
-		c.end, c.large = rev, true
+		c.end = rev
+		c.large = true
 	} else if err != nil {
 		return nil, 0, err
 	}
@@ -149,5 +150,6 @@ func (a *archive) add(c *segment) {
 func (a *archive) forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.kept, a.bytes = nil, 0
+	a.kept = nil
+	a.bytes = 0
 }

@@ -99,7 +99,9 @@ func (b *Batch) freeze() (*View, *Changes) {
 // beginRequest is called before each request that may write. All records of the request get
 // one revision.
 func (b *Batch) beginRequest() {
-	b.begun, b.first, b.responseBytes = b.rev, len(b.ch.recs), 0
+	b.begun = b.rev
+	b.first = len(b.ch.recs)
+	b.responseBytes = 0
 	b.unanswered = nil
 }
 
@@ -140,7 +142,8 @@ func (b *Batch) Put(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error) {
 
 // putOp performs a put as part of the open request.
 func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error) {
-	value, lease := r.Value, r.Lease
+	value := r.Value
+	lease := r.Lease
 	var prev *mvccpb.KeyValue
 	if r.IgnoreValue || r.IgnoreLease {
 		e := b.root.get(r.Key)
@@ -151,9 +154,10 @@ func (b *Batch) putOp(r *pb.PutRequest, a ResponseMode) (*pb.PutResponse, error)
 			lease = leaseIn(e)
 		}
 	}
-	returnsPrev, overBudget := r.PrevKv && a != None, a == Lazy && b.quick <= 0
+	returnsPrev := r.PrevKv && a != None
+	overBudget := a == Lazy && b.quick <= 0
 	defers := returnsPrev && overBudget && !r.IgnoreValue
-	if r.IgnoreValue || returnsPrev && !defers {
+	if r.IgnoreValue || (returnsPrev && !defers) {
 		var err error
 		switch prev, err = b.get(r.Key); {
 		case err == nil && r.PrevKv:
@@ -206,7 +210,8 @@ func (b *Batch) put(key, value []byte, lease int64) {
 			if !was.decode(old.enc()) {
 				panic("kv: cannot decode an index entry")
 			}
-			rec.create, rec.version = was.create, was.version+1
+			rec.create = was.create
+			rec.version = was.version + 1
 			oldLease = was.lease
 		}
 		s.inline -= old.inlineSize()
@@ -225,7 +230,8 @@ func (b *Batch) put(key, value []byte, lease int64) {
 // entryOf returns the entry of a record that follows prev and is not a deletion. prev may be
 // nil. If the entry keeps the whole record in memory, entryOf counts it against InlineBudget.
 func (s *Store) entryOf(rev revision, rec *record, prev *entry) *entry {
-	kept, whole := *rec, s.keepsWhole(rec)
+	kept := *rec
+	whole := s.keepsWhole(rec)
 	if whole {
 		s.inline += int64(rec.size())
 	} else {
@@ -240,7 +246,10 @@ func (s *Store) entryOf(rev revision, rec *record, prev *entry) *entry {
 
 // keepsWhole reports whether the next entry may keep a record's value in memory.
 func (s *Store) keepsWhole(rec *record) bool {
-	return len(rec.value) == 0 || len(rec.value) <= s.opts.MaxInline && s.inline+int64(rec.size()) <= s.opts.InlineBudget
+	if len(rec.value) == 0 {
+		return true
+	}
+	return len(rec.value) <= s.opts.MaxInline && s.inline+int64(rec.size()) <= s.opts.InlineBudget
 }
 
 // Compact makes the revisions before r.Revision unreadable. Errors: ErrCompacted,

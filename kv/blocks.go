@@ -86,14 +86,19 @@ type walker struct {
 // got may be used after an error. check is Store.check. If visit returns errEnough, the walk pauses before
 // that record, and what visit got is not verified until a later walk of w has ended without a pause.
 func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error, visit visitor) error {
-	verify, start := digest.Enabled(tx), from
-	block, found := blockOf(from.main), digest.Sum{}
+	verify := digest.Enabled(tx)
+	start := from
+	block := blockOf(from.main)
+	found := digest.Sum{}
 	if verify {
 		start = revision{main: block << blockShift}
 	}
-	more, last := true, revision{main: start.main - 1, sub: maxSub}
+	more := true
+	last := revision{main: start.main - 1, sub: maxSub}
 	if paused := w.found.Count > 0 && w.want.Count > 0; paused && blockOf(w.last.main) == block && digestOf(tx, block) == w.want {
-		start, last, found = from, w.last, w.found
+		start = from
+		last = w.last
+		found = w.found
 	}
 	if err := check(start.main); err != nil {
 		return err
@@ -114,7 +119,8 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 				break
 			}
 			err = verifyBlocks(tx, block, blockOf(r.main), found)
-			block, found = blockOf(r.main), digest.Sum{}
+			block = blockOf(r.main)
+			found = digest.Sum{}
 		}
 		if err == nil && more && !r.before(from) {
 			more, err = visit(r, id, stored)
@@ -123,7 +129,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 			*w = walker{last: last, found: found, want: digestOf(tx, block)}
 			return nil
 		}
-		if err != nil || !more && !verify {
+		if err != nil || (!more && !verify) {
 			return err
 		}
 		if r.main != last.main {

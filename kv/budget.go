@@ -36,7 +36,8 @@ const MaxResponse = math.MaxInt32
 // reset prepares for another response.
 func (r *Budget) reset() {
 	if r != nil {
-		r.length, r.largest = 0, 0
+		r.length = 0
+		r.largest = 0
 	}
 }
 

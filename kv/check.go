@@ -62,7 +62,8 @@ type checker struct {
 // node verifies the order and the counts below n, whose keys are in [lo, hi), and collects the
 // revisions.
 func (c *checker) node(n *node, lo, hi []byte) error {
-	live, due := 0, int64(never)
+	live := 0
+	due := int64(never)
 	prev := lo
 	for i, e := range n.entries {
 		k := e.key()
@@ -74,7 +75,8 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 		if n.find(k, tagOf(k)) != i {
 			return fmt.Errorf("%w: key %q is not found in its index node", ErrCorrupt, k)
 		}
-		live, due = live+alive(e), min(due, e.due())
+		live += alive(e)
+		due = min(due, e.due())
 		if err := c.entry(e); err != nil {
 			return err
 		}
@@ -90,7 +92,8 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 		if err := c.node(kid, l, h); err != nil {
 			return err
 		}
-		live, due = live+kid.live, min(due, kid.due)
+		live += kid.live
+		due = min(due, kid.due)
 	}
 	if live != n.live {
 		return fmt.Errorf("%w: an index node counts %d live keys but contains %d", ErrCorrupt, n.live, live)

@@ -44,7 +44,8 @@ func (c *comparer) all(cs []*pb.Compare) (bool, error) {
 // of values fails, and other compares see zeros. Errors: ErrTooManyCompares, ErrLost,
 // ErrCorrupt.
 func (c *comparer) compare(q *pb.Compare) (bool, error) {
-	weight, values := 1, q.Target == pb.Compare_VALUE
+	weight := 1
+	values := q.Target == pb.Compare_VALUE
 	if values {
 		weight = valueWeight
 	}
@@ -52,7 +53,8 @@ func (c *comparer) compare(q *pb.Compare) (bool, error) {
 	for step, most := 1, chunkRecords; ; step = min(2*step, most) {
 		more, err := c.readKeys(sp, step, values)
 		if step > 1 && valueDamageIn(err) != nil { // it counts only if the compare gets that far
-			step, most = 1, 1
+			step = 1
+			most = 1
 			more, err = c.readKeys(sp, step, values)
 		}
 		switch {

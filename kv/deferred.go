@@ -169,7 +169,7 @@ func (b *Batch) rangeOp(r *pb.RangeRequest, a ResponseMode) (*pb.ResponseOp, err
 		if err != nil && !b.spoilsOnlyResponse(a, err) {
 			return nil, err
 		}
-		if a != Lazy || err == nil && b.keepsRead(a, resp.Kvs...) {
+		if a != Lazy || (err == nil && b.keepsRead(a, resp.Kvs...)) {
 			out.ResponseRange = resp
 			return op, nil
 		}

@@ -49,7 +49,7 @@ func (b *Batch) prevsOf(sp span, resp *pb.DeleteRangeResponse, a ResponseMode) e
 		if err != nil && !b.spoilsOnlyResponse(a, err) {
 			return err
 		}
-		if a != Lazy || err == nil && b.keepsRead(a, kvs...) {
+		if a != Lazy || (err == nil && b.keepsRead(a, kvs...)) {
 			resp.PrevKvs = kvs
 			return nil
 		}

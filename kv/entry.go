@@ -136,16 +136,19 @@ func (e *entry) oldest() revision {
 
 // due returns the first revision at which a compaction makes one of the entry's records unreachable.
 func (e *entry) due() int64 {
-	oldest, next := e.rev(), int64(never)
+	oldest := e.rev()
+	next := int64(never)
 	switch old := e.old(); len(old) {
 	case 0:
 		if !e.dead() {
 			return never
 		}
 	case 1:
-		oldest, next = old[0].unpack(), e.main
+		oldest = old[0].unpack()
+		next = e.main
 	default:
-		oldest, next = old[0].unpack(), old[1].main()
+		oldest = old[0].unpack()
+		next = old[1].main()
 	}
 	if oldest.tomb {
 		next = min(next, oldest.main+1)
@@ -176,7 +179,8 @@ func allocateOne(words int) []uint64 { return make([]uint64, words) }
 // succeed returns the entry of a record at revision rev that follows prev, which may be nil. The
 // revisions of prev become the older revisions of the new entry.
 func succeed(prev *entry, rev revision, rec *record, alloc allocate) *entry {
-	older, size := 0, rec.size()
+	older := 0
+	size := rec.size()
 	if prev != nil {
 		older = len(prev.old()) + 1
 	}

@@ -101,7 +101,8 @@ func (e *envelope) open(r revision, stored []byte) error {
 	if n == 0 {
 		return damagedRecord(r, "has no checksum")
 	}
-	e.mark, e.body = stored[0], stored[n:]
+	e.mark = stored[0]
+	e.body = stored[n:]
 	if !e.decodeBody() || e.headSum(r.hash()) != binary.BigEndian.Uint32(stored[1:]) {
 		return damagedRecord(r, "does not match its checksum")
 	}
@@ -117,7 +118,9 @@ func (rec *record) resolve(r revision) bool {
 	if rec.mod != 0 || r.tomb || len(rec.key) == 0 {
 		return false
 	}
-	rec.create, rec.mod, rec.version = r.main-rec.create, r.main, rec.version+1
+	rec.create = r.main - rec.create
+	rec.mod = r.main
+	rec.version++
 	return true
 }
 
@@ -191,7 +194,9 @@ func appendSealed(b []byte, r revision, mark byte, body []byte) ([]byte, error) 
 	}
 	at := len(b)
 	if put && bytes.Equal(e.appendBody(b)[at:], body) { // decoding restores the same bytes
-		e.create, e.mod, e.version = r.main-e.create, 0, e.version-1
+		e.create = r.main - e.create
+		e.mod = 0
+		e.version--
 		b = e.appendBody(b)
 	} else {
 		b = append(b, body...)

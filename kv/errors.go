@@ -47,5 +47,5 @@ func IsRequestError(err error) bool {
 	return errors.Is(err, ErrCompacted) || errors.Is(err, ErrFutureRevision) ||
 		errors.Is(err, ErrKeyNotFound) || errors.Is(err, ErrLeaseNotFound) ||
 		errors.Is(err, ErrLeaseExists) || errors.Is(err, ErrTooManyCompares) ||
-		errors.Is(err, ErrLost) && !errors.Is(err, ErrNoResponse)
+		(errors.Is(err, ErrLost) && !errors.Is(err, ErrNoResponse))
 }

@@ -142,7 +142,9 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 	if from.main > 0 {
 		from = from.successor()
 	}
-	records, left, size := h.v.st.reader(tx), stepRecords(tx, from), 0
+	records := h.v.st.reader(tx)
+	left := stepRecords(tx, from)
+	size := 0
 	err = h.walker.walk(tx, from, h.v.st.check, func(r revision, id, stored []byte) (bool, error) {
 		if r.main > h.at {
 			return false, nil
@@ -156,12 +158,14 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 			h.buf = enc
 		}
 		if d := valueDamageIn(err); d != nil && !h.covers(r, d.Key) {
-			enc, err = d.Head, nil
+			enc = d.Head
+			err = nil
 		}
 		if err != nil {
 			return false, err
 		}
-		left, size = left-1, size+len(enc)
+		left--
+		size += len(enc)
 		return true, h.feed(r, id, enc)
 	})
 	return more, err
@@ -184,7 +188,7 @@ func (h *hasher) feed(r revision, k, enc []byte) error {
 // covers reports whether a record is part of the hash. It needs the key only of a compacted revision.
 func (h *hasher) covers(r revision, key []byte) bool {
 	switch {
-	case r.main > h.at || r.tomb && r.main == h.v.compactRev:
+	case r.main > h.at || (r.tomb && r.main == h.v.compactRev):
 		return false
 	case r.main > h.v.compactRev:
 		return true

@@ -83,7 +83,9 @@ func NewHub(v *View) *Hub {
 
 // bound sets the limits. It is called before the hub is used.
 func (h *Hub) bound(l hubLimits) {
-	h.limits, h.archive.limits, h.keys.limits = l, l.replay, l.replay
+	h.limits = l
+	h.archive.limits = l.replay
+	h.keys.limits = l.replay
 }
 
 // Publish hands the hub a frozen batch and the view after it. The caller publishes batches in order.
@@ -98,7 +100,9 @@ func (h *Hub) Publish(v *View, c *Changes) {
 	h.inbox.Lock()
 	h.inbox.list = append(h.inbox.list, publication{v.rev, c.recs})
 	if h.inbox.bytes += c.Bytes(); h.inbox.bytes > h.limits.inbox {
-		h.inbox.list, h.inbox.bytes, h.inbox.lost = nil, 0, v.rev
+		h.inbox.list = nil
+		h.inbox.bytes = 0
+		h.inbox.lost = v.rev
 	}
 	h.inbox.Unlock()
 	signal(h.wake)
@@ -111,7 +115,9 @@ func (h *Hub) Reset(v *View) {
 	h.archive.forget()
 	h.keys.forget()
 	h.inbox.Lock()
-	h.inbox.list, h.inbox.bytes, h.inbox.lost = nil, 0, v.rev
+	h.inbox.list = nil
+	h.inbox.bytes = 0
+	h.inbox.lost = v.rev
 	h.inbox.Unlock()
 	signal(h.wake)
 }
@@ -130,8 +136,11 @@ func signal(c chan struct{}) {
 // Route delivers published events to the streams. One goroutine at a time calls it.
 func (h *Hub) Route() {
 	h.inbox.Lock()
-	list, lost := h.inbox.list, h.inbox.lost
-	h.inbox.list, h.inbox.bytes, h.inbox.lost = nil, 0, 0
+	list := h.inbox.list
+	lost := h.inbox.lost
+	h.inbox.list = nil
+	h.inbox.bytes = 0
+	h.inbox.lost = 0
 	h.inbox.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -37,9 +37,12 @@ func (s semaphore) release() { <-s }
 func (h *Hub) Scale(scaled func(ample int64) int64) {
 	archive := max(int(scaled(archiveBytes)), minArchiveBytes)
 	l := h.limits
-	l.hub, l.inbox, l.replay.large = scaled(hubBytes), int(scaled(inboxBytes)), archive/2
+	l.hub = scaled(hubBytes)
+	l.inbox = int(scaled(inboxBytes))
+	l.replay.large = archive / 2
 	h.bound(l)
-	h.archive.capacity, h.keys.capacity = archive, archive
+	h.archive.capacity = archive
+	h.keys.capacity = archive
 	h.readers = newReaders(max(int(scaled(maxReaders)), minReaders))
 }
 
@@ -70,7 +73,9 @@ func (e *Event) maxSize(prevKV bool) int {
 // Return gives back the Events of the last update, for a consumer that must wait for memory. The next
 // events of the stream begin with them, and come from history.
 func (s *Stream) Return(u *Update) {
-	w, first, n := u.watch, u.Events[0].rev.main, len(u.Events)
+	w := u.watch
+	first := u.Events[0].rev.main
+	n := len(u.Events)
 	u.Events = nil // they must be garbage before this waits for a lock
 	s.rewind(w, first, n)
 	s.mu.Lock()
@@ -79,6 +84,7 @@ func (s *Stream) Return(u *Update) {
 	// Otherwise the updates of other watches could take the memory each time.
 	if i := slices.Index(s.behind, w); i >= 0 {
 		copy(s.behind[1:], s.behind[:i])
-		s.behind[0], s.behindNext = w, true
+		s.behind[0] = w
+		s.behindNext = true
 	}
 }

@@ -56,7 +56,8 @@ func (b *Batch) importOne(rev revision, rec *record) {
 	if rev.tomb {
 		rec = &record{key: rec.key} // a deletion's record has the key alone
 	}
-	s, was := b.st, int64(0)
+	s := b.st
+	was := int64(0)
 	b.rev = rev.main
 	b.tree.upsert(rec.key, func(old *entry) (e *entry) {
 		was = leaseIn(old)

@@ -122,7 +122,8 @@ func (c *Changes) EachSpan(fn func(first, last int64) error) error {
 }
 
 func (e *entry) appendSaved(b []byte) []byte {
-	old, enc := e.old(), e.enc()
+	old := e.old()
+	enc := e.enc()
 	b = binary.AppendUvarint(b, uint64(e.main))
 	b = binary.AppendUvarint(b, uint64(e.bits))
 	b = binary.AppendUvarint(b, uint64(len(old)))
@@ -297,7 +298,8 @@ type savedFields struct {
 func (f *savedFields) number() uint64 {
 	n, w := binary.Uvarint(f.b)
 	if w <= 0 || n > math.MaxInt64 {
-		f.b, f.bad = nil, true
+		f.b = nil
+		f.bad = true
 		return 0
 	}
 	f.b = f.b[w:]
@@ -307,7 +309,8 @@ func (f *savedFields) number() uint64 {
 func (f *savedFields) bytes() []byte {
 	size := f.number()
 	if size > uint64(len(f.b)) {
-		f.b, f.bad = nil, true
+		f.b = nil
+		f.bad = true
 		return nil
 	}
 	b := f.b[:size]
@@ -316,10 +319,12 @@ func (f *savedFields) bytes() []byte {
 }
 
 func (f *savedFields) entry() *entry {
-	main, bits := int64(f.number()), uint32(f.number())
+	main := int64(f.number())
+	bits := uint32(f.number())
 	f.old = f.old[:0]
 	for n := f.number(); n > 0 && !f.bad; n-- {
-		at, flags := f.number(), f.number()
+		at := f.number()
+		flags := f.number()
 		f.old = append(f.old, oldRev{hi: uint32(at >> 32), lo: uint32(at), bits: uint32(flags)})
 	}
 	enc := f.bytes()

@@ -20,7 +20,7 @@ type interval struct {
 func endBefore(a, b string) bool { return a != "" && (b == "" || a < b) }
 
 func (n *interval) before(lo, hi string) bool {
-	return n.lo < lo || n.lo == lo && endBefore(n.hi, hi)
+	return n.lo < lo || (n.lo == lo && endBefore(n.hi, hi))
 }
 
 func (n *interval) update() {

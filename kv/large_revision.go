@@ -52,7 +52,8 @@ func (s *Stream) catchUpLarge(w *watch) (u Update, ok bool, err error) {
 		l.events++
 		l.bytes += e.maxSize(w.prevKV)
 		if w.inParts && l.bytes+l.events*eventOverhead > s.h.limits.replay.bytes {
-			u.Events, u.large = nil, l
+			u.Events = nil
+			u.large = l
 		} else {
 			u.Events = append(u.Events, e)
 		}
@@ -131,7 +132,8 @@ func (l *largeRevision) marks(v *View) (marks []recordMark, err error) {
 
 // readPart reads some of the marked records from a sub revision on, and returns where to continue.
 func (l *largeRevision) readPart(v *View, marks []recordMark, sub int) (events []*Event, next int, err error) {
-	pending, room := v.st.pending(), l.watch.s.h.limits.replay.bytes
+	pending := v.st.pending()
+	room := l.watch.s.h.limits.replay.bytes
 	err = v.st.read(func(tx *bbolt.Tx) error {
 		records := v.st.reader(tx)
 		for ; sub < len(marks) && room > 0; sub++ {

@@ -136,7 +136,7 @@ func (s *state) Leases(fn func(Lease) bool) {
 
 // leaseGranted reports whether a put may name this lease: it exists, or id is 0.
 func (b *Batch) leaseGranted(id int64) bool {
-	return id == 0 || b.granted > 0 && b.leases.get(leaseKey(id)) != nil
+	return id == 0 || (b.granted > 0 && b.leases.get(leaseKey(id)) != nil)
 }
 
 // Grant creates a lease that expires ttl seconds after the present time of the lease clock.
@@ -190,7 +190,8 @@ func (b *Batch) removeLease(id int64, attached ...[]byte) {
 // whole TTL from there. It skips unknown ones.
 func (b *Batch) AdvanceLeases(clock int64, renewed []int64) {
 	if clock > b.clock {
-		b.clock, b.ch.clock = clock, clock
+		b.clock = clock
+		b.ch.clock = clock
 	}
 	known := make([]int64, 0, len(renewed))
 	for group := range slices.Chunk(renewed, PrefetchGroup) {

@@ -71,7 +71,8 @@ func decodeLease(b []byte, clock int64) (l Lease, err error) {
 		case leaseFieldRemaining:
 			remaining = int64(v)
 		case leaseFieldDeadline:
-			l.Deadline, dated = int64(v), true
+			l.Deadline = int64(v)
+			dated = true
 		}
 	}
 	if !dated {

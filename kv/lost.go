@@ -106,7 +106,8 @@ func (s *state) reachable(key []byte, r revision) bool {
 	}
 	old := e.old()
 	i := sort.Search(len(old), func(i int) bool { return !old[i].unpack().before(r) })
-	return e.rev() == r || i < len(old) && old[i].unpack() == r
+	inHistory := i < len(old) && old[i].unpack() == r
+	return e.rev() == r || inHistory
 }
 
 // MarkLost declares the value of a record lost. id and head are those of its Damage. From then on, requests
@@ -130,7 +131,10 @@ func (b *Batch) MarkLost(id, head []byte) bool {
 	return true
 }
 
-func (b *Batch) setLost(l lostList) { b.lost, b.ch.lost = l, &l }
+func (b *Batch) setLost(l lostList) {
+	b.lost = l
+	b.ch.lost = &l
+}
 
 // forgetLost removes the records that a compaction has made unreachable from the list.
 func (b *Batch) forgetLost() {

@@ -54,7 +54,8 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	if err := l.loadKeys(tx, compactRev, finished); err != nil {
 		return err
 	}
-	s.opts.Index, s.Loaded = nil, l.loaded
+	s.opts.Index = nil
+	s.Loaded = l.loaded
 	s.compacted.Store(finished)
 	if compactRev > finished {
 		s.prune.start(compactRev)
@@ -110,7 +111,8 @@ type loader struct {
 // loadKeys builds the index from the key bucket, which may be missing, and from Options.Index.
 // compacted is the newest compaction, and finished the newest whose deletions are all in the file.
 func (l *loader) loadKeys(tx *bbolt.Tx, compacted, finished int64) error {
-	keys, from := tx.Bucket(bucketKey), int64(none)
+	keys := tx.Bucket(bucketKey)
+	from := int64(none)
 	if r := l.s.opts.Index; r != nil {
 		var err error
 		if from, err = l.loadIndex(r, finished); err != nil {
@@ -135,7 +137,8 @@ func (l *loader) loadKeys(tx *bbolt.Tx, compacted, finished int64) error {
 	}
 	if from != none {
 		newer := l.tree.root
-		l.tree, l.last = saved, max(l.last, from)
+		l.tree = saved
+		l.last = max(l.last, from)
 		l.merge(newer, finished)
 	}
 	l.finish(l.tree.root)
@@ -168,10 +171,12 @@ func newestIn(keys *bbolt.Bucket) int64 {
 
 func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	room := min(int64(l.s.opts.loadChunk), keys.Tx().Size()/minRecord+1)
-	chunk, size := make([]unsorted, 0, room), 0
+	chunk := make([]unsorted, 0, room)
+	size := 0
 	c := keys.Cursor()
 	var ahead readahead.Window
-	blocks, first := newBackwardCheck(keys.Tx()), blockOf(from)
+	blocks := newBackwardCheck(keys.Tx())
+	first := blockOf(from)
 	for k, v := c.Last(); k != nil; k, v = c.Prev() {
 		ahead.Reach(v)
 		rev, err := parseRevKey(k)
@@ -197,9 +202,12 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 			continue
 		}
 		l.loaded++
-		if chunk, size = append(chunk, u), size+len(v); len(chunk) == l.s.opts.loadChunk || size >= sortBytes {
+		chunk = append(chunk, u)
+		size += len(v)
+		if len(chunk) == l.s.opts.loadChunk || size >= sortBytes {
 			l.insert(chunk)
-			chunk, size = chunk[:0], 0
+			chunk = chunk[:0]
+			size = 0
 		}
 	}
 	if l.checksummed {

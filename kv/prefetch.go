@@ -51,7 +51,8 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 	}
 	for i := range keys {
 		if e := entries[i]; e != nil {
-			enc, old := e.enc(), e.old()
+			enc := e.enc()
+			old := e.old()
 			if n := len(enc); n > 0 {
 				seen += int(enc[0]) + int(enc[n-1])
 			}

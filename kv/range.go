@@ -79,7 +79,8 @@ func needsValues(r *pb.RangeRequest) bool {
 // selectsByKey reports whether r examines its whole range to return a part of it, and can choose
 // that part without the values.
 func selectsByKey(r *pb.RangeRequest) bool {
-	return r.SortTarget != pb.RangeRequest_VALUE && (filtered(r) || r.Limit > 0 && !keyOrder(r.SortTarget, r.SortOrder))
+	sortsAndLimits := r.Limit > 0 && !keyOrder(r.SortTarget, r.SortOrder)
+	return r.SortTarget != pb.RangeRequest_VALUE && (filtered(r) || sortsAndLimits)
 }
 
 // selectHits filters, sorts and cuts hits in place, without keeping a value in memory.
@@ -124,7 +125,8 @@ func (s *state) answerGet(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	}
 	a.resp.Count = 1
 	valueInIndex := e.whole() && len(s.lost) == 0
-	if !r.KeysOnly && !valueInIndex || !fill(&a.kv, e.enc()) {
+	needsLoad := !r.KeysOnly && !valueInIndex
+	if needsLoad || !fill(&a.kv, e.enc()) {
 		kv, err := s.loadOne(hit{e, e.rev()}, s.rev)
 		if err != nil {
 			return nil, err
@@ -163,7 +165,7 @@ func rangeLimit(r *pb.RangeRequest) int {
 // for every target, although results for targets other than KEY are sorted afterwards.
 func keyOrder(target pb.RangeRequest_SortTarget, order pb.RangeRequest_SortOrder) bool {
 	return order == pb.RangeRequest_NONE ||
-		order == pb.RangeRequest_ASCEND && target == pb.RangeRequest_KEY
+		(order == pb.RangeRequest_ASCEND && target == pb.RangeRequest_KEY)
 }
 
 func filtered(r *pb.RangeRequest) bool {
@@ -196,7 +198,8 @@ func (s *state) collect(sp span, at int64, limit int) (hits []hit, total int, er
 		return !newest // the total at an older revision needs the whole range
 	})
 	if !newest {
-		total, err = counted, s.budget.reserve(int64(len(hits))*hitBytes) // the hits are a small part of that
+		total = counted
+		err = s.budget.reserve(int64(len(hits)) * hitBytes) // the hits are a small part of that
 	}
 	return hits, total, err
 }
@@ -233,7 +236,11 @@ func filterKVs(kvs []*mvccpb.KeyValue, r *pb.RangeRequest) []*mvccpb.KeyValue {
 }
 
 // outside reports whether rev is outside of [lo, hi]. A bound of 0 means none.
-func outside(rev, lo, hi int64) bool { return lo != 0 && rev < lo || hi != 0 && rev > hi }
+func outside(rev, lo, hi int64) bool {
+	tooLow := lo != 0 && rev < lo
+	tooHigh := hi != 0 && rev > hi
+	return tooLow || tooHigh
+}
 
 // sortKVs sorts by the target, and records with equal targets by key. For a target other than KEY,
 // order NONE means ascending.

@@ -148,7 +148,8 @@ func (w *RecordWriter) has(r revision) bool {
 	want := appendRevKey(buf[:0], r)
 	id, _ := w.keys.Cursor().Seek(want)
 	if id == nil {
-		w.appends, w.last = true, r
+		w.appends = true
+		w.last = r
 	}
 	return bytes.Equal(id, want)
 }
@@ -198,7 +199,8 @@ func (w *RecordWriter) enter(r revision) (err error) {
 // Flush updates the digests. The writer may be used again.
 func (w *RecordWriter) Flush() error {
 	delta := w.delta
-	w.delta, w.appends = digest.Sum{}, false
+	w.delta = digest.Sum{}
+	w.appends = false
 	if delta == (digest.Sum{}) {
 		return nil
 	}

@@ -57,7 +57,8 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 		return nil, 0, nil, err
 	}
 	err = s.read(func(tx *bbolt.Tx) error {
-		records, left := s.reader(tx), stepRecords(tx, from)
+		records := s.reader(tx)
+		left := stepRecords(tx, from)
 		if err := s.records.Check(tx); err != nil {
 			return err
 		}
@@ -76,7 +77,9 @@ func (s *Store) Scrub(after []byte) (next []byte, read int, values []*Damage, er
 			if !isSuffix(plain, stored) {
 				buf = plain
 			}
-			if read, left = read+len(id)+len(stored), left-1; read >= chunkBytes || left == 0 {
+			read += len(id) + len(stored)
+			left--
+			if read >= chunkBytes || left == 0 {
 				next = bytes.Clone(id)
 			}
 			return next == nil, nil

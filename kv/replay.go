@@ -90,10 +90,12 @@ func (r *replayer) fits(rev revision) bool {
 		return false
 	}
 	if rev.main != r.last {
-		r.last, r.weight = rev.main, 0
+		r.last = rev.main
+		r.weight = 0
 	}
 	if r.limits.isLarge(r.weight) {
-		r.obstacle, r.full = errLargeRevision, true
+		r.obstacle = errLargeRevision
+		r.full = true
 		return false
 	}
 	r.looked++
@@ -122,7 +124,8 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 		return true, nil
 	}
 	if d != nil {
-		r.obstacle, r.full = d, true
+		r.obstacle = d
+		r.full = true
 		return false, nil
 	}
 	r.events = append(r.events, newEvent(rev, enc))
@@ -132,7 +135,7 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 
 // encoding returns the record of e's key at a revision.
 func (r *replayer) encoding(records *RecordReader, e *entry, rev revision) ([]byte, error) {
-	if rev.tomb || rev == e.rev() && e.whole() {
+	if rev.tomb || (rev == e.rev() && e.whole()) {
 		return e.enc(), nil // for a deletion, only its key is used
 	}
 	if enc, ok := findPending(r.pending, rev); ok {

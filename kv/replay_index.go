@@ -82,7 +82,8 @@ func (p *plan) cut(n int) {
 	})
 	for ; n < len(p.records); n++ {
 		if next := p.records[n].rev.main; next != p.records[n-1].rev.main {
-			p.records, p.end = p.records[:n], next-1
+			p.records = p.records[:n]
+			p.end = next - 1
 			break
 		}
 	}

@@ -33,7 +33,7 @@ const (
 
 // before orders revisions as the key bucket does.
 func (r revision) before(o revision) bool {
-	return r.main < o.main || r.main == o.main && r.sub < o.sub
+	return r.main < o.main || (r.main == o.main && r.sub < o.sub)
 }
 
 func (r revision) String() string {
@@ -63,7 +63,8 @@ func parseRevKey(k []byte) (revision, error) {
 	case len(k) != revKeyLen:
 		return r, fmt.Errorf("%w: key bucket holds the key %x, which is not a valid revision", ErrCorrupt, k)
 	}
-	main, sub := binary.BigEndian.Uint64(k), binary.BigEndian.Uint64(k[9:])
+	main := binary.BigEndian.Uint64(k)
+	sub := binary.BigEndian.Uint64(k[9:])
 	if k[8] != revSeparator || main > math.MaxInt64 || sub > maxSub {
 		return r, fmt.Errorf("%w: key bucket holds the key %x, which is not a valid revision", ErrCorrupt, k)
 	}

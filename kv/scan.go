@@ -81,12 +81,15 @@ func (c *Scan) Next(v *View) (resp *pb.RangeResponse, last bool, err error) {
 // fixRevision makes all parts read at the revision of the first one.
 func (c *Scan) fixRevision(v *View, at int64) {
 	if !c.begun {
-		c.begun, c.at, c.rev = true, at, v.rev
+		c.begun = true
+		c.at = at
+		c.rev = v.rev
 	}
 }
 
 func (c *Scan) finish(resp *pb.RangeResponse, count int64) *pb.RangeResponse {
-	resp.Header, resp.Count = &pb.ResponseHeader{Revision: c.rev}, count
+	resp.Header = &pb.ResponseHeader{Revision: c.rev}
+	resp.Count = count
 	return resp
 }
 

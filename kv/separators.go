@@ -74,7 +74,7 @@ func (s *separators) below(key []byte) int {
 	head := headOf(key[s.skip:])
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)
-		if h := s.heads[mid]; head < h || head == h && string(key) < s.keys[mid] {
+		if h := s.heads[mid]; head < h || (head == h && string(key) < s.keys[mid]) {
 			hi = mid
 		} else {
 			lo = mid + 1

@@ -109,9 +109,10 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 			}
 		}
 		enc := h.e.enc()
-		if !h.current() || values && !h.e.whole() {
+		if !h.current() || (values && !h.e.whole()) {
 			if !listed {
-				pending, listed = s.st.pending(), true
+				pending = s.st.pending()
+				listed = true
 			}
 			var ok bool
 			if enc, ok = s.unwritten(pending, h.rev); !ok {
@@ -154,7 +155,8 @@ func (s *state) unwritten(pending []*Changes, r revision) ([]byte, bool) {
 func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (n int, err error) {
 	err = s.st.read(func(tx *bbolt.Tx) error {
 		s.st.readAhead(tx, which, hits)
-		records, size := s.st.reader(tx), 0
+		records := s.st.reader(tx)
+		size := 0
 		for n < len(which) && n < chunkRecords && size < chunkBytes {
 			i := which[n]
 			enc, err := s.st.fetch(&records, hits[i].rev, values)
@@ -164,7 +166,8 @@ func (s *state) loadChunk(which []int, hits []hit, kvs []mvccpb.KeyValue, at int
 			// Only the list of lost records may decide a result. A placeholder may have come from a
 			// member that has applied more.
 			d := damageIn(err)
-			placeholder, inBatch := d != nil && d.Kind == LostValue, s.own != nil
+			placeholder := d != nil && d.Kind == LostValue
+			inBatch := s.own != nil
 			if placeholder && inBatch && s.st.View().findLost(hits[i].rev) == nil {
 				d.Kind = MissingValue
 			}
@@ -239,9 +242,12 @@ func fill(kv *mvccpb.KeyValue, enc []byte) bool {
 	if !r.decode(enc) {
 		return false
 	}
-	kv.Key, kv.Value = r.key, r.value
-	kv.CreateRevision, kv.ModRevision = r.create, r.mod
-	kv.Version, kv.Lease = r.version, r.lease
+	kv.Key = r.key
+	kv.Value = r.value
+	kv.CreateRevision = r.create
+	kv.ModRevision = r.mod
+	kv.Version = r.version
+	kv.Lease = r.lease
 	return true
 }
 

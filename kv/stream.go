@@ -123,7 +123,10 @@ func (s *Stream) Close() {
 		delete(s.h.streams, s)
 	}
 	s.releaseHanded()
-	s.ready, s.behind, s.notifyDue, s.replies = nil, nil, nil, nil
+	s.ready = nil
+	s.behind = nil
+	s.notifyDue = nil
+	s.replies = nil
 }
 
 // Wake returns a channel that receives a signal when Next has an update.
@@ -352,7 +355,8 @@ func (s *Stream) discard(events []*Event) {
 // handOver counts pending events of a watch as handed to the consumer. Called with mu held.
 func (s *Stream) handOver(w *watch, events []*Event) {
 	size := sizeOf(events)
-	s.handed.of, s.handed.first = w, events[0].rev.main
+	s.handed.of = w
+	s.handed.first = events[0].rev.main
 	s.pendingEvents -= len(events)
 	s.pendingBytes -= size
 	s.handedBytes += size
@@ -363,5 +367,6 @@ func (s *Stream) handOver(w *watch, events []*Event) {
 // Called with mu held.
 func (s *Stream) releaseHanded() {
 	s.h.bytes.Add(-int64(s.handedBytes))
-	s.handedBytes, s.handed.of = 0, nil
+	s.handedBytes = 0
+	s.handed.of = nil
 }

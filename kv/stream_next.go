@@ -170,7 +170,8 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 			if size > prevBytes {
 				return events[:i], nil
 			}
-			first, weight = i, 0
+			first = i
+			weight = 0
 		}
 		if s.h.limits.replay.isLarge(weight) {
 			return events[:first], errLargeRevision
@@ -186,7 +187,8 @@ func (s *Stream) withPrevs(events []*Event) ([]*Event, error) {
 			continue
 		}
 		if !own {
-			events, own = slices.Clone(events), true
+			events = slices.Clone(events)
+			own = true
 		}
 		events[i] = known
 	}
@@ -231,7 +233,8 @@ func (s *Stream) rewind(w *watch, from int64, n int) {
 	defer s.mu.Unlock()
 	s.sent -= int64(n)
 	s.discard(w.pending)
-	w.pending, w.next = nil, from
+	w.pending = nil
+	w.next = from
 	if w.state == WatchLive {
 		s.h.fallBehind(w, w.next)
 	}
@@ -313,7 +316,8 @@ func (s *Stream) advance(w *watch, p piece) bool {
 	if p.events > 0 {
 		w.updated = true
 		s.progressRev = max(s.progressRev, p.last)
-		s.handed.of, s.handed.first = w, p.first
+		s.handed.of = w
+		s.handed.first = p.first
 	}
 	s.handedBytes = p.bytes // Next has released the previous value
 	s.sent += int64(p.events)
@@ -375,7 +379,8 @@ func (s *Stream) progress() (u Update, ok bool) {
 		signal(s.drained)
 		return u, false
 	}
-	rev, goal := s.handedOver(), s.goal()
+	rev := s.handedOver()
+	goal := s.goal()
 	if rev < goal {
 		if h.routed.Load() < goal && !s.inWaiting {
 			s.inWaiting = true

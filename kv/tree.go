@@ -42,13 +42,19 @@ type innerNode struct {
 
 func newLeaf(edit uint64) *node {
 	l := &leafNode{}
-	l.edit, l.due, l.entries, l.tags = edit, never, l.buf[:0], l.tagBuf[:0]
+	l.edit = edit
+	l.due = never
+	l.entries = l.buf[:0]
+	l.tags = l.tagBuf[:0]
 	return &l.node
 }
 
 func newInner(edit uint64) *node {
 	in := &innerNode{}
-	in.edit, in.due, in.kids, in.seps = edit, never, in.kidBuf[:0], noSeparators
+	in.edit = edit
+	in.due = never
+	in.kids = in.kidBuf[:0]
+	in.seps = noSeparators
 	return &in.node
 }
 
@@ -193,7 +199,8 @@ func (n *node) count(lo, hi []byte) int {
 
 // recount sets live and due from the node's content.
 func (n *node) recount() {
-	n.live, n.due = 0, never
+	n.live = 0
+	n.due = never
 	for _, e := range n.entries {
 		n.live += alive(e)
 		n.due = min(n.due, e.due())

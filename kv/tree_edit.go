@@ -21,13 +21,16 @@ func (t *tree) own(n *node) *node {
 	}
 	if n.leaf() {
 		c := newLeaf(t.edit)
-		c.live, c.due, c.stale = n.live, n.due, n.stale
+		c.live = n.live
+		c.due = n.due
+		c.stale = n.stale
 		c.entries = append(c.entries, n.entries...)
 		c.tags = append(c.tags, n.tags...)
 		return c
 	}
 	c := newInner(t.edit)
-	c.live, c.due = n.live, n.due
+	c.live = n.live
+	c.due = n.due
 	c.kids = append(c.kids, n.kids...)
 	c.seps = n.seps
 	return c
@@ -47,14 +50,18 @@ type treePath struct {
 
 // bound sets the range of keys for the leaf, which holds needs.
 func (s *treePath) bound() {
-	s.lo, s.hi, s.open = "", "", true
+	s.lo = ""
+	s.hi = ""
+	s.open = true
 	for d, n := range s.path[:s.depth] {
-		i, keys := s.kids[d], n.seps.keys
+		i := s.kids[d]
+		keys := n.seps.keys
 		if i > 0 {
 			s.lo = keys[i-1]
 		}
 		if i < len(keys) {
-			s.hi, s.open = keys[i], false
+			s.hi = keys[i]
+			s.open = false
 		}
 	}
 }
@@ -78,7 +85,8 @@ func (t *tree) descend(key []byte, s *treePath) {
 	t.root = t.own(t.root)
 	if t.root.full() {
 		grown := newInner(t.edit)
-		grown.live, grown.due = t.root.live, t.root.due
+		grown.live = t.root.live
+		grown.due = t.root.due
 		grown.kids = append(grown.kids, t.root)
 		t.root = grown
 		t.splitKid(grown, 0, key)
@@ -94,7 +102,8 @@ func (t *tree) descend(key []byte, s *treePath) {
 			i = n.kidFor(key)
 			kid = n.kids[i]
 		}
-		s.path[s.depth], s.kids[s.depth] = n, i
+		s.path[s.depth] = n
+		s.kids[s.depth] = i
 		s.depth++
 		n = kid
 	}
@@ -105,7 +114,8 @@ func (t *tree) descend(key []byte, s *treePath) {
 func (s *treePath) upsert(key []byte, next func(old *entry) *entry) {
 	var delta int
 	var e *entry
-	n, tag := s.leaf, tagOf(key)
+	n := s.leaf
+	tag := tagOf(key)
 	if i := n.find(key, tag); i >= 0 {
 		old := n.entries[i]
 		e = next(old)

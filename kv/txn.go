@@ -51,14 +51,23 @@ func (b *Batch) Txn(r *pb.TxnRequest, a ResponseMode) (*pb.TxnResponse, error) {
 
 // save returns a function that restores the present state.
 func (b *Batch) save() (undo func()) {
-	root, rev, n, size, inline := b.root, b.rev, len(b.ch.recs), b.ch.bytes, b.st.inline
+	root := b.root
+	rev := b.rev
+	n := len(b.ch.recs)
+	size := b.ch.bytes
+	inline := b.st.inline
 	leases := b.leases            // the attached keys; transactions change nothing else of leases
 	b.tree.edit = b.st.nextEdit() // later writes copy the present nodes
 	b.leaseTree.edit = b.tree.edit
 	return func() {
-		b.root, b.tree.root = root, root
-		b.leases, b.leaseTree.root = leases, leases
-		b.rev, b.ch.recs, b.ch.bytes, b.st.inline = rev, b.ch.recs[:n], size, inline
+		b.root = root
+		b.tree.root = root
+		b.leases = leases
+		b.leaseTree.root = leases
+		b.rev = rev
+		b.ch.recs = b.ch.recs[:n]
+		b.ch.bytes = size
+		b.st.inline = inline
 	}
 }
 

@@ -71,7 +71,10 @@ func (w *watch) holds(key []byte) bool {
 
 // ignores reports whether the watch's filters drop an event.
 func (w *watch) ignores(deletion bool) bool {
-	return deletion && w.noDelete || !deletion && w.noPut
+	if deletion {
+		return w.noDelete
+	}
+	return w.noPut
 }
 
 // link puts w in front of a list that begins with first.
@@ -92,6 +95,7 @@ func (w *watch) unlink(first *watch) *watch {
 	} else {
 		first = w.after
 	}
-	w.after, w.ahead = nil, nil
+	w.after = nil
+	w.ahead = nil
 	return first
 }

@@ -22,7 +22,8 @@ func (m *Member) AuthView() *auth.View { return m.machine.View().Auth }
 func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 	// A member without a leader still gives a snapshot to root, who may need it to save the
 	// data. Other callers may have lost their permissions meanwhile.
-	if method == pb.Watch_Watch_FullMethodName || method == pb.Maintenance_Snapshot_FullMethodName && !m.byRoot(ctx) {
+	nonRootSnapshot := method == pb.Maintenance_Snapshot_FullMethodName && !m.byRoot(ctx)
+	if method == pb.Watch_Watch_FullMethodName || nonRootSnapshot {
 		if err := m.requireLeaderContact(ctx); err != nil {
 			return err
 		}
@@ -178,7 +179,8 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 			return nil, err
 		}
 	}
-	r.Password, r.HashedPassword = "", hash
+	r.Password = ""
+	r.HashedPassword = hash
 	h, err := m.changeAuth(ctx, fsm.KindUserAdd, r)
 	if err != nil {
 		return nil, err
@@ -195,7 +197,8 @@ func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 	if err != nil {
 		return nil, err
 	}
-	r.Password, r.HashedPassword = "", hash
+	r.Password = ""
+	r.HashedPassword = hash
 	h, err := m.changeAuth(ctx, fsm.KindUserChangePassword, r)
 	if err != nil {
 		return nil, err

@@ -69,7 +69,8 @@ func (m *Member) saveSnapshot(ctx context.Context, path string) error {
 // copyGently writes a snapshot and its checksum piece by piece. After each piece it pauses for
 // as long as the piece took, so that others can use the disk.
 func (m *Member) copyGently(ctx context.Context, to *os.File, from Snapshot) error {
-	sum, rest := sha256.New(), wait.HalfSpeed(ctx)
+	sum := sha256.New()
+	rest := wait.HalfSpeed(ctx)
 	for left := from.Size(); left > 0; left -= backupPiece {
 		if _, err := io.CopyN(io.MultiWriter(to, sum), from, min(left, backupPiece)); err != nil {
 			return err
@@ -113,7 +114,8 @@ func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
 	if err := checkFreeSpace(path, want.Size); err != nil {
 		return err
 	}
-	state, log := filepath.Join(dir, "db"), filepath.Join(dir, "wal")
+	state := filepath.Join(dir, "db")
+	log := filepath.Join(dir, "wal")
 	if err := durable.MkdirAll(log, 0o700); err != nil {
 		return err
 	}

@@ -83,7 +83,8 @@ func (c *committer) run() {
 			return
 		}
 		start := time.Now()
-		removed, more := uint64(0), false
+		removed := uint64(0)
+		more := false
 		if !c.m.prunesApart() {
 			removed, more = c.m.prune(c.pace.next(c.m.machine.Backlog()))
 		}

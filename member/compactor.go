@@ -95,7 +95,8 @@ func (m *Member) compactHistory() {
 	}
 	c.addSample(time.Now(), m.View().KV.Rev())
 	for range wait.Every(m.ctx, every) {
-		now, view := time.Now(), m.View()
+		now := time.Now()
+		view := m.View()
 		c.addSample(now, view.KV.Rev())
 		if m.Leader() != m.cfg.ID || m.Following() != nil { // a followed cluster sends its compactions
 			continue

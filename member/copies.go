@@ -47,7 +47,8 @@ type sightings struct {
 // SawCopy reports a second process under a member's ID, which may be this member's own. If a quorum
 // works with the first process, the cluster then rejects the second. SawCopy does not block.
 func (m *Member) SawCopy(id uint64, starts string) {
-	s, all := sighting{id, starts}, &m.sightings
+	s := sighting{id, starts}
+	all := &m.sightings
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	last, known := all.seen[s]
@@ -110,7 +111,8 @@ func (m *Member) rejectCopies() {
 
 // rejectCopy proposes a rejection if the members can tell that a sighting is the copy.
 func (m *Member) rejectCopy(s sighting) error {
-	members, newcomer := m.View().Members, copies.Current(s.starts)
+	members := m.View().Members
+	newcomer := copies.Current(s.starts)
 	if newcomer == "" || m.checkLevel(fsm.KindCopy) != nil || s.rejected(members) {
 		return nil
 	}
@@ -127,7 +129,8 @@ func originalOf(members []fsm.Member, starts []string, newcomer string) string {
 	if slices.Contains(starts, newcomer) {
 		return ""
 	}
-	voters, votes := 0, map[string]int{}
+	voters := 0
+	votes := map[string]int{}
 	for i, e := range members {
 		if !e.Learner && !e.Pending {
 			voters++
@@ -186,7 +189,8 @@ func (m *Member) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest
 	if err := m.Confirm(ctx, conclavepb.Membership_AcceptCopy_FullMethodName, r); err != nil {
 		return nil, err
 	}
-	members, resp := m.View().Members, &conclavepb.AcceptCopyResponse{Member: r.GetMember()}
+	members := m.View().Members
+	resp := &conclavepb.AcceptCopyResponse{Member: r.GetMember()}
 	if _, listed := members.Get(resp.Member); !listed {
 		return nil, ErrMemberNotFound
 	}

@@ -86,13 +86,15 @@ func (m *Member) FollowKeys(ctx context.Context, send func(*conclavepb.FollowKey
 	if err := m.linearizeInTime(ctx); err != nil {
 		return err
 	}
-	part, size := &conclavepb.FollowKeysResponse{}, 0
+	part := &conclavepb.FollowKeysResponse{}
+	size := 0
 	var err error
 	m.View().KV.EachNewest(func(key []byte, main int64, sub uint32) bool {
 		part.Keys = append(part.Keys, &conclavepb.FollowKey{Key: key, Main: main, Sub: sub})
 		if size += len(key) + 16; size >= followKeysBytes {
 			err = send(part)
-			part, size = &conclavepb.FollowKeysResponse{}, 0
+			part = &conclavepb.FollowKeysResponse{}
+			size = 0
 		}
 		return err == nil
 	})

@@ -119,7 +119,8 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	case err != nil:
 		return nil, err
 	}
-	resp.TTL, resp.GrantedTTL = left, granted
+	resp.TTL = left
+	resp.GrantedTTL = granted
 	if !r.Keys {
 		return resp, nil
 	}

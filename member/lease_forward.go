@@ -154,7 +154,8 @@ func (f *renewals) nextCall() []*renewal {
 	}
 	if n == 0 {
 		f.calls--
-		f.queue, f.queued = nil, nil
+		f.queue = nil
+		f.queued = nil
 		return nil
 	}
 	batch := f.queue[:n:n]

@@ -61,7 +61,8 @@ func (m *Member) raiseLevel() {
 		view := m.View()
 		level := view.Members.Capable()
 		// Only an imported state that has kept its checksums is at this level without an incarnation ID.
-		founding := m.cfg.Founding || view.Level >= fsm.IncarnationLevel && view.Incarnation == ""
+		imported := view.Level >= fsm.IncarnationLevel && view.Incarnation == ""
+		founding := m.cfg.Founding || imported
 		highest := level > 0 && level <= view.Level
 		if view.Level > fsm.FirstLevel && (!founding || highest) {
 			return 0, true
@@ -115,7 +116,7 @@ func (m *Member) UpgradeStatus(ctx context.Context) (*conclavepb.UpgradeStatusRe
 // proposal.
 func (m *Member) FinishUpgrade(ctx context.Context) (*conclavepb.UpgradeStatusResponse, error) {
 	status, err := m.UpgradeStatus(ctx)
-	if err != nil || status.Capable <= status.Level && status.Capable > 0 {
+	if err != nil || (status.Capable <= status.Level && status.Capable > 0) {
 		return status, err
 	}
 	if status.Capable == 0 {

@@ -31,7 +31,8 @@ func (m *Member) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 	if err := m.linearize(ctx); err != nil {
 		return nil, err
 	}
-	user, password := r.GetName(), r.GetPassword()
+	user := r.GetName()
+	password := r.GetPassword()
 	r.Password = "" // so that it cannot get into a log
 	source := auth.SourceOf(ctx)
 	attempt, err := m.throttle.Enter(ctx, user, source)
@@ -93,7 +94,8 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 		return login.Token, nil
 	}
 	text = token.New()
-	hash, now := token.Hash(text), time.Now()
+	hash := token.Hash(text)
+	now := time.Now()
 	_, err = m.proposer.Propose(ctx, fsm.ByMember, fsm.KindTokenIssue, &conclavepb.TokenIssue{
 		Hash: hash[:], User: user, Credential: u.Credential(),
 		Deadline: now.Add(m.tokenTTL()).UnixMilli(), Now: now.UnixMilli(),

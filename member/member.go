@@ -228,7 +228,8 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.created = time.Now()
 	m.saved.Store(&m.created)
-	m.renewals.m, m.renewals.timeout = m, cfg.RequestTimeout
+	m.renewals.m = m
+	m.renewals.timeout = cfg.RequestTimeout
 	m.lessor = lease.New(leaseHost{m})
 	m.proposer = newProposer(m)
 	m.committer = newCommitter(m)
@@ -361,7 +362,8 @@ func (m *Member) publishSelf() {
 // do reports that it is done, or the member stops.
 func (m *Member) repeatOnChange(do func() (again time.Duration, done bool)) {
 	for {
-		changed, leaderChanged := m.Changed(), m.LeaderChanged()
+		changed := m.Changed()
+		leaderChanged := m.LeaderChanged()
 		again, done := do()
 		if done {
 			return

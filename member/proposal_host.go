@@ -24,7 +24,8 @@ func (h proposalHost) TimeoutError() error { return h.m.timeoutError() }
 
 // DiskRoom reaches zero before applying would have to wait for the disk: see maxBacklog.
 func (h proposalHost) DiskRoom() (left int64, behind bool) {
-	backlog, limit := h.m.machine.Backlog(), h.m.backlogLimit
+	backlog := h.m.machine.Backlog()
+	limit := h.m.backlogLimit
 	return limit/2*3 - backlog, backlog > limit
 }
 
@@ -56,7 +57,8 @@ func (h proposalHost) RoundTrip() time.Duration {
 func roundTrip(peers []mesh.PeerStatus, leader uint64) (trip time.Duration) {
 	slices.SortFunc(peers, func(a, b mesh.PeerStatus) int { return cmp.Compare(a.RTT, b.RTT) })
 	for i, p := range peers {
-		if p.ID == leader || leader != 0 && 2*i < len(peers) {
+		inNearestQuorum := leader != 0 && 2*i < len(peers)
+		if p.ID == leader || inNearestQuorum {
 			trip = p.RTT
 		}
 	}

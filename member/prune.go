@@ -52,12 +52,15 @@ func (m *Member) pruneHistory() {
 	for {
 		_, more := m.prune(uint64(cmp.Or(m.cfg.CompactionBatch, defaultCompactionBatch)))
 		m.committer.kick()
-		due, pause := m.compactions.due, (<-chan time.Time)(nil)
+		due := m.compactions.due
+		var pause <-chan time.Time
 		switch {
 		case more:
-			due, pause = nil, time.After(m.cfg.CompactionSleep)
+			due = nil
+			pause = time.After(m.cfg.CompactionSleep)
 		case m.compactions.unfinished(): // a response still needs the history, or a commit is missing
-			due, pause = nil, time.After(max(m.cfg.CompactionSleep, minPrunePause))
+			due = nil
+			pause = time.After(max(m.cfg.CompactionSleep, minPrunePause))
 		}
 		select {
 		case <-pause:
@@ -130,7 +133,8 @@ func (c *compactions) compacted() {
 	if c.unfinished() {
 		c.mu.Lock()
 		if c.begun.IsZero() {
-			c.begun, c.before = time.Now(), c.machine.Pruned()
+			c.begun = time.Now()
+			c.before = c.machine.Pruned()
 		}
 		c.mu.Unlock()
 	}

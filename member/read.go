@@ -93,5 +93,7 @@ func readWithin[T any](ctx context.Context, m *Member, serve func(*fsm.View, *kv
 
 // fillHeader completes a response header whose revision the key-value store has set.
 func (m *Member) fillHeader(h *pb.ResponseHeader) {
-	h.ClusterId, h.MemberId, h.RaftTerm = m.cfg.ClusterID, m.cfg.ID, m.node.Term()
+	h.ClusterId = m.cfg.ClusterID
+	h.MemberId = m.cfg.ID
+	h.RaftTerm = m.node.Term()
 }

@@ -102,7 +102,8 @@ func (m *Member) integrityReport() *conclavepb.IntegrityReport {
 		RecentRepairs: int64(s.Recent), DiskFailing: s.DiskFailing,
 		DamagedValues: m.countValues(kv.DamagedValue), MissingValues: m.countValues(kv.MissingValue), LostValues: m.countValues(kv.LostValue),
 	}
-	r.ChecksumsPending, r.LostEarlierValues = m.converter.Pending(), lostEarlier(m.View().KV)
+	r.ChecksumsPending = m.converter.Pending()
+	r.LostEarlierValues = lostEarlier(m.View().KV)
 	if !s.Scrubbed.IsZero() {
 		r.ScrubbedSeconds = new(max(time.Since(s.Scrubbed), 0).Seconds())
 	}

@@ -17,13 +17,17 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 		e, _ := members.Get(id)
 		return e.Name
 	})
-	r.ClusterId, r.Incarnation = fmt.Sprintf("%x", m.cfg.ClusterID), m.View().Incarnation
+	r.ClusterId = fmt.Sprintf("%x", m.cfg.ClusterID)
+	r.Incarnation = m.View().Incarnation
 	for _, a := range m.View().Alarms.All() {
 		r.Alarms = append(r.Alarms, fmt.Sprintf("%s of member %x", a.Type, a.Member))
 	}
-	r.Corrupt, r.Integrity, r.Autopilot = m.Corrupt(), m.integrityReport(), m.AutopilotReport()
+	r.Corrupt = m.Corrupt()
+	r.Integrity = m.integrityReport()
+	r.Autopilot = m.AutopilotReport()
 	saved := m.saved.Load()
-	r.UnsavedSeconds, r.NeverSaved = time.Since(*saved).Seconds(), saved == &m.created
+	r.UnsavedSeconds = time.Since(*saved).Seconds()
+	r.NeverSaved = saved == &m.created
 	r.Memory = &conclavepb.RaftMemory{Keys: int64(m.View().KV.Len()), LimitBytes: m.cfg.Memory.Limit()}
 	r.Memory.DataBytes = m.cfg.Memory.Usage().Own
 	r.Cas = &conclavepb.CAReport{Adopted: m.View().Ledger.Trust().Adoption() != nil}

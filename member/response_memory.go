@@ -92,7 +92,8 @@ func (a *ResponseMemory) bind(ctx context.Context, m *Member) {
 	}
 	a.flow = m.caller(ctx).About(shares.KeyOf(a.request))
 	a.hold = m.cfg.Memory.Hold(budget.Responses, a.flow.Caller)
-	a.bound, a.request = true, nil
+	a.bound = true
+	a.request = nil
 }
 
 // Bytes returns how many bytes the ResponseMemory accounts for.

@@ -36,7 +36,8 @@ func (s *space) watch() {
 // updateAlarms raises or clears this member's alarm. As the leader it also clears alarms of
 // members that cannot do it themselves.
 func (s *space) updateAlarms(ctx context.Context, now time.Time) {
-	view, id := s.m.View(), s.m.cfg.ID
+	view := s.m.View()
+	id := s.m.cfg.ID
 	alarm, raised := view.Alarms.Get(pb.AlarmType_NOSPACE, id)
 	full, roomy := s.state()
 	switch self, is := view.Members.Get(id); {

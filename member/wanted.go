@@ -60,7 +60,8 @@ func kindOf(request proto.Message) fsm.Kind {
 // plan hashes the passwords of a spec, and returns its steps. An unchanged password keeps its hash, so that
 // the user's tokens stay valid.
 func (m *Member) plan(ctx context.Context, want *wanted.State, prune bool) ([]wanted.Step, error) {
-	view, hashed := m.View(), *want
+	view := m.View()
+	hashed := *want
 	hashed.Users = slices.Clone(want.Users)
 	for i, u := range want.Users {
 		if u.Password == "" {
@@ -120,7 +121,8 @@ func (m *Member) Apply(ctx context.Context, want *wanted.State, prune, dryRun bo
 		n := stepsInNextEntry(steps)
 		var taken []string
 		taken, err = m.takeTogether(ctx, steps[:n])
-		done, steps = append(done, taken...), steps[n:]
+		done = append(done, taken...)
+		steps = steps[n:]
 	}
 	return done, err
 }

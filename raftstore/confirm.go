@@ -83,7 +83,8 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 		case <-late:
 			limit, cancel := context.WithTimeout(ctx, n.cfg.ElectionTimeout)
 			forget = append(forget, cancel)
-			late, over = nil, limit.Done()
+			late = nil
+			over = limit.Done()
 			n.confirmFirst.CompareAndSwap(first, first+uint64(need))
 			ask(len(others) + need)
 		case <-over:

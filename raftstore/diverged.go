@@ -124,7 +124,7 @@ func (g *commitGuard) compare(leader []byte, own, theirs termSpan) error {
 // checkAppend checks an append before raft receives it. prevTime is when the entry at PrevLogEntry
 // was appended, 0 if the leader does not say.
 func (g *commitGuard) checkAppend(a *raft.AppendEntriesRequest, prevTime int64) error {
-	if g == nil || a.PrevLogEntry == 0 && len(a.Entries) == 0 {
+	if g == nil || (a.PrevLogEntry == 0 && len(a.Entries) == 0) {
 		return nil
 	}
 	own := g.newest() // before the term, which is then at least the one in which own was committed

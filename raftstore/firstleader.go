@@ -20,12 +20,13 @@ func (n *Node) beginLeading() {
 	slices.Sort(ids)
 	turn := slices.Index(ids, n.cfg.Self)
 	begin := n.leadership()
-	mayHaveLeader := begin.Leader != 0 || len(ids) > 1 && begin.Term != firstTerm
+	mayHaveLeader := begin.Leader != 0 || (len(ids) > 1 && begin.Term != firstTerm)
 	if turn < 0 || mayHaveLeader {
 		return
 	}
 	others := slices.Delete(slices.Clone(ids), turn, turn+1)
-	began, part := time.Now(), n.cfg.ElectionTimeout/electionSlots
+	began := time.Now()
+	part := n.cfg.ElectionTimeout / electionSlots
 	for wait.For(n.ctx, time.Duration(turn)*part); n.ctx.Err() == nil && time.Since(began) < electionSlots*part; wait.For(n.ctx, askVotersEvery) {
 		enough := len(others)
 		if time.Since(began) >= part {

@@ -88,7 +88,7 @@ func (s FirstStart) Agree(ctx context.Context) error {
 	s.Claims.Serve(s.Mesh)
 	recorded, err := s.recordStart(ctx, s.quorum())
 	var refused *mesh.RefusedError
-	if errors.Is(err, ErrClaimed) || errors.As(err, &refused) && !recorded {
+	if errors.Is(err, ErrClaimed) || (errors.As(err, &refused) && !recorded) {
 		s.Undo()
 	}
 	return err
@@ -113,7 +113,8 @@ func (s FirstStart) TellAll(ctx context.Context) {
 			}
 			err := s.claimAt(ctx, id, payload)
 			var refused *mesh.CallError
-			if err == nil || errors.As(err, &refused) && refused.Code == codeClaimed {
+			alreadyClaimed := errors.As(err, &refused) && refused.Code == codeClaimed
+			if err == nil || alreadyClaimed {
 				told[id] = true
 			}
 			if refused != nil {
@@ -167,7 +168,8 @@ func (s FirstStart) awaitSessions(ctx context.Context) error {
 		doubts, rejected := s.doubts(peers, rejections)
 		switch enough := reached >= s.needed(); {
 		case !enough:
-			grace, graceOver = nil, false
+			grace = nil
+			graceOver = false
 		case len(doubts) == 0 && (graceOver || settled(peers, s.Joining)):
 			return nil
 		case graceOver && rejected:
@@ -201,7 +203,8 @@ func (s FirstStart) doubts(peers []mesh.PeerStatus, rejections map[uint64]string
 		case connected(p):
 			delete(rejections, p.ID)
 		case s.rejects(p.LastError):
-			rejections[p.ID], rejected = p.WhyMissing(), true
+			rejections[p.ID] = p.WhyMissing()
+			rejected = true
 			doubts = append(doubts, p.WhyMissing())
 		case rejections[p.ID] != "":
 			doubts = append(doubts, rejections[p.ID]+", which has since stopped; correct its configuration and restart it")
@@ -215,7 +218,8 @@ func (s FirstStart) doubts(peers []mesh.PeerStatus, rejections map[uint64]string
 // rejects reports whether a connection failed because one side does not accept the other.
 func (s FirstStart) rejects(err error) bool {
 	refused, ok := errors.AsType[*mesh.RefusedError](err)
-	return ok && !refused.Passing() || s.hopeless(err)
+	refusedPermanently := ok && !refused.Passing()
+	return refusedPermanently || s.hopeless(err)
 }
 
 func (s FirstStart) hopeless(err error) bool { return s.Hopeless != nil && s.Hopeless(err) }
@@ -305,7 +309,8 @@ func (s FirstStart) recordStart(ctx context.Context, needed int) (recorded bool,
 			var refused *mesh.CallError
 			switch {
 			case err == nil:
-				granted[id], recorded = true, true
+				granted[id] = true
+				recorded = true
 			case errors.As(err, &refused) && refused.Code == codeClaimed:
 				return recorded, fmt.Errorf("%w: %s", ErrClaimed, refused.Text)
 			case !errors.Is(err, mesh.ErrUnreachable) && !errors.Is(err, mesh.ErrBusy):

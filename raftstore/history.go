@@ -78,7 +78,8 @@ func readHistory(logs *wal.Log, committed uint64) (termHistory, error) {
 		if !ok {
 			break
 		}
-		inLog, last = append(inLog, span), span.First-1
+		inLog = append(inLog, span)
+		last = span.First - 1
 	}
 	raw, err := logs.Get(keyTermHistory)
 	if err == nil && len(raw) > 0 {

@@ -33,8 +33,10 @@ func (in *installer) report() *conclavepb.RaftInstall {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if a := in.current; a != nil {
-		r.ReceivingFrom, r.ReceivingIndex = a.peer.String(), a.req.LastLogIndex
-		r.ReceivingBytes, r.TotalBytes = a.got.Load(), a.req.Size
+		r.ReceivingFrom = a.peer.String()
+		r.ReceivingIndex = a.req.LastLogIndex
+		r.ReceivingBytes = a.got.Load()
+		r.TotalBytes = a.req.Size
 	}
 	return r
 }

@@ -79,7 +79,11 @@ func (p *installPace) reserve(n int) time.Duration {
 	now := time.Now()
 	switch passed := now.Sub(p.round); {
 	case passed >= paceForget:
-		p.rate, p.round, p.sent, p.last, p.beside = paceFirst, now, 0, 0, writeTimes{}
+		p.rate = paceFirst
+		p.round = now
+		p.sent = 0
+		p.last = 0
+		p.beside = writeTimes{}
 	case passed >= paceSend+paceRest:
 		p.adapt()
 		p.round, p.sent, p.last = now, 0, p.sent
@@ -121,7 +125,8 @@ func (p *installPace) adapt() {
 func (p *installPace) wrote(began time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	took, at := time.Since(began), began.Sub(p.round)
+	took := time.Since(began)
+	at := began.Sub(p.round)
 	if at < 0 { // in the round before
 		at += paceSend + paceRest
 	}

@@ -86,7 +86,8 @@ func (in *installer) stage(a *incomingSnapshot) (staged *stagedFile, err error) 
 			in.node.cfg.Mesh.snapshots.saved(start, sync)
 		}
 	}
-	staged.size, staged.sum = s.written, s.sum.Sum32()
+	staged.size = s.written
+	staged.sum = s.sum.Sum32()
 	return staged, errors.Join(err, file.Close())
 }
 

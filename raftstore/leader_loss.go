@@ -186,7 +186,7 @@ func (n *Node) excludedBy() []uint64 {
 // wantedBy reports whether enough of the members in ids would vote for this one.
 func (n *Node) wantedBy(ids []uint64, enough int) bool {
 	last := raft.Log{Index: n.logs.Start(), Term: firstTerm} // if the log is empty, as after a restore
-	if index, err := n.logs.LastIndex(); err != nil || index > 0 && n.logs.GetLog(index, &last) != nil {
+	if index, err := n.logs.LastIndex(); err != nil || (index > 0 && n.logs.GetLog(index, &last) != nil) {
 		return false
 	}
 	t := n.raft().transport

@@ -137,7 +137,8 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 	if at := r.Synced; at != nil {
 		own.covered, own.coveredTerm = at.Position()
 		if index, conf := at.Membership(); conf != nil {
-			own.membership, own.alone = index, len(conf.Servers) == 1 && conf.Servers[0].Id == r.Self
+			own.membership = index
+			own.alone = len(conf.Servers) == 1 && conf.Servers[0].Id == r.Self
 			own.members = encodeConfiguration(conf)
 		}
 	}
@@ -157,12 +158,15 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 	behind := s.Last < max(own.covered, 1) // an empty log is lost, even if the state cannot prove that
 	switch {
 	case own.cause == nil && behind: // the whole log may be an older copy, with an older vote
-		own.voteLost, own.cause = true, fmt.Errorf("%w: state at index %d, log at %d", ErrLogBehindState, own.covered, s.Last)
+		own.voteLost = true
+		own.cause = fmt.Errorf("%w: state at index %d, log at %d", ErrLogBehindState, own.covered, s.Last)
 	case used > own.term && !own.voteLost:
-		own.voteLost, own.cause = true, outdatedTerm(own.term, used)
+		own.voteLost = true
+		own.cause = outdatedTerm(own.term, used)
 	}
 	own.voteFits = !s.ListLost && own.term >= max(used, own.coveredTerm, 1)
-	own.term, own.endKnown = max(own.term, used, own.coveredTerm), s.Complete && !behind
+	own.term = max(own.term, used, own.coveredTerm)
+	own.endKnown = s.Complete && !behind
 	r.own = own
 	return own, nil
 }
@@ -396,7 +400,8 @@ func newestLog(self uint64, members raft.Configuration, all map[uint64]logStatus
 			return 0, logStatus{}, errNeedsLeader
 		}
 	}
-	known, ids := 0, voters(members)
+	known := 0
+	ids := voters(members)
 	for _, id := range ids {
 		s := all[id]
 		if id == self || s.Last.Index == 0 {
@@ -404,8 +409,9 @@ func newestLog(self uint64, members raft.Configuration, all map[uint64]logStatus
 		}
 		known++
 		order := cmp.Or(cmp.Compare(s.Last.Term, newest.Last.Term), cmp.Compare(s.Last.Index, newest.Last.Index))
-		if order > 0 || order == 0 && newest.Repairing {
-			peer, newest = id, s
+		if order > 0 || (order == 0 && newest.Repairing) {
+			peer = id
+			newest = s
 		}
 	}
 	if known <= len(ids)/2 {
@@ -428,10 +434,11 @@ func changesMembership(after uint64, peer logStatus, copied map[uint64]*raft.Log
 // boundsTerm returns an error unless the responses prove that self was never in a later term than leader.
 func boundsTerm(self uint64, leader logStatus, all map[uint64]logStatus) error {
 	var missing []string
-	known, ids := 0, voters(leader.Settled)
+	known := 0
+	ids := voters(leader.Settled)
 	for _, id := range ids {
 		switch s, ok := all[id]; {
-		case id == self || s.VoteLost && s.Term <= leader.Term:
+		case id == self || (s.VoteLost && s.Term <= leader.Term):
 		case !ok || s.Term > leader.Term || s.Membership != leader.Membership:
 			missing = append(missing, hexID(id))
 		default:

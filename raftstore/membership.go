@@ -63,7 +63,8 @@ type membership struct {
 func newMembership(self uint64, machine Machine) *membership {
 	m := &membership{self: self, conf: &conclavepb.Configuration{}, changed: make(chan struct{}), gone: make(chan struct{})}
 	if index, conf := machine.Synced().Membership(); conf != nil {
-		m.index, m.conf = index, conf
+		m.index = index
+		m.conf = conf
 	}
 	return m
 }
@@ -77,7 +78,8 @@ func (m *membership) commit(index uint64, conf *conclavepb.Configuration) {
 	if serverOf(m.conf, m.self) != nil && serverOf(conf, m.self) == nil {
 		m.leave()
 	}
-	m.index, m.conf = index, conf
+	m.index = index
+	m.conf = conf
 	close(m.changed)
 	m.changed = make(chan struct{})
 }
@@ -146,7 +148,7 @@ func (n *Node) votersConfirmRemoval() bool {
 			confirming++
 		}
 	}
-	return confirming > len(voters)/2 || confirming > 0 && n.logHasRemoval()
+	return confirming > len(voters)/2 || (confirming > 0 && n.logHasRemoval())
 }
 
 // logHasRemoval reports whether an entry that is not applied yet removes this member.
@@ -200,7 +202,8 @@ func (n *Node) Change(ctx context.Context, prev uint64, c Change) (uint64, error
 }
 
 func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configuration, c Change) (raft.IndexFuture, error) {
-	id, timeout := serverID(c.ID), n.cfg.ElectionTimeout
+	id := serverID(c.ID)
+	timeout := n.cfg.ElectionTimeout
 	known := serverOf(conf, c.ID)
 	urls := c.PeerURLs
 	if c.Op == OpPromote && known != nil {

@@ -37,7 +37,7 @@ func checkOwner(cfg Config, logs *wal.Log) (vacant bool, err error) {
 	switch {
 	case err != nil || cfg.Owner == "" || string(owner) == cfg.Owner:
 		return false, err
-	case len(owner) > 0 || cfg.NewLog && last > 1:
+	case len(owner) > 0 || (cfg.NewLog && last > 1):
 		return false, fmt.Errorf("the log in %s belongs to another data directory, for example from before a restore or a readmission: "+
 			"check --data-dir, --wal-dir and their mounts; if this member is meant to start without data, set that log aside with `conclave reset`", cfg.Dir)
 	}

@@ -122,7 +122,8 @@ func (n *Node) promote(prev, id uint64) {
 func (n *Node) readyFor(conf *conclavepb.Configuration, added uint64) bool {
 	var ids []uint64
 	for _, s := range conf.Servers {
-		if s.Id == added || !s.Learner && !s.Pending {
+		isVoter := !s.Learner && !s.Pending
+		if s.Id == added || isVoter {
 			ids = append(ids, s.Id)
 		}
 	}

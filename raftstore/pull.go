@@ -82,7 +82,7 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 		switch {
 		case len(answer) < 4 || binary.BigEndian.Uint32(answer[len(chunk):]) != sum:
 			return errChecksum
-		case written > size || len(chunk) == 0 && written < size:
+		case written > size || (len(chunk) == 0 && written < size):
 			return fmt.Errorf("%w: %d bytes of %d", errIncomplete, written, size)
 		case len(chunk) == 0:
 			return file.Sync()

@@ -142,7 +142,8 @@ func (s *swap) measure() error {
 // name, or "" if there is nothing to keep.
 func keepDamaged(state string) (aside string, err error) {
 	info, err := os.Stat(state)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
+	isEmpty := err == nil && info.Size() == 0
+	if errors.Is(err, fs.ErrNotExist) || isEmpty {
 		return "", nil
 	}
 	aside = state + damagedSuffix

@@ -66,10 +66,12 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		return
 	}
 	fields := append(slices.Clone(l.args), args...)
-	key, burst := msg, logBurst
+	key := msg
+	burst := logBurst
 	for i := 0; i+1 < len(fields); i += 2 {
 		if name := fmt.Sprint(fields[i]); name == "peer" || name == "server-id" || name == "target" {
-			key, burst = msg+" "+text(fields[i+1]), 1
+			key = msg + " " + text(fields[i+1])
+			burst = 1
 		}
 	}
 	missed := 0

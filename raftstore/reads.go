@@ -130,7 +130,8 @@ func (r *readRounds) awaitJoined(reads int, limit time.Duration) bool {
 		return false
 	}
 	enough := make(chan struct{})
-	r.enough, r.wanted = enough, reads
+	r.enough = enough
+	r.wanted = reads
 	r.mu.Unlock()
 	late := time.NewTimer(limit)
 	defer late.Stop()
@@ -212,7 +213,8 @@ func (r *readRounds) run(round *readRound) {
 func (r *readRounds) confirmRound(ctx context.Context) error {
 	for {
 		lead, changed := r.node.Leadership()
-		known, term := r.node.guard.index(), r.node.Term()
+		known := r.node.guard.index()
+		term := r.node.Term()
 		index, err := r.confirmedIndex(ctx, lead, term)
 		if err == nil {
 			if err := r.awaitApplied(ctx, index); err != nil {

@@ -103,7 +103,8 @@ func (r *replayer) publish() error {
 		return nil
 	}
 	r.ApplyBatch(r.batch)
-	r.batch, r.bytes = r.batch[:0], 0
+	r.batch = r.batch[:0]
+	r.bytes = 0
 	if err := halted(r.machine); err != nil {
 		return err
 	}

@@ -158,7 +158,8 @@ func votedFor(stable raft.StableStore) (id string, term uint64) {
 
 func (n *Node) diskReport(stuck time.Duration) *conclavepb.RaftDisk {
 	r := &conclavepb.RaftDisk{StuckSeconds: stuck.Seconds()}
-	r.SyncP50Seconds, r.SyncP99Seconds = quantile(n.logs.SyncTimes(), 0.5), quantile(n.logs.SyncTimes(), 0.99)
+	r.SyncP50Seconds = quantile(n.logs.SyncTimes(), 0.5)
+	r.SyncP99Seconds = quantile(n.logs.SyncTimes(), 0.99)
 	if stuck == 0 && n.cfg.Dir != "" {
 		r.FreeBytes, _ = durable.Free(n.cfg.Dir) // 0 where it is unknown
 	}

@@ -52,11 +52,13 @@ func (n *Node) LowSpace() bool { return n.logs.LowSpace() || n.stateSpace.Low() 
 
 // LowDisk returns a text about the disk that makes LowSpace true, with its free space, or "".
 func (n *Node) LowDisk() string {
-	dir, space := n.cfg.Dir, n.logs.Space()
+	dir := n.cfg.Dir
+	space := n.logs.Space()
 	switch {
 	case n.logs.LowSpace():
 	case n.stateSpace.Low():
-		dir, space = filepath.Dir(n.cfg.State), n.stateSpace
+		dir = filepath.Dir(n.cfg.State)
+		space = n.stateSpace
 	default:
 		return ""
 	}
@@ -68,7 +70,8 @@ func (n *Node) LowDisk() string {
 func (n *Node) leastFree() (free int64, known bool) {
 	for _, disk := range []*wal.Space{n.logs.Space(), n.stateSpace} {
 		if disk.Known() && (!known || disk.Left() < free) {
-			free, known = disk.Left(), true
+			free = disk.Left()
+			known = true
 		}
 	}
 	return free, known

@@ -165,7 +165,8 @@ func (p *pipeline) receive(f *appendFuture, a mesh.Answer) {
 // completeOldest passes the oldest append on to raft, with its answer. An error or a refusal
 // ends the pipeline. p.mu is held.
 func (p *pipeline) completeOldest(f *appendFuture) {
-	canWait, err := false, f.answer.Err
+	canWait := false
+	err := f.answer.Err
 	if err == nil {
 		canWait, err = decodeAppendReply(f.answer.Payload, f.resp)
 	}

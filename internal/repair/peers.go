@@ -88,7 +88,8 @@ func Serve(m Mesh, r Reader, corrupt func() bool) {
 		if err := proto.Unmarshal(request, &req); err != nil {
 			return nil, err
 		}
-		resp, size := &conclavepb.ValueCopies{}, 0
+		resp := &conclavepb.ValueCopies{}
+		size := 0
 		for _, rev := range req.GetRevisions() {
 			c := r.ReadValue(Rev{ID: string(rev.GetId()), Key: string(rev.GetKey())})
 			if c.State == Intact && corrupt() {
@@ -157,7 +158,9 @@ func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy
 		if err := proto.Unmarshal(raw, &resp); err != nil {
 			return nil, false, err
 		}
-		if n := len(resp.GetCopies()); n > len(rest) || n == 0 && len(rest) > 0 {
+		tooMany := len(resp.GetCopies()) > len(rest)
+		noProgress := len(resp.GetCopies()) == 0 && len(rest) > 0
+		if tooMany || noProgress {
 			return nil, false, errors.New("the response does not match the request")
 		}
 		for _, c := range resp.GetCopies() {

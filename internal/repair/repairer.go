@@ -95,7 +95,8 @@ func (r *Repairer) Run(ctx context.Context) {
 		if r.attempt(ctx) {
 			pause = firstRetry
 		} else {
-			retry, pause = time.After(wait.Jitter(pause)), min(2*pause, lastRetry)
+			retry = time.After(wait.Jitter(pause))
+			pause = min(2*pause, lastRetry)
 		}
 		select {
 		case <-ctx.Done():
@@ -190,7 +191,8 @@ func (r *Repairer) carryOut(ctx context.Context, p plan, out *outcome) (err erro
 		p.setAside = slices.DeleteFunc(p.setAside, func(rev Rev) bool {
 			record := r.cfg.Remains(ctx, []byte(rev.ID))
 			if record != nil {
-				p.restore[rev], p.sources = record, append(p.sources, "an earlier copy on this member's disk")
+				p.restore[rev] = record
+				p.sources = append(p.sources, "an earlier copy on this member's disk")
 			}
 			return record != nil
 		})
@@ -203,7 +205,8 @@ func (r *Repairer) carryOut(ctx context.Context, p plan, out *outcome) (err erro
 		if err != nil {
 			return err
 		}
-		out.restored, out.aside = out.restored+restored, cmp.Or(aside, out.aside)
+		out.restored += restored
+		out.aside = cmp.Or(aside, out.aside)
 		out.sources = append(out.sources, p.sources...)
 	}
 	if len(p.setAside) > 0 {

@@ -58,7 +58,7 @@ func (s *sampler) complete() (names []string) {
 func (s *sampler) dropRarest() {
 	rarest := ""
 	for name, g := range s.groups {
-		if r := s.groups[rarest]; r == nil || g.seen < r.seen || g.seen == r.seen && name < rarest {
+		if r := s.groups[rarest]; r == nil || g.seen < r.seen || (g.seen == r.seen && name < rarest) {
 			rarest = name
 		}
 	}

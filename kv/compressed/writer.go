@@ -72,7 +72,8 @@ func (w *Writer) load(tx *bbolt.Tx) (err error) {
 		return err
 	}
 	all, err := load(tx)
-	w.encoders, w.known = make(map[string]*zstd.Encoder), 0
+	w.encoders = make(map[string]*zstd.Encoder)
+	w.known = 0
 	if err == nil && len(all) > 0 {
 		w.known = uint64(all[len(all)-1].number)
 	}

@@ -83,7 +83,8 @@ func (c *Converter) answer(ctx context.Context, from uint64, request []byte) (fs
 func (c *Converter) swapExpected(from uint64, done func()) (previous func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	previous, c.expected[from] = c.expected[from], done
+	previous = c.expected[from]
+	c.expected[from] = done
 	if previous == nil {
 		return func() {}
 	}

@@ -100,7 +100,9 @@ func (c *Checker) HashAll(ctx context.Context, revision int64, fresh bool) []Has
 	for i := range all {
 		asked.Go(func() {
 			h, err := c.hashOf(ctx, all[i].Member, revision, fresh)
-			all[i].Hash, all[i].Verified, all[i].Err = h.Hash, h.verified, err
+			all[i].Hash = h.Hash
+			all[i].Verified = h.verified
+			all[i].Err = err
 		})
 	}
 	asked.Wait()

@@ -49,7 +49,8 @@ type quiet struct {
 func newQuiet(d *Defragmenter) *quiet {
 	q := &quiet{d: d, every: quietEvery, least: quietLeast}
 	if own := d.cfg.FreeFrom; own > 0 {
-		q.least, q.every = own, time.Second
+		q.least = own
+		q.every = time.Second
 	}
 	return q
 }
@@ -80,7 +81,8 @@ func (q *quiet) defragmentIfWorth(ctx context.Context) {
 	if !q.worth() || q.d.host.DiskBusy() || q.turn(ctx, turnTake) != nil {
 		return
 	}
-	q.last, q.asked = time.Now(), time.Now()
+	q.last = time.Now()
+	q.asked = time.Now()
 	q.d.serve(ctx, func() error { return q.more(ctx) })
 	_ = q.turn(ctx, turnEnd) // after an error the turn ends automatically
 }
@@ -156,7 +158,8 @@ func (t *turns) assign(member uint64, what byte, now time.Time) error {
 	case what == turnEnd:
 		t.holder = 0
 	default:
-		t.holder, t.until = member, now.Add(turnLasts)
+		t.holder = member
+		t.until = now.Add(turnLasts)
 	}
 	return nil
 }

@@ -122,9 +122,15 @@ func (l *Lessor) beginTerm(term uint64, view func() *kv.View) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := view()
-	l.term, l.confirmed, l.began, l.inherited = term, false, l.since(), v.LeaseCount() > 0
-	l.clock, l.ticked = v.LeaseClock(), l.since()
-	l.leases, l.byDeadline, l.renewals = make(map[int64]*promise, v.LeaseCount()), nil, nil
+	l.term = term
+	l.confirmed = false
+	l.began = l.since()
+	l.inherited = v.LeaseCount() > 0
+	l.clock = v.LeaseClock()
+	l.ticked = l.since()
+	l.leases = make(map[int64]*promise, v.LeaseCount())
+	l.byDeadline = nil
+	l.renewals = nil
 	l.waiting = map[int64]chan struct{}{}
 	l.proposed = l.clock
 	l.pinned = map[*promise]int64{}
@@ -145,8 +151,12 @@ func (l *Lessor) EndTerm() {
 	if l.term == 0 {
 		return
 	}
-	l.term, l.confirmed = 0, false
-	l.leases, l.byDeadline, l.renewals, l.waiting = nil, nil, nil, nil
+	l.term = 0
+	l.confirmed = false
+	l.leases = nil
+	l.byDeadline = nil
+	l.renewals = nil
+	l.waiting = nil
 	l.pinned = nil
 	l.notifyAll()
 }
@@ -187,7 +197,9 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 			l.enqueue(t)
 			l.replicateDeadline(t)
 		case t.renewing:
-			t.replicated, t.promised, t.renewing = c.Deadline, max(t.promised, c.Deadline), false
+			t.replicated = c.Deadline
+			t.promised = max(t.promised, c.Deadline)
+			t.renewing = false
 		default: // replicated ahead, which promises nothing
 			t.replicated = c.Deadline
 		}
@@ -245,7 +257,8 @@ func (l *Lessor) tick() (busy, confirmed bool) {
 func (l *Lessor) confirm(term, gaps uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	sameTerm, noGap := l.term == term, l.gaps.Load() == gaps && l.since()-l.ticked < maxStep
+	sameTerm := l.term == term
+	noGap := l.gaps.Load() == gaps && l.since()-l.ticked < maxStep
 	if sameTerm && noGap && !l.confirmed {
 		l.confirmed = true
 		l.notifyAll()

@@ -150,7 +150,8 @@ func (l *Lessor) renewUnanswered(ids, ttls []int64, asked int64) (news, all <-ch
 		case allNews == nil:
 			ttls[i] = ttl
 		case all == nil:
-			news, all = leaseNews, allNews
+			news = leaseNews
+			all = allNews
 		}
 	}
 	return news, all

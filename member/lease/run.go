@@ -145,7 +145,8 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 		if !busy {
 			continue
 		}
-		last.proposed, last.renewals = time.Now(), len(ids)
+		last.proposed = time.Now()
+		last.renewals = len(ids)
 		next = time.After(l.pause(maxClockInterval))
 		err := l.host.ReplicateClock(ctx, term, clock, append(ids, l.ahead(clock)...))
 		last.committed = time.Now()
@@ -202,12 +203,14 @@ func (l *Lessor) confirmTerm(ctx context.Context, term uint64) bool {
 // portions divides leases so that no entry deletes too many keys.
 func (l *Lessor) portions(ids []int64) (parts [][]int64) {
 	view := l.host.Keys()
-	first, keys := 0, 0
+	first := 0
+	keys := 0
 	for i, id := range ids {
 		n := view.LeaseKeyCount(id)
 		if keys+n > maxExpiredKeys && i > first {
 			parts = append(parts, ids[first:i])
-			first, keys = i, 0
+			first = i
+			keys = 0
 		}
 		keys += n
 	}

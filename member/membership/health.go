@@ -72,7 +72,8 @@ func (m *Manager) healthy(voting []fsm.Member) int {
 	count := 0
 	for _, e := range voting {
 		since, up := m.host.ConnectedSince(e.ID)
-		if e.ID == m.cfg.ID || up && time.Since(since) > m.cfg.HealthInterval {
+		stable := up && time.Since(since) > m.cfg.HealthInterval
+		if e.ID == m.cfg.ID || stable {
 			count++
 		}
 	}

@@ -36,7 +36,8 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 	placements := make([]placement, len(all))
 	var asked sync.WaitGroup
 	for i, e := range all {
-		o, p := &c.Members[i], &placements[i]
+		o := &c.Members[i]
+		p := &placements[i]
 		*o = describe(e, m.Connected(e.ID))
 		since, _ := m.host.ConnectedSince(e.ID)
 		known, found := r.placements[e.ID]
@@ -50,15 +51,20 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 		default:
 			asked.Go(func() {
 				if l, err := m.node.Progress(ctx, e.ID); err == nil {
-					*p, o.Ready, o.Full = placement{l.Zone, l.LeaderPriority, since}, l.LastIndex >= bound && !l.LowSpace, l.LowSpace
+					*p = placement{l.Zone, l.LeaderPriority, since}
+					o.Ready = l.LastIndex >= bound && !l.LowSpace
+					o.Full = l.LowSpace
 				}
 			})
 		}
 	}
 	asked.Wait()
-	r.bound, r.placements = commit, make(map[uint64]placement, len(all))
+	r.bound = commit
+	r.placements = make(map[uint64]placement, len(all))
 	for i, p := range placements {
-		c.Members[i].Zone, c.Members[i].Priority, r.placements[all[i].ID] = p.zone, p.priority, p
+		c.Members[i].Zone = p.zone
+		c.Members[i].Priority = p.priority
+		r.placements[all[i].ID] = p
 	}
 	return c
 }
@@ -80,7 +86,7 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 	m := r.m
 	down := slices.ContainsFunc(c.Members, func(e autopilot.Member) bool { return !e.Connected })
 	complete := !down && len(c.Members) == c.Size
-	if m.cfg.Autopilot == nil || complete && len(c.Hosts) == 0 {
+	if m.cfg.Autopilot == nil || (complete && len(c.Hosts) == 0) {
 		return
 	}
 	listed, err := m.cfg.Autopilot.Discover()
@@ -88,7 +94,8 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 		err = errors.New("its answer is empty")
 	}
 	if err != nil {
-		c.Discovery, c.Looking = err.Error(), errors.Is(err, autopilot.ErrLooking)
+		c.Discovery = err.Error()
+		c.Looking = errors.Is(err, autopilot.ErrLooking)
 		return
 	}
 	for i, e := range members.All() {

@@ -121,7 +121,8 @@ func isVacant(members *fsm.Members, at uint64) bool {
 
 // act makes a change to the membership at index. It sets the ID of an added member in a.
 func (r *Reconciler) act(ctx context.Context, index uint64, a *autopilot.Action) (err error) {
-	m, c := r.m, raftstore.Change{ID: a.Member.ID}
+	m := r.m
+	c := raftstore.Change{ID: a.Member.ID}
 	switch a.Kind {
 	case autopilot.Add:
 		if !isValid(a.Host) { // observing the cluster takes time
@@ -132,7 +133,8 @@ func (r *Reconciler) act(ctx context.Context, index uint64, a *autopilot.Action)
 	case autopilot.Promote:
 		c.Op = raftstore.OpPromote
 	case autopilot.Remove:
-		c.Op, c.Absent = raftstore.OpRemove, !a.Member.Connected
+		c.Op = raftstore.OpRemove
+		c.Absent = !a.Member.Connected
 	case autopilot.Transfer:
 		return m.MoveLeader(ctx, a.Member.ID)
 	default:

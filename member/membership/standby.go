@@ -65,7 +65,8 @@ func (m *Manager) standbys(now time.Time) (hosts []autopilot.Host) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for key, req := range r.hosts {
-		h, obsolete := req.Host, now.Sub(req.at) > requestLifetime || members.Removed(req.ID) || !isValid(req.Host)
+		h := req.Host
+		obsolete := now.Sub(req.at) > requestLifetime || members.Removed(req.ID) || !isValid(req.Host)
 		if h.Replaces = m.memberAt(members, h.PeerURLs).ID; h.Replaces != 0 {
 			obsolete = obsolete || h.Replaces != req.Replaces || m.Connected(h.Replaces)
 		}

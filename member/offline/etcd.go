@@ -68,7 +68,8 @@ func (e *Etcd) read(dir, snapshots string) error {
 	e.Position = log.Position(etcdwal.Database{
 		Dir: snapshots, Index: e.file.Index, Revision: e.file.Revision, Compacted: e.file.Compacted, Leases: e.file.Leases,
 	})
-	e.ID, e.Cluster = log.Member, log.Cluster
+	e.ID = log.Member
+	e.Cluster = log.Cluster
 	log.Commit = max(log.Commit, e.file.Index) // after a kill, the log lacks the latest commit index
 	after, err := e.begin(log, snapshots)
 	if err != nil {
@@ -86,13 +87,15 @@ func (e *Etcd) read(dir, snapshots string) error {
 			e.ID, e.names())
 	}
 	for _, id := range slices.Sorted(maps.Keys(e.table)) {
-		m, published := e.table[id], e.file.Members[id]
+		m := e.table[id]
+		published := e.file.Members[id]
 		if text := log.Published[id]; text != nil { // etcd 3.5 does not write it to the state file
 			published, _ = fsm.ParseMember(text) // the member publishes itself again
 		}
 		m.ID = id
 		if len(published.ClientURLs) > 0 {
-			m.Name, m.ClientURLs = published.Name, published.ClientURLs
+			m.Name = published.Name
+			m.ClientURLs = published.ClientURLs
 		}
 		e.Members = append(e.Members, m)
 	}

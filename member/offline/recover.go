@@ -102,6 +102,7 @@ func (r *Recovered) applyLog(o RecoverOptions) (err error) {
 	}
 	defer func() { err = errors.Join(err, machine.Close()) }()
 	found, err := raftstore.Salvage(o.OldLog, machine, func() { r.Agreed = machine.View().KV.Rev() }, o.Logger)
-	r.AgreedAt, r.Last = found.AgreedAt, machine.View().KV.Rev()
+	r.AgreedAt = found.AgreedAt
+	r.Last = machine.View().KV.Rev()
 	return cmp.Or(machine.Halted(), err)
 }

@@ -101,7 +101,8 @@ func (r *Replay) WrittenAt() time.Time {
 // the time of its entry. key and end are as in a request. Call it at most once.
 func (r *Replay) Observe(key, end []byte, each func(at time.Time, event *mvccpb.Event) error) error {
 	r.machine.Publish()
-	r.stream, r.observe = r.machine.Hub().NewStream(), each
+	r.stream = r.machine.Hub().NewStream()
+	r.observe = each
 	_, err := r.stream.Create(0, kv.Watch{Key: key, End: end, PrevKV: true})
 	return err
 }

@@ -20,7 +20,8 @@ const scanBytes = 1 << 20
 // Scan returns a function that returns each key of a range in order, and then nil.
 func (r *Replay) Scan(req *pb.RangeRequest) func() (*mvccpb.KeyValue, error) {
 	r.machine.Publish()
-	scan, last := kv.NewScan(req, scanBytes), false
+	scan := kv.NewScan(req, scanBytes)
+	last := false
 	var part []*mvccpb.KeyValue
 	return func() (*mvccpb.KeyValue, error) {
 		for len(part) == 0 {
@@ -31,7 +32,8 @@ func (r *Replay) Scan(req *pb.RangeRequest) func() (*mvccpb.KeyValue, error) {
 			if err != nil {
 				return nil, err
 			}
-			part, last = resp.Kvs, done
+			part = resp.Kvs
+			last = done
 		}
 		next := part[0]
 		part = part[1:]

@@ -52,7 +52,8 @@ func (b *batch) size() int { return len(b.payload) + b.weight.bytes }
 func (b *batch) attempt(term uint64) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.term, b.lost = term, make(chan struct{})
+	b.term = term
+	b.lost = make(chan struct{})
 	return b.lost
 }
 
@@ -160,6 +161,7 @@ func (b *batch) release() buffers {
 	defer b.mu.Unlock()
 	old := buffers{b.payload[:0], b.waiters[:0]}
 	clear(b.waiters)
-	b.payload, b.waiters = nil, nil
+	b.payload = nil
+	b.waiters = nil
 	return old
 }

@@ -46,7 +46,8 @@ func (f *forwarded) acceptBatch(origin, term, batch uint64) acceptance {
 		return acceptedMaybe
 	}
 	if f.term != term || f.origins == nil {
-		f.term, f.origins = term, make(map[uint64][]*run)
+		f.term = term
+		f.origins = make(map[uint64][]*run)
 	}
 	r := f.find(origin, batch)
 	if r == nil {

@@ -59,12 +59,14 @@ func (h *linger) checkDistance(host Host, now time.Time) {
 		if 0 < trip && trip < distantTrip {
 			h.near = now
 		}
-		h.checked, h.distant = now, trip > 0 && now.Sub(h.near) > distantAfter
+		h.checked = now
+		h.distant = trip > 0 && now.Sub(h.near) > distantAfter
 	}
 }
 
 func (h *linger) sent(requests int, now time.Time) {
-	h.active, h.lastSent = false, now
+	h.active = false
+	h.lastSent = now
 	h.wanted = h.sizes.Begin(requests)
 	if requests < wait.LargeRound {
 		h.wanted = 0

@@ -170,7 +170,7 @@ func (p *Proposer) enqueue(ctx context.Context, w weight, encode func([]byte) ([
 		return ErrStopped
 	}
 	_, behind := p.diskBudget()
-	waits := p.overflow.Len() > 0 || p.next != nil && p.next.full()
+	waits := p.overflow.Len() > 0 || (p.next != nil && p.next.full())
 	if !waits && !behind {
 		return p.join(w, encode, client)
 	}
@@ -220,7 +220,8 @@ func (p *Proposer) newBatch() *batch {
 	b := newBatch(p.nextID)
 	p.nextID++
 	if n := len(p.spares); n > 0 {
-		b.payload, b.waiters = p.spares[n-1].payload, p.spares[n-1].waiters
+		b.payload = p.spares[n-1].payload
+		b.waiters = p.spares[n-1].waiters
 		p.spares = p.spares[:n-1]
 	}
 	return b

@@ -179,7 +179,8 @@ func (l *Limiter) reserve(ctx context.Context, limits []*limit, r Request, now t
 	for i, o := range limits {
 		slowest := requests
 		if late[i] = o.wait(r.Caller, requests, now); o.wait(r.Caller, inBytes, now) > late[i] {
-			slowest, late[i] = inBytes, o.wait(r.Caller, inBytes, now)
+			slowest = inBytes
+			late[i] = o.wait(r.Caller, inBytes, now)
 		}
 		if late[i] > maxWait && !o.GetReportOnly() {
 			o.refused++

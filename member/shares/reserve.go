@@ -26,7 +26,8 @@ func (r *Reserve) Take(f Flow, n int) {
 		return
 	}
 	if r.callers == nil {
-		r.callers, r.flows = make(map[Caller]int64), make(map[Flow]int64)
+		r.callers = make(map[Caller]int64)
+		r.flows = make(map[Flow]int64)
 	}
 	f.Caller = r.known(f.Caller)
 	r.callers[f.Caller] += int64(n)

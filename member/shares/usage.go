@@ -135,7 +135,8 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var zero, least K
-	k, old := name(), t.known()
+	k := name()
+	old := t.known()
 	if e := old[k]; e != nil {
 		return e
 	}
@@ -143,14 +144,16 @@ func (t *top[K]) place(now time.Time, name func() K) *entry {
 	if halvings > 0 {
 		t.halved = now
 	}
-	next, weight := make(map[K]*entry, len(old)+2), uint64(math.MaxUint64)
+	next := make(map[K]*entry, len(old)+2)
+	weight := uint64(math.MaxUint64)
 	next[zero] = &t.others
 	for of, e := range old {
 		next[of] = e
 		w := e.weight.Load() >> max(halvings, 0)
 		e.weight.Store(w)
 		if of != zero && w < weight {
-			least, weight = of, w
+			least = of
+			weight = w
 		}
 	}
 	if k != zero {

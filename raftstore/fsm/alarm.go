@@ -107,7 +107,7 @@ func (a *Alarms) activate(e Alarm) (*Alarms, error) {
 // deactivate clears an alarm. A member can clear only an own alarm.
 func (a *Alarms) deactivate(e Alarm) (next *Alarms, done bool) {
 	i, found := a.find(e.Type, e.Member)
-	if !found || e.Own && !a.list[i].Own {
+	if !found || (e.Own && !a.list[i].Own) {
 		return a, false
 	}
 	return newAlarms(slices.Delete(slices.Clone(a.list), i, i+1)), true
@@ -126,7 +126,8 @@ func (m *Machine) applyAlarm(index uint64, req *request) Result {
 	}
 	resp := &pb.AlarmResponse{Header: &pb.ResponseHeader{}}
 	e := Alarm{Member: r.MemberID, Type: r.Alarm, Own: own}
-	before, touched := m.alarms, false
+	before := m.alarms
+	touched := false
 	switch {
 	case e.Type == pb.AlarmType_NONE:
 	case r.Action == pb.AlarmRequest_ACTIVATE:
@@ -134,7 +135,8 @@ func (m *Machine) applyAlarm(index uint64, req *request) Result {
 		if err != nil {
 			return Result{Err: err}
 		}
-		m.alarms, touched = next, true
+		m.alarms = next
+		touched = true
 	case r.Action == pb.AlarmRequest_DEACTIVATE:
 		m.alarms, touched = m.alarms.deactivate(e)
 	}
@@ -159,14 +161,14 @@ func (a *Alarms) check(kind Kind, txn *pb.TxnRequest) error {
 }
 
 func addsData(kind Kind, txn *pb.TxnRequest) bool {
-	return kind == KindPut || kind == KindLeaseGrant || kind == KindTxn && Puts(txn)
+	return kind == KindPut || kind == KindLeaseGrant || (kind == KindTxn && Puts(txn))
 }
 
 // Puts reports whether a transaction may put a key.
 func Puts(r *pb.TxnRequest) bool {
 	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range ops {
-			if op.GetRequestPut() != nil || op.GetRequestTxn() != nil && Puts(op.GetRequestTxn()) {
+			if op.GetRequestPut() != nil || (op.GetRequestTxn() != nil && Puts(op.GetRequestTxn())) {
 				return true
 			}
 		}

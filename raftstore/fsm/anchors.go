@@ -88,7 +88,8 @@ func (a *Anchors) longestSilent() (member uint64) {
 	oldest := uint64(0)
 	for id, list := range a.of {
 		if at := list[len(list)-1].Index; oldest == 0 || at < oldest {
-			member, oldest = id, at
+			member = id
+			oldest = at
 		}
 	}
 	return member

@@ -47,7 +47,8 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 		}
 		return
 	}
-	first, timed := len(m.results), m.timed()
+	first := len(m.results)
+	timed := m.timed()
 	_, before := m.revisions()
 	for {
 		tasks := m.nextTasks(index, &e)
@@ -93,7 +94,8 @@ func (m *Machine) apply(index uint64, t *task, wanted bool) Result {
 	case KindClusterVersion:
 		var v conclavepb.ClusterVersion
 		m.decode(index, req.body, &v)
-		m.clusterVersion, m.changed.clusterVersion = v.Version, v.Version
+		m.clusterVersion = v.Version
+		m.changed.clusterVersion = v.Version
 	case KindClusterSize:
 		m.applySize(index, req.body)
 	case KindCopy:

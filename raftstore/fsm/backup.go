@@ -163,7 +163,10 @@ func (b *Backup) release(why error) error {
 		return nil
 	}
 	err := errors.Join(b.tx.Rollback(), b.file.Close())
-	b.tx, b.head, b.plain, b.why = nil, nil, nil, why
+	b.tx = nil
+	b.head = nil
+	b.plain = nil
+	b.why = why
 	close(b.released)
 	return err
 }

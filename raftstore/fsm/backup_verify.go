@@ -148,7 +148,8 @@ func (h *heldReports) report(d *kv.Damage) {
 func (h *heldReports) release() {
 	h.mu.Lock()
 	held := h.held
-	h.held, h.released = nil, true
+	h.held = nil
+	h.released = true
 	h.mu.Unlock()
 	for _, d := range held {
 		h.report(d)

@@ -48,7 +48,8 @@ func (m *Machine) applyCopy(index uint64, body []byte) {
 		}
 		next.copies = append(next.copies, copies.Rejection{Member: r.Member, Copy: r.Copy, Original: r.Original})
 	}
-	m.members, m.changed.members = &next, &next
+	m.members = &next
+	m.changed.members = &next
 }
 
 func writeCopies(tx *bbolt.Tx, all []copies.Rejection) error {

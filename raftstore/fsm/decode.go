@@ -19,7 +19,12 @@ const (
 // decodePut decodes a put, the most frequent request, into r. It does what proto.Unmarshal does,
 // but copies nothing: key and value share the memory of body.
 func decodePut(body []byte, r *pb.PutRequest) error {
-	r.Key, r.Value, r.Lease, r.PrevKv, r.IgnoreValue, r.IgnoreLease = nil, nil, 0, false, false, false
+	r.Key = nil
+	r.Value = nil
+	r.Lease = 0
+	r.PrevKv = false
+	r.IgnoreValue = false
+	r.IgnoreLease = false
 	for b := body; len(b) > 0; {
 		field, kind, n := protowire.ConsumeTag(b)
 		if n < 0 {

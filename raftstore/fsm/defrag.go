@@ -101,7 +101,8 @@ func (k *defragChanges) drain() ([]*changeSet, error) {
 		return nil, ErrOutrun
 	}
 	sets := k.sets
-	k.sets, k.bytes = nil, 0
+	k.sets = nil
+	k.bytes = 0
 	return sets, nil
 }
 
@@ -379,11 +380,15 @@ func (d *Defrag) replace() (old *Replaced, err error) {
 		f.queue.close()
 		return nil, errors.Join(f.failed, d.to.Close())
 	}
-	d.to.NoSync, d.to.NoGrowSync = false, false
+	d.to.NoSync = false
+	d.to.NoGrowSync = false
 	old = &Replaced{copies: &f.backups, db: f.db.Swap(d.to)}
 	f.keys.UseDB(d.to)
 	f.checksummed.Store(d.checksummed)
-	f.opened, f.defragging, f.values, f.txn = d.info, nil, d.values, d.txn
+	f.opened = d.info
+	f.defragging = nil
+	f.values = d.values
+	f.txn = d.txn
 	f.measure()
 	d.m.reportStep("switched")
 	return old, nil
@@ -418,6 +423,7 @@ func (d *Defrag) Abort() error {
 	if d.done {
 		return nil
 	}
-	d.done, d.f.defragging = true, nil
+	d.done = true
+	d.f.defragging = nil
 	return errors.Join(d.to.Close(), os.Remove(d.path()))
 }

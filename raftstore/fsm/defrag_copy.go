@@ -24,7 +24,9 @@ type progress struct {
 }
 
 func (p *progress) add(read, written int) {
-	p.records, p.read, p.written = p.records+1, p.read+read, p.written+written
+	p.records++
+	p.read += read
+	p.written += written
 }
 
 func (p *progress) reached(l defragLimits) bool {
@@ -35,7 +37,8 @@ func (p *progress) reached(l defragLimits) bool {
 func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 	var p progress
 	for ; len(d.names) > 0; d.names, d.after = d.names[1:], nil {
-		name, next := d.names[0], d.copyBucket
+		name := d.names[0]
+		next := d.copyBucket
 		if from.Bucket(name) == nil || to.Bucket(name) == nil {
 			return 0, boltfile.Damagef("bucket %q is missing", name)
 		}

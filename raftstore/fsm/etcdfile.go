@@ -49,8 +49,10 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 	if err := isSnapshot(tx); err != nil {
 		return err
 	}
-	f.Index, f.Authentication = number(tx.Bucket(bucketMeta).Get(keyConsistentIndex)), auth.EnabledIn(tx)
-	f.Revision, f.Compacted = storeRevision(tx), compactedTo(tx)
+	f.Index = number(tx.Bucket(bucketMeta).Get(keyConsistentIndex))
+	f.Authentication = auth.EnabledIn(tx)
+	f.Revision = storeRevision(tx)
+	f.Compacted = compactedTo(tx)
 	if leases := tx.Bucket([]byte("lease")); leases != nil {
 		c := leases.Cursor()
 		for id, _ := c.First(); id != nil; id, _ = c.Next() {

@@ -61,11 +61,13 @@ type fileScan struct {
 
 // start lists the buckets, and verifies the list.
 func (s *fileScan) start() error {
-	s.checksummed, s.records, s.names = digest.Enabled(s.tx), kv.NewRecordReader(s.tx, &s.values), [][]byte{}
+	s.checksummed = digest.Enabled(s.tx)
+	s.records = kv.NewRecordReader(s.tx, &s.values)
+	s.names = [][]byte{}
 	s.mapped = boltfile.ResidentOf(s.tx)
 	c := s.tx.Cursor()
 	for name, _ := c.First(); name != nil; name, _ = c.Next() {
-		if n := len(s.names); s.tx.Bucket(name) == nil || n > 0 && bytes.Compare(name, s.names[n-1]) <= 0 {
+		if n := len(s.names); s.tx.Bucket(name) == nil || (n > 0 && bytes.Compare(name, s.names[n-1]) <= 0) {
 			return boltfile.Damagef("the list of buckets is damaged")
 		}
 		withDictionaries := s.form == formNative && bytes.Equal(name, kv.BucketDictionaries)
@@ -126,22 +128,28 @@ func (s *fileScan) step() (more bool, err error) {
 	if s.end != nil {
 		s.end(name)
 	}
-	s.names, s.after = s.names[1:], nil
+	s.names = s.names[1:]
+	s.after = nil
 	return true, nil
 }
 
 // stepIn reads the next records of a bucket. It reports false at the end of the bucket.
 func (s *fileScan) stepIn(name []byte) (more bool, err error) {
-	keys, left, size := bytes.Equal(name, kv.BucketKey), stepRecords, 0
+	keys := bytes.Equal(name, kv.BucketKey)
+	left := stepRecords
+	size := 0
 	c := s.tx.Bucket(name).Cursor()
 	for k, stored := seekAfter(c, s.after); k != nil; k, stored = c.Next() {
 		v, err := s.verified(name, keys, k, stored)
 		if err == nil && s.record != nil {
 			err = s.record(name, k, v)
 		}
-		s.after, s.read = append(s.after[:0], k...), s.read+int64(len(k)+len(stored))
+		s.after = append(s.after[:0], k...)
+		s.read += int64(len(k) + len(stored))
 		s.mapped.Read(len(k) + len(stored))
-		if left, size = left-1, size+len(k)+len(v); err != nil || left == 0 || size >= stepBytes {
+		left--
+		size += len(k) + len(v)
+		if err != nil || left == 0 || size >= stepBytes {
 			return true, err
 		}
 	}
@@ -180,7 +188,8 @@ func (s *fileScan) verified(bucket []byte, keys bool, k, stored []byte) (v []byt
 		v, err = s.records.Unsealed(k, stored, s.buf)
 	}
 	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
-		s.unreadable, v = append(s.unreadable, d), d.Head
+		s.unreadable = append(s.unreadable, d)
+		v = d.Head
 	} else if err != nil {
 		return nil, err
 	} else if n := len(v); n > 0 && &v[n-1] != &stored[len(stored)-1] { // it is not a part of stored

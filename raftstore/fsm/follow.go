@@ -67,12 +67,12 @@ func (f *Following) Ended() bool {
 
 // SamePhase reports whether both are nil, or both are in the same phase.
 func (f *Following) SamePhase(o *Following) bool {
-	return f == o || f != nil && o != nil && f.Phase == o.Phase
+	return f == o || (f != nil && o != nil && f.Phase == o.Phase)
 }
 
 // SameCopy reports whether both are nil, or both have the same copy as their newest.
 func (f *Following) SameCopy(o *Following) bool {
-	return f == o || f != nil && o != nil && f.Copy == o.Copy
+	return f == o || (f != nil && o != nil && f.Copy == o.Copy)
 }
 
 // State returns the form for the state file, nil for nil.
@@ -195,9 +195,12 @@ func (m *Machine) followCopy(f *Following, r *conclavepb.FollowCopy) error {
 	case r.GetNumber() < f.Copy, r.GetNumber() == f.Copy && !f.Copying():
 		return ErrFollowStep
 	case !f.Copying():
-		f.main, f.sub, f.then = m.batch.Rev(), kv.WholeRevision, f.Phase
+		f.main = m.batch.Rev()
+		f.sub = kv.WholeRevision
+		f.then = f.Phase
 	}
-	f.Phase, f.Copy = conclavepb.FollowPhase_FOLLOW_PHASE_COPYING, r.GetNumber()
+	f.Phase = conclavepb.FollowPhase_FOLLOW_PHASE_COPYING
+	f.Copy = r.GetNumber()
 	return nil
 }
 
@@ -214,7 +217,7 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 	}
 	records := make([]kv.Record, 0, len(r.GetRecords()))
 	for _, e := range r.GetRecords() {
-		if e.GetMain() > main || e.GetMain() == main && e.GetSub() > sub {
+		if e.GetMain() > main || (e.GetMain() == main && e.GetSub() > sub) {
 			records = append(records, kv.Record{Main: e.GetMain(), Sub: e.GetSub(), Deleted: e.GetDeleted(), Value: e.GetValue()})
 		}
 	}

@@ -52,7 +52,8 @@ func (s *Source) measure(tx *bbolt.Tx) error {
 			return err
 		}
 	}
-	s.Revision, s.Compacted = storeRevision(tx), cmp.Or(compactedTo(tx), -1)
+	s.Revision = storeRevision(tx)
+	s.Compacted = cmp.Or(compactedTo(tx), -1)
 	return nil
 }
 
@@ -77,7 +78,8 @@ func revisionKey(main int64, sub uint32) []byte {
 
 func recordOf(k, v []byte) (*conclavepb.FollowRecord, error) {
 	gone := len(k) == recordKey+1 && k[recordKey] == 't'
-	if len(k) != recordKey && !gone || k[8] != '_' {
+	badLength := len(k) != recordKey && !gone
+	if badLength || k[8] != '_' {
 		return nil, boltfile.Damagef("the key bucket has the key %x, which is not a valid revision", k)
 	}
 	return &conclavepb.FollowRecord{

@@ -94,7 +94,10 @@ func (m *Machine) abandonBatch() {
 	for _, r := range m.results {
 		r.Owed.Drop()
 	}
-	m.results, m.deliveries, m.batch, m.changed = nil, nil, nil, changeSet{}
+	m.results = nil
+	m.deliveries = nil
+	m.batch = nil
+	m.changed = changeSet{}
 	m.applyHeld = false
 	m.applying.Unlock()
 }

@@ -94,7 +94,8 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 	err = editSnapshot(path, func(tx *bbolt.Tx) error {
 		if found.Predecessor = loadIncarnation(tx); found.Predecessor != "" {
 			at, _ := loadPosition(tx) // fails if etcd has used the file since; rewrite replaces the position
-			found.Branch, found.Index = loadBranch(tx), at.index
+			found.Branch = loadBranch(tx)
+			found.Index = at.index
 		}
 		err := o.rewrite(tx)
 		if err == nil {
@@ -115,7 +116,8 @@ func Import(path string, o ImportOptions) (found Imported, err error) {
 		return found, notSnapshot(path, err)
 	}
 	view := f.keys.View()
-	found.Revision, found.Keys = view.Rev(), view.Len()
+	found.Revision = view.Rev()
+	found.Keys = view.Len()
 	var values unreadable
 	err = f.view(func(tx *bbolt.Tx) error {
 		found.Auth = auth.EnabledIn(tx)

@@ -92,7 +92,8 @@ func (x *savedIndex) follow(sets []*changeSet) {
 	for _, set := range sets {
 		if set.following.Copying() { // the copy of another cluster has older revisions than the index
 			x.giveUp()
-			x.saving, x.meanwhile = false, nil
+			x.saving = false
+			x.meanwhile = nil
 			return
 		}
 		if set.keys != nil {
@@ -148,7 +149,8 @@ func (x *savedIndex) giveUp() {
 	if x.file != nil {
 		_ = x.file.Close() // it is not used any more
 	}
-	x.file, x.length = nil, 0
+	x.file = nil
+	x.length = 0
 }
 
 // mark notes in the state file that this program writes the transaction, and how long the index is.
@@ -169,7 +171,8 @@ func (x *savedIndex) mark(tx *bbolt.Tx) error {
 // lastWrite returns a number that stands for a transaction and the position in the log that it left. The
 // number of the transaction alone could repeat, because it restarts in a defragmented file.
 func lastWrite(tx *bbolt.Tx, id uint64) uint64 {
-	meta, h := tx.Bucket(bucketMeta), fnv.New64a()
+	meta := tx.Bucket(bucketMeta)
+	h := fnv.New64a()
 	h.Write(binary.BigEndian.AppendUint64(nil, id))
 	h.Write(meta.Get(keyConsistentIndex))
 	h.Write(meta.Get(keyTerm))
@@ -213,7 +216,9 @@ func (f *stateFile) openIndex(tx *bbolt.Tx) {
 		_ = file.Close() // it was only read
 		return
 	}
-	f.index.file, f.index.length, f.index.longer = file, length, info.Size() > length
+	f.index.file = file
+	f.index.length = length
+	f.index.longer = info.Size() > length
 	f.index.last.Store(length)
 }
 
@@ -269,7 +274,8 @@ func (f *stateFile) openKeys(tx *bbolt.Tx, o kv.Options) (err error) {
 // IndexDue reports whether so much was written that SaveIndex is worth its cost. Safe for concurrent
 // use.
 func (m *Machine) IndexDue() bool {
-	v, x := m.View(), &m.file.Load().index
+	v := m.View()
+	x := &m.file.Load().index
 	return !v.Following.Copying() && (x.unsaved.Load() >= max(leastUnsaved, int64(v.KV.Len()/unsavedShare)) ||
 		x.bytes.Load() >= max(leastUnsavedBytes, unsavedTimes*x.last.Load()))
 }
@@ -296,7 +302,8 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error 
 	if view.Following.Copying() {
 		return ErrCopying
 	}
-	unsaved, bytes := f.index.unsaved.Load(), f.index.bytes.Load()
+	unsaved := f.index.unsaved.Load()
+	bytes := f.index.bytes.Load()
 	if err := f.commit(m.maxTxBytes); err != nil {
 		return err
 	}
@@ -318,7 +325,9 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, rest func() error) error 
 func (f *stateFile) collect(saving bool, limit int64) {
 	f.commits.Lock()
 	defer f.commits.Unlock()
-	f.index.saving, f.index.meanwhile, f.index.limit = saving, nil, limit
+	f.index.saving = saving
+	f.index.meanwhile = nil
+	f.index.limit = limit
 }
 
 // putIndex completes an index and renames it. The state file uses it from the commit on.

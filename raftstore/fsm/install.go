@@ -81,7 +81,8 @@ func (m *Machine) Prepare(path string) (interface {
 		return nil, fmt.Errorf("%w: %s is empty", ErrNotReceived, path)
 	}
 	m.expect(1)
-	reports, keys := &heldReports{to: m.keys.OnDamage}, m.keys
+	reports := &heldReports{to: m.keys.OnDamage}
+	keys := m.keys
 	keys.OnDamage = new(reports.report)
 	f, l, err := openFile(path, 0, m.quota, keys, m.newest)
 	if err == nil {
@@ -96,7 +97,8 @@ func (m *Machine) Prepare(path string) (interface {
 		m.expect(-1)
 		return nil, err
 	}
-	f.path, f.compress = m.file.Load().path, m.compress
+	f.path = m.file.Load().path
+	f.compress = m.compress
 	return &prepared{position: l.at, loaded: l, machine: m, file: f, reports: reports}, nil
 }
 

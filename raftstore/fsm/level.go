@@ -83,9 +83,11 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 		m.log.Panic().Uint64("index", index).Uint32("feature-level", r.Level).Uint32("understood", m.newest).
 			Msg("the log continues at a feature level that this version does not support; start a newer version on this data directory")
 	}
-	m.level, m.changed.level = r.Level, r.Level
+	m.level = r.Level
+	m.changed.level = r.Level
 	if m.level >= IncarnationLevel && m.incarnation == "" {
-		m.incarnation, m.changed.incarnation = r.Incarnation, r.Incarnation
+		m.incarnation = r.Incarnation
+		m.changed.incarnation = r.Incarnation
 	}
 	if m.level >= resumeLevel {
 		m.beginBatch() // sets the floor

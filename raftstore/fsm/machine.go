@@ -158,13 +158,16 @@ func Open(o Options) (*Machine, error) {
 		return nil, errors.Join(fmt.Errorf("remove files left by an interrupted defragmentation: %w", err), f.close())
 	}
 	m := &Machine{quota: o.Quota, keys: keys, newest: newest, compress: o.CompressValues, defrag: defaultDefrag, sink: noSink{}, log: o.Log, loaded: l}
-	f.compress, m.onHalt, m.losses = m.compress, o.Halted, o.Losses
+	f.compress = m.compress
+	m.onHalt = o.Halted
+	m.losses = o.Losses
 	m.boundMemory(&o)
 	m.pauses = o.Log.Sample(&zerolog.BasicSampler{N: 100})
 	m.file.Store(f)
 	m.findings = found
 	found.machine.Store(m)
-	m.hub, m.hidden = kv.NewHub(m.publishView().KV), m.following.Copying()
+	m.hub = kv.NewHub(m.publishView().KV)
+	m.hidden = m.following.Copying()
 	return m, nil
 }
 
@@ -289,7 +292,8 @@ func (m *Machine) Publish() {
 // hidden since the last call, the watches read the changes from the history instead.
 func (m *Machine) notifyWatches(view *View, keys *kv.Changes) {
 	covered := m.covered || m.hidden
-	m.covered, m.hidden = false, m.following.Copying()
+	m.covered = false
+	m.hidden = m.following.Copying()
 	switch {
 	case m.hidden:
 	case covered:

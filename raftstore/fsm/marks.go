@@ -67,7 +67,8 @@ func (k *mark) keep(f *stateFile) {
 	if err != nil {
 		return
 	}
-	k.file, k.backup = f, b
+	k.file = f
+	k.backup = b
 	k.read = func(rest func() error) (Fingerprint, error) { return fingerprintOf(k.view, b.with, rest) }
 	if b.size <= f.readAtMark {
 		sum, err := k.read(func() error { return nil })

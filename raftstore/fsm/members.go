@@ -67,7 +67,8 @@ func (m *Members) Formers() map[uint64]Former { return m.removed }
 func (m *Members) LastRemoved(matches func(Former) bool) (last Former, found bool) {
 	for _, f := range m.removed {
 		if f.At > last.At && matches(f) {
-			last, found = f, true
+			last = f
+			found = true
 		}
 	}
 	return last, found
@@ -101,7 +102,9 @@ func (m *Members) publish(a *conclavepb.Attributes) *Members {
 	next := &Members{list: slices.Clone(m.list), removed: m.removed, size: m.size, copies: m.copies}
 	for i := range next.list {
 		if next.list[i].ID == a.Member {
-			next.list[i].Name, next.list[i].ClientURLs, next.list[i].Level = a.Name, a.ClientUrls, a.Level
+			next.list[i].Name = a.Name
+			next.list[i].ClientURLs = a.ClientUrls
+			next.list[i].Level = a.Level
 		}
 	}
 	return next

@@ -98,7 +98,8 @@ func checkFormat(own *bbolt.Bucket) error {
 
 // loadPosition reads what position.write wrote.
 func loadPosition(tx *bbolt.Tx) (position, error) {
-	own, meta := tx.Bucket(bucketOwn), tx.Bucket(bucketMeta)
+	own := tx.Bucket(bucketOwn)
+	meta := tx.Bucket(bucketMeta)
 	if err := checkFormat(own); err != nil {
 		return position{}, err
 	}

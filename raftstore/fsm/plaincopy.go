@@ -94,7 +94,8 @@ func (b *Backup) rewrite(measured, written recordForm, rest func() error) error 
 	}
 	return b.with(func(tx *bbolt.Tx) error {
 		c.tree.Finish()
-		b.plain, b.length = c, c.tree.Rewind(uint64(tx.ID()))
+		b.plain = c
+		b.length = c.tree.Rewind(uint64(tx.ID()))
 		c.begin(tx, written)
 		return nil
 	})

@@ -159,7 +159,8 @@ const txRecordBytes = 128
 func (q *queue) drain(txBytes int64) (sets []*changeSet, bytes int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n, records := 0, 0
+	n := 0
+	records := 0
 	for _, c := range q.sets {
 		need := bytes + c.bytes() + int64(records+c.records())*txRecordBytes
 		if n > 0 && need > txBytes {

@@ -71,7 +71,9 @@ func (f *stateFile) reread(offset *int64) (read int, more bool, err error) {
 		end := min(*offset+scrubStep, tx.Size())
 		if *offset < end {
 			boltfile.Reload(tx, f.path, *offset, end)
-			read, more, *offset = int(end-*offset), true, end
+			read = int(end - *offset)
+			more = true
+			*offset = end
 		}
 		return nil
 	})
@@ -122,7 +124,8 @@ func (f *stateFile) scrubPages(from *[]byte) (read int, more bool, err error) {
 		}
 		var next []byte
 		if next, read, err = c.Scan(kv.BucketKey, *from, scrubStep); next != nil {
-			*from, more = next, true
+			*from = next
+			more = true
 		}
 		return err
 	})

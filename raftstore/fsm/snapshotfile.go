@@ -56,7 +56,8 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 	if err := isSnapshot(tx); err != nil {
 		return err
 	}
-	s.Size, s.Incarnation = tx.Size(), loadIncarnation(tx)
+	s.Size = tx.Size()
+	s.Incarnation = loadIncarnation(tx)
 	s.Version = string(tx.Bucket(bucketMeta).Get(keyStorageVersion))
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	living := make(map[string]struct{})
@@ -74,7 +75,8 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 		err = scan.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
 	}
 	s.Lost = NameValues(scan.unreadable)
-	s.Hash, s.Keys = h.Sum32(), len(living)
+	s.Hash = h.Sum32()
+	s.Keys = len(living)
 	s.StoreRevision = max(1, s.Revision, compactedTo(tx))
 	return err
 }

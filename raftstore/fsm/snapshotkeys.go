@@ -40,7 +40,8 @@ func (s *Snapshot) Position() (branch Branch, index uint64, revision int64, err 
 		revision = max(1, int64(newestRecord(tx)), compactedTo(tx))
 		if incarnation := loadIncarnation(tx); incarnation != "" {
 			at, _ := loadPosition(tx) // fails if etcd has used the file since
-			branch, index = loadBranch(tx), at.index
+			branch = loadBranch(tx)
+			index = at.index
 			branch.ID = cmp.Or(branch.ID, incarnation)
 		}
 		return nil

@@ -47,7 +47,10 @@ func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 		return err
 	})
 	open := len(end) == 1 && end[0] == 0
-	samples = slices.DeleteFunc(samples, func(at []byte) bool { return bytes.Compare(at, key) <= 0 || !open && bytes.Compare(at, end) >= 0 })
+	samples = slices.DeleteFunc(samples, func(at []byte) bool {
+		pastEnd := !open && bytes.Compare(at, end) >= 0
+		return bytes.Compare(at, key) <= 0 || pastEnd
+	})
 	slices.SortFunc(samples, bytes.Compare)
 	for i := scanSamples; i < len(samples); i += scanSamples {
 		c.ends = append(c.ends, samples[i])
@@ -99,11 +102,13 @@ func (c *SnapshotScan) more() (more bool, err error) {
 		if c.keys, err = c.s.keys(r); err != nil {
 			return false, err
 		}
-		c.scan, c.from, c.ends = kv.NewScan(r, scanBytes), c.ends[0], c.ends[1:]
+		c.scan = kv.NewScan(r, scanBytes)
+		c.from, c.ends = c.ends[0], c.ends[1:]
 	}
 	err = c.s.guarded(func() error {
 		resp, last, err := c.scan.Next(c.keys.View())
-		c.read, c.last = resp.GetKvs(), last
+		c.read = resp.GetKvs()
+		c.last = last
 		return err
 	})
 	return err == nil, err

@@ -196,7 +196,8 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 			return err
 		}
 		l.clusterVersion = string(tx.Bucket(bucketCluster).Get(keyClusterVersion))
-		l.incarnation, l.branch = loadIncarnation(tx), loadBranch(tx)
+		l.incarnation = loadIncarnation(tx)
+		l.branch = loadBranch(tx)
 		at := l.at
 		f.synced.Store(&at)
 		return boltfile.Unmap(tx)
@@ -207,7 +208,8 @@ func (f *stateFile) load(keys kv.Options, newest uint32) (l loaded, err error) {
 // makeBuckets creates the buckets of a new file. If a file with content lacks a bucket, the
 // bucket was lost with its data, and the file counts as damaged.
 func (f *stateFile) makeBuckets() error {
-	complete, begun := false, false
+	complete := false
+	begun := false
 	db := f.db.Load()
 	err := db.View(func(tx *bbolt.Tx) error {
 		begun = ownValue(tx, keyFormat) != nil

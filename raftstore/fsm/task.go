@@ -18,7 +18,8 @@ type task struct {
 // valid until the next call.
 func (m *Machine) nextTasks(index uint64, e *entry) []task {
 	var keys [len(m.tasks)][]byte
-	n, known := 0, 0
+	n := 0
+	known := 0
 	for ; n < len(m.tasks); n++ {
 		t := &m.tasks[n]
 		var ok bool
@@ -49,16 +50,21 @@ func (m *Machine) decodeKeys(index uint64, t *task) {
 		if err := decodePut(t.body, &t.put); err != nil {
 			m.fatal(index, err)
 		}
-		t.method, t.msg = pb.KV_Put_FullMethodName, &t.put
+		t.method = pb.KV_Put_FullMethodName
+		t.msg = &t.put
 		return
 	case KindDeleteRange:
-		t.method, t.msg = pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{}
+		t.method = pb.KV_DeleteRange_FullMethodName
+		t.msg = &pb.DeleteRangeRequest{}
 	case KindTxn:
-		t.method, t.msg = pb.KV_Txn_FullMethodName, &pb.TxnRequest{}
+		t.method = pb.KV_Txn_FullMethodName
+		t.msg = &pb.TxnRequest{}
 	case KindCompact:
-		t.method, t.msg = pb.KV_Compact_FullMethodName, &pb.CompactionRequest{}
+		t.method = pb.KV_Compact_FullMethodName
+		t.msg = &pb.CompactionRequest{}
 	default:
-		t.method, t.msg = "", nil
+		t.method = ""
+		t.msg = nil
 		return
 	}
 	m.decode(index, t.body, t.msg)

@@ -75,7 +75,8 @@ func (m *Machine) recordTime(wasTimed bool, before, second int64) {
 	if m.changed.times == nil {
 		m.changed.times = &timesChange{from: m.times}
 	}
-	m.times, m.changed.times.to = next, next
+	m.times = next
+	m.changed.times.to = next
 }
 
 // timesChange is a change of the index.

@@ -48,8 +48,11 @@ func (f *stateFile) size() (total, inUse int64, err error) {
 func (f *stateFile) pages() (total, free, pending int64, err error) {
 	err = f.view(func(tx *bbolt.Tx) error {
 		db := tx.DB()
-		stats, size := db.Stats(), int64(db.Info().PageSize)
-		total, free, pending = tx.Size(), int64(stats.FreePageN)*size, int64(stats.PendingPageN)*size
+		stats := db.Stats()
+		size := int64(db.Info().PageSize)
+		total = tx.Size()
+		free = int64(stats.FreePageN) * size
+		pending = int64(stats.PendingPageN) * size
 		return nil
 	})
 	return total, free, pending, err

@@ -109,7 +109,8 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 
 func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 	h, err := m.receiveHello(s.br, s.mainState(state))
-	h.expires, h.shown = expiry(state), peerCertificates(state)
+	h.expires = expiry(state)
+	h.shown = peerCertificates(state)
 	var refused *RefusedError
 	if err != nil && !errors.As(err, &refused) {
 		return err

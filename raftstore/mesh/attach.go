@@ -12,9 +12,16 @@ import (
 // attach gives a session whose hello was accepted to its peer. It refuses the session
 // while another process runs under the same id.
 func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
-	s.inbound, s.instance, s.nonce, s.pair = inbound, h.instance, h.nonce, h.pair
-	s.renews, s.expires, s.shown, s.skew = h.renews, h.expires, h.shown, h.skew
-	s.incarnation, s.starts = h.incarnation, h.starts
+	s.inbound = inbound
+	s.instance = h.instance
+	s.nonce = h.nonce
+	s.pair = h.pair
+	s.renews = h.renews
+	s.expires = h.expires
+	s.shown = h.shown
+	s.skew = h.skew
+	s.incarnation = h.incarnation
+	s.starts = h.starts
 	if h.bulk {
 		s.peer = m.Peer(h.from)
 		if s.peer == nil {
@@ -70,7 +77,8 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	if s.pair != 0 {
 		s.bulk = emptyBulkSlot()
 	}
-	p.instance, p.starts = s.instance, s.starts
+	p.instance = s.instance
+	p.starts = s.starts
 	p.skew = s.skew
 	back := p.since.IsZero()
 	if back {
@@ -120,7 +128,8 @@ func (p *Peer) detach(s *session, cause error) {
 	}
 	*slot = nil
 	p.failPendingLocked()
-	gone, removed := p.in == nil && p.out == nil, p.removed
+	gone := p.in == nil && p.out == nil
+	removed := p.removed
 	if gone {
 		p.since = time.Time{}
 		p.mesh.metrics.setActive(p, false)

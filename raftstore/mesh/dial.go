@@ -180,7 +180,8 @@ func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 	raw = newDirectConn(raw)
 	s, h, err := m.openSession(ctx, raw, settings, p, addr, plan)
 	if err == nil {
-		s.target, s.renewAt = plan.target, renewal(time.Now(), h, m.times.Renewal)
+		s.target = plan.target
+		s.renewAt = renewal(time.Now(), h, m.times.Renewal)
 		s.hint = plan.hint
 		err = m.attach(s, h, false)
 	}
@@ -197,7 +198,7 @@ func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 // replacement would already be in use.
 func renewal(now time.Time, h handshake, before time.Duration) time.Time {
 	end := h.expires
-	if end.IsZero() || !h.ends.IsZero() && h.ends.Before(end) {
+	if end.IsZero() || (!h.ends.IsZero() && h.ends.Before(end)) {
 		end = h.ends
 	}
 	left := end.Sub(now)
@@ -233,10 +234,12 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 		if now.NegotiatedProtocol != ALPN {
 			return nil, handshake{}, errProtocol
 		}
-		conn, state = secured, &now
+		conn = secured
+		state = &now
 	}
 	s := newSession(m, raw, conn, nil)
-	s.old, s.control = old, plan.control
+	s.old = old
+	s.control = plan.control
 	s.br = newFrameReader(s.conn)
 	h, err := m.sendHello(s, s.mainState(state), p)
 	if err != nil {
@@ -249,7 +252,8 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 		return nil, handshake{}, ctx.Err()
 	}
 	raw.SetDeadline(time.Time{})
-	h.expires, h.shown = expiry(state), peerCertificates(state)
+	h.expires = expiry(state)
+	h.shown = peerCertificates(state)
 	return s, h, nil
 }
 

@@ -23,7 +23,8 @@ func (s *session) retire() bool {
 	if s.cause != nil {
 		return false
 	}
-	s.handover.retired, s.handover.since = true, time.Now()
+	s.handover.retired = true
+	s.handover.since = time.Now()
 	close(s.full)
 	s.wakeWriter()
 	return true

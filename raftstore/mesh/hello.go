@@ -88,9 +88,11 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 		}
 	}
 
-	pair, renews := randomID(), p.hasOutbound()
+	pair := randomID()
+	renews := p.hasOutbound()
 	if s.isBulk() {
-		pair, renews = s.control.pair, false
+		pair = s.control.pair
+		renews = false
 	}
 	sent := time.Now()
 	err := writeHello(s.conn, &conclavepb.PeerHello{
@@ -119,7 +121,8 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	}
 	if no := reply.Refusal; no != nil {
 		refused := refuse(no.Code, "%s", printable(no.Text))
-		refused.ByPeer, refused.Peer = true, Hello{From: reply.MemberId, Instance: reply.Instance, Starts: reply.Starts}
+		refused.ByPeer = true
+		refused.Peer = Hello{From: reply.MemberId, Instance: reply.Instance, Starts: reply.Starts}
 		if no.Code == conclavepb.PeerRefusal_REVOKED && m.cfg.Renew != nil {
 			m.cfg.Renew()
 		}

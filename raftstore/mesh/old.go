@@ -148,7 +148,8 @@ func (o *oldSockets) close() {
 	for raw := range o.open {
 		raw.Close()
 	}
-	o.closed, o.open = true, nil
+	o.closed = true
+	o.open = nil
 }
 
 func (o *oldSockets) isClosed() bool {

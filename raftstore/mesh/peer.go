@@ -272,7 +272,8 @@ func (p *Peer) unreachable() error {
 func (p *Peer) noteRoundTrip(trip, skew time.Duration) {
 	p.trips.Observe(trip.Seconds())
 	p.mu.Lock()
-	p.rtt, p.skew = trip, skew
+	p.rtt = trip
+	p.skew = skew
 	p.mu.Unlock()
 	p.checkClock(trip, skew)
 }
@@ -289,7 +290,8 @@ func (p *Peer) status() PeerStatus {
 		return status
 	}
 
-	status.Target, status.Hint = p.out.target, p.out.hint
+	status.Target = p.out.target
+	status.Hint = p.out.hint
 	_, isTCP := p.out.raw.RemoteAddr().(*net.TCPAddr) // otherwise Addr is that of the inbound connection
 	if _, ok := hintable(status.Target); ok && isTCP {
 		status.Verified = status.Addr

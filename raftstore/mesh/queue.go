@@ -37,7 +37,8 @@ type sendLane struct {
 }
 
 func (l *sendLane) fits(size int) bool {
-	return len(l.frames) == 0 || len(l.frames) < laneFrames && l.bytes+size <= laneBytes
+	withinLimits := len(l.frames) < laneFrames && l.bytes+size <= laneBytes
+	return len(l.frames) == 0 || withinLimits
 }
 
 // sendQueue holds the frames that wait for a connection. Its caller holds the lock.
@@ -80,7 +81,8 @@ func (q *sendQueue) popSingle() *outFrame {
 	}
 	f := lane.frames[0]
 	lane.frames[0] = nil
-	lane.frames, lane.bytes = lane.frames[:0], 0
+	lane.frames = lane.frames[:0]
+	lane.bytes = 0
 	if q.waiting != nil {
 		close(q.waiting)
 		q.waiting = nil
@@ -101,12 +103,14 @@ func (q *sendQueue) nextRoom() <-chan struct{} {
 func (q *sendQueue) popBatch() []*outFrame {
 	batch := append(q.batch[:0], q.urgent.frames...)
 	clear(q.urgent.frames)
-	q.urgent.frames, q.urgent.bytes = q.urgent.frames[:0], 0
+	q.urgent.frames = q.urgent.frames[:0]
+	q.urgent.bytes = 0
 	if q.latest != nil {
 		batch = append(batch, q.latest)
 		q.latest = nil
 	}
-	n, size := 0, 0
+	n := 0
+	size := 0
 	for n < len(q.bulk.frames) && (n == 0 || size+len(q.bulk.frames[n].b) <= batchBytes) {
 		size += len(q.bulk.frames[n].b)
 		n++
@@ -114,7 +118,8 @@ func (q *sendQueue) popBatch() []*outFrame {
 	batch = append(batch, q.bulk.frames[:n]...)
 	left := copy(q.bulk.frames, q.bulk.frames[n:])
 	clear(q.bulk.frames[left:])
-	q.bulk.frames, q.bulk.bytes = q.bulk.frames[:left], q.bulk.bytes-size
+	q.bulk.frames = q.bulk.frames[:left]
+	q.bulk.bytes -= size
 	if q.waiting != nil && len(batch) > 0 {
 		close(q.waiting)
 		q.waiting = nil

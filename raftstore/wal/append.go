@@ -145,7 +145,8 @@ func (s *Log) writeGroup(group []*raft.Log) {
 	if err != nil {
 		err = s.fail(fmt.Errorf("write to the log: %w", err))
 	}
-	size, data := 0, 0
+	size := 0
+	data := 0
 	for _, l := range group {
 		size += Size(l)
 		data += len(l.Data)
@@ -275,7 +276,8 @@ func (s *Log) registerWait(index uint64, flush bool) *durableWait {
 	} else {
 		w = &durableWait{result: make(chan error, 1)}
 	}
-	w.index, w.flush = index, flush
+	w.index = index
+	w.flush = flush
 	s.waits = append(s.waits, w)
 	s.answerWaits()
 	return w

@@ -73,10 +73,12 @@ func decodeEntry(b []byte, l *raft.Log) (synced uint64, err error) {
 	r := entryReader{b: b[entryFields:]}
 	kind := b[entryType]
 	l.Type = raft.LogType(kind &^ timeless)
-	l.Index, l.Term = r.uvarint(), r.uvarint()
+	l.Index = r.uvarint()
+	l.Term = r.uvarint()
 	behind := r.uvarint()
 	if kind&timeless == 0 {
-		seconds, nanos := r.varint(), r.uvarint()
+		seconds := r.varint()
+		nanos := r.uvarint()
 		l.AppendedAt = time.Unix(seconds, int64(nanos))
 		r.bad = r.bad || nanos >= uint64(time.Second) || l.AppendedAt.IsZero()
 	}
@@ -112,8 +114,10 @@ func (r *entryReader) varint() int64 {
 // shortest accepts a number that took n bytes, if that is its shortest form. No other one is
 // ever written.
 func shortest[T int64 | uint64](r *entryReader, v T, n int) T {
-	if n <= 0 || n > 1 && r.b[n-1] == 0 {
-		r.bad, r.b = true, nil
+	overlong := n > 1 && r.b[n-1] == 0
+	if n <= 0 || overlong {
+		r.bad = true
+		r.b = nil
 		return 0
 	}
 	r.b = r.b[n:]

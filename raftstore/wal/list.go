@@ -81,7 +81,8 @@ func readList(dir string) (*list, error) {
 	if m.kept.Stable == nil {
 		m.kept.Stable = map[string][]byte{}
 	}
-	m.reached, m.raw = m.kept.Reached, raw
+	m.reached = m.kept.Reached
+	m.raw = raw
 	return m, nil
 }
 
@@ -154,7 +155,8 @@ func (m *list) replace(segments []segment, nextID uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := m.kept
-	next.NextSegmentID, next.Segments = nextID, make([]segmentInfo, len(segments))
+	next.NextSegmentID = nextID
+	next.Segments = make([]segmentInfo, len(segments))
 	for i, s := range segments {
 		next.Segments[i] = s.segmentInfo
 	}
@@ -255,7 +257,8 @@ func (m *list) store(next listContent) error {
 	if err := durable.WriteFile(m.path, raw, 0o600); err != nil {
 		return err
 	}
-	m.kept, m.raw = next, raw
+	m.kept = next
+	m.raw = raw
 	return nil
 }
 
@@ -263,7 +266,7 @@ func (m *list) store(next listContent) error {
 func (m *list) close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.raw == nil || m.kept.Closed && m.reached == m.kept.Reached {
+	if m.raw == nil || (m.kept.Closed && m.reached == m.kept.Reached) {
 		return nil
 	}
 	next := m.kept

@@ -163,7 +163,8 @@ func newLog(disk Disk, contents contents, opts Options) (*Log, error) {
 		spans:     contents.spans,
 		committed: contents.committed,
 	}
-	s.work.L, s.idle.L = &s.mu, &s.mu
+	s.work.L = &s.mu
+	s.idle.L = &s.mu
 	if err := s.load(); err != nil {
 		return nil, errors.Join(err, disk.Close())
 	}
@@ -174,7 +175,10 @@ func newLog(disk Disk, contents contents, opts Options) (*Log, error) {
 // WriteBehind lets StoreLogs return before its entries are durable. The log calls fatal once,
 // with its first failure. fatal must not block, and may be nil. Call WriteBehind before the log
 // is used.
-func (s *Log) WriteBehind(fatal func(error)) { s.async, s.fatal = true, fatal }
+func (s *Log) WriteBehind(fatal func(error)) {
+	s.async = true
+	s.fatal = fatal
+}
 
 // load reads the bounds of the log from the disk, and finishes a Reset that a crash interrupted.
 func (s *Log) load() error {
@@ -190,7 +194,8 @@ func (s *Log) load() error {
 			return fmt.Errorf("empty log: %w", err)
 		}
 		first, last = 0, 0
-		s.spans, s.committed = spans{}, 0
+		s.spans = spans{}
+		s.committed = 0
 	}
 	s.first = first
 	s.last.Store(max(last, s.start))
@@ -288,7 +293,9 @@ func (s *Log) IsMonotonic() bool { return true }
 func (s *Log) GetLog(index uint64, log *raft.Log) error {
 	for {
 		s.mu.RLock()
-		cached, held, cuts := s.cache.get(index), s.holds(index), s.tailRemovals
+		cached := s.cache.get(index)
+		held := s.holds(index)
+		cuts := s.tailRemovals
 		s.mu.RUnlock()
 		if cached != nil {
 			*log = *cached

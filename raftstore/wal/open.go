@@ -144,7 +144,8 @@ func (r *opener) leftovers() (paths []string, err error) {
 // open opens a segment, and returns a scan of it. The scan adds those entries to the contents
 // that are in the log according to the list.
 func (r *opener) open(s *segment, flag int) (*segmentScan, error) {
-	path, info := filepath.Join(r.dir, s.fileName()), s.segmentInfo
+	path := filepath.Join(r.dir, s.fileName())
+	info := s.segmentInfo
 	if r.opts.ReadOnly {
 		flag = os.O_RDONLY
 	}
@@ -178,7 +179,8 @@ func (r *opener) full(s *segment) error {
 	case uint64(scan.index) != s.IndexStart || scan.next <= s.MaxIndex:
 		return damaged(scan.path, scan.index, "the segment has changed since it was sealed")
 	}
-	s.offsets, s.end = scan.offsets, scan.end
+	s.offsets = scan.offsets
+	s.end = scan.end
 	return nil
 }
 
@@ -222,7 +224,9 @@ func (r *opener) tail(s *segment) error {
 	if scan.next == s.BaseIndex {
 		return r.empty(s)
 	}
-	s.offsets, s.end, s.IndexStart = scan.offsets[:scan.next-s.BaseIndex], scan.end, 0
+	s.offsets = scan.offsets[:scan.next-s.BaseIndex]
+	s.end = scan.end
+	s.IndexStart = 0
 	r.list.reached = s.last()
 	if stop == stopSealed {
 		s.IndexStart = uint64(scan.index)
@@ -252,6 +256,7 @@ func (r *opener) repair(s *segment, scan *segmentScan, torn *tear, stop scanStop
 // empty closes a segment without entries. Its first entry creates the file again.
 func (r *opener) empty(s *segment) error {
 	file := s.file
-	s.file, s.IndexStart = nil, 0
+	s.file = nil
+	s.IndexStart = 0
 	return file.Close()
 }

@@ -16,7 +16,9 @@ func (s *Log) DeleteRange(lo, hi uint64) error {
 	s.changes.Lock()
 	defer s.changes.Unlock()
 	s.mu.Lock()
-	first, last, err := s.first, s.last.Load(), s.usable()
+	first := s.first
+	last := s.last.Load()
+	err := s.usable()
 	s.mu.Unlock()
 	switch {
 	case err != nil:
@@ -115,7 +117,9 @@ func (s *Log) Reset(after uint64) error {
 func (s *Log) empty(after uint64) error {
 	s.mu.Lock()
 	s.pauseWriter()
-	first, written, err := s.first, s.durable.Load(), s.usable()
+	first := s.first
+	written := s.durable.Load()
+	err := s.usable()
 	if err == nil && first > 0 {
 		s.cut(first)
 	}
@@ -129,7 +133,9 @@ func (s *Log) empty(after uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		s.first, s.start, s.spans = 0, after, spans{}
+		s.first = 0
+		s.start = after
+		s.spans = spans{}
 		s.last.Store(after)
 		s.advance(after)
 	}

@@ -25,7 +25,8 @@ const (
 // writeSegment writes the entries up to last to a new segment that is not sealed, durably. The
 // file gets its name only when it is complete. It is larger than info.SizeLimit if necessary.
 func writeSegment(dir string, info segmentInfo, last uint64, read func(uint64, *raft.Log) error) (s segment, err error) {
-	temporary, path := filepath.Join(dir, rewriteName), filepath.Join(dir, info.fileName())
+	temporary := filepath.Join(dir, rewriteName)
+	path := filepath.Join(dir, info.fileName())
 	file, err := createSegment(temporary, int64(info.SizeLimit))
 	if err == nil {
 		s, err = fillSegment(file, info, last, read)

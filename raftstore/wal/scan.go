@@ -125,7 +125,8 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 			return 0, at, err
 		}
 		kind, size, ok := parseFrame(head)
-		if !ok || kind == frameIndex && size != int64(4*len(s.offsets)) {
+		badIndexSize := kind == frameIndex && size != int64(4*len(s.offsets))
+		if !ok || badIndexSize {
 			return stopHeader, at, nil
 		}
 		switch kind {
@@ -150,7 +151,8 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 
 // parseFrame decodes a frame header. For a commit frame, size is the checksum of the batch.
 func parseFrame(head [frameHeaderLen]byte) (kind uint8, size int64, ok bool) {
-	kind, size = head[0], int64(binary.LittleEndian.Uint32(head[4:]))
+	kind = head[0]
+	size = int64(binary.LittleEndian.Uint32(head[4:]))
 	switch reserved := head[1] | head[2] | head[3]; {
 	case reserved != 0 || kind > frameCommit:
 		return 0, 0, false
@@ -235,7 +237,7 @@ func beginsEntry(b []byte, size int64, index uint64) bool {
 		return true
 	}
 	got, n := binary.Uvarint(b[entryFields:])
-	return n == 0 || n > 0 && got == index
+	return n == 0 || (n > 0 && got == index)
 }
 
 // commit adds a whole batch to the result of the scan.
@@ -244,7 +246,8 @@ func (s *segmentScan) commit() {
 		s.entry(e)
 	}
 	s.next += uint64(len(s.batch))
-	s.batch, s.crc = s.batch[:0], 0
+	s.batch = s.batch[:0]
+	s.crc = 0
 	s.begin, s.end, s.sure = s.end, s.offset, s.offset
 }
 

@@ -184,7 +184,8 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 	kept := slices.Clone(f.segments[:slices.IndexFunc(f.segments, func(o segment) bool { return o.ID == bad.ID })])
 	if first > bad.MinIndex {
 		s.dropHead(first)
-		kept, how = nil, fmt.Sprintf("truncated the log through entry %d, which the database has", first-1)
+		kept = nil
+		how = fmt.Sprintf("truncated the log through entry %d, which the database has", first-1)
 	}
 	id, err := f.list.reserve()
 	if err != nil {

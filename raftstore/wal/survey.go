@@ -83,7 +83,9 @@ func (s *Survey) read() error {
 	}
 	s.nextID = max(s.nextID, s.list.kept.NextSegmentID)
 	start := s.Uint64(keyStart)
-	s.First, s.Last, s.Complete = start+1, start, !s.ListLost
+	s.First = start + 1
+	s.Last = start
+	s.Complete = !s.ListLost
 	segments := s.list.kept.Segments
 	if len(segments) == 0 || segments[0].MinIndex <= start { // see Log.load
 		return nil
@@ -92,8 +94,9 @@ func (s *Survey) read() error {
 	for _, info := range segments {
 		s.readSegment(info)
 	}
-	if reached := s.list.kept.Reached; reached > s.Last || reached == s.Last && s.list.kept.Closed {
-		s.Last, s.Complete = reached, s.list.kept.Closed
+	if reached := s.list.kept.Reached; reached > s.Last || (reached == s.Last && s.list.kept.Closed) {
+		s.Last = reached
+		s.Complete = s.list.kept.Closed
 	}
 	return nil
 }
@@ -128,7 +131,8 @@ func (s *Survey) readSegment(info segmentInfo) {
 	if info.MinIndex <= s.Last {
 		maps.DeleteFunc(s.places, func(index uint64, _ place) bool { return index >= info.MinIndex })
 	}
-	s.First, s.Last = min(s.First, info.MinIndex), cmp.Or(info.MaxIndex, max(w.next(), info.MinIndex)-1)
+	s.First = min(s.First, info.MinIndex)
+	s.Last = cmp.Or(info.MaxIndex, max(w.next(), info.MinIndex)-1)
 	for i, p := range w.places {
 		if index := info.BaseIndex + uint64(i); p.size > 0 && index >= info.MinIndex && index <= s.Last {
 			p.path = path
@@ -136,7 +140,8 @@ func (s *Survey) readSegment(info segmentInfo) {
 		}
 	}
 	if s.ListLost { // a sealed segment may have had a successor
-		s.Complete, s.Unmixed = w.complete && !w.sealed, info.MinIndex
+		s.Complete = w.complete && !w.sealed
+		s.Unmixed = info.MinIndex
 	} else {
 		unused := len(data) < int(info.SizeLimit) && s.list.kept.Reached < info.BaseIndex // see opener.tail
 		s.Complete = w.complete || info.MaxIndex > 0 || unused

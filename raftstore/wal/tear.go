@@ -141,7 +141,8 @@ const laterEffort = 1 << 30
 // checkLater returns an error if it finds an entry that was written when the missing ones were
 // already on stable storage. It searches after the frames whose positions are certain.
 func (t *tear) checkLater() error {
-	s, effort := t.scan, int64(0)
+	s := t.scan
+	effort := int64(0)
 	for at := max(s.sure-s.end, 0); at+frameHeaderLen <= int64(len(t.rest)) && effort < laterEffort; at += frameHeaderLen {
 		kind, size, ok := parseFrame([frameHeaderLen]byte(t.rest[at:]))
 		if !ok || kind != frameEntry || at+frameHeaderLen+size > int64(len(t.rest)) {
@@ -171,7 +172,8 @@ func (t *tear) lacks(from, to int64) bool {
 
 // zero reports whether a part of the file after the whole batches has only zeros.
 func (t *tear) zero(from, to int64) bool {
-	from, to = max(from-t.scan.end, 0), min(to-t.scan.end, int64(len(t.rest)))
+	from = max(from-t.scan.end, 0)
+	to = min(to-t.scan.end, int64(len(t.rest)))
 	for ; from < to; from++ {
 		if t.rest[from] != 0 {
 			return false

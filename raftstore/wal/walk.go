@@ -95,23 +95,28 @@ func (w *segmentWalk) entry(at int64) (p place, index uint64, first bool) {
 
 // follow walks from the start of the file while positions are certain. It returns where it stopped.
 func (w *segmentWalk) follow() int64 {
-	at, inBatch := int64(segmentHeader), false
+	at := int64(segmentHeader)
+	inBatch := false
 	for {
 		if p, index, _ := w.entry(at); index == w.next() {
 			w.places = append(w.places, p)
-			at, inBatch = frameEnd(at, p.size), true
+			at = frameEnd(at, p.size)
+			inBatch = true
 			continue
 		}
 		kind, size, _ := w.frame(at)
 		switch {
 		case kind == frameEntry && w.canSkip(at, size):
 			w.places = append(w.places, place{})
-			at, inBatch = frameEnd(at, size), true
+			at = frameEnd(at, size)
+			inBatch = true
 		case kind == frameIndex && size == int64(4*len(w.places)) && size > 0:
-			w.sealed, w.complete = true, true
+			w.sealed = true
+			w.complete = true
 			return at
 		case inBatch && (kind == frameCommit || w.damagedCommit(at)):
-			at, inBatch = at+frameHeaderLen, false
+			at += frameHeaderLen
+			inBatch = false
 		default:
 			w.complete = !inBatch && at >= w.used && at+frameHeaderLen <= int64(len(w.data))
 			return at
@@ -131,7 +136,7 @@ func (w *segmentWalk) damagedCommit(at int64) bool {
 	_, index, _ := w.entry(at + frameHeaderLen)
 	_, _, valid := w.frame(at)
 	lastFrame := at < w.used && w.used <= at+frameHeaderLen
-	return index == w.next() || !valid && lastFrame
+	return index == w.next() || (!valid && lastFrame)
 }
 
 // resume searches for the run of batches that continues to the end of the data, after the position
@@ -150,7 +155,8 @@ func (w *segmentWalk) resume(from int64) {
 		run, sealed, end, stopped := w.batches(at, index)
 		if end >= w.used {
 			w.places = append(append(w.places, make([]place, index-w.next())...), run...)
-			w.sealed, w.complete = sealed, sealed || end+frameHeaderLen <= int64(len(w.data))
+			w.sealed = sealed
+			w.complete = sealed || end+frameHeaderLen <= int64(len(w.data))
 			return
 		}
 		effort += stopped - end
@@ -161,17 +167,23 @@ func (w *segmentWalk) resume(from int64) {
 // batches reads intact batches from an offset on, whose first entry is index. It returns their
 // entries, the offset after them, and the offset at which it stopped reading.
 func (w *segmentWalk) batches(at int64, index uint64) (run []place, sealed bool, end, stopped int64) {
-	end, intact, indexed := at, 0, false
+	end = at
+	intact := 0
+	indexed := false
 	for !sealed {
 		kind, size, _ := w.frame(at)
 		next := index + uint64(len(run))
 		if p, got, _ := w.entry(at); kind == frameEntry && got == next && p.size == size {
-			run, at = append(run, p), frameEnd(at, size)
+			run = append(run, p)
+			at = frameEnd(at, size)
 		} else if kind == frameIndex && size == int64(4*(next-w.base)) {
-			indexed, at = true, frameEnd(at, size)
+			indexed = true
+			at = frameEnd(at, size)
 		} else if kind == frameCommit && at > end && uint32(size) == crc32.Checksum(w.data[end:at], castagnoli) {
 			at += frameHeaderLen
-			end, intact, sealed = at, len(run), indexed
+			end = at
+			intact = len(run)
+			sealed = indexed
 		} else {
 			break
 		}

@@ -66,7 +66,8 @@ func prefix(all []item, want digest.Sum, due func(item) bool) ([]item, bool) {
 		return nil, false
 	}
 	end := int(want.Count)
-	sum, next := sumOf(all[:end]), 0
+	sum := sumOf(all[:end])
+	next := 0
 	for ; sum != want && next < end; next++ {
 		if due(all[next]) && end < len(all) {
 			sum.Remove(all[next].Hash)
@@ -100,7 +101,7 @@ func (m *merge) compacted(ctx context.Context, key string) func(item) bool {
 	}
 	return func(it item) bool {
 		id := newest[binary.BigEndian.Uint64(it.Value)]
-		return bytes.Compare(it.Key[:idLen], id[:]) < 0 || len(it.Key) > idLen && mainOf(it.Key) < rev
+		return bytes.Compare(it.Key[:idLen], id[:]) < 0 || (len(it.Key) > idLen && mainOf(it.Key) < rev)
 	}
 }
 

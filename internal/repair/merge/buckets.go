@@ -122,14 +122,16 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 		m.own.walk(header, func(page uint64, _ node) { reached.Add(page) })
 	}
 	for _, withReached := range []bool{false, true} { // a wrong pointer of another bucket may reach them
-		all, changes := slices.Clone(leaves), []digest.Sum(nil)
+		all := slices.Clone(leaves)
+		var changes []digest.Sum
 		for _, n := range leaves {
 			changes = append(changes, digest.Sum{}.Minus(sumOf(rowsOf(n))))
 		}
 		for _, page := range m.own.others {
 			n := m.own.node(page)
 			if withReached || !reached.Has(page) {
-				all, changes = append(all, n), append(changes, sumOf(rowsOf(n)))
+				all = append(all, n)
+				changes = append(changes, sumOf(rowsOf(n)))
 			}
 		}
 		if chosen, ok := search(changes, want.Minus(sumOf(rowsOf(leaves...)))); ok {

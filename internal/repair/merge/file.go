@@ -87,7 +87,8 @@ func open(ctx context.Context, path string) (*file, error) {
 func (f *file) close() {
 	if f.scratch != nil {
 		db := f.scratch.DB()
-		_, _ = f.scratch.Rollback(), db.Close()
+		_ = f.scratch.Rollback()
+		_ = db.Close()
 	}
 	if f.data != nil {
 		_ = syscall.Munmap(f.data)
@@ -107,7 +108,8 @@ func (f *file) findPageSize() {
 			})
 		}
 		if found > most {
-			most, f.pageSize = found, size
+			most = found
+			f.pageSize = size
 		}
 	}
 }
@@ -155,7 +157,7 @@ func (f *file) node(page uint64) (n node) {
 			return
 		}
 		validType := p.Type() == boltfile.Leaf || p.Type() == boltfile.Branch
-		if validType || p.ID() == page && page >= boltfile.FirstPage {
+		if validType || (p.ID() == page && page >= boltfile.FirstPage) {
 			n = parse(p)
 		}
 	})
@@ -165,7 +167,8 @@ func (f *file) node(page uint64) (n node) {
 // scan classifies all pages, whether they are reachable or not.
 func (f *file) scan(ctx context.Context) error {
 	f.keyPages = f.newSet()
-	lists, branches := f.newSet(), []uint64(nil)
+	lists := f.newSet()
+	var branches []uint64
 	var roots []uint64
 	for page := uint64(0); page < f.pages() && ctx.Err() == nil; page++ {
 		n := f.node(page)

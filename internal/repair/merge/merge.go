@@ -84,7 +84,8 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer aside.close()
-	others, failed := []source{aside.source(nil)}, map[uint64]error{}
+	others := []source{aside.source(nil)}
+	failed := map[uint64]error{}
 	for _, peer := range o.Peers {
 		others = append(others, remote(o.Mesh, peer, 0, failed), remote(o.Mesh, peer, 1, failed))
 	}
@@ -131,7 +132,8 @@ func (m *merge) run(ctx context.Context) (err error) {
 	m.index = binary.BigEndian.Uint64(index)
 	// Dictionaries are not part of the state. The new file learns its own.
 	if i, found := slices.BinarySearchFunc(table, item{Key: digest.RowOf(kv.BucketDictionaries)}, byKey); found {
-		table, m.compressor = slices.Delete(table, i, i+1), kv.NewCompressor()
+		table = slices.Delete(table, i, i+1)
+		m.compressor = kv.NewCompressor()
 	}
 	// No other member has this summary, and the new file is correct without one.
 	table = slices.DeleteFunc(table, func(row item) bool { return bytes.Equal(row.Key, digest.RowOf(pruned.Bucket)) })
@@ -239,7 +241,7 @@ func (m *merge) writeRecord(id []byte, best item) (err error) {
 		return w.PutPlaceholder(lost)
 	case best.Good && !givenUp:
 		return w.Put(id, best.Value)
-	case best.Key == nil || bytes.Equal(id, m.Needed) && !givenUp:
+	case best.Key == nil || (bytes.Equal(id, m.Needed) && !givenUp):
 		return fmt.Errorf("found no readable copy of a value at revision %d", mainOf(id))
 	}
 	head := best.Value

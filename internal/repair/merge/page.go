@@ -32,7 +32,8 @@ func parse(p boltfile.Page) node {
 		return node{}
 	}
 	n := node{page: p, count: p.Count(), branch: p.Type() != boltfile.Leaf && p.Element(0, false).Flags > boltfile.FlagBucket}
-	first, second := p.Element(0, n.branch), uint64(0) // second is where the second key starts
+	first := p.Element(0, n.branch)
+	second := uint64(0) // where the second key starts
 	if p.MaxCount() >= 2 {
 		second = p.Element(1, n.branch).Start()
 	}
@@ -70,14 +71,17 @@ func (n node) row(i, flip int) (key, value []byte) {
 // records calls fn for the records of keys whose heads verify. It returns the offset up to which the
 // leaf is intact.
 func (n node) records(fn func(id, stored []byte)) (intact int) {
-	whole, plausible := true, false
+	whole := true
+	plausible := false
 	next := boltfile.ElementAt(n.count) // where the element should begin
 	for i := 0; i < n.count && (plausible || i < 3); i++ {
-		verified, start := false, next
+		verified := false
+		start := next
 		_, _, next = n.element(i, asStored)
 		for flip := asStored; flip < flips; flip++ {
 			id, stored, end := n.element(i, flip)
-			if len(id) != 17 && len(id) != 18 || id[8] != '_' {
+			badLength := len(id) != 17 && len(id) != 18
+			if badLength || id[8] != '_' {
 				continue
 			}
 			plausible = true
@@ -87,7 +91,8 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 			}
 			fn(id, stored)
 			if end-len(stored)-len(id) == start { // a wrong position may lead to a record of another page
-				verified, next = err == nil, end
+				verified = err == nil
+				next = end
 				break
 			}
 		}

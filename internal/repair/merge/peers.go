@@ -145,7 +145,8 @@ func (r *Reader) file(ctx context.Context, i int) (*file, error) {
 	begun := time.Now()
 	f, err := open(ctx, r.paths[i])
 	if err == nil {
-		r.files[i], r.rescan[i] = f, time.Now().Add(rescanFactor*time.Since(begun))
+		r.files[i] = f
+		r.rescan[i] = time.Now().Add(rescanFactor * time.Since(begun))
 	}
 	return f, err
 }

@@ -190,10 +190,12 @@ func (f *file) value(v *version, id []byte) (best item, found bool) {
 			record := bytes.Clone(copies[i].record) // the file may change, so this comes before verifying
 			err := kv.VerifyRecord(id, record)
 			if d := repair.ValueDamage(err); d != nil {
-				best, found = newItem(id, d.Head, false), true
+				best = newItem(id, d.Head, false)
+				found = true
 			} else if err == nil {
 				if plain, err := f.reader.Plain(id, record, nil); err == nil {
-					best, found = newItem(id, plain, true), true
+					best = newItem(id, plain, true)
+					found = true
 				}
 			}
 		})

@@ -79,7 +79,8 @@ func pool(lists [][]item) (all []candidate) {
 		for _, it := range list {
 			i, ok := at[it.Hash]
 			if !ok {
-				i, at[it.Hash] = len(all), len(all)
+				i = len(all)
+				at[it.Hash] = len(all)
 				all = append(all, candidate{item: it})
 			}
 			all[i].in |= 1 << bit
@@ -98,11 +99,13 @@ func combine(lists [][]item, want digest.Sum) ([]item, bool) {
 		}
 	}
 	lists = lists[:min(len(lists), 64)]
-	all, every := pool(lists), uint64(1)
+	all := pool(lists)
+	every := uint64(1)
 	var masks []uint64
 	for bit := 1; bit < len(lists); bit++ {
 		if len(lists[bit]) > 0 {
-			masks, every = append(masks, 1|1<<bit), every|1<<bit
+			masks = append(masks, 1|1<<bit)
+			every |= 1 << bit
 		}
 	}
 	for _, mask := range append(masks, every) {

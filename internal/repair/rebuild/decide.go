@@ -77,12 +77,13 @@ func decide(f facts) action {
 	if f.removed {
 		return action{verb: stop, why: "this member was removed from the cluster"}
 	}
-	heard := f.settled || f.certain && !f.some(silent)
+	heard := f.settled || (f.certain && !f.some(silent))
 	if f.entry != nil {
 		return decideEntry(f, heard)
 	}
 	source, found := f.source(f.needs)
-	downgrade, untried := found && f.downgrades(source), found && source.failures == 0
+	downgrade := found && f.downgrades(source)
+	untried := found && source.failures == 0
 	switch {
 	case f.valueOnly && f.replayable:
 		return action{verb: replay}

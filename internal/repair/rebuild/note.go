@@ -68,7 +68,8 @@ type halt struct {
 // member then does not claim that it never applied an entry.
 func ReadNote(state string) (n Note, err error) {
 	raw, err := durable.ReadChecked(state + noteSuffix)
-	damaged := errors.Is(err, durable.ErrDamaged) || err == nil && json.Unmarshal(raw, &n) != nil
+	invalidJSON := err == nil && json.Unmarshal(raw, &n) != nil
+	damaged := errors.Is(err, durable.ErrDamaged) || invalidJSON
 	if damaged || errors.Is(err, fs.ErrNotExist) {
 		return Note{}, nil
 	}

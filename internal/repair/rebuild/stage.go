@@ -186,7 +186,8 @@ func (s *Stage) examine() (err error) {
 	case errors.Is(err, raftstore.ErrDiverged):
 		return err
 	case err != nil && !s.logDamaged:
-		s.Cause, s.logDamaged = errors.Join(s.Cause, err), true
+		s.Cause = errors.Join(s.Cause, err)
+		s.logDamaged = true
 		if !LogDamaged(err) {
 			return s.Cause
 		}
@@ -203,7 +204,8 @@ func (s *Stage) examine() (err error) {
 		reached = max(reached, file.Index)
 	}
 	if !s.logDamaged && s.log.Last < reached { // a new state would hide that entries and the vote are lost
-		s.Cause, s.logDamaged = errors.Join(s.Cause, raftstore.ErrLogBehindState), true
+		s.Cause = errors.Join(s.Cause, raftstore.ErrLogBehindState)
+		s.logDamaged = true
 	}
 	return nil
 }

@@ -120,7 +120,9 @@ func (s *Stage) Members() *conclavepb.Configuration { return s.membership.Load()
 
 // learn takes a membership if it is newer than the known one, and dials its members.
 func (s *Stage) learn(m Membership) {
-	if known := s.membership.Load(); m.Conf == nil || known != nil && m.Index <= known.Index {
+	known := s.membership.Load()
+	outdated := known != nil && m.Index <= known.Index
+	if m.Conf == nil || outdated {
 		return
 	}
 	s.membership.Store(&m)
@@ -181,7 +183,8 @@ func (s *Stage) ask(ctx context.Context, p *peer) {
 	if err != nil || json.Unmarshal(answer, &got) != nil {
 		return
 	}
-	p.status, p.presence = got, repairing
+	p.status = got
+	p.presence = repairing
 	if got.Running {
 		p.presence = running
 	}

@@ -125,7 +125,7 @@ func (s *Stage) fetchValue(ctx context.Context, h *halt, f *facts) (_ repairlog.
 		return s.reportLoss(h), true, nil
 	case err == nil || errors.Is(err, kv.ErrLost) || m.Applied() >= h.Entry.Index:
 		return fixed, true, nil
-	case own != repair.Damaged && own != repair.Missing || m.Halted() != nil:
+	case (own != repair.Damaged && own != repair.Missing) || m.Halted() != nil:
 		s.values.abandon()
 		return fixed, false, nil
 	}

@@ -18,8 +18,10 @@ const aheadSample = 16
 // ReadAhead asks the kernel to read the leaves for n keys of a bucket at once. Otherwise bbolt waits for the
 // disk for one leaf after the other. The branches locate the leaves; they are few, and mostly cached.
 func ReadAhead(b *bbolt.Bucket, n int, key func(i int) []byte) {
-	f, root := imageOf(b.Tx()), uint64(b.Root())
-	height, cached := f.height(root), true
+	f := imageOf(b.Tx())
+	root := uint64(b.Root())
+	height := f.height(root)
+	cached := true
 	for i := n - 1; i >= 0 && cached; i -= aheadSample { // a paginated list has read the first key already
 		cached = readahead.Cached(f.leafOf(root, height, key(i)))
 	}

@@ -25,9 +25,11 @@ type CheckOptions struct {
 // once, and has its keys in order. A missing or empty file passes. listed reports whether the file has a
 // free list afterwards. Errors: ErrInUse, damage.
 func Check(path string, o CheckOptions) (listed bool, err error) {
-	flag, lock := os.O_RDONLY, syscall.LOCK_SH
+	flag := os.O_RDONLY
+	lock := syscall.LOCK_SH
 	if o.Write {
-		flag, lock = os.O_RDWR, syscall.LOCK_EX
+		flag = os.O_RDWR
+		lock = syscall.LOCK_EX
 	}
 	f, err := os.OpenFile(path, flag, 0)
 	if errors.Is(err, os.ErrNotExist) {

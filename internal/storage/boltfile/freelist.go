@@ -32,7 +32,8 @@ func (w *walk) checkFreelist() error {
 	if p.Type() != typeFreelist {
 		return w.damaged(id, "type %#x is not a freelist", p.Type())
 	}
-	list, count := p[HeaderSize:], uint64(p.Count())
+	list := p[HeaderSize:]
+	count := uint64(p.Count())
 	if count == longList {
 		list, count = list[8:], native.Uint64(list)
 	}
@@ -48,7 +49,8 @@ func (w *walk) checkFreelist() error {
 		if err := w.claim(id, free, 1); err != nil {
 			return err
 		}
-		list, last = list[8:], free
+		list = list[8:]
+		last = free
 	}
 	return nil
 }
@@ -126,7 +128,8 @@ func EraseFreePages(tx *bbolt.Tx) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	zeros, mapped := make([]byte, tx.DB().Info().PageSize), ResidentOf(tx)
+	zeros := make([]byte, tx.DB().Info().PageSize)
+	mapped := ResidentOf(tx)
 	for id := FirstPage; int64(id)*int64(len(zeros)) < tx.Size(); id++ {
 		page, err := tx.Page(id)
 		if err == nil && page.Type == "free" {

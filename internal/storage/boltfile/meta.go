@@ -45,9 +45,14 @@ func ParseMeta(page []byte) (m Meta, ok bool) {
 		return m, false
 	}
 	m.raw = [metaSize]byte(page[HeaderSize:])
-	b, u32, u64 := m.raw[:], native.Uint32, native.Uint64
-	m.PageSize, m.Root, m.Freelist = int64(u32(b[8:])), u64(b[16:]), u64(b[32:])
-	m.Pages, m.Txn = u64(b[40:]), u64(b[48:])
+	b := m.raw[:]
+	u32 := native.Uint32
+	u64 := native.Uint64
+	m.PageSize = int64(u32(b[8:]))
+	m.Root = u64(b[16:])
+	m.Freelist = u64(b[32:])
+	m.Pages = u64(b[40:])
+	m.Txn = u64(b[48:])
 	return m, u32(b) == magic && u32(b[4:]) == version && u64(b[56:]) == metaSum(b)
 }
 
@@ -77,7 +82,7 @@ func NewestMeta(f io.ReaderAt) (best Meta, err error) {
 			break // the end of the file
 		}
 		m, ok := ParseMeta(page)
-		if !ok || found && at != best.PageSize {
+		if !ok || (found && at != best.PageSize) {
 			continue
 		}
 		validSize := m.PageSize >= minPageSize && m.PageSize <= maxPageSize && m.PageSize&(m.PageSize-1) == 0
@@ -86,7 +91,8 @@ func NewestMeta(f io.ReaderAt) (best Meta, err error) {
 			return best, damage{at, fmt.Sprintf("a meta page has the invalid page size %d", m.PageSize)}
 		}
 		if !found || m.Txn > best.Txn {
-			best, found = m, true
+			best = m
+			found = true
 		}
 	}
 	if !found {

@@ -59,12 +59,13 @@ func (f *image) extent(r ref) (Page, error) {
 // node checks a branch or a leaf. It calls nested for each bucket in a leaf that is not inline. If nested is
 // nil, the leaf must not contain buckets.
 func (f *image) node(r ref, p Page, nested func(name []byte, root ref)) error {
-	count, branch := p.Count(), p.Type() == Branch
+	count := p.Count()
+	branch := p.Type() == Branch
 	if !branch && p.Type() != Leaf {
 		return f.damaged(r.id, "type %#x is neither branch nor leaf", p.Type())
 	}
 	mayBeEmpty := !branch && r.lo == nil // the only leaf of a bucket
-	if count > p.MaxCount() || count == 0 && !mayBeEmpty {
+	if count > p.MaxCount() || (count == 0 && !mayBeEmpty) {
 		return f.damaged(r.id, "invalid count of %d elements", count)
 	}
 	var prev []byte
@@ -78,7 +79,8 @@ func (f *image) node(r ref, p Page, nested func(name []byte, root ref)) error {
 		if err := f.inOrder(r, prev, key); err != nil {
 			return err
 		}
-		prev, end = key, e.End()
+		prev = key
+		end = e.End()
 		if e.Flags == 0 {
 			continue
 		}
@@ -98,13 +100,15 @@ func (f *image) node(r ref, p Page, nested func(name []byte, root ref)) error {
 func (f *image) inOrder(r ref, prev, key []byte) error {
 	tooLow := prev != nil && bytes.Compare(prev, key) >= 0
 	if prev == nil {
-		order, inBranch := bytes.Compare(key, r.lo), r.from != 0 && r.lo != nil
+		order := bytes.Compare(key, r.lo)
+		inBranch := r.from != 0 && r.lo != nil
 		if inBranch && order > 0 {
 			return f.damaged(r.from, "its key %x differs from the first key of page %d", r.lo, r.id)
 		}
 		tooLow = order < 0
 	}
-	if tooLow || r.hi != nil && bytes.Compare(key, r.hi) >= 0 {
+	tooHigh := r.hi != nil && bytes.Compare(key, r.hi) >= 0
+	if tooLow || tooHigh {
 		return f.damaged(r.id, "its key %x is out of order", key)
 	}
 	return nil
@@ -133,7 +137,8 @@ func (r ref) children(p Page) []ref {
 	if p.Type() != Branch {
 		return nil
 	}
-	kids, hi := make([]ref, p.Count()), r.hi
+	kids := make([]ref, p.Count())
+	hi := r.hi
 	for i := len(kids) - 1; i >= 0; i-- {
 		key, _ := p.Record(p.Element(i, true))
 		kids[i] = ref{from: r.id, id: p.Child(i), lo: key, hi: hi, height: max(r.height-1, 0)}

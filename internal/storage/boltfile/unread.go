@@ -133,7 +133,9 @@ func (u *Unread) checkLeaves(from, to int) error {
 	defer u.mu.Unlock()
 	for i := from; i < to && u.found == nil; i++ {
 		if l := &u.walk.skipped[i]; !l.checked {
-			if u.found, l.checked = u.checkLeaf(i), true; u.found != nil {
+			u.found = u.checkLeaf(i)
+			l.checked = true
+			if u.found != nil {
 				u.onDamage()
 			}
 		}
@@ -164,7 +166,8 @@ func (u *Unread) checkLeaf(i int) error {
 func (u *Unread) read(id, count uint64) (Page, error) {
 	size := int(int64(count) * u.walk.PageSize)
 	u.buf = slices.Grow(u.buf[:0], size)
-	p, at := u.buf[:size], int64(id)*u.walk.PageSize
+	p := u.buf[:size]
+	at := int64(id) * u.walk.PageSize
 	if _, err := u.file.ReadAt(p, at); err != nil {
 		return nil, damage{at, fmt.Sprintf("page %d cannot be read: %v", id, err)}
 	}

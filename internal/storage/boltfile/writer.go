@@ -57,7 +57,8 @@ func (w *Writer) Finish() {
 	for _, b := range w.buckets {
 		w.add(0, entry{key: b[0], valueSize: BucketHeaderSize, flags: FlagBucket}, b[1])
 	}
-	w.root, w.buckets = w.endTree(), nil
+	w.root = w.endTree()
+	w.buckets = nil
 }
 
 // Rewind begins the second pass, after Finish. It writes the meta pages for a transaction ID, and returns
@@ -69,7 +70,8 @@ func (w *Writer) Rewind(txn uint64) (size int64) {
 		p := m.encode(id)
 		w.Out.Write(append(p, make([]byte, w.pageSize-len(p))...))
 	}
-	w.writing, w.next = true, FirstPage
+	w.writing = true
+	w.next = FirstPage
 	return int64(m.Pages) * m.PageSize
 }
 
@@ -78,7 +80,8 @@ func (w *Writer) add(height int, e entry, value []byte) {
 	if height == len(w.levels) {
 		w.levels = append(w.levels, level{})
 	}
-	size, n := HeaderSize+w.levels[height].size, len(w.levels[height].entries)
+	size := HeaderSize + w.levels[height].size
+	n := len(w.levels[height].entries)
 	switch {
 	case size+e.size() <= w.pageSize:
 	case height == 0 && n > 0 && w.wellFilled(size):
@@ -87,7 +90,8 @@ func (w *Writer) add(height int, e entry, value []byte) {
 		w.flush(height, n-1) // bbolt needs two children in each branch, so one stays for the next
 	}
 	l := &w.levels[height]
-	l.entries, l.size = append(l.entries, e), l.size+e.size()
+	l.entries = append(l.entries, e)
+	l.size += e.size()
 	if w.writing {
 		l.data = append(append(l.data, e.key...), value...)
 	}
@@ -103,7 +107,8 @@ func (w *Writer) wellFilled(size int) bool {
 // flush writes a page with the first n entries of a level, and adds the page to the level above.
 func (w *Writer) flush(height, n int) {
 	l := &w.levels[height]
-	parent, size := entry{child: w.next}, 0
+	parent := entry{child: w.next}
+	size := 0
 	if n > 0 {
 		parent.key = l.entries[0].key
 	}
@@ -117,7 +122,8 @@ func (w *Writer) flush(height, n int) {
 		l.data = slices.Delete(l.data, 0, used)
 	}
 	w.next += uint64(pages)
-	l.entries, l.size = slices.Delete(l.entries, 0, n), l.size-size
+	l.entries = slices.Delete(l.entries, 0, n)
+	l.size -= size
 	w.add(height+1, parent, nil)
 }
 
@@ -132,7 +138,8 @@ func (w *Writer) write(pages int, branch bool, entries []entry, data []byte) {
 	at := ElementAt(len(entries))
 	copy(p[at:], data)
 	for i, e := range entries {
-		b, pos := p[ElementAt(i):], uint32(at-ElementAt(i))
+		b := p[ElementAt(i):]
+		pos := uint32(at - ElementAt(i))
 		if branch {
 			native.PutUint32(b, pos)
 			native.PutUint32(b[4:], uint32(len(e.key)))

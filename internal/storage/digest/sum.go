@@ -13,10 +13,16 @@ type Sum struct{ Count, Hash uint64 }
 const sumBytes = 16
 
 // Add adds a record with the given hash.
-func (s *Sum) Add(hash uint64) { s.Count, s.Hash = s.Count+1, s.Hash+hash }
+func (s *Sum) Add(hash uint64) {
+	s.Count++
+	s.Hash += hash
+}
 
 // Remove removes a record with the given hash.
-func (s *Sum) Remove(hash uint64) { s.Count, s.Hash = s.Count-1, s.Hash-hash }
+func (s *Sum) Remove(hash uint64) {
+	s.Count--
+	s.Hash -= hash
+}
 
 // Plus returns s with a difference applied.
 func (s Sum) Plus(delta Sum) Sum { return Sum{s.Count + delta.Count, s.Hash + delta.Hash} }

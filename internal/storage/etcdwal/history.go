@@ -57,4 +57,8 @@ func (l *Log) mark(index, term uint64, request []byte) {
 }
 
 // forgetHistory is called where the log skips entries. Those before may never have been committed.
-func (l *Log) forgetHistory() { l.marks, l.applied, l.partial = nil, nil, true }
+func (l *Log) forgetHistory() {
+	l.marks = nil
+	l.applied = nil
+	l.partial = true
+}

@@ -185,7 +185,8 @@ func (l *Log) entry(kind, term, index uint64, data []byte, after uint64) error {
 	if l.First == 0 || index > l.last+1 {
 		l.First = index
 	}
-	l.last, l.term = index, term
+	l.last = index
+	l.term = term
 	switch kind {
 	case entryNormal:
 		r, err := parse(data)

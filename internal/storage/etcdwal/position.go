@@ -54,7 +54,8 @@ func (l *Log) Position(db Database) Position {
 		}
 	}
 	if l.First > db.Index+1 && db.awaitsSnapshot() {
-		p.Index, p.LastWrite = db.Index, max(p.LastWrite, l.First-1)
+		p.Index = db.Index
+		p.LastWrite = max(p.LastWrite, l.First-1)
 	}
 	if n := len(l.Changes); n > 0 && l.Changes[n-1].Index > p.Index {
 		p.Change = l.Changes[n-1].Index

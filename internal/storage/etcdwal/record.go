@@ -63,7 +63,8 @@ func (r *records) read() (more bool, err error) {
 	if length == 0 {
 		return false, nil
 	}
-	size, padding := int64(length&(1<<lengthBits-1)), int64(0)
+	size := int64(length & (1<<lengthBits - 1))
+	padding := int64(0)
 	if length&paddedBit != 0 {
 		padding = int64(length >> lengthBits & 7)
 	}
@@ -84,7 +85,8 @@ func (r *records) read() (more bool, err error) {
 	if err := r.chain.check(m); err != nil {
 		return false, err
 	}
-	r.kind, r.data = m.number(1), m.bytes(3)
+	r.kind = m.number(1)
+	r.data = m.bytes(3)
 	r.left -= frameBytes + size + padding
 	r.at += frameBytes + size + padding
 	return true, nil
@@ -98,7 +100,8 @@ func (c *checksum) check(m message) error {
 	if m.number(1) != kindChecksum {
 		c.sum = crc32.Update(c.sum, castagnoli, m.bytes(3))
 	} else if !c.begun {
-		c.sum, c.begun = want, true
+		c.sum = want
+		c.begun = true
 	}
 	if c.sum != want {
 		return errors.New("checksum mismatch")

@@ -89,7 +89,9 @@ func (h *History) contents() contents {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.data
-	c.Totals, c.Incidents, c.Unaudited = maps.Clone(c.Totals), slices.Clone(c.Incidents), slices.Clone(c.Unaudited)
+	c.Totals = maps.Clone(c.Totals)
+	c.Incidents = slices.Clone(c.Incidents)
+	c.Unaudited = slices.Clone(c.Unaudited)
 	return c
 }
 

@@ -116,7 +116,8 @@ func (x *Index) Load(key, value []byte) error {
 		if !valid || !ordered || count == chunkPoints {
 			return errMalformed
 		}
-		x.points, value = append(x.points, p), value[n+m:]
+		x.points = append(x.points, p)
+		value = value[n+m:]
 	}
 	return nil
 }

@@ -58,7 +58,8 @@ func (l lookup) find(second int64, resp *conclavepb.LookupResponse) conclavepb.L
 	case len(l.points) == 0:
 		return conclavepb.LookupOutcome_LOOKUP_OUTCOME_NOT_RECORDED
 	case len(l.kept) == 0:
-		resp.FirstUntimed, resp.LastUntimed = min(l.points[0].revision, l.current), l.current
+		resp.FirstUntimed = min(l.points[0].revision, l.current)
+		resp.LastUntimed = l.current
 		return conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN
 	}
 	k := sort.Search(len(l.kept), func(k int) bool { return l.point(k).second > second }) - 1
@@ -80,6 +81,7 @@ func (l lookup) find(second int64, resp *conclavepb.LookupResponse) conclavepb.L
 		resp.FirstUntimed, resp.LastUntimed = lowest+1, highest
 		return conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN
 	}
-	resp.Revision, resp.RevisionTime = lowest, l.timeOf(lowest)
+	resp.Revision = lowest
+	resp.RevisionTime = l.timeOf(lowest)
 	return conclavepb.LookupOutcome_LOOKUP_OUTCOME_FOUND
 }

@@ -90,7 +90,10 @@ func parse(text string, now time.Time) (time.Time, error) {
 	if m == nil {
 		return now, errSyntax
 	}
-	date, clock, half, name := m[1]+m[6], m[2]+(m[3] + ":00")[:3], m[4], m[5]
+	date := m[1] + m[6]
+	clock := m[2] + (m[3] + ":00")[:3]
+	half := m[4]
+	name := m[5]
 	zone, err := fixedZone(name)
 	if err != nil {
 		return now, err
