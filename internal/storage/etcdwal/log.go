@@ -14,7 +14,7 @@ import (
 // a write; etcd repairs it when it starts.
 var ErrDamaged = errors.New("etcd's WAL is damaged or truncated")
 
-// fileName is that of a log file: a number and the index of its first entry, in hex.
+// fileName matches the name of a log file: a sequence number and the index of its first entry, in hex.
 var fileName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
 
 // Files returns the paths of etcd's log files in a directory, oldest first. It returns none if
@@ -48,17 +48,10 @@ type Log struct {
 	// Only those after the index that was given to Read are included.
 	Requests []Request
 
-	applied []uint64 // the indexes of the other such entries
+	applied []uint64 // the indexes of the earlier requests, which the state file already has
 	term    uint64   // of the last entry, or of a snapshot that has replaced it
 	marks   []Mark
 	partial bool // marks does not go back to the first entry
-}
-
-// A Request is an entry that may change the state file.
-type Request struct {
-	Entry
-	kind    int32 // a key of subjectFields, or 0
-	subject int64 // the revision of a compaction, or the ID of a lease
 }
 
 // A Change is a membership change.
@@ -114,7 +107,9 @@ func (l *Log) readFile(path string, chain *checksum, after uint64) error {
 	if err != nil {
 		return err
 	}
-	for r := newRecords(f, info.Size(), chain); ; {
+
+	r := newRecords(f, info.Size(), chain)
+	for {
 		more, err := r.read()
 		if err != nil {
 			return fmt.Errorf("%w: %s, byte %d: %w", ErrDamaged, path, r.at, err)
@@ -137,21 +132,26 @@ func (l *Log) addRecord(kind uint64, data []byte, after uint64) error {
 	if err != nil {
 		return err
 	}
+
 	switch kind {
 	case kindMetadata:
-		if l.Member != 0 && l.Member != m.number(1) {
+		member := m.number(metadataMemberID)
+		if l.Member != 0 && l.Member != member {
 			return errors.New("it contains the IDs of two members")
 		}
-		l.Member, l.Cluster = m.number(1), m.number(2)
+		l.Member = member
+		l.Cluster = m.number(metadataClusterID)
 	case kindEntry:
-		return l.entry(m.number(1), m.number(2), m.number(3), m.bytes(4), after)
+		return l.addEntry(m, after)
 	case kindSnapshot:
-		if m.number(1) > l.last || m.number(2) > l.term { // it is the leader's, and replaces the log
+		index := m.number(walSnapshotIndex)
+		term := m.number(walSnapshotTerm)
+		if index > l.last || term > l.term { // the snapshot came from the leader, and replaces the log
 			l.forgetHistory()
-			l.term = m.number(2)
+			l.term = term
 		}
 	case kindState:
-		l.Commit = m.number(3)
+		l.Commit = m.number(hardStateCommit)
 	default:
 		return fmt.Errorf("unknown record type %d", kind)
 	}
@@ -165,8 +165,6 @@ const (
 	entryChangeV2 // of several members at once; etcd writes none
 )
 
-var attributesPath = regexp.MustCompile(`^/0/members/([0-9a-f]{1,16})/attributes$`)
-
 // truncate removes the entries from an index on.
 func (l *Log) truncate(index uint64) {
 	l.Requests = slices.DeleteFunc(l.Requests, func(r Request) bool { return r.Index >= index })
@@ -175,92 +173,78 @@ func (l *Log) truncate(index uint64) {
 	l.applied = slices.DeleteFunc(l.applied, func(i uint64) bool { return i >= index })
 }
 
-// entry adds an entry. It replaces those from its index on, which were never committed.
-func (l *Log) entry(kind, term, index uint64, data []byte, after uint64) error {
-	if index <= l.last {
-		l.truncate(index)
-	} else if index > l.last+1 {
-		l.forgetHistory()
-	}
-	if l.First == 0 || index > l.last+1 {
-		l.First = index
-	}
-	l.last = index
-	l.term = term
-	switch kind {
+// addEntry adds a raftpb.Entry.
+func (l *Log) addEntry(entry message, after uint64) error {
+	at := Entry{Index: entry.number(entryIndex), Term: entry.number(entryTerm)}
+	l.setLast(at)
+
+	switch kind := entry.number(entryType); kind {
 	case entryNormal:
-		r, err := parse(data)
-		switch writes := err != nil || r.writes(); {
-		case writes && index > after:
-			l.Requests = append(l.Requests, r.request(Entry{Index: index, Term: term}))
-		case writes:
-			l.applied = append(l.applied, index)
-		}
-		l.mark(index, term, data)
-		if member := attributesPath.FindSubmatch(r.bytes(3)); member != nil && string(r.bytes(2)) == "PUT" {
-			id, _ := strconv.ParseUint(string(member[1]), 16, 64) // it has at most 16 digits
-			l.Published[id] = slices.Clone(r.bytes(4))
-		}
+		l.addRequest(at, entry.bytes(entryData), after)
+		return nil
 	case entryChange:
-		m, err := parse(data)
-		if err != nil {
-			return err
-		}
-		l.Changes = append(l.Changes, Change{Index: index, Kind: ChangeKind(m.number(2)), Member: m.number(3), Context: slices.Clone(m.bytes(4))})
+		return l.addChange(at.Index, entry.bytes(entryData))
 	default:
 		return fmt.Errorf("unknown entry type %d", kind)
 	}
-	return nil
 }
 
-// idle are the fields of etcd's InternalRaftRequest that change nothing in the state file, or
-// only what members publish again when they start.
-var idle = []int32{
-	1, 100, // the request's number, and its header
-	2,                                  // a request of the v2 API
-	3,                                  // a range
-	11,                                 // how much time leases have left
-	1012, 1013, 1102, 1106, 1107, 1202, // a login, and reads of users and roles
-	1300, 1301, 1302, 9900, // versions, names and client URLs of members, downgrades
+// setLast makes an entry the last of the log. It replaces those from its index on, which were never committed.
+func (l *Log) setLast(at Entry) {
+	afterGap := at.Index > l.last+1
+	if at.Index <= l.last {
+		l.truncate(at.Index)
+	} else if afterGap {
+		l.forgetHistory()
+	}
+
+	if l.First == 0 || afterGap {
+		l.First = at.Index
+	}
+	l.last = at.Index
+	l.term = at.Term
 }
 
-// Fields of InternalRaftRequest.
-const (
-	compactRequest = 7
-	grantRequest   = 8
-	revokeRequest  = 9
-	alarmRequest   = 10
-)
-
-// subjectFields has the field with Request.subject for each kind of request.
-var subjectFields = map[int32]int32{compactRequest: 1, grantRequest: 2, revokeRequest: 1}
-
-// request describes a request that writes.
-func (m message) request(at Entry) Request {
-	for _, f := range m {
-		if number, known := subjectFields[f.number]; known {
-			if body, err := parse(f.data); err == nil {
-				return Request{Entry: at, kind: f.number, subject: int64(body.number(number))}
-			}
+// addRequest adds the data of a normal entry. A request that cannot be parsed counts as a write.
+func (l *Log) addRequest(at Entry, data []byte, after uint64) {
+	m, err := parse(data)
+	if err != nil || m.writes() {
+		if at.Index > after {
+			l.Requests = append(l.Requests, m.request(at))
+		} else {
+			l.applied = append(l.applied, at.Index)
 		}
 	}
-	return Request{Entry: at}
+
+	l.mark(at.Index, at.Term, data)
+	l.addPublished(m)
 }
 
-// methods are those of requests of the v2 API, by which members of 3.4 publish their
-// names. They are not wrapped, with the method as field 2.
-var methods = []string{"PUT", "POST", "GET", "QGET", "DELETE", "SYNC"}
+// attributesPath matches the v2 key that holds a member's name and client URLs, and captures the member's ID.
+var attributesPath = regexp.MustCompile(`^/0/members/([0-9a-f]{1,16})/attributes$`)
 
-// writes reports whether a request may change the state file.
-func (m message) writes() bool {
-	if slices.Contains(methods, string(m.bytes(2))) {
-		return false
+// addPublished updates l.Published if the request sets a member's attributes through the v2 API.
+func (l *Log) addPublished(request message) {
+	match := attributesPath.FindSubmatch(request.bytes(v2Path))
+	if match == nil || string(request.bytes(v2Method)) != "PUT" {
+		return
 	}
-	return slices.ContainsFunc(m, func(f field) bool {
-		if f.number == alarmRequest {
-			alarm, err := parse(f.data)
-			return err != nil || alarm.number(1) != 0 // 0 only lists the alarms
-		}
-		return !slices.Contains(idle, f.number)
+	id, _ := strconv.ParseUint(string(match[1]), 16, 64) // it has at most 16 digits
+	l.Published[id] = slices.Clone(request.bytes(v2Value))
+}
+
+// addChange adds a raftpb.ConfChange.
+func (l *Log) addChange(index uint64, data []byte) error {
+	m, err := parse(data)
+	if err != nil {
+		return err
+	}
+
+	l.Changes = append(l.Changes, Change{
+		Index:   index,
+		Kind:    ChangeKind(m.number(confChangeType)),
+		Member:  m.number(confChangeMemberID),
+		Context: slices.Clone(m.bytes(confChangeContext)),
 	})
+	return nil
 }

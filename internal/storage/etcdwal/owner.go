@@ -28,5 +28,5 @@ func Owner(dir string) (member, cluster uint64, err error) {
 		}
 	}
 	m, err := parse(r.data)
-	return m.number(1), m.number(2), err
+	return m.number(metadataMemberID), m.number(metadataClusterID), err
 }

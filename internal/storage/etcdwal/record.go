@@ -85,8 +85,8 @@ func (r *records) read() (more bool, err error) {
 	if err := r.chain.check(m); err != nil {
 		return false, err
 	}
-	r.kind = m.number(1)
-	r.data = m.bytes(3)
+	r.kind = m.number(recordType)
+	r.data = m.bytes(recordData)
 	r.left -= frameBytes + size + padding
 	r.at += frameBytes + size + padding
 	return true, nil
@@ -96,9 +96,9 @@ func (r *records) read() (more bool, err error) {
 // which has the checksum at the end of the previous file. Before the first of these, nothing
 // can be checked.
 func (c *checksum) check(m message) error {
-	want := uint32(m.number(2))
-	if m.number(1) != kindChecksum {
-		c.sum = crc32.Update(c.sum, castagnoli, m.bytes(3))
+	want := uint32(m.number(recordCRC))
+	if m.number(recordType) != kindChecksum {
+		c.sum = crc32.Update(c.sum, castagnoli, m.bytes(recordData))
 	} else if !c.begun {
 		c.sum = want
 		c.begun = true

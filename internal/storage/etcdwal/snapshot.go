@@ -12,9 +12,6 @@ import (
 	"strings"
 )
 
-// learnersField is the number of the learners in Raft's message ConfState.
-const learnersField = 2
-
 // A node is a directory or a key of etcd's v2 store.
 type node struct {
 	Value    string
@@ -46,17 +43,17 @@ func Members(dir string, upTo uint64) (members map[uint64][]byte, index uint64, 
 // parseStore returns the v2 store in a snapshot file, and Raft's metadata.
 func parseStore(raw []byte) (root node, metadata message, err error) {
 	file, err := parse(raw)
-	if err != nil || len(file) == 0 || uint64(crc32.Checksum(file.bytes(2), castagnoli)) != file.number(1) {
+	if err != nil || len(file) == 0 || uint64(crc32.Checksum(file.bytes(snapshotFileData), castagnoli)) != file.number(snapshotFileCRC) {
 		return node{}, nil, errors.New("checksum mismatch")
 	}
-	snapshot, err := parse(file.bytes(2))
+	snapshot, err := parse(file.bytes(snapshotFileData))
 	if err != nil {
 		return node{}, nil, err
 	}
-	metadata, err = parse(snapshot.bytes(2))
+	metadata, err = parse(snapshot.bytes(snapshotMetadata))
 	var store struct{ Root node }
-	if err == nil && len(snapshot.bytes(1)) > 0 {
-		err = json.Unmarshal(snapshot.bytes(1), &store)
+	if err == nil && len(snapshot.bytes(snapshotData)) > 0 {
+		err = json.Unmarshal(snapshot.bytes(snapshotData), &store)
 	}
 	return store.Root, metadata, err
 }
@@ -66,7 +63,7 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 	if err != nil {
 		return nil, 0, err
 	}
-	roles, err := parse(metadata.bytes(1))
+	roles, err := parse(metadata.bytes(snapshotConfState))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -85,5 +82,5 @@ func parseSnapshot(raw []byte) (members map[uint64][]byte, index uint64, err err
 			return nil, 0, fmt.Errorf("member %s: %w", name, errors.Join(bad, err))
 		}
 	}
-	return members, metadata.number(2), err
+	return members, metadata.number(snapshotIndex), err
 }

@@ -15,14 +15,20 @@ const v2Root = "1"
 const (
 	v2Method    = 2
 	v2Path      = 3
+	v2Value     = 4
 	v2IsDir     = 5
 	v2PrevValue = 6
 	v2PrevIndex = 7
 	v2Recursive = 12
 )
 
-// v2Wrapper is the field of etcd's InternalRaftRequest that has such a request.
-const v2Wrapper = 2
+var v2Methods = []string{"PUT", "POST", "GET", "QGET", "DELETE", "SYNC"}
+
+// isV2 reports whether m is a request of the v2 API that is not wrapped in an InternalRaftRequest.
+// Members of etcd 3.4 publish their names this way.
+func (m message) isV2() bool {
+	return slices.Contains(v2Methods, string(m.bytes(v2Method)))
+}
 
 // HasV2Keys reports whether clients have left keys in the v2 store, by the newest snapshot file and the log
 // after it. A key that has expired since, or that was deleted under a condition, still counts. etcd may be
@@ -59,7 +65,7 @@ func (k v2Keys) readSnapshot(dir string) (index uint64) {
 		}
 		if root, metadata, err := parseStore(raw); err == nil {
 			k.addChildren("/"+v2Root, root.Children[v2Root])
-			return metadata.number(2)
+			return metadata.number(snapshotIndex)
 		}
 	}
 	return 0
@@ -89,15 +95,15 @@ func (k v2Keys) readLog(path string, chain *checksum, after uint64) error {
 			return err
 		}
 		entry, _ := parse(r.data) // an invalid message has no fields
-		if r.kind == kindEntry && entry.number(1) == entryNormal && entry.number(3) > after {
-			k.apply(entry.bytes(4))
+		if r.kind == kindEntry && entry.number(entryType) == entryNormal && entry.number(entryIndex) > after {
+			k.apply(entry.bytes(entryData))
 		}
 	}
 }
 
 func (k v2Keys) apply(data []byte) {
 	request, _ := parse(data) // an invalid message has no fields
-	if !slices.Contains(methods, string(request.bytes(v2Method))) {
+	if !request.isV2() {
 		request, _ = parse(request.bytes(v2Wrapper))
 	}
 	path := string(request.bytes(v2Path))
