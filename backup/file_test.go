@@ -20,7 +20,8 @@ import (
 // Every setting that names a file refuses one that is too large, endless, or never ready.
 func TestSettings_unusableFiles(t *testing.T) {
 	dir := t.TempDir()
-	large, fifo := filepath.Join(dir, "large"), filepath.Join(dir, "fifo")
+	large := filepath.Join(dir, "large")
+	fifo := filepath.Join(dir, "fifo")
 	if err := errors.Join(os.WriteFile(large, []byte(ageIntro), 0o600), os.Truncate(large, 2*maxFile), syscall.Mkfifo(fifo, 0o600)); err != nil {
 		t.Fatal(err)
 	}

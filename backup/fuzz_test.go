@@ -14,9 +14,12 @@ func FuzzParseName(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	n := Name{Cluster: 0xabc, Member: 7, Time: time.Unix(1900000000, 0), Revision: 12345}
 	f.Add(n.String())
-	n.Encrypted, n.Upgraded, n.Incarnation = true, true, strings.Repeat("0f", 16)
+	n.Encrypted = true
+	n.Upgraded = true
+	n.Incarnation = strings.Repeat("0f", 16)
 	f.Add(n.String())
-	n.Index, n.Keys = 77, "abcdefgh_01234567"
+	n.Index = 77
+	n.Keys = "abcdefgh_01234567"
 	f.Add(n.String())
 	f.Fuzz(func(t *testing.T, text string) {
 		if n, ok := ParseName(text); ok && (n.String() != text || n.Revision < 0 || strings.ContainsAny(text, "/\n")) {

@@ -170,7 +170,8 @@ func (m isolated) IsolatedSince(context.Context) time.Time { return m.since }
 // The others may have revoked a certificate since, which raises no revision.
 func TestKeeper_isolatedMemberDatesItsBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o, since := soleLeader(t, &simStore{files: map[Name]string{}}, incarnationA), time.Now().Add(-time.Hour)
+		o := soleLeader(t, &simStore{files: map[Name]string{}}, incarnationA)
+		since := time.Now().Add(-time.Hour)
 		o.Member = isolated{o.Member, since}
 		if name := runFor(t, o, time.Hour).Last.Name; !name.Time.Equal(since) {
 			t.Errorf("the backup is %s, want the time %s", name, since)

@@ -31,7 +31,8 @@ func (m *lossyMember) Try(context.Context, string, string) error {
 // Backups continue while a value is lost, and the last complete one stays until there is another.
 func TestKeeper_incomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		begun, store := time.Now(), &simStore{files: map[Name]string{}}
+		begun := time.Now()
+		store := &simStore{files: map[Name]string{}}
 		m := &lossyMember{alone: alone{simMember: simMember{sim: &simulation{begun: begun}}}, from: begun.Add(time.Hour), until: begun.Add(5 * day)}
 		k := New(Options{Store: store, Member: m, Every: day, Keep: Keep{Days: 1}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
 		ctx, cancel := context.WithCancel(t.Context())

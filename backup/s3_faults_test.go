@@ -26,7 +26,8 @@ func TestProviders_lostResponse(t *testing.T) {
 		put := func(data []byte) error {
 			return b.PutObject(t.Context(), objectName, bytes.NewReader(data), int64(len(data)))
 		}
-		m.locked, m.loseOutcome = true, true
+		m.locked = true
+		m.loseOutcome = true
 		if err := errors.Join(put(data), put(data)); err != nil {
 			t.Error(err)
 		}
@@ -57,13 +58,15 @@ func TestKeeper_lockedAttempt(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		b, m := openMock(t, dialects["GCS"], Access{})
-		m.locked, m.denyReads = true, true
+		m.locked = true
+		m.denyReads = true
 		b.transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			m.denyReads = m.denyReads && m.started < 2
 			return m.RoundTrip(r)
 		})
 		o := soleLeader(t, &simStore{}, incarnationA)
-		o.Store, o.Every = b, day
+		o.Store = b
+		o.Every = day
 		if o.To, err = ParseRecipients([]string{public}); err != nil {
 			t.Fatal(err)
 		}
@@ -165,7 +168,8 @@ func TestBucket_slowListing(t *testing.T) {
 		"no connection": {day, 0, errSilent, 5 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			listener, pages := make(pipes), 0
+			listener := make(pipes)
+			pages := 0
 			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if !pause(r.Context(), tt.page) {
 					return

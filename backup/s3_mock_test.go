@@ -139,7 +139,7 @@ func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
 	case m.losePart && q.Has("partNumber"):
 		m.losePart = false
 		return nil, net.ErrClosed
-	case m.loseOutcome && (r.Method == http.MethodPost && q.Has("uploadId") || r.Method == http.MethodPut && len(q) == 0):
+	case m.loseOutcome && ((r.Method == http.MethodPost && q.Has("uploadId")) || (r.Method == http.MethodPut && len(q) == 0)):
 		m.loseOutcome = false
 		return nil, net.ErrClosed
 	}
@@ -150,7 +150,8 @@ func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // serve writes a response, or returns the status and code of an error.
 func (m *mockS3) serve(w http.ResponseWriter, r *http.Request, body []byte) (int, string) {
-	key, q := strings.TrimPrefix(r.URL.Path, "/"), r.URL.Query()
+	key := strings.TrimPrefix(r.URL.Path, "/")
+	q := r.URL.Query()
 	if !strings.HasPrefix(r.URL.Host, m.bucket+".") {
 		key = strings.TrimPrefix(key, m.bucket+"/")
 	} else if strings.Contains(m.bucket, "_") { // not a host name
@@ -221,7 +222,7 @@ func (m *mockS3) serveBucket(w io.Writer, q url.Values) (int, string) {
 func (m *mockS3) serveObject(w http.ResponseWriter, r *http.Request, key string, body []byte) (int, string) {
 	data, exists := m.objects[key]
 	switch {
-	case r.URL.RawQuery != "" || m.denyReads && r.Method == http.MethodGet: // a request for a version, for example
+	case r.URL.RawQuery != "" || (m.denyReads && r.Method == http.MethodGet): // a request for a version, for example
 		return http.StatusForbidden, "AccessDenied"
 	case r.Method == http.MethodPut && exists && m.locked && m.lockCode != "":
 		return m.lockStatus, m.lockCode
@@ -292,7 +293,8 @@ func (m *mockS3) complete(w io.Writer, id string, body []byte) (int, string) {
 	var parts [][]byte
 	var sums []byte
 	for i, p := range request.Part {
-		data, last := u.parts[i+1], i == len(request.Part)-1
+		data := u.parts[i+1]
+		last := i == len(request.Part)-1
 		switch {
 		case strings.Trim(p.ETag, `"`) != fmt.Sprint("part", i+1), m.equalParts && !last && len(data) != len(u.parts[1]):
 			return http.StatusBadRequest, "InvalidPart"
@@ -302,7 +304,8 @@ func (m *mockS3) complete(w io.Writer, id string, body []byte) (int, string) {
 			data[0]++
 		}
 		sum := md5.Sum(data) //nolint:gosec // see above
-		parts, sums = append(parts, data), append(sums, sum[:]...)
+		parts = append(parts, data)
+		sums = append(sums, sum[:]...)
 	}
 	m.objects[u.key] = bytes.Join(parts, nil)
 	delete(m.uploads, id)

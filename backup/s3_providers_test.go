@@ -38,7 +38,8 @@ func TestProviders_storeListAndDelete(t *testing.T) {
 		}
 		other := sample
 		other.Member++
-		m.uploads["a"], m.uploads["b"] = &mockUpload{key: b.key(other)}, &mockUpload{key: b.key(sample)}
+		m.uploads["a"] = &mockUpload{key: b.key(other)}
+		m.uploads["b"] = &mockUpload{key: b.key(sample)}
 		for i, size := range sizes {
 			name := sample
 			name.Revision += int64(i)
@@ -83,7 +84,7 @@ func TestProviders_faults(t *testing.T) {
 			}
 			err := b.Put(t.Context(), sample, from, 1000)
 			*tt.set = false
-			if object := m.objects[b.key(sample)]; (err == nil) != tt.stored || (object != nil) != tt.stored || tt.stored && !bytes.Equal(object, data) || len(m.uploads) > 0 {
+			if object := m.objects[b.key(sample)]; (err == nil) != tt.stored || (object != nil) != tt.stored || (tt.stored && !bytes.Equal(object, data)) || len(m.uploads) > 0 {
 				t.Errorf("%s: %v; %d bytes, %d unfinished uploads", fault, err, len(object), len(m.uploads))
 			}
 		}
@@ -94,13 +95,16 @@ func TestProviders_faults(t *testing.T) {
 func TestProviders_retention(t *testing.T) {
 	forEachProvider(t, func(t *testing.T, b *bucket, m *mockS3) {
 		o := soleLeader(t, &simStore{}, incarnationA)
-		o.Store, o.Every, o.Keep = b, day, Keep{Days: 1}
+		o.Store = b
+		o.Every = day
+		o.Keep = Keep{Days: 1}
 		check := func(state, want string) {
 			t.Helper()
 			var log bytes.Buffer
 			o.Log = zerolog.New(&log)
 			s := runFor(t, o, 2*day)
-			if s.Failures > 0 || s.RetentionFailure != "" || !matches(s.RetentionWarning, want) || want != "" && strings.Count(log.String(), want) != 1 {
+			notLoggedOnce := want != "" && strings.Count(log.String(), want) != 1
+			if s.Failures > 0 || s.RetentionFailure != "" || !matches(s.RetentionWarning, want) || notLoggedOnce {
 				t.Errorf("%s: want the warning %q; %+v\n%s", state, want, s, &log)
 			}
 		}
@@ -118,7 +122,8 @@ func TestProviders_retention(t *testing.T) {
 		}
 		m.settingsDeny = true
 		check("minimal permissions", map[bool]string{true: "cannot be read"}[m.versioned && !m.silentVersions])
-		m.settingsDeny, o.Keep = false, Keep{All: true}
+		m.settingsDeny = false
+		o.Keep = Keep{All: true}
 		check("keep all", "")
 	})
 }

@@ -38,7 +38,8 @@ func (s *kmsBucket) RoundTrip(r *http.Request) (*http.Response, error) {
 	case r.Method == http.MethodPost:
 		body = strings.NewReader("<CompleteMultipartUploadResult><Bucket>backups</Bucket><ETag>opaque-1</ETag></CompleteMultipartUploadResult>")
 	case r.Method == http.MethodDelete:
-		s.deleted, resp.StatusCode = r.Context().Err() == nil, http.StatusNoContent
+		s.deleted = r.Context().Err() == nil
+		resp.StatusCode = http.StatusNoContent
 	default:
 		resp.Header.Set("Content-Length", fmt.Sprint(len(s.object)))
 		object := bytes.NewReader(s.object)

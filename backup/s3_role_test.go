@@ -164,7 +164,8 @@ func TestRole_optIn(t *testing.T) {
 			if _, _, err := access.OpenStore("s3://backups"); err == nil || !strings.Contains(err.Error(), "cannot be combined") {
 				t.Errorf("with a file: %v", err)
 			}
-			access.CredentialsFile, access.CredentialsSource = "", ""
+			access.CredentialsFile = ""
+			access.CredentialsSource = ""
 			b, m := openMock(t, dialects["S3"], access)
 			if _, err := b.List(t.Context()); err != nil || m.token != "" {
 				t.Errorf("by default: token %q, %v", m.token, err)

@@ -86,7 +86,9 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	command = append(command, "-filer.localSocket="+filepath.Join(dir, "filer.sock"), "-s3.localSocket="+filepath.Join(dir, "s3.sock"))
 	cmd := exec.Command(*seaweed, append(command, args...)...)
 	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr, cmd.Dir = &said, &said, dir
+	cmd.Stdout = &said
+	cmd.Stderr = &said
+	cmd.Dir = dir
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func TestCommand_results(t *testing.T) {
 			t.Fatal(own, err)
 		}
 		err = store.Put(t.Context(), sample, bytes.NewReader(data), int64(len(data)))
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}

@@ -182,7 +182,7 @@ func TestOptions_validate(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = Options{Store: store}.Validate(t.Context())
-		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden")) {
+		if (err == nil) != (want == "") || (err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden"))) {
 			t.Errorf("%s: %v", place, err)
 		}
 	}
@@ -211,7 +211,7 @@ func TestCommand_smallBackup(t *testing.T) {
 		"false || cat /dev/stdin >/dev/null && true": "",
 	} {
 		err := command{line}.Put(t.Context(), sample, bytes.NewReader(content(2000)), 2000)
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}

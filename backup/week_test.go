@@ -40,7 +40,8 @@ func (s *simulation) revision() int64 { return int64(time.Since(s.begun) / time.
 func (s *simulation) lead(member int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leader, s.since = member, time.Now()
+	s.leader = member
+	s.since = time.Now()
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
@@ -104,7 +105,8 @@ func (m *simMember) start() {
 		Now: func() time.Time { return time.Now().Add(m.skew) }, Log: zerolog.Nop(),
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	k, ended := New(o), make(chan struct{})
+	k := New(o)
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		k.Run(ctx)
@@ -386,7 +388,8 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 // named is the backup that the leader names, if it has had the time to find it.
 func (s *simulation) named() (name string, revision int64, ok bool) {
 	s.mu.Lock()
-	leader, since := s.leader, s.since
+	leader := s.leader
+	since := s.since
 	s.mu.Unlock()
 	if leader < 0 || time.Since(since) < time.Minute || s.members[leader].running() == nil {
 		return "", 0, false

@@ -115,7 +115,8 @@ func TestKubeLoad_steps(t *testing.T) {
 	}
 	l := &kubeLoad{recorded: recorded}
 	for _, cause := range []string{causeRenewal, causeReport, causePod, causeEnd} {
-		want, got := 0.0, 0
+		want := 0.0
+		got := 0
 		for _, row := range recorded.Causes[cause] {
 			want += row.Times * float64(len(row.Resources))
 		}

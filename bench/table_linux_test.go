@@ -10,7 +10,8 @@ import (
 // Processor times are read only on Linux.
 func TestReport_bareSystemEndToEnd(t *testing.T) {
 	t.Parallel()
-	dir, out := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	out := t.TempDir()
 	err := dispatch(t.Context(), []string{
 		"report", "-systems=bare", "-dir=" + dir, "-out=" + out, "-rounds=1", "-warmup=100ms", "-duration=1s", "-rows=put-100", "-keys=100",
 	})

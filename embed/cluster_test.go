@@ -41,7 +41,8 @@ func TestStart_restart(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
 			var log bytes.Buffer
-			ctx, cfg := bounded(t), embed.Config{Members: n, Dir: t.TempDir(), Log: &log}
+			ctx := bounded(t)
+			cfg := embed.Config{Members: n, Dir: t.TempDir(), Log: &log}
 			c := start(t, cfg)
 			_, err := c.Client().Put(ctx, "k", "v")
 			testkit.Must(t, errors.Join(err, c.Close()))
@@ -85,7 +86,8 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 			}
 		}}
 	}
-	temporary, before := t.TempDir(), runtime.NumGoroutine()
+	temporary := t.TempDir()
+	before := runtime.NumGoroutine()
 	t.Setenv("TMPDIR", temporary)
 	for want, cfg := range map[string]embed.Config{
 		"must not be negative":       {Members: -1},

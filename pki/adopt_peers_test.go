@@ -16,7 +16,9 @@ func TestPeers_duringAnAdoption(t *testing.T) {
 		must(t, err)
 		return r
 	}
-	one, two, empty := adopting(1), adopting(2), w.start(3, t.TempDir())
+	one := adopting(1)
+	two := adopting(2)
+	empty := w.start(3, t.TempDir())
 	good(t, one, two)
 	accepted := pkitest.Shake(t, empty.PeerClient(1), one.PeerServer())
 	pkitest.WantError(t, accepted.ServerErr, certificate.ErrWrongHolder, "--adopt-ca")

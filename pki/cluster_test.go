@@ -116,7 +116,8 @@ func (s seat) Propose(_ context.Context, cmd []byte) error {
 	s.l.SetLevel(s.level)
 	changed, err := s.l.Apply(cmd)
 	view, changes := s.l.Freeze()
-	s.view, s.applied = view, append(s.applied, changes)
+	s.view = view
+	s.applied = append(s.applied, changes)
 	if changed {
 		close(s.changed)
 		s.changed = make(chan struct{})
@@ -211,7 +212,8 @@ func (w *world) formed(n uint64) (members []*Renewer, dirs []string) {
 		dir := w.t.TempDir()
 		r := w.start(id, dir)
 		w.join(r)
-		members, dirs = append(members, r), append(dirs, dir)
+		members = append(members, r)
+		dirs = append(dirs, dir)
 	}
 	return members, dirs
 }

@@ -50,7 +50,9 @@ func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			w := newWorldAt(t, level)
 			m := w.hosts(3)
-			safe, stolen, own := issueOffline(t, m[1], "admin", 0), issueOffline(t, m[2], "app", 0), issueOffline(t, m[2], "root", 0)
+			safe := issueOffline(t, m[1], "admin", 0)
+			stolen := issueOffline(t, m[2], "app", 0)
+			own := issueOffline(t, m[2], "root", 0)
 			w.settle(m...)
 			renewed := requestWith(t, m[0], stolen, "app")
 			w.join(w.run(w.rejoin(m[2], 4)))
@@ -79,7 +81,8 @@ func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 	t.Parallel()
 	w := newWorldAt(t, ledger.HostKeyLevel)
 	m := w.hosts(3)
-	safe, stolen := issueOffline(t, m[1], "admin", 0), issueOffline(t, m[2], "root", 0)
+	safe := issueOffline(t, m[1], "admin", 0)
+	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
 	o := m[2].o
 	o.HostKeyFile = filepath.Join(t.TempDir(), "host.key")
@@ -139,7 +142,9 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 		t.Run(fmt.Sprint("backup at level ", level), func(t *testing.T) {
 			w := newWorldAt(t, level)
 			hosts := w.hosts(3)
-			own, other, first := issueOffline(t, hosts[0], "root", 0), issueOffline(t, hosts[0], "admin", 0), issueOffline(t, hosts[2], "app", 0)
+			own := issueOffline(t, hosts[0], "root", 0)
+			other := issueOffline(t, hosts[0], "admin", 0)
+			first := issueOffline(t, hosts[2], "app", 0)
 			w.settle(hosts...)
 			stolen := []*x509.Certificate{first, requestWith(t, hosts[2], own, "bob"), requestWith(t, hosts[0], first, "app")}
 			m := w.restoreOn(hosts...)

@@ -27,7 +27,8 @@ func requestWith(t *testing.T, r *Renewer, parent *x509.Certificate, user string
 // evict3 has member 1 evict member 3.
 func evict3(t *testing.T, m []*Renewer, req *pb.EvictRequest) *pb.EvictResponse {
 	t.Helper()
-	req.Member, req.Confirmed = 3, true
+	req.Member = 3
+	req.Confirmed = true
 	resp, err := m[0].Issuer().Evict(t.Context(), req)
 	must(t, err)
 	return resp
@@ -39,7 +40,9 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 	t.Parallel()
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m := w.hosts(3)
-		admin, stolen, kept := issueOffline(t, m[0], "admin", 0), issueOffline(t, m[2], "root", 0), issueOffline(t, m[2], "app", 0)
+		admin := issueOffline(t, m[0], "admin", 0)
+		stolen := issueOffline(t, m[2], "root", 0)
+		kept := issueOffline(t, m[2], "app", 0)
 		w.settle(m...)
 		renewed := requestWith(t, m[0], requestWith(t, m[1], stolen, "root"), "root")
 		keptRenewed := requestWith(t, m[0], kept, "app")
@@ -67,7 +70,8 @@ func TestEvict_followsRequests(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
-	admin, stolen := issueOffline(t, m[0], "root", 0), issueOffline(t, m[2], "root", 0)
+	admin := issueOffline(t, m[0], "root", 0)
+	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
 	hidden := issueOffline(t, m[2], "root", 0) // never reported
 	signed := requestWith(t, m[2], admin, "alice")
@@ -88,13 +92,15 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	m := w.hosts(3)
-	first, safe := issueOffline(t, m[2], "root", 0), issueOffline(t, m[0], "root", 0)
+	first := issueOffline(t, m[2], "root", 0)
+	safe := issueOffline(t, m[0], "root", 0)
 	w.settle(m...)
 	stolen := first
 	for range 5 {
 		w.clock.advance(60 * 24 * time.Hour)
 		w.settle(m...)
-		stolen, safe = requestWith(t, m[0], stolen, "root"), requestWith(t, m[0], safe, "root")
+		stolen = requestWith(t, m[0], stolen, "root")
+		safe = requestWith(t, m[0], safe, "root")
 	}
 	if w.log.view.Record(first.SerialNumber.Bytes()) != nil {
 		t.Fatal("the first certificate is still in the inventory")
@@ -142,7 +148,10 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 		}
 		return cert
 	}
-	own, offline, renewal, online := old("root", bySecret), old("admin", bySecret), old("admin", "admin"), old("app", "root")
+	own := old("root", bySecret)
+	offline := old("admin", bySecret)
+	renewal := old("admin", "admin")
+	online := old("app", "root")
 	resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw})
 	wantSerials(t, "revoked", resp.GetRevoked(), offline, renewal)
 	wantStanding(t, m[0], ledger.Revoked, "may be from the host", offline, renewal)

@@ -13,11 +13,13 @@ import (
 func (w *world) restoreOn(hosts ...*Renewer) (members []*Renewer) {
 	w.t.Helper()
 	w.log = newAgreed(w.t, w.log.applied...)
-	w.log.leader, w.members = 11, map[uint64]bool{}
+	w.log.leader = 11
+	w.members = map[uint64]bool{}
 	table := new(pb.ClusterMembers)
 	for i, host := range hosts {
 		o := w.options(uint64(11+i), w.t.TempDir())
-		o.Secret, o.HostKeyFile = nil, host.o.HostKeyFile
+		o.Secret = nil
+		o.HostKeyFile = host.o.HostKeyFile
 		o.Members = func() *pb.ClusterMembers { return table }
 		table.Members = append(table.Members, &pb.ClusterMember{Id: o.Member})
 		w.members[o.Member] = true

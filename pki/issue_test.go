@@ -16,7 +16,9 @@ func TestRenewer_readOnlyLogsNoIssue(t *testing.T) {
 	members, dirs := w.formed(1)
 	var log bytes.Buffer
 	o := w.options(1, dirs[0])
-	o.ServerHosts, o.ReadOnly, o.Log = []string{"other.example.com"}, true, zerolog.New(&log).Level(zerolog.InfoLevel)
+	o.ServerHosts = []string{"other.example.com"}
+	o.ReadOnly = true
+	o.Log = zerolog.New(&log).Level(zerolog.InfoLevel)
 	shown := func() *x509.Certificate {
 		r, err := NewRenewer(o)
 		must(t, err)

@@ -14,7 +14,8 @@ import (
 
 func TestJoin_member(t *testing.T) {
 	p := newPorch(t, 1)
-	ask, dir := p.memberToken(), t.TempDir()
+	ask := p.memberToken()
+	dir := t.TempDir()
 	joined, err := ask.JoinAsMember(t.Context(), dir)
 	must(t, err)
 	if joined.GetId() != newcomer || joined.GetName() != "m4" || joined.GetCluster().GetClusterId() != 9 || len(joined.GetCluster().GetMembers()) != 2 {
@@ -54,7 +55,8 @@ func TestJoin_member(t *testing.T) {
 
 func TestJoin_memberRefusals(t *testing.T) {
 	p := newPorch(t, 1)
-	ask, another := p.memberToken(), p.memberToken()
+	ask := p.memberToken()
+	another := p.memberToken()
 	refused := func(want string, ask JoinRequest) {
 		t.Helper()
 		if _, err := ask.JoinAsMember(t.Context(), t.TempDir()); !errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), want) {
@@ -87,7 +89,8 @@ func TestJoin_memberRenews(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := p.onHost(newcomer, dir)
-	o.Secret, o.ServerHosts = nil, nil
+	o.Secret = nil
+	o.ServerHosts = nil
 	r := p.run(o)
 	p.join(r)
 	p.settle(p.members[0], r)

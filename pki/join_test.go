@@ -94,7 +94,8 @@ func (p *porch) token(req *pb.CreateJoinTokenRequest) JoinRequest {
 	p.t.Helper()
 	key, err := NewJoinKey()
 	must(p.t, err)
-	req.Key, req.By = key.Public().(ed25519.PublicKey), "root"
+	req.Key = key.Public().(ed25519.PublicKey)
+	req.By = "root"
 	resp, err := p.members[0].Issuer().CreateJoinToken(context.Background(), req)
 	must(p.t, err)
 	made := NewJoinToken(key, resp)
@@ -244,7 +245,9 @@ func TestJoin_ended(t *testing.T) {
 			t.Errorf("%s: a key is left: %v", name, err)
 		}
 	}
-	ended, revoked, ofDeleted := p.clientToken(), p.clientToken(), p.token(&pb.CreateJoinTokenRequest{User: "bob"})
+	ended := p.clientToken()
+	revoked := p.clientToken()
+	ofDeleted := p.token(&pb.CreateJoinTokenRequest{User: "bob"})
 	if _, err := p.members[0].Issuer().RevokeJoinToken(t.Context(), &pb.RevokeJoinTokenRequest{Id: revoked.Token.id()}); err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +274,8 @@ func TestJoin_ended(t *testing.T) {
 // A host that is no member of the token's cluster learns nothing.
 func TestJoin_posers(t *testing.T) {
 	p := newPorch(t, 1)
-	ask, domain := p.clientToken(), p.secret.TrustDomain()
+	ask := p.clientToken()
+	domain := p.secret.TrustDomain()
 	clientCA, err := OpenClientAuthority(p.members[0].o.DataDir, p.secret)
 	must(t, err)
 	other := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: domain})
@@ -376,7 +380,8 @@ func TestJoinToken_file(t *testing.T) {
 func TestJoin_afterRotation(t *testing.T) {
 	t.Parallel()
 	p := newPorch(t, 1)
-	ask, late := p.clientToken(), p.clientToken()
+	ask := p.clientToken()
+	late := p.clientToken()
 	if _, err := p.members[0].Issuer().RotateCA(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}

@@ -105,7 +105,7 @@ func (b *loginBed) wantAccepted(cert tls.Certificate, want bool) {
 	handshake := pkitest.Shake(b.t, pkitest.Outsider(cert), r.ClientServer()).ServerErr
 	open := r.ClientRevoked([]*x509.Certificate{cert.Leaf})
 	for _, err := range []error{handshake, open} {
-		if want && err != nil || !want && !errors.Is(err, certificate.ErrRevoked) {
+		if (want && err != nil) || (!want && !errors.Is(err, certificate.ErrRevoked)) {
 			b.t.Errorf("handshake: %v; open connection: %v; want accepted: %t", handshake, open, want)
 		}
 	}
@@ -177,10 +177,12 @@ func TestCheckLogin_waitsForRecord(t *testing.T) {
 	b := newLoginBed(t, 1)
 	before := b.log.view
 	cert := b.login().Leaf
-	after, r := b.log.view, b.members[0]
+	after := b.log.view
+	r := b.members[0]
 	state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{cert, r.current().roots.clientCA}}}
 	synctest.Test(t, func(t *testing.T) {
-		b.log.view, b.log.changed = before, make(chan struct{})
+		b.log.view = before
+		b.log.changed = make(chan struct{})
 		pkitest.WantError(t, r.verifyClient(state), certificate.ErrRevoked)
 		result := make(chan error)
 		go func() { result <- r.verifyClient(state) }()

@@ -137,7 +137,8 @@ func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m, dirs := w.formed(1)
 		for _, suffix := range []string{"", ".99"} {
-			alice, bob := issueOffline(t, m[0], "alice", 0), issueOffline(t, m[0], "bob", 0)
+			alice := issueOffline(t, m[0], "alice", 0)
+			bob := issueOffline(t, m[0], "bob", 0)
 			for _, path := range mirrorFiles(dirs[0], mirrorNote) {
 				b, err := os.ReadFile(path)
 				note := new(pb.Issued)

@@ -17,7 +17,8 @@ func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
 	w.log.level = oldAccessLevel
 	oldCA := pkitest.NewCompany(t, "old").Cert
 	old := &pb.OldAccess{Member: 2, HttpUrls: []string{"http://m2"}, ClientCas: []string{"old"}, ServerCas: [][]byte{oldCA.Raw}}
-	first, second := w.start(1, t.TempDir()), w.start(2, t.TempDir())
+	first := w.start(1, t.TempDir())
+	second := w.start(2, t.TempDir())
 	second.o.OldAccess = func() *pb.OldAccess { return old }
 	first.Attach(w.seat(1))
 	removed := &pb.OldAccess{Member: 9, Anonymous: true}
@@ -77,7 +78,8 @@ func TestOldAccess_waitsForItsLevel(t *testing.T) {
 func TestAwaitWork_returnsAtANewLevel(t *testing.T) {
 	w := newWorld(t)
 	w.log.level = oldAccessLevel
-	r, c := w.start(1, t.TempDir()), withTrust(w.seat(1))
+	r := w.start(1, t.TempDir())
+	c := withTrust(w.seat(1))
 	ctx, cancel := context.WithTimeout(t.Context(), longestWait)
 	defer cancel()
 	r.awaitWork(ctx, c, c.Ledger(), c.Capable(), oldAccessLevel-1, 2*longestWait)

@@ -31,7 +31,8 @@ func below(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) (*x509
 	t.Helper()
 	key := pkitest.NewKey(t)
 	return c.Sign(t, key.Public(), func(cert *x509.Certificate) {
-		cert.NotAfter, cert.MaxPathLenZero = pkitest.Start.Add(certificate.CALifetime), true
+		cert.NotAfter = pkitest.Start.Add(certificate.CALifetime)
+		cert.MaxPathLenZero = true
 		if edit != nil {
 			edit(cert)
 		}
@@ -52,7 +53,8 @@ func lastingCompany(t *testing.T) pkitest.Company {
 	t.Helper()
 	c := pkitest.Company{Key: pkitest.NewKey(t)}
 	c.Cert = c.Sign(t, c.Key.Public(), func(cert *x509.Certificate) {
-		cert.Subject.CommonName, cert.NotAfter = "company", pkitest.Start.Add(2*certificate.CALifetime)
+		cert.Subject.CommonName = "company"
+		cert.NotAfter = pkitest.Start.Add(2 * certificate.CALifetime)
 	})
 	return c
 }
@@ -300,7 +302,9 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 		"too many above it": {func(own *pb.OwnCA) { own.Issuers = make([][]byte, 9) }, "9 CAs are above it"},
 		"the root itself":   {func(own *pb.OwnCA) { own.Certificate = company.Cert.Raw }, "is a root"},
 		"no CA": {with(func(c *x509.Certificate) {
-			c.IsCA, c.MaxPathLenZero, c.KeyUsage = false, false, x509.KeyUsageDigitalSignature
+			c.IsCA = false
+			c.MaxPathLenZero = false
+			c.KeyUsage = x509.KeyUsageDigitalSignature
 		}), "not that of a CA"},
 		"signs no lists":   {with(func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageCertSign }), "cRLSign"},
 		"ended":            {with(func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(-time.Minute) }), "expired at"},

@@ -13,7 +13,9 @@ func TestCheckRenewable(t *testing.T) {
 	t.Parallel()
 	atBothLevels(t, func(t *testing.T, w *world) {
 		m, dirs := w.formed(2)
-		revoked, deleted, valid := issueOffline(t, m[0], "alice", 0), issueOffline(t, m[0], "bob", 0), issueOffline(t, m[0], "carol", 0)
+		revoked := issueOffline(t, m[0], "alice", 0)
+		deleted := issueOffline(t, m[0], "bob", 0)
+		valid := issueOffline(t, m[0], "carol", 0)
 		w.join(m[0])
 		must(t, CheckRenewable(dirs[1], revoked))
 		unreported := issueOffline(t, m[0], "alice", 0)
@@ -24,7 +26,8 @@ func TestCheckRenewable(t *testing.T) {
 		w.deleteUser("bob")
 		w.join(m[1])
 
-		restored, recovered := t.TempDir(), t.TempDir()
+		restored := t.TempDir()
+		recovered := t.TempDir()
 		must(t, errors.Join(Seed(restored, 3, w.log.view), Inherit(dirs[1], recovered, 3)))
 		for name, dir := range map[string]string{"another member": dirs[1], "restored": restored, "recovered": recovered} {
 			for what, cert := range map[string]*x509.Certificate{"revoked": revoked, "deleted": deleted, "unreported": unreported} {

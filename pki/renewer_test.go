@@ -101,7 +101,8 @@ func modes(t *testing.T, dir string) {
 func TestRenewer_firstGenerationWins(t *testing.T) {
 	w := newWorld(t)
 	// Two members believe to lead, and both saw no generation.
-	one, two := w.start(1, t.TempDir()), w.start(2, t.TempDir())
+	one := w.start(1, t.TempDir())
+	two := w.start(2, t.TempDir())
 	for _, r := range []*Renewer{one, two} {
 		s := w.seat(r.o.Member)
 		s.agreed.leader = r.o.Member
@@ -192,7 +193,8 @@ func TestRenewer_restartAfterExpiry(t *testing.T) {
 	members, dirs := w.formed(2)
 	before := members[0].ring.Load()
 	w.clock.advance(400 * 24 * time.Hour)
-	one, two := w.start(1, dirs[0]), w.start(2, dirs[1])
+	one := w.start(1, dirs[0])
+	two := w.start(2, dirs[1])
 	if one.ring.Load().peer.leaf().Equal(before.peer.leaf()) || !one.ring.Load().peer.usable(w.clock.now()) {
 		t.Fatal("an expired certificate was not replaced at the start")
 	}
@@ -218,7 +220,8 @@ func TestRenewer_clockAhead(t *testing.T) {
 	w := newWorld(t)
 	_, dirs := w.formed(2)
 	w.clock.advance(365 * 24 * time.Hour)
-	one, two := w.start(1, dirs[0]), w.start(2, dirs[1])
+	one := w.start(1, dirs[0])
+	two := w.start(2, dirs[1])
 	w.clock.advance(-365 * 24 * time.Hour)
 	if one.ring.Load().peer.usable(w.clock.now()) || two.ring.Load().peer.usable(w.clock.now()) {
 		t.Fatal("the clock ahead made no certificates of its own")
@@ -297,7 +300,8 @@ func TestRenewer_otherHostsReissue(t *testing.T) {
 	must(t, r.ring.Load().server.leaf().VerifyHostname("new.example.com"))
 	// Without the secret the present certificate goes on serving.
 	o = w.options(1, dirs[0])
-	o.Secret, o.ServerHosts = nil, []string{"third.example.com"}
+	o.Secret = nil
+	o.ServerHosts = []string{"third.example.com"}
 	if _, err := NewRenewer(o); err != nil {
 		t.Fatal(err)
 	}

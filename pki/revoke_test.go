@@ -36,7 +36,8 @@ func revoke(t *testing.T, r *Renewer, req *pb.RevokeRequest) []*pb.CertificateRe
 func TestRevoke_clientOnEveryMember(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(2)
-	one, two := issueTo(t, members[0], "alice"), issueTo(t, members[0], "alice")
+	one := issueTo(t, members[0], "alice")
+	two := issueTo(t, members[0], "alice")
 	got := revoke(t, members[0], &pb.RevokeRequest{Serial: one.SerialNumber.Text(16)})
 	if len(got) != 1 || got[0].GetSerial() != one.SerialNumber.Text(16) || got[0].GetRevoked() != pkitest.Start.Unix() || got[0].GetSubject() != "alice" {
 		t.Fatalf("revoked %v", got)
@@ -176,7 +177,8 @@ func TestRevocationList_openssl(t *testing.T) {
 	w := newWorld(t)
 	members, _ := w.formed(1)
 	r := members[0]
-	bad, good := issueTo(t, r, "alice"), issueTo(t, r, "bob")
+	bad := issueTo(t, r, "alice")
+	good := issueTo(t, r, "bob")
 	revoke(t, r, &pb.RevokeRequest{Certificate: bad.Raw})
 	resp, err := r.Issuer().RevocationList(context.Background(), &pb.RevocationListRequest{})
 	must(t, err)
@@ -189,7 +191,8 @@ func TestRevocationList_openssl(t *testing.T) {
 		if block == nil {
 			break
 		}
-		files, rest = append(files, pkitest.WriteFile(t, "crl.pem", pem.EncodeToMemory(block))), more
+		files = append(files, pkitest.WriteFile(t, "crl.pem", pem.EncodeToMemory(block)))
+		rest = more
 	}
 	if len(files) != 2 {
 		t.Fatalf("%d lists, want one of each CA", len(files))

@@ -25,7 +25,8 @@ func (w *world) asked(r *Renewer, text []byte, authentication, user bool) verdic
 	must(w.t, err)
 	resp, err := r.Issuer().Verify(context.Background(), &pb.VerifyRequest{Certificate: cert.Raw})
 	must(w.t, err)
-	resp.Authentication, resp.User = authentication, user
+	resp.Authentication = authentication
+	resp.User = user
 	return verdict.Evidence{Now: w.clock.now(), Cluster: resp}
 }
 

@@ -32,7 +32,9 @@ func good(t *testing.T, from, to *Renewer) pkitest.Handshake {
 
 func TestPeers_admissionAndLateMember(t *testing.T) {
 	w := newWorld(t)
-	one, two, late := w.start(1, t.TempDir()), w.start(2, t.TempDir()), w.start(3, t.TempDir())
+	one := w.start(1, t.TempDir())
+	two := w.start(2, t.TempDir())
+	late := w.start(3, t.TempDir())
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}} {
 		h := good(t, pair[0], pair[1])
 		must(t, pair[1].Refusal(h.Server))
@@ -89,7 +91,9 @@ func TestPeers_stillStarting(t *testing.T) {
 
 func TestPeers_unknownAndWrongMember(t *testing.T) {
 	w := newWorld(t)
-	one, two, stranger := w.start(1, t.TempDir()), w.start(2, t.TempDir()), w.start(9, t.TempDir())
+	one := w.start(1, t.TempDir())
+	two := w.start(2, t.TempDir())
+	stranger := w.start(9, t.TempDir())
 	h := pkitest.Shake(t, stranger.PeerClient(1), one.PeerServer())
 	pkitest.WantError(t, one.Refusal(h.Server), certificate.ErrNotMember, "member 9 is not a member", "member add")
 	h = pkitest.Shake(t, one.PeerClient(9), stranger.PeerServer())
@@ -113,9 +117,11 @@ func TestPeers_unknownAndWrongMember(t *testing.T) {
 }
 
 func TestPeers_foreignSecret(t *testing.T) {
-	w, v := newWorld(t), newWorld(t)
+	w := newWorld(t)
+	v := newWorld(t)
 	for _, formed := range []bool{false, true} {
-		one, other := w.start(1, t.TempDir()), v.start(2, t.TempDir())
+		one := w.start(1, t.TempDir())
+		other := v.start(2, t.TempDir())
 		if formed {
 			w.join(one)
 			v.log.leader = 2

@@ -39,7 +39,8 @@ func TestLoad_matchesModel(t *testing.T) {
 	for range 50_000 {
 		l.next()
 	}
-	writes, bytes := 100*l.rate, 100*float64(l.bytes)/l.seconds(l.writes)
+	writes := 100 * l.rate
+	bytes := 100 * float64(l.bytes) / l.seconds(l.writes)
 	if math.Abs(writes/30_600-1) > 0.02 || math.Abs(bytes/86e6-1) > 0.02 {
 		t.Errorf("100,000 nodes make %.0f writes/s of %.0f bytes/s, want 30,600 and 86 MB", writes, bytes)
 	}

@@ -75,7 +75,8 @@ func serveKeys(t *testing.T, keys *registryKeys) (endpoint string) {
 func form(t *testing.T, endpoint string, self bootstrap.Self, timeout time.Duration) (bootstrap.Plan, error) {
 	t.Helper()
 	o := NewClusterOptions()
-	o.Token, o.Endpoints = "t", []string{endpoint}
+	o.Token = "t"
+	o.Endpoints = []string{endpoint}
 	source, err := NewCluster(o)
 	if err != nil {
 		t.Fatal(err)

@@ -74,8 +74,10 @@ func FuzzService_form(tf *testing.F) {
 		if r == nil {
 			return
 		}
-		refused, creates := w.Code >= http.StatusBadRequest, r.URL.Path == "/new"
-		if w.Code >= http.StatusInternalServerError || (refused || r.Method == http.MethodGet && !creates) && k.r.View().Index() != before {
+		refused := w.Code >= http.StatusBadRequest
+		creates := r.URL.Path == "/new"
+		onlyReads := r.Method == http.MethodGet && !creates
+		if w.Code >= http.StatusInternalServerError || ((refused || onlyReads) && k.r.View().Index() != before) {
 			t.Fatalf("status %d at index %d, which was %d: %s", w.Code, k.r.View().Index(), before, w.Body)
 		}
 		for _, token := range k.r.View().Tokens() {
@@ -132,7 +134,8 @@ func FuzzLookup_response(tf *testing.F) {
 		for _, p := range a.Peers {
 			names[p.Name] = len(p.PeerURLs) > 0
 		}
-		if len(names) != len(a.Peers) || len(names) > bootstrap.MaxPeers || a.Self >= 0 && !slices.Equal(a.Peers[a.Self].PeerURLs, self.PeerURLs) || a.Self < 0 && len(a.Missing) == 0 {
+		unexplainedAbsence := a.Self < 0 && len(a.Missing) == 0
+		if len(names) != len(a.Peers) || len(names) > bootstrap.MaxPeers || (a.Self >= 0 && !slices.Equal(a.Peers[a.Self].PeerURLs, self.PeerURLs)) || unexplainedAbsence {
 			t.Errorf("answer %+v", a)
 		}
 	})

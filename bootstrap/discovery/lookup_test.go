@@ -48,7 +48,7 @@ func TestURL_spellings(t *testing.T) {
 		for round := range 2 {
 			for i, form := range members {
 				a, err := s.look(t, fmt.Sprintf(form, token), self(i+1))
-				if err != nil || a.Self != i || a.Token != fmt.Sprintf(want, token) || round == 1 && len(a.Missing) > 0 {
+				if err != nil || a.Self != i || a.Token != fmt.Sprintf(want, token) || (round == 1 && len(a.Missing) > 0) {
 					t.Errorf("member %d of %q: %+v, %v; want the token %s", i, members, a, err, want)
 				}
 			}

@@ -54,7 +54,7 @@ func TestAllowance_noAmplifier(t *testing.T) {
 	for i := range 2 * maxGrown {
 		from := netip.AddrFrom4([4]byte{203, 0, 113, byte(i)}).String() // all of one network
 		grown, reply := ask(from, "a.example.com.", dns.TypeA, true)
-		if late := i >= maxGrown; reply.Truncated != late || late && grown > 1 {
+		if late := i >= maxGrown; reply.Truncated != late || (late && grown > 1) {
 			t.Fatalf("answer %d: %.1f times as large, truncated %v", i+1, grown, reply.Truncated)
 		}
 	}

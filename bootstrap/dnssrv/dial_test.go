@@ -95,7 +95,8 @@ func TestDialContext_triesAllAddresses(t *testing.T) {
 func TestRace_staggers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		fast, slow := &countedConn{}, &countedConn{}
+		fast := &countedConn{}
+		slow := &countedConn{}
 		ended := 0
 		conn, err := race(t.Context(), []string{"black hole", "slow", "fast", "never"}, func(ctx context.Context, target string) (net.Conn, error) {
 			switch target {

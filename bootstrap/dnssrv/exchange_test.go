@@ -31,7 +31,8 @@ func TestResolver_truncatedInsideRecord(t *testing.T) {
 	records := parseRecords(t, "_etcd-server-ssl._tcp.example.com. 60 IN SRV 0 0 2380 infra0.example.com.")
 	server := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
-		reply.Answer, reply.Truncated = records, w.RemoteAddr().Network() == "udp"
+		reply.Answer = records
+		reply.Truncated = w.RemoteAddr().Network() == "udp"
 		packet, _ := reply.Pack()
 		if reply.Truncated {
 			packet = packet[:len(packet)-3]

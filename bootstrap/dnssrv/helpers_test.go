@@ -100,7 +100,8 @@ func misbehave(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg))
 		handler(w, query)
 	})
 	for _, server := range []*dns.Server{{Listener: listener, Handler: count}, {PacketConn: udp, Handler: count}} {
-		started, ended := make(chan struct{}), make(chan struct{})
+		started := make(chan struct{})
+		ended := make(chan struct{})
 		server.NotifyStartedFunc = func() { close(started) }
 		go func() {
 			defer close(ended)

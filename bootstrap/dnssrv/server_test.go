@@ -86,7 +86,7 @@ func TestServer_answers(t *testing.T) {
 				records []dns.RR
 				want    string
 			}{{reply.Answer, tt.answer}, {reply.Ns, tt.ns}, {reply.Extra, tt.extra}} {
-				if got := strings.Join(lines(section.records), "; "); !strings.Contains(got, section.want) || section.want == "" && got != "" {
+				if got := strings.Join(lines(section.records), "; "); !strings.Contains(got, section.want) || (section.want == "" && got != "") {
 					t.Errorf("%s: got %q, want %q", what, got, section.want)
 				}
 			}

@@ -28,7 +28,8 @@ func TestSource_behindLocalResolver(t *testing.T) {
 		additional := parseRecords(t, c.additional...)
 		stub := misbehave(t, func(w dns.ResponseWriter, query *dns.Msg) {
 			reply := new(dns.Msg).SetReply(query)
-			reply.Answer, reply.Extra = records, additional
+			reply.Answer = records
+			reply.Extra = additional
 			_ = w.WriteMsg(reply)
 		})
 		r := configured(t, "127.0.0.1 localhost\n127.0.1.1 m1.example.com m1\n", "", stub.addr)

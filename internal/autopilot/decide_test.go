@@ -36,13 +36,21 @@ func setTrait(t *testing.T, m *Member, h *Host, trait string) {
 	d, _ := time.ParseDuration(value) // not every value is a duration
 	switch name {
 	case "down":
-		m.Connected, m.Ready, m.Stable, m.Down, m.Unready = false, false, 0, d, d
+		m.Connected = false
+		m.Ready = false
+		m.Stable = 0
+		m.Down = d
+		m.Unready = d
 	case "behind", "full":
-		m.Ready, m.Stable, m.Unready, m.Full = false, 0, d, name == "full"
+		m.Ready = false
+		m.Stable = 0
+		m.Unready = d
+		m.Full = name == "full"
 	case "stable":
 		m.Stable = d
 	case "unlisted":
-		m.Listed, m.Unlisted = false, d
+		m.Listed = false
+		m.Unlisted = d
 	case "witness":
 		m.Witness = "v2 is still connected to it"
 	case "unstarted":

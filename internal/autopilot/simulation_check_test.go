@@ -140,7 +140,8 @@ func (w *world) checkPromotion(s *seat) {
 
 // relieves reports whether all zones are known, and the host's has two voters fewer than another.
 func (w *world) relieves(h *host) bool {
-	voters, most := map[string]int{}, 0
+	voters := map[string]int{}
+	most := 0
 	for _, s := range w.with(autopilot.Voter) {
 		voters[s.host.zone]++
 		most = max(most, voters[s.host.zone])
@@ -151,11 +152,13 @@ func (w *world) relieves(h *host) bool {
 // justifyRemoval returns why a member may be removed. Discovery that fails, is empty, or lists no
 // connected member is never a reason.
 func (w *world) justifyRemoval(s *seat, discovered answer) string {
-	p, voter := w.policy, s.role == autopilot.Voter
+	p := w.policy
+	voter := s.role == autopilot.Voter
 	waiting := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !(w.leader.standbys & discovered.listed).has(h) })
-	substitute := !voter && len(waiting) > 0 ||
-		voter && slices.ContainsFunc(w.with(autopilot.Learner), func(l *seat) bool { return w.healthyFor(l, p.Stable) })
-	down, unlisted := w.now-s.lastConnected, w.now-s.lastListed
+	substitute := (!voter && len(waiting) > 0) ||
+		(voter && slices.ContainsFunc(w.with(autopilot.Learner), func(l *seat) bool { return w.healthyFor(l, p.Stable) }))
+	down := w.now - s.lastConnected
+	unlisted := w.now - s.lastListed
 	switch reachable := w.connected(w.leader, s) || w.witnessed(s); {
 	case voter && len(w.with(autopilot.Voter)) > w.size:
 		return "to shrink"
@@ -244,7 +247,7 @@ func (w *world) unfinished() string {
 	learners := 0
 	for _, s := range w.seats {
 		switch voter := s.role == autopilot.Voter; {
-		case !s.running() && (voter || !s.host.terminated || s.started && !s.host.lingers):
+		case !s.running() && (voter || !s.host.terminated || (s.started && !s.host.lingers)):
 			return s.host.name + " is still a member"
 		case voter && s.host.priority > w.leader.priority:
 			return s.host.name + " should lead"

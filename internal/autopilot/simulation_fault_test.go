@@ -23,7 +23,8 @@ var (
 
 // chooseFaults returns a random subset, because some faults hide the effects of others.
 func (w *world) chooseFaults(all []fault) []fault {
-	chosen, rarity := []fault{pick(w, all...)}, pick(w, 1, 2, 2, 4)
+	chosen := []fault{pick(w, all...)}
+	rarity := pick(w, 1, 2, 2, 4)
 	for _, f := range all {
 		if w.oneIn(rarity) {
 			chosen = append(chosen, f)
@@ -43,7 +44,10 @@ func (w *world) later() time.Duration {
 // heal ends all faults that can end.
 func (w *world) heal() {
 	for _, h := range w.hosts {
-		h.downUntil, h.slowUntil, h.answer, h.cutUntil = 0, 0, answer{}, [maxHosts]time.Duration{}
+		h.downUntil = 0
+		h.slowUntil = 0
+		h.answer = answer{}
+		h.cutUntil = [maxHosts]time.Duration{}
 	}
 }
 
@@ -95,7 +99,8 @@ func (w *world) crashAny() { w.crash(pick(w, w.hosts...)) }
 func (w *world) crash(h *host) {
 	if h.process != nil {
 		w.count("fault: crash")
-		h.process, h.downUntil = nil, w.later()
+		h.process = nil
+		h.downUntil = w.later()
 		w.logf("%s crashes until %s", h.name, h.downUntil)
 	}
 }
@@ -108,7 +113,8 @@ func (w *world) stall() {
 
 func (w *world) partition() {
 	w.count("fault: partition")
-	side, until := set(w.rand.Uint32()&w.rand.Uint32()), w.later()
+	side := set(w.rand.Uint32() & w.rand.Uint32())
+	until := w.later()
 	w.logf("%b is cut off until %s", side&(1<<len(w.hosts)-1), until)
 	for _, a := range w.hosts {
 		for _, b := range w.hosts {
@@ -183,7 +189,8 @@ func (w *world) terminate(h *host) bool {
 		return false
 	}
 	w.count("fault: terminated host")
-	h.terminated, h.lingers = true, w.term > 0 && w.oneIn(3)
+	h.terminated = true
+	h.lingers = w.term > 0 && w.oneIn(3)
 	return true
 }
 

@@ -120,7 +120,7 @@ func (w *world) hostOf(t formation.Ticket) *host {
 // published returns the correct answer of discovery.
 func (w *world) published() (listed set) {
 	for _, h := range w.hosts {
-		if h.process != nil || h.lingers || !h.terminated && !w.healthChecked {
+		if h.process != nil || h.lingers || (!h.terminated && !w.healthChecked) {
 			listed |= h.bit()
 		}
 	}
@@ -160,10 +160,13 @@ func (w *world) start(h *host) {
 	if h.process = new(process); h.id == 0 {
 		return
 	}
-	h.listening, h.status = true, formation.Status{Phase: formation.Member, Ticket: formation.Ticket{Name: h.name, PeerURLs: h.urls}}
+	h.listening = true
+	h.status = formation.Status{Phase: formation.Member, Ticket: formation.Ticket{Name: h.name, PeerURLs: h.urls}}
 	if h.founder {
 		r := w.load(h)
-		h.status.Ticket, h.status.Plan, h.status.Consented = r.Ticket, r.Consent, true
+		h.status.Ticket = r.Ticket
+		h.status.Plan = r.Consent
+		h.status.Consented = true
 	}
 }
 
@@ -223,7 +226,8 @@ func (w *world) ask(h, other *host) {
 	v := &h.round.view
 	if !w.dials(h, other) {
 		h.silent[other.index] = cmp.Or(h.silent[other.index], w.now)
-		v.Silent, v.SilenceLasted = append(v.Silent, other.urls[0]), v.SilenceLasted && w.now-h.silent[other.index] > silenceGrace
+		v.Silent = append(v.Silent, other.urls[0])
+		v.SilenceLasted = v.SilenceLasted && w.now-h.silent[other.index] > silenceGrace
 		return
 	}
 	if h.silent[other.index] = 0; w.unlucky(50) {
@@ -276,7 +280,10 @@ func (w *world) decide(h *host) {
 		h.refused = s.id
 	default:
 		w.logf("%s joins as %d", h.name, s.id)
-		h.id, h.founder, s.claimed, s.lost = s.id, false, true, false
+		h.id = s.id
+		h.founder = false
+		s.claimed = true
+		s.lost = false
 		w.start(h)
 	}
 }
@@ -287,7 +294,9 @@ func (w *world) found(h *host, plan formation.Plan) {
 	w.logf("%s starts as a founding member", h.name)
 	if w.plan == nil {
 		w.count("formed")
-		w.plan, w.size, w.lastID = plan, w.founders, maxHosts
+		w.plan = plan
+		w.size = w.founders
+		w.lastID = maxHosts
 		for _, t := range plan {
 			founder := w.hostOf(t)
 			w.addSeat(founder, founderID(founder), autopilot.Voter).lost = w.destroyed[t.Instance]

@@ -50,7 +50,8 @@ type request struct {
 
 func (w *world) addSeat(h *host, id uint64, role autopilot.Role) *seat {
 	h.seat = &seat{id: id, host: h, role: role, lastUnhealthy: w.now, lastConnected: w.now, lastListed: w.now}
-	w.seats, w.addresses = append(w.seats, h.seat), w.addresses|h.bit()
+	w.seats = append(w.seats, h.seat)
+	w.addresses = w.addresses | h.bit()
 	return h.seat
 }
 
@@ -60,7 +61,8 @@ func (w *world) with(role autopilot.Role) []*seat {
 
 // margin returns how many of the voters that are up may fail. It is negative without a quorum.
 func (w *world) margin(up func(*seat) bool) int {
-	voters, n := 0, 0
+	voters := 0
+	n := 0
 	for _, s := range w.seats {
 		if s.role == autopilot.Voter {
 			if voters++; up(s) {
@@ -90,16 +92,19 @@ func (w *world) canLead(h *host) bool {
 }
 
 func (w *world) elect(h *host) {
-	w.leader, w.term = h, w.term+1
+	w.leader = h
+	w.term = w.term + 1
 	w.logf("%s leads term %d", h.name, w.term)
 	for _, s := range w.seats {
-		s.lastUnhealthy, s.lastConnected, s.lastListed = w.now, w.now, w.now
+		s.lastUnhealthy = w.now
+		s.lastConnected = w.now
+		s.lastListed = w.now
 	}
 }
 
 // stepRaft elects leaders. One that has lost its quorum may not notice for a while.
 func (w *world) stepRaft() {
-	if l := w.leader; l != nil && (l.seat == nil || !l.seat.running() || !w.canLead(l) && w.oneIn(2)) {
+	if l := w.leader; l != nil && (l.seat == nil || !l.seat.running() || (!w.canLead(l) && w.oneIn(2))) {
 		w.leader = nil
 	}
 	if w.leader == nil && w.plan != nil {
@@ -108,21 +113,23 @@ func (w *world) stepRaft() {
 		}
 	}
 	for _, s := range w.seats {
-		s.started = s.started || w.leader != nil && w.connected(w.leader, s) && !w.unlucky(2)
+		s.started = s.started || (w.leader != nil && w.connected(w.leader, s) && !w.unlucky(2))
 	}
 }
 
 // request passes a candidate's request to join to a member.
 func (w *world) request(member, h *host) {
-	member.requests[h.index], member.standbys = request{w.now, h.refused, h.seat}, member.standbys|h.bit()
+	member.requests[h.index] = request{w.now, h.refused, h.seat}
+	member.standbys = member.standbys | h.bit()
 	if s := h.seat; s != nil && !s.started && s.id != h.refused {
 		member.standbys &^= h.bit()
 	}
 }
 
 func (w *world) forgetObsolete(member, h *host) {
-	r, s := member.requests[h.index], h.seat
-	if w.now-r.at > requestLifetime || s != nil && (s != r.replaces || w.connected(member, s)) {
+	r := member.requests[h.index]
+	s := h.seat
+	if w.now-r.at > requestLifetime || (s != nil && (s != r.replaces || w.connected(member, s))) {
 		member.standbys &^= h.bit()
 	}
 }
@@ -130,7 +137,8 @@ func (w *world) forgetObsolete(member, h *host) {
 func (w *world) stepMember(h *host) {
 	if h.seat == nil || h.seat.id != h.id {
 		if slices.ContainsFunc(w.seats, func(s *seat) bool { return w.connected(h, s) }) && w.oneIn(2) {
-			h.id, h.removed = 0, true
+			h.id = 0
+			h.removed = true
 			w.start(h)
 		}
 		return
@@ -195,12 +203,15 @@ func (w *world) countWaiting(reason string) {
 func (w *world) observe(leader *host, discovered answer) autopilot.Cluster {
 	c := autopilot.Cluster{Leader: leader.id, Size: w.size, Members: make([]autopilot.Member, len(w.seats))}
 	if discovered.failed {
-		c.Discovery, c.Looking = "discovery has no answer", w.oneIn(4)
+		c.Discovery = "discovery has no answer"
+		c.Looking = w.oneIn(4)
 	}
 	for i, s := range w.seats {
 		m := autopilot.Member{ID: s.id, Name: s.host.name, Started: s.started, Role: s.role, Listed: discovered.listed.has(s.host)}
 		if m.Connected = w.connected(leader, s); m.Connected {
-			m.Zone, m.Priority, m.Ready = s.host.zone, s.host.priority, w.healthy(s)
+			m.Zone = s.host.zone
+			m.Priority = s.host.priority
+			m.Ready = w.healthy(s)
 		} else if w.witnessed(s) {
 			m.Witness = "another member is connected to it"
 		}
@@ -256,6 +267,8 @@ func (w *world) change(kind autopilot.Kind, h *host) {
 		h.seat.role = autopilot.Voter
 	default:
 		w.seats = slices.DeleteFunc(w.seats, func(s *seat) bool { return s.host == h })
-		h.seat, w.addresses, w.former = nil, w.addresses&^h.bit(), w.former|h.bit()
+		h.seat = nil
+		w.addresses = w.addresses &^ h.bit()
+		w.former = w.former | h.bit()
 	}
 }

@@ -42,12 +42,14 @@ var mustOccur = []string{
 }
 
 func TestSimulation(t *testing.T) {
-	first, n := *simFirst, *simSchedules
+	first := *simFirst
+	n := *simSchedules
 	if testing.Short() {
 		n = min(n, 20)
 	}
 	if *simSeed != 0 {
-		first, n = *simSeed, 1
+		first = *simSeed
+		n = 1
 	}
 	counts := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
@@ -109,7 +111,9 @@ func newWorld(t *testing.T, seed uint64, counts map[string]int) *world {
 	w.founders = pick(w, 1, 2, 3, 3, 3, 3, 3, 4, 5, 5)
 	w.policy = autopilot.NewPolicy(true, pick(w, 0, 10*time.Second, 20*time.Second), time.Second, pick(w, 1, 1, 2, 3))
 	w.zones = pick(w, []string{""}, []string{"a", "b"}, []string{"a", "b", "c"}, []string{"a", "a", "b", "c"}, []string{"", "a", "b"})
-	w.priorities, w.healthChecked, w.reckless = pick(w, 1, 2, 4), w.oneIn(3), w.oneIn(4)
+	w.priorities = pick(w, 1, 2, 4)
+	w.healthChecked = w.oneIn(3)
+	w.reckless = w.oneIn(4)
 	for range w.founders + max(w.rand.IntN(w.founders), w.rand.IntN(w.founders)) {
 		w.provision().downUntil = time.Duration(w.rand.IntN(6)) * time.Second
 	}
@@ -130,9 +134,11 @@ func (w *world) run() {
 		})
 	}
 	w.heal()
-	faults, calm := w.chooseFaults(clusterFaults), pick(w, 3, 8, 20)
+	faults = w.chooseFaults(clusterFaults)
+	calm := pick(w, 3, 8, 20)
 	if w.oneIn(8) { // the rate limit and the zones of standbys only matter under a lasting leader
-		faults, calm = pick(w, []fault{(*world).scaleOut}, []fault{(*world).scaleOut, (*world).wipeLearner}), 3
+		faults = pick(w, []fault{(*world).scaleOut}, []fault{(*world).scaleOut, (*world).wipeLearner})
+		calm = 3
 	}
 	for range w.rand.IntN(600) {
 		if w.oneIn(calm) {
@@ -141,7 +147,8 @@ func (w *world) run() {
 		w.tick(w.policy.Tick, func() {})
 	}
 	w.logf("faults stop")
-	w.faulty, w.healed = false, w.now
+	w.faulty = false
+	w.healed = w.now
 	w.heal()
 	w.converge()
 }
@@ -175,7 +182,8 @@ func (w *world) tick(d time.Duration, between func()) {
 // converge checks liveness: without faults the cluster reaches its goal, and then stays as it is.
 func (w *world) converge() {
 	// The longest waits are for the rate limit and for a leader that has often failed.
-	deadline, step := w.now+30*time.Minute, 2*w.policy.Tick
+	deadline := w.now + 30*time.Minute
+	step := 2 * w.policy.Tick
 	for w.unfinished() != "" {
 		if why := w.needsOperator(); why != "" {
 			w.count("needs an operator: " + why)

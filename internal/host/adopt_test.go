@@ -17,8 +17,10 @@ import (
 func storedMember(t *testing.T, scheme string, id datadir.Identity) config.Config {
 	t.Helper()
 	c := config.NewConfig()
-	c.DataDir, c.ClusterSecretFile = t.TempDir(), filepath.Join(t.TempDir(), "secret")
-	id.PeerURLs, id.ClientURLs = []string{scheme + "://localhost:2380"}, []string{"http://localhost:2379"}
+	c.DataDir = t.TempDir()
+	c.ClusterSecretFile = filepath.Join(t.TempDir(), "secret")
+	id.PeerURLs = []string{scheme + "://localhost:2380"}
+	id.ClientURLs = []string{"http://localhost:2379"}
 	if err := datadir.At(c.DataDir, "").Save(id); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +85,7 @@ func TestResume_withASecret(t *testing.T) {
 		c := storedMember(t, tt.scheme, tt.id)
 		tt.change(&c)
 		_, err := resumeWith(c)
-		if (err == nil) != (tt.refusal == "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
+		if (err == nil) != (tt.refusal == "") || (err != nil && !strings.Contains(err.Error(), tt.refusal)) {
 			t.Errorf("%s: got %v, want %q", name, err, tt.refusal)
 		}
 	}
@@ -91,7 +93,8 @@ func TestResume_withASecret(t *testing.T) {
 
 func TestResume_schemesFollowTheAdoption(t *testing.T) {
 	c := storedMember(t, "http", datadir.Identity{Started: true})
-	c.AdoptCA, c.AdvertisePeerURLs = true, config.MustParseURLs("http://localhost:2380")
+	c.AdoptCA = true
+	c.AdvertisePeerURLs = config.MustParseURLs("http://localhost:2380")
 	expect := func(peers, clients string) *Host {
 		t.Helper()
 		h, err := resumeWith(c)
@@ -116,13 +119,15 @@ func TestResume_schemesFollowTheAdoption(t *testing.T) {
 	expect("https", "http")
 	addMirror(t, c)
 	expect("https", "http")
-	c.AdoptCA, c.AdvertisePeerURLs = false, nil
+	c.AdoptCA = false
+	c.AdvertisePeerURLs = nil
 	expect("https", "https")
 }
 
 func TestCheckAdoption_beforeATakeover(t *testing.T) {
 	c := config.NewConfig()
-	c.DataDir, c.ClusterSecretFile = t.TempDir(), "secret"
+	c.DataDir = t.TempDir()
+	c.ClusterSecretFile = "secret"
 	for _, file := range []string{"snap/db", "wal/0000000000000000-0000000000000000.wal"} {
 		path := filepath.Join(c.DataDir, "member", file)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {

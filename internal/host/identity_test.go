@@ -17,7 +17,8 @@ import (
 func TestResume_keepsLocalhost(t *testing.T) {
 	var log bytes.Buffer
 	given := config.NewConfig()
-	given.Name, given.ListenPeerURLs = "a", config.MustParseURLs("http://0.0.0.0:2380")
+	given.Name = "a"
+	given.ListenPeerURLs = config.MustParseURLs("http://0.0.0.0:2380")
 	h, err := New(given, zerolog.New(&log))
 	if err != nil {
 		t.Fatal(err)

@@ -19,8 +19,11 @@ import (
 // memberHost returns a host with a cluster secret, and with a member in its locked data directory.
 func memberHost(t *testing.T) *Host {
 	t.Helper()
-	dir, c := t.TempDir(), config.NewConfig()
-	c.DataDir, c.ClusterSecretFile, c.HostKeyFile = filepath.Join(dir, "data"), filepath.Join(dir, "secret"), filepath.Join(dir, "host.key")
+	dir := t.TempDir()
+	c := config.NewConfig()
+	c.DataDir = filepath.Join(dir, "data")
+	c.ClusterSecretFile = filepath.Join(dir, "secret")
+	c.HostKeyFile = filepath.Join(dir, "host.key")
 	h := &Host{Config: c, Given: c, Log: zerolog.Nop()}
 	testkit.Must(t, h.Lock())
 	t.Cleanup(func() { _ = h.Dir.Close() })
@@ -50,7 +53,7 @@ func TestMembership_files(t *testing.T) {
 			path := h.MembershipPath(tt.file)
 			writeRecord(t, path, tt.content)
 			r, err := h.Membership("a")
-			if (r != nil) != tt.found || (err != nil) != tt.fails || err != nil && !strings.Contains(err.Error(), path) {
+			if (r != nil) != tt.found || (err != nil) != tt.fails || (err != nil && !strings.Contains(err.Error(), path)) {
 				t.Fatalf("got %+v, %v", r, err)
 			}
 			if r != nil && (r.ClusterID != 31 || r.Path != path || len(r.Peers) != 1 || len(r.Peers[0].PeerURLs) != 1) {
@@ -74,7 +77,8 @@ func TestMembership_renamedMember(t *testing.T) {
 }
 
 func TestMembership_memberInAnotherDirectory(t *testing.T) {
-	h, other := memberHost(t), memberHost(t)
+	h := memberHost(t)
+	other := memberHost(t)
 	testkit.Must(t, other.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 	for _, tt := range []struct{ removed, want string }{{"", other.Dir.Path}, {"yesterday", ""}} {
 		testkit.Must(t, other.Record(func(id *datadir.Identity) { id.Started, id.Removed = true, tt.removed }))
@@ -110,7 +114,8 @@ func TestRecordStart_keepsTheLatestOnce(t *testing.T) {
 func TestRecordStart_keepsDiscoveryIfTheFlagIsForgotten(t *testing.T) {
 	h := memberHost(t)
 	for i, name := range []string{"peers.test", ""} {
-		h.StartID, h.Given.DiscoveryDNS = strconv.Itoa(i), name
+		h.StartID = strconv.Itoa(i)
+		h.Given.DiscoveryDNS = name
 		h.addStart()
 		if h.RecordStart(); h.Recorded().Discovery.Value != "peers.test" {
 			t.Errorf("with %q: got %+v", name, h.Recorded().Discovery)
@@ -133,7 +138,9 @@ func TestInspect_samePath(t *testing.T) {
 	for starts, want := range map[uint64]bool{0: true, 19: true, 20: false, 21: false} {
 		h := memberHost(t)
 		id := h.ID
-		id.Name, id.Started, id.StartCount = "a", true, 20
+		id.Name = "a"
+		id.Started = true
+		id.StartCount = 20
 		h.SetIdentity(id)
 		testkit.Must(t, h.SaveMembership(h.MembershipPath("a"), new(fsm.Members), true))
 		id.StartCount = starts
@@ -156,8 +163,10 @@ func TestSaveMembership_anotherDirectory(t *testing.T) {
 		"moved":                    {instance: "x", starts: "aa,bb,cc", replaces: true},
 	} {
 		h := memberHost(t)
-		id, path := h.ID, h.MembershipPath("a")
-		id.Instance, id.Starts = tt.instance, tt.starts
+		id := h.ID
+		path := h.MembershipPath("a")
+		id.Instance = tt.instance
+		id.Starts = tt.starts
 		h.SetIdentity(id)
 		writeRecord(t, path, `{"cluster_id":31,"data_dir":"/data","instance":"x","start_count":2}`)
 		testkit.Must(t, h.SaveMembership(path, new(fsm.Members), tt.hadLeader))
@@ -171,8 +180,13 @@ func TestSaveMembership_anotherDirectory(t *testing.T) {
 func TestPrepareResume_oldCopyStaysOld(t *testing.T) {
 	h := memberHost(t)
 	id := h.ID
-	id.Name, id.Started, id.Instance, id.Incarnation, id.StartCount = "a", true, "x", "i", 1
-	id.PeerURLs, id.ClientURLs = []string{"https://127.0.0.1:1"}, []string{"https://127.0.0.1:2"}
+	id.Name = "a"
+	id.Started = true
+	id.Instance = "x"
+	id.Incarnation = "i"
+	id.StartCount = 1
+	id.PeerURLs = []string{"https://127.0.0.1:1"}
+	id.ClientURLs = []string{"https://127.0.0.1:2"}
 	h.SetIdentity(id)
 	writeRecord(t, h.Dir.StatePath(), "state")
 	moved, err := config.ParseURLs("https://127.0.0.1:3")
@@ -190,7 +204,10 @@ func TestInspect_afterRejoining(t *testing.T) {
 	h := memberHost(t)
 	become := func(instance string) {
 		id := h.ID
-		id.Name, id.Started, id.Joining, id.Instance = "a", true, true, instance
+		id.Name = "a"
+		id.Started = true
+		id.Joining = true
+		id.Instance = instance
 		h.SetIdentity(id)
 	}
 	for _, instance := range []string{"first", "second", "third", "third"} {

@@ -34,7 +34,8 @@ func publishedHost(t *testing.T, flag string) (*Host, *dnssrv.Server) {
 
 	given := config.NewConfig()
 	given.DataDir = t.TempDir()
-	given.DiscoverySRV, given.DiscoverySRVServer = "example.com", server.Addr()
+	given.DiscoverySRV = "example.com"
+	given.DiscoverySRVServer = server.Addr()
 	given.AdvertisePeerURLs = config.MustParseURLs(flag)
 	h, err := New(given, zerolog.Nop())
 	if err != nil {

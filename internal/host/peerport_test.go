@@ -25,7 +25,8 @@ func TestIdentify_clientPortInDiscovery(t *testing.T) {
 		"one port, two addresses":  {peer: "m1.test:443", client: "kv.test:443", listenPeer: "192.0.2.1:443", listenClient: "192.0.2.2:443"},
 	} {
 		c := config.NewConfig()
-		c.DiscoverySRV, c.DataDir = "test", t.TempDir()
+		c.DiscoverySRV = "test"
+		c.DataDir = t.TempDir()
 		if tt.listenPeer != "" {
 			c.ListenPeerURLs = config.MustParseURLs("http://" + tt.listenPeer)
 		}
@@ -40,7 +41,7 @@ func TestIdentify_clientPortInDiscovery(t *testing.T) {
 		plan := bootstrap.Plan{PeerURLs: []string{"http://" + tt.peer}, ClientURLs: []string{"http://" + tt.client}}
 		err = h.Identify(plan, false, "", nil)
 		named := errors.Is(err, bootstrap.ErrRefused) && strings.Contains(err.Error(), "SRV record lists this host as "+tt.peer)
-		if named != tt.refused || err != nil && !named {
+		if named != tt.refused || (err != nil && !named) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -83,7 +83,8 @@ func TestAsk_noAnswer(t *testing.T) {
 
 func TestAsk_certificateIsNotAccepted(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
-	server.TLS, server.Config.ErrorLog = &tls.Config{ClientAuth: tls.RequireAnyClientCert}, log.New(io.Discard, "", 0)
+	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.TLS.MaxVersion = tls.VersionTLS12 // the alert then arrives during the handshake
 	server.StartTLS()
 	defer server.Close()

@@ -81,11 +81,11 @@ func FuzzAsk_response(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, response []byte) {
 		peer := &oneHandler{func(context.Context, uint64, []byte) ([]byte, error) { return response, nil }}
 		a := Ask(t.Context(), peer, []uint64{1}, fuzzRevs)[0]
-		if len(a.Copies) != len(fuzzRevs) || a.Err != nil && (a.Healthy || string(response) == string(good)) {
+		if len(a.Copies) != len(fuzzRevs) || (a.Err != nil && (a.Healthy || string(response) == string(good))) {
 			t.Fatalf("answer %+v", a)
 		}
 		for _, c := range a.Copies {
-			if r := string(c.Record); r != "" && r != "first record" && r != "third record" || a.Err != nil && c.State != Unknown {
+			if r := string(c.Record); (r != "" && r != "first record" && r != "third record") || (a.Err != nil && c.State != Unknown) {
 				t.Errorf("copy %+v, error %v", c, a.Err)
 			}
 		}

@@ -195,7 +195,8 @@ func TestRepairer_damageInDifferentPlaces(t *testing.T) {
 func TestRepairer_manyLargeValuesAreOneIncident(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, repairlog.Options{})
-		c.size, c.members[2].hangs = responseBytes/20, true
+		c.size = responseBytes / 20
+		c.members[2].hangs = true
 		var revs []Rev
 		for i := range byte(valuesAtOnce + 3) {
 			revs = append(revs, Rev{ID: string([]byte{i})})
@@ -267,7 +268,8 @@ func TestRepairer_disabled(t *testing.T) {
 
 func TestScrubber_boundedAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		start, runs := time.Now(), 0
+		start := time.Now()
+		runs := 0
 		s := &Scrubber{Interval: time.Hour, History: repairlog.Open(repairlog.Options{})}
 		s.Scrub = func(_ context.Context, pace func(int) error) error {
 			if runs++; runs == 1 {

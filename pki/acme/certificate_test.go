@@ -142,7 +142,8 @@ func TestCertificate_refusals(t *testing.T) {
 				defer ln.Close()
 				keeper.o.Listen = ln.Addr().String()
 			}
-			s.faults[c.path], s.edit = c.fault, c.edit
+			s.faults[c.path] = c.fault
+			s.edit = c.edit
 			delete(s.seen, "/challenge")
 			err = keeper.renew(t.Context())
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {

@@ -24,7 +24,8 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	t.Helper()
-	h, begin := &host{t: t}, time.Now().Truncate(time.Second)
+	h := &host{t: t}
+	begin := time.Now().Truncate(time.Second)
 	h.server = newServer(t, func() time.Time { return begin.Add(time.Duration(h.elapsed.Load())) })
 	h.o = h.options(t)
 	h.o.Now = func() time.Time { return h.now().Add(h.ahead) }
@@ -259,7 +260,9 @@ func TestOrder_addresses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := newHost(t)
-			h.policy, h.profiles, h.o.Hosts = c.policy, map[string]string{"classic": "", "shortlived": ""}, strings.Fields(c.hosts)
+			h.policy = c.policy
+			h.profiles = map[string]string{"classic": "", "shortlived": ""}
+			h.o.Hosts = strings.Fields(c.hosts)
 			if name == "failed validation" {
 				h.faults["/authz"] = func(w http.ResponseWriter, _ *http.Request) {
 					status := map[bool]string{true: "valid", false: "invalid"}[len(h.lastOrder().Identifiers) == 1]

@@ -155,7 +155,8 @@ func (s *server) issue(w http.ResponseWriter) {
 		SerialNumber: big.NewInt(time.Now().UnixNano()), NotBefore: s.now(), NotAfter: s.now().Add(time.Hour),
 		DNSNames: csr.DNSNames, IPAddresses: csr.IPAddresses, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
-	s.valid, s.issued = true, append(s.issued, s.now())
+	s.valid = true
+	s.issued = append(s.issued, s.now())
 	key := csr.PublicKey
 	if s.edit != nil {
 		if other := s.edit(template); other != nil {

@@ -91,7 +91,9 @@ func TestAuthority_dates(t *testing.T) {
 		}
 	}
 	issue := func(req certificate.Request) error {
-		req.Profile, req.CN, req.CSR = certificate.ProfileClient, "x", pkitest.NewRequest(t, pkitest.NewKey(t))
+		req.Profile = certificate.ProfileClient
+		req.CN = "x"
+		req.CSR = pkitest.NewRequest(t, pkitest.NewKey(t))
 		_, err := a.Issue(req)
 		return err
 	}
@@ -133,7 +135,8 @@ func TestAuthority_refusesRequests(t *testing.T) {
 		"empty host":       {certificate.Request{Profile: certificate.ProfileServer, CN: "a", Hosts: []string{""}}, "--hosts"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c.req.CSR, c.req.Now = csr, pkitest.Start
+			c.req.CSR = csr
+			c.req.Now = pkitest.Start
 			_, err := a.Issue(c.req)
 			pkitest.WantError(t, err, certificate.ErrRequest, c.word)
 		})

@@ -41,7 +41,8 @@ func TestCADir_import(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
 	region := pkitest.Company{Key: pkitest.NewKey(t)}
 	region.Cert = root.Sign(t, region.Key.Public(), func(c *x509.Certificate) {
-		c.Subject.CommonName, c.NotAfter = "region", pkitest.Start.Add(48*time.Hour)
+		c.Subject.CommonName = "region"
+		c.NotAfter = pkitest.Start.Add(48 * time.Hour)
 	})
 	d, key := requested(t)
 	_, err := d.Open()
@@ -169,7 +170,8 @@ func TestAuthority_limits(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
 	d, key := requested(t)
 	signed := root.Sign(t, key, func(c *x509.Certificate) {
-		c.PermittedDNSDomains, c.PermittedDNSDomainsCritical = []string{"example.com"}, true
+		c.PermittedDNSDomains = []string{"example.com"}
+		c.PermittedDNSDomainsCritical = true
 		c.PermittedIPRanges = []*net.IPNet{{IP: net.IP{10, 0, 0, 0}, Mask: net.CIDRMask(8, 32)}}
 		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	})

@@ -73,7 +73,8 @@ func TestIsLogin_mark(t *testing.T) {
 }
 
 func TestNameOf_count(t *testing.T) {
-	member, user := certificate.Name{TrustDomain: "td", Member: 0xabc}.URI(), certificate.Name{TrustDomain: "td", User: "root"}.URI()
+	member := certificate.Name{TrustDomain: "td", Member: 0xabc}.URI()
+	user := certificate.Name{TrustDomain: "td", User: "root"}.URI()
 	other, err := url.Parse("spiffe://td/x")
 	if err != nil {
 		t.Fatal(err)

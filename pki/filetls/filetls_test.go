@@ -165,7 +165,8 @@ func TestFileTLS_addressOfThePeer(t *testing.T) {
 				LookupAddr: func(context.Context, string) ([]string, error) { return []string{"n1.rev.example.com."}, nil },
 			})
 			dial := dialTo(s, "x")
-			dial.InsecureSkipVerify, dial.VerifyConnection = true, nil
+			dial.InsecureSkipVerify = true
+			dial.VerifyConnection = nil
 			h := pkitest.Shake(t, dial, s.PeerServer())
 			if c.ok && h.ServerErr != nil {
 				t.Fatal(h.ServerErr)
@@ -294,7 +295,8 @@ func TestFileTLS_allowedNames(t *testing.T) {
 	f := newFiles(t)
 	n1 := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"a.example.com"}})
 	n2 := f.issue("n2", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"b.example.org"}})
-	cn, host := f.side("n1"), f.side("n1")
+	cn := f.side("n1")
+	host := f.side("n1")
 	cn.AllowedCNs = []string{"other", "n1"}
 	host.AllowedHostnames = []string{"a.example.com"}
 	for _, side := range []filetls.Port{cn, host} {
@@ -319,7 +321,8 @@ func TestFileTLS_withoutClientAuth(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"localhost"}})
 	side := f.side("n1")
-	side.TrustedCAFile, side.ClientCertAuth = "", false
+	side.TrustedCAFile = ""
+	side.ClientCertAuth = false
 	s := mustFileTLS(t, filetls.Options{Client: side})
 	roots := x509.NewCertPool()
 	roots.AddCert(f.ca.Certificate())
@@ -334,7 +337,8 @@ func TestFileTLS_otherCertificateWhenDialling(t *testing.T) {
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}})
 	out := f.issue("out", certificate.Request{Profile: certificate.ProfileClient})
 	side := f.side("n1")
-	side.ClientCertFile, side.ClientKeyFile = f.path("out.pem"), f.path("out-key.pem")
+	side.ClientCertFile = f.path("out.pem")
+	side.ClientKeyFile = f.path("out-key.pem")
 	s := mustFileTLS(t, filetls.Options{Peer: side})
 	h := pkitest.Shake(t, dialTo(s, "127.0.0.1"), s.PeerServer())
 	if h.ClientErr != nil || !h.Server.PeerCertificates[0].Equal(out.Leaf) {

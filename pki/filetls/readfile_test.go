@@ -94,7 +94,9 @@ func TestFileTLS_remedies(t *testing.T) {
 		}
 		return string(b)
 	}
-	cert, key, ca := read("n1.pem"), read("n1-key.pem"), read("ca.pem")
+	cert := read("n1.pem")
+	key := read("n1-key.pem")
+	ca := read("ca.pem")
 	locked := pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte{1}})
 	secret, err := pkitest.NewSecret(t).Encode()
 	if err != nil {
@@ -127,9 +129,11 @@ func TestFileTLS_remedies(t *testing.T) {
 
 // All certificates of a bundle are trusted, those after a damaged one too.
 func TestFileTLS_bundle(t *testing.T) {
-	f, g := newFiles(t), newFiles(t)
+	f := newFiles(t)
+	g := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}})
-	alice, bob := f.issue("alice", certificate.Request{Profile: certificate.ProfileClient}), g.issue("bob", certificate.Request{Profile: certificate.ProfileClient})
+	alice := f.issue("alice", certificate.Request{Profile: certificate.ProfileClient})
+	bob := g.issue("bob", certificate.Request{Profile: certificate.ProfileClient})
 	broken := pem.EncodeToMemory(&pem.Block{Type: pemfile.Certificate, Bytes: []byte{1}})
 	f.write("ca.pem", bytes.Join([][]byte{certificate.EncodeCertificates(f.ca.Certificate()), broken, certificate.EncodeCertificates(g.ca.Certificate())}, nil))
 	s := mustFileTLS(t, filetls.Options{Client: f.side("n1")})

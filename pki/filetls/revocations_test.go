@@ -39,7 +39,9 @@ func firstVersion(t *testing.T, der []byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list.TBSCertList.Raw, list.TBSCertList.Version, list.TBSCertList.Extensions = nil, 0, nil
+	list.TBSCertList.Raw = nil
+	list.TBSCertList.Version = 0
+	list.TBSCertList.Extensions = nil
 	if der, err = asn1.Marshal(*list); err != nil {
 		t.Fatal(err)
 	}
@@ -58,12 +60,15 @@ func asCRL(lists ...[]byte) []byte {
 }
 
 func TestFileTLS_severalRevocationLists(t *testing.T) {
-	f, g := newFiles(t), newFiles(t)
+	f := newFiles(t)
+	g := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}})
-	alice, bob := f.issue("alice", certificate.Request{Profile: certificate.ProfileClient}), g.issue("bob", certificate.Request{Profile: certificate.ProfileClient})
+	alice := f.issue("alice", certificate.Request{Profile: certificate.ProfileClient})
+	bob := g.issue("bob", certificate.Request{Profile: certificate.ProfileClient})
 	carol := g.issue("carol", certificate.Request{Profile: certificate.ProfileClient})
 	f.write("ca.pem", certificate.EncodeCertificates(f.ca.Certificate(), g.ca.Certificate()))
-	first, second := revocationList(t, f.ca, alice.Leaf.SerialNumber), revocationList(t, g.ca, bob.Leaf.SerialNumber)
+	first := revocationList(t, f.ca, alice.Leaf.SerialNumber)
+	second := revocationList(t, g.ca, bob.Leaf.SerialNumber)
 	for name, content := range map[string][]byte{
 		"two lists":         asCRL(first, second),
 		"of version 1":      asCRL(firstVersion(t, first), firstVersion(t, second)),
@@ -94,7 +99,8 @@ func TestFileTLS_severalRevocationLists(t *testing.T) {
 
 // CAs that count their certificates from 1 have the same serial numbers.
 func TestRevocations_sameSerial(t *testing.T) {
-	a, b := pkitest.NewCA(t, certificate.AuthorityOptions{CN: "a", Now: time.Now()}), pkitest.NewCA(t, certificate.AuthorityOptions{CN: "b", Now: time.Now()})
+	a := pkitest.NewCA(t, certificate.AuthorityOptions{CN: "a", Now: time.Now()})
+	b := pkitest.NewCA(t, certificate.AuthorityOptions{CN: "b", Now: time.Now()})
 	c := pkitest.NewCA(t, certificate.AuthorityOptions{CN: "c", Now: time.Now()})
 	one, two := big.NewInt(1), big.NewInt(2)
 	r, err := certificate.ParseRevocations(asCRL(revocationList(t, a, one), revocationList(t, b, two)))

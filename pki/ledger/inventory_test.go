@@ -62,9 +62,11 @@ func allowedByScan(v *View, r *pb.RecordIssued, now int64) bool {
 func TestInventory_indexMatchesScan(t *testing.T) {
 	t.Parallel()
 	for _, level := range []uint32{OriginLevel - 1, trimLevel} {
-		f, s := openAtLevel(t, level), newScript(uint64(level))
+		f := openAtLevel(t, level)
+		s := newScript(uint64(level))
 		for n := range 1500 {
-			result, v := s.step(f), f.l.current()
+			result := s.step(f)
+			v := f.l.current()
 			r := s.request(v)
 			checkGroups(t, v, r.GetIssued()[0].GetBy(), s.now)
 			checkGroups(t, f.l.View(), r.GetIssued()[0].GetBy(), s.now-grace)
@@ -88,7 +90,9 @@ func TestInventory_indexMatchesScan(t *testing.T) {
 
 func TestSameRevocations_matchesRevocations(t *testing.T) {
 	t.Parallel()
-	f, s, same := openAtLevel(t, trimLevel), newScript(1), 0
+	f := openAtLevel(t, trimLevel)
+	s := newScript(1)
+	same := 0
 	for n := range 1500 {
 		before := f.l.View()
 		s.step(f)

@@ -187,8 +187,12 @@ func TestLedger_refusals(t *testing.T) {
 		f(i)
 		return []*pb.Issued{i}
 	}
-	noID, noSerial, noEnd, future := member(0, "a"), member(1, ""), member(1, "a"), member(1, "a")
-	noEnd.NotAfter, future.Generation = 0, 2
+	noID := member(0, "a")
+	noSerial := member(1, "")
+	noEnd := member(1, "a")
+	future := member(1, "a")
+	noEnd.NotAfter = 0
+	future.Generation = 2
 	for name, make := range map[string]func() ([]byte, error){
 		"generation 0":  func() ([]byte, error) { return Create(generation(0, "x")) },
 		"generation 2":  func() ([]byte, error) { return Create(generation(2, "x")) },

@@ -43,7 +43,8 @@ func (f *fixture) change(c *pb.LoginRuleChange) {
 func loginRecord(r *pb.LoginRule, serial string, now int64) *pb.Issued {
 	caller, _, _ := strings.Cut(serial, "/")
 	i := of(r.GetUser(), serial)
-	i.NotAfter, i.Login = now+r.GetLifetimeSeconds(), &pb.Login{Rule: r.GetName(), Caller: []byte(caller)}
+	i.NotAfter = now + r.GetLifetimeSeconds()
+	i.Login = &pb.Login{Rule: r.GetName(), Caller: []byte(caller)}
 	return i
 }
 
@@ -113,7 +114,8 @@ func TestChangeLoginRule_narrowingRevokes(t *testing.T) {
 		"CA":               {func(r *pb.LoginRule) { r.Ca = "other" }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, next := openWithRules(t, ruleOf("app", 5), ruleOf("db", 5)), ruleOf("app", 5)
+			f := openWithRules(t, ruleOf("app", 5), ruleOf("db", 5))
+			next := ruleOf("app", 5)
 			f.login("app", "a/1")
 			f.login("db", "db/1")
 			f.apply(Record([]*pb.Issued{of("app", "manual")}, 1000))
@@ -176,7 +178,8 @@ func TestChangeLoginRule_refusals(t *testing.T) {
 }
 
 func TestRecordLogin_ruleChangedMeanwhile(t *testing.T) {
-	verified, next := ruleOf("app", 5), ruleOf("app", 5)
+	verified := ruleOf("app", 5)
+	next := ruleOf("app", 5)
 	next.Claims["env"] = "prod"
 	f := openWithRules(t, verified, next)
 	wantRejected(t, f.tryLogin(verified, "a/1", 1000), "changed or removed")
@@ -226,7 +229,8 @@ func TestRecordLogin_crashLoop(t *testing.T) {
 // Logins leave a quarter of the inventory, and of the revocations, to administrators and members.
 func TestRecordLogin_reserve(t *testing.T) {
 	t.Parallel()
-	full, other := ruleOf("full", pb.LoginCapacity), ruleOf("other", 10)
+	full := ruleOf("full", pb.LoginCapacity)
+	other := ruleOf("other", 10)
 	f := openWithRules(t, full, other)
 	for n := range pb.LoginCapacity - 2 {
 		i := loginRecord(full, fmt.Sprint(n), 1000)
@@ -256,7 +260,8 @@ func TestRecordLogin_reserve(t *testing.T) {
 
 // loginHistory applies seeded logins and changes, and checks the promises of the ledger after each.
 func loginHistory(t *testing.T, commitEvery int) *View {
-	f, random := openWithRules(t), rand.New(rand.NewPCG(1, 2))
+	f := openWithRules(t)
+	random := rand.New(rand.NewPCG(1, 2))
 	newest := map[string]*pb.Issued{} // by caller: the certificates that must be valid until they expire
 	var withdrawn []string
 	withdraw := func(rule string) {
@@ -268,8 +273,10 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 		}
 	}
 	for step := range 600 {
-		now, name := int64(1000+200*step), fmt.Sprint("r", random.IntN(2))
-		rule, limit := f.l.current().LoginRule(name), uint32(3+random.IntN(4))
+		now := int64(1000 + 200*step)
+		name := fmt.Sprint("r", random.IntN(2))
+		rule := f.l.current().LoginRule(name)
+		limit := uint32(3 + random.IntN(4))
 		switch action := random.IntN(50); {
 		case rule == nil, action == 0:
 			if limit < rule.GetMaxCertificates() {
@@ -341,7 +348,8 @@ func TestReplace_keepsChangesOfRules(t *testing.T) {
 		"user deleted": {func(f *fixture) { f.l.DeleteUser("app") }, `user "app"`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			earlier, later := openWithRules(t, ruleOf("app", 3), ruleOf("app", 2)), openWithRules(t, ruleOf("app", 3), ruleOf("app", 2))
+			earlier := openWithRules(t, ruleOf("app", 3), ruleOf("app", 2))
+			later := openWithRules(t, ruleOf("app", 3), ruleOf("app", 2))
 			c.change(later)
 			if err := replaceWith(later, earlier); err == nil || !strings.Contains(err.Error(), "lacks the revocation of "+c.lacks) {
 				t.Fatalf("replacing with an earlier ledger: %v", err)
@@ -355,7 +363,8 @@ func TestReplace_keepsChangesOfRules(t *testing.T) {
 
 // A later ledger may lack the records of logins, valid or revoked, that newer ones have replaced.
 func TestReplace_toleratesReplacedLogins(t *testing.T) {
-	earlier, later := openWithRules(t, ruleOf("app", 1)), openWithRules(t, ruleOf("app", 1))
+	earlier := openWithRules(t, ruleOf("app", 1))
+	later := openWithRules(t, ruleOf("app", 1))
 	for _, f := range []*fixture{earlier, later} {
 		f.login("app", "a/1")
 		f.apply(Revoke(revokeSerial("a/1"), 1000))

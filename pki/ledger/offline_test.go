@@ -32,8 +32,11 @@ func TestRevoke_survivesAClockThatIsAhead(t *testing.T) {
 func TestForgetMembers_keepsEvictedCertificatesRevoked(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	peer, evicted := of("m7", "p7"), member(7, "p7")
-	peer.Profile, peer.Member, evicted.Evicted = "peer", 7, true
+	peer := of("m7", "p7")
+	evicted := member(7, "p7")
+	peer.Profile = "peer"
+	peer.Member = 7
+	evicted.Evicted = true
 	f.apply(Certify(member(7, "p7"), []*pb.Issued{peer}, 1000))
 	f.l.ownMembers()[7], f.l.changes.members[7] = evicted, evicted
 	f.commit()
@@ -48,8 +51,11 @@ func TestForgetMembers_keepsEvictedCertificatesRevoked(t *testing.T) {
 func TestKeepHostKeys_outlastsForgetMembers(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	peer, m := of("m7", "p7"), member(7, "p7")
-	peer.Profile, peer.Member, m.HostKey = "peer", 7, "age1seven"
+	peer := of("m7", "p7")
+	m := member(7, "p7")
+	peer.Profile = "peer"
+	peer.Member = 7
+	m.HostKey = "age1seven"
 	f.apply(Certify(m, []*pb.Issued{peer}, 1000))
 	f.commit()
 	if err := errors.Join(f.db.Update(KeepHostKeys), f.db.Update(ForgetMembers)); err != nil {

@@ -59,7 +59,8 @@ func (s *script) command(v *View) ([]byte, error) {
 		return Certify(m, []*pb.Issued{s.record(v)}, s.now)
 	case n < 70:
 		i := s.record(v)
-		i.Login, i.Sha256 = &pb.Login{Rule: "web", Caller: []byte(i.GetBy())}, make([]byte, sha256.Size)
+		i.Login = &pb.Login{Rule: "web", Caller: []byte(i.GetBy())}
+		i.Sha256 = make([]byte, sha256.Size)
 		return RecordLogin(i, v.LoginRule("web"), s.now)
 	}
 	r := s.request(v)

@@ -72,7 +72,8 @@ func TestRevoke_member(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	peer := of("m7", "p7")
-	peer.Profile, peer.Member = "peer", 7
+	peer.Profile = "peer"
+	peer.Member = 7
 	f.apply(Certify(member(7, "p7"), []*pb.Issued{peer}, 1000))
 	f.apply(Record([]*pb.Issued{of("alice", "a1")}, 1000))
 	f.apply(Revoke(&pb.Revoke{Member: 7}, 1000))
@@ -153,7 +154,8 @@ func TestDisown_oldestMakesRoom(t *testing.T) {
 		d := f.l.openDraft()
 		copyOnce(&d.noted, &f.l.owned.noted)
 		r := &pb.NotedOnly{User: fmt.Sprint(n), Number: uint64(n + 1), Nameless: true}
-		d.noted[r.User], f.l.changes.noted[r.User] = r, r
+		d.noted[r.User] = r
+		f.l.changes.noted[r.User] = r
 		if n%4096 == 0 { // bbolt is slow at many new keys in one transaction
 			_, c := f.l.Freeze()
 			if err := f.db.Update(c.Write); err != nil {

@@ -11,10 +11,14 @@ import (
 // A member that has just started has no tally, and must reach the same state as the others.
 func TestRecordLogin_sameWithoutTally(t *testing.T) {
 	rules := []*pb.LoginRule{ruleOf("small", 3), ruleOf("large", 100)}
-	with, without := openWithRules(t, rules...), openWithRules(t, rules...)
-	random, now, quick := rand.New(rand.NewPCG(1, 2)), int64(1000), 0
+	with := openWithRules(t, rules...)
+	without := openWithRules(t, rules...)
+	random := rand.New(rand.NewPCG(1, 2))
+	now := int64(1000)
+	quick := 0
 	for n := range 1000 {
-		rule, serial := rules[min(random.IntN(5), 1)], fmt.Sprint(random.IntN(8), "/", n)
+		rule := rules[min(random.IntN(5), 1)]
+		serial := fmt.Sprint(random.IntN(8), "/", n)
 		switch now += random.Int64N(300) - 100; random.IntN(100) { // the clocks of members differ
 		case 0:
 			now += 2 * grace
@@ -27,7 +31,8 @@ func TestRecordLogin_sameWithoutTally(t *testing.T) {
 			quick++
 		}
 		without.l.openDraft().tally = nil
-		errWith, errWithout := with.tryLogin(rule, serial, now), without.tryLogin(rule, serial, now)
+		errWith := with.tryLogin(rule, serial, now)
+		errWithout := without.tryLogin(rule, serial, now)
 		if (errWith == nil) != (errWithout == nil) || with.l.current().Digest() != without.l.current().Digest() {
 			t.Fatalf("login %d gives different states, and the errors %v and %v", n, errWith, errWithout)
 		}

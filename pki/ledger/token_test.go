@@ -59,7 +59,10 @@ func TestToken_oneKey(t *testing.T) {
 func TestToken_revoked(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
-	byID, ofUser, ofDeleted, other := tokenFor("alice", 1), tokenFor("bob", 2), tokenFor("carol", 3), tokenFor("dora", 4)
+	byID := tokenFor("alice", 1)
+	ofUser := tokenFor("bob", 2)
+	ofDeleted := tokenFor("carol", 3)
+	other := tokenFor("dora", 4)
 	for _, token := range []*pb.JoinToken{byID, ofUser, ofDeleted, other} {
 		f.apply(CreateToken(token, 1000))
 	}
@@ -165,7 +168,9 @@ func TestToken_usableForAMember(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	token := tokenFor("", 1)
-	token.Member, token.Name, token.PeerUrls = 4, "m4", []string{"https://m4:2380"}
+	token.Member = 4
+	token.Name = "m4"
+	token.PeerUrls = []string{"https://m4:2380"}
 	f.apply(CreateToken(token, 1000))
 	f.apply(CreateToken(tokenFor("alice", 2), 1000))
 	if v := f.commit(); !v.HasUsableToken(4, 1100) || v.HasUsableToken(4, 2800) || v.HasUsableToken(5, 1100) || v.HasUsableToken(0, 1100) {

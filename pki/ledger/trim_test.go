@@ -107,7 +107,8 @@ func TestTrim_revokedStaysRevoked(t *testing.T) {
 // Flooding the inventory does not hide who obtained a certificate, and all members drop the same records.
 func TestTrim_keepsLineage(t *testing.T) {
 	t.Parallel()
-	stolen, other := &pb.Host{Member: 7}, &pb.Host{Member: 8}
+	stolen := &pb.Host{Member: 7}
+	other := &pb.Host{Member: 8}
 	flood := func() *fixture {
 		f := openAtLevel(t, trimLevel)
 		var parent []byte

@@ -16,7 +16,9 @@ func vaultOf(number uint64) *pb.Vault {
 
 func next(n uint64) *pb.Generation {
 	g := generation(n, "g")
-	g.SealedPeerKey, g.SealedClientKey, g.PeerCaSuccessor = nil, nil, []byte("successor")
+	g.SealedPeerKey = nil
+	g.SealedClientKey = nil
+	g.PeerCaSuccessor = []byte("successor")
 	return g
 }
 

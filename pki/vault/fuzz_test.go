@@ -69,7 +69,7 @@ func FuzzUnseal(tf *testing.F) {
 	f.Add(good, "purpose")
 	f.Fuzz(func(t *testing.T, sealed []byte, context string) {
 		plain, err := s.Unseal(context, sealed)
-		if same := bytes.Equal(sealed, good) && context == "purpose"; same && string(plain) != "plain" || !same && !errors.Is(err, vault.ErrUnseal) {
+		if same := bytes.Equal(sealed, good) && context == "purpose"; (same && string(plain) != "plain") || (!same && !errors.Is(err, vault.ErrUnseal)) {
 			t.Errorf("got %q, %v", plain, err)
 		}
 	})

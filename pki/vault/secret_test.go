@@ -180,7 +180,8 @@ func TestSecret_neverPrinted(t *testing.T) {
 }
 
 func TestSeal_contextAndDamage(t *testing.T) {
-	s, other := pkitest.NewSecret(t), pkitest.NewSecret(t)
+	s := pkitest.NewSecret(t)
+	other := pkitest.NewSecret(t)
 	a, err := s.Seal("one", []byte("plain"))
 	if err != nil {
 		t.Fatal(err)

@@ -38,7 +38,10 @@ func edited(s Status, edit func(*Status)) Status {
 func hosts(all ...Status) View { return View{Hosts: all} }
 
 func TestDecide(t *testing.T) {
-	a, b, c, promised := blank('a', ""), blank('b', "abc"), blank('c', "abc"), consented('a', "abc")
+	a := blank('a', "")
+	b := blank('b', "abc")
+	c := blank('c', "abc")
+	promised := consented('a', "abc")
 	founder := edited(consented('b', "abc"), func(s *Status) { s.Phase = Member })
 	formed := edited(founder, func(s *Status) { s.Formed = true })
 	joining := Record{Ticket: ticket('d'), Joining: true}.Status(3, nil)
@@ -88,7 +91,8 @@ func TestDecide(t *testing.T) {
 }
 
 func TestRecord_survivesRestarts(t *testing.T) {
-	path, own := filepath.Join(t.TempDir(), "formation.json"), ticket('a')
+	path := filepath.Join(t.TempDir(), "formation.json")
+	own := ticket('a')
 	restart := func(instance string) Record {
 		t.Helper()
 		r, err := Load(path)
@@ -97,7 +101,8 @@ func TestRecord_survivesRestarts(t *testing.T) {
 		}
 		return r.Resume(instance, own.Name, own.PeerURLs)
 	}
-	r, second := restart(own.Instance), own
+	r := restart(own.Instance)
+	second := own
 	second.Round = 1
 	for _, step := range []struct {
 		decision Decision

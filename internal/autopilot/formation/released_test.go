@@ -18,9 +18,11 @@ func releasedApply(r Record, d Decision) (_ Record, changed bool) {
 	case d.Action == Consent:
 		r.Consent = d.Plan
 	case d.Action == Release:
-		r.Consent, r.Round = nil, r.Round+1
+		r.Consent = nil
+		r.Round = r.Round + 1
 	case d.Action == Join && !r.Joining:
-		r.Consent, r.Joining = nil, true
+		r.Consent = nil
+		r.Joining = true
 	default:
 		return r, false
 	}

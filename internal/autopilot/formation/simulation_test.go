@@ -112,7 +112,8 @@ func (w *world) run() {
 
 // correct ends all faults, restarts some hosts, and runs until a cluster has formed or should have.
 func (w *world) correct() {
-	w.faulty, w.failing = false, false
+	w.faulty = false
+	w.failing = false
 	w.heal(nil)
 	for _, h := range w.hosts {
 		if h.process == nil || w.oneIn(2) {
@@ -196,9 +197,11 @@ func (w *world) ask(h, other *simHost) {
 var actionNames = map[Action]string{Consent: "consent", Release: "release", Join: "join", Withdraw: "withdrawal"}
 
 func (w *world) decide(h *simHost) {
-	decide, apply := Decide, Record.Apply
+	decide := Decide
+	apply := Record.Apply
 	if h.released {
-		decide, apply = releasedDecide, releasedApply
+		decide = releasedDecide
+		apply = releasedApply
 	}
 	self := h.record.Status(w.size, h.proposal)
 	d := decide(self, h.view)
@@ -236,7 +239,8 @@ func (w *world) createMember(h *simHost, plan Plan) {
 	if w.founded != nil && !w.founded.Equal(plan) {
 		w.failf("two clusters: %v and %v", w.founded, plan)
 	}
-	w.founded, h.member = plan, true
+	w.founded = plan
+	h.member = true
 	w.countIf(h.released, "member of 0.4.0")
 	w.countIf(len(w.givenUp) > 0, "member after a plan was given up")
 }
@@ -256,7 +260,8 @@ func (w *world) store(h *simHost, r Record, what string) bool {
 		}
 		h.promised = r.Consent
 	}
-	h.file, h.record = file, r
+	h.file = file
+	h.record = r
 	return !w.crashes(h, "after "+what)
 }
 
@@ -279,7 +284,8 @@ func (w *world) hide(*simHost) {
 
 func (w *world) heal(*simHost) {
 	for _, h := range w.hosts {
-		h.silent, h.hidden = false, false
+		h.silent = false
+		h.hidden = false
 	}
 }
 
@@ -303,7 +309,10 @@ func (w *world) empty(h *simHost) {
 	if w.disks+1 < 2*w.size {
 		w.disks++
 		w.counts["emptied disk"]++
-		h.process, h.file, h.promised, h.member = nil, nil, nil, false
+		h.process = nil
+		h.file = nil
+		h.promised = nil
+		h.member = false
 	}
 }
 
@@ -311,7 +320,8 @@ func (w *world) empty(h *simHost) {
 func (w *world) deleteMembers(*simHost) {
 	for _, h := range w.hosts {
 		w.countIf(h.member, "deleted member")
-		h.process, h.member = nil, false
+		h.process = nil
+		h.member = false
 	}
 }
 

@@ -16,7 +16,9 @@ func movedTo(r Record, name rune) Status {
 }
 
 func TestDecide_withdrawal(t *testing.T) {
-	a, b, c := movedTo(revocable('a'), 'b'), movedTo(revocable('b'), 'c'), movedTo(revocable('c'), 'a')
+	a := movedTo(revocable('a'), 'b')
+	b := movedTo(revocable('b'), 'c')
+	c := movedTo(revocable('c'), 'a')
 	stays := func(name rune) Status { return revocable(name).Status(3, nil) }
 	founder := edited(consented('c', "abc"), func(s *Status) { s.Phase = Member })
 	cloneOfC := edited(b, func(s *Status) { s.Withdrawn = []Withdrawal{{Instance: "disk-c"}, {Instance: "disk-b"}} })
@@ -60,7 +62,8 @@ func TestRecord_joinIsFinalAfterAWithdrawal(t *testing.T) {
 }
 
 func TestRecord_manyAddresses(t *testing.T) {
-	unused, waiting := Record{}, revocable('a')
+	unused := Record{}
+	waiting := revocable('a')
 	for i := range 2 * maxWithdrawn {
 		id := strconv.Itoa(i)
 		unused, waiting = unused.Resume(id, id, nil), waiting.Resume(id, id, nil)

@@ -11,7 +11,9 @@ import (
 
 // Versions up to 0.3.0 stored no records, so their branches are inferred from names and claims.
 func TestChoose_withoutRecords(t *testing.T) {
-	a, b, c := strings.Repeat("a", 32), strings.Repeat("b", 32), strings.Repeat("c", 32)
+	a := strings.Repeat("a", 32)
+	b := strings.Repeat("b", 32)
+	c := strings.Repeat("c", 32)
 	snapshots := map[rune]backup.Name{
 		'a': {Time: at(10), Revision: 50, Incarnation: a},
 		'b': {Time: at(20), Revision: 50 + Margin, Incarnation: b},
@@ -94,7 +96,9 @@ func TestChoose_withoutRecords(t *testing.T) {
 			if err == nil {
 				source, _, err = choice.Window(segment.Target{Time: tc.request.Time})
 			}
-			if tc.newest == 0 && (err == nil || !strings.Contains(err.Error(), tc.want)) || tc.newest != 0 && (err != nil || source.ID != tc.want || choice.Newest != tc.newest) {
+			wrongError := tc.newest == 0 && (err == nil || !strings.Contains(err.Error(), tc.want))
+			wrongChoice := tc.newest != 0 && (err != nil || source.ID != tc.want || choice.Newest != tc.newest)
+			if wrongError || wrongChoice {
 				t.Errorf("chose %q above revision %d, %v; want %q", source.ID, choice.Newest, err, tc.want)
 			}
 		})
@@ -162,7 +166,8 @@ func TestChoose_copyNeedsItsOwnStore(t *testing.T) {
 // The nightly copies continue each other, also in their revisions, and none continues the original.
 func TestChoose_nightlyCopies(t *testing.T) {
 	w := newWorld(t, true)
-	original, previous := w.found(0), int64(0)
+	original := w.found(0)
+	previous := int64(0)
 	for range 3 {
 		original.change(false)
 		c := w.restore(0, staging, Request{Copy: true})

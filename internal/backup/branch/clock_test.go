@@ -18,7 +18,8 @@ func hour(n int) time.Time { return at(n * 3600) }
 func combined(t *testing.T, snapshots string, listedAt int) Listing {
 	l := Listing{Store: Store{Name: "/all", perMember: true}, At: hour(listedAt)}
 	for text := range strings.FieldsSeq(snapshots) {
-		name, dated := backup.Name{Cluster: 1, Incarnation: strings.Repeat("a", 32)}, 0
+		name := backup.Name{Cluster: 1, Incarnation: strings.Repeat("a", 32)}
+		dated := 0
 		_, err := fmt.Sscanf(text, "m%d@%d=r%d", &name.Member, &dated, &name.Revision)
 		testkit.Must(t, err)
 		name.Time = hour(dated)
@@ -85,7 +86,8 @@ func TestChoose_wrongClockBeforeRestore(t *testing.T) {
 
 		l = combined(t, tc.snapshots, 99)
 		first := backup.Name{Cluster: 1, Incarnation: record.ID, Revision: Margin, Time: record.At}
-		l.Records, l.Snapshots = []Record{record}, append(l.Snapshots, backup.Stored{Name: first})
+		l.Records = []Record{record}
+		l.Snapshots = append(l.Snapshots, backup.Stored{Name: first})
 		if got := restoredRevision(t, l); got != Margin {
 			t.Errorf("%s: revision %d", name, got)
 		}

@@ -13,8 +13,10 @@ func TestChoose_formerCluster(t *testing.T) {
 	parent.change(false)
 	child := w.restore(0, 1, Request{})
 	former := Former{Incarnation: child.ID, Ancestors: []string{parent.ID}, Path: "/etc/m1.json"}
-	empty, unfinished := former, former
-	empty.Empty, unfinished.Incarnation = true, ""
+	empty := former
+	unfinished := former
+	empty.Empty = true
+	unfinished.Incarnation = ""
 
 	_, err := w.read(0, 2).Choose(Request{Former: &former})
 	refusal, ok := errors.AsType[*AmbiguousError](err)

@@ -96,10 +96,12 @@ func (s *sequence) step() {
 	case n < 12:
 		survivor := c.disks
 		if s.saved != nil && s.r.IntN(2) == 0 {
-			survivor, s.ordinary = *s.saved, false
+			survivor = *s.saved
+			s.ordinary = false
 		}
 		s.logf("recover from %s at entry %d", survivor.ID, survivor.Index)
-		s.production, s.saved = s.start(s.recovered(survivor), c.to), nil
+		s.production = s.start(s.recovered(survivor), c.to)
+		s.saved = nil
 		s.production.snapshot()
 	case n < 14:
 		s.runDrill()
@@ -112,7 +114,8 @@ func (s *sequence) step() {
 // end. If the store has never had the branch, only the low revision of the next snapshot shows the rollback.
 func (s *sequence) rollBack() {
 	to := s.production.to
-	s.production, s.ordinary = s.start(*s.saved, to), false
+	s.production = s.start(*s.saved, to)
+	s.ordinary = false
 	s.logf("rollback to %s at entry %d", s.saved.ID, s.saved.Index)
 	if s.memory[to].down = s.r.IntN(2) == 0 && s.read(to, to).Find(s.saved.ID) != nil; s.memory[to].down {
 		if _, err := s.production.examine(); err == nil {
@@ -144,7 +147,9 @@ func (s *sequence) check(c *cluster) {
 }
 
 func (s *sequence) runDrill() {
-	from, to, r := s.production.to, staging, Request{Copy: s.r.IntN(3) > 0}
+	from := s.production.to
+	to := staging
+	r := Request{Copy: s.r.IntN(3) > 0}
 	if !r.Copy && s.r.IntN(3) == 0 {
 		to = from
 	}
@@ -178,13 +183,15 @@ func (s *sequence) disaster() {
 		s.flags.To = fmt.Sprint(s.flags.Time, " at ", s.second)
 	}
 	s.logf("restore from store %d to %d with %+v", s.from, to, s.flags)
-	s.production, s.saved = s.restoreAs(s.from, to, &s.flags), nil
+	s.production = s.restoreAs(s.from, to, &s.flags)
+	s.saved = nil
 	if s.r.IntN(6) == 0 { // the next one is lost before its first backup
 		_, claim, err := s.restored(s.read(to, to), Request{})
 		if err == nil {
 			testkit.Must(s.t, claim.Put(s.t.Context(), s.stores[to]))
 			s.logf("restore that never stores a backup")
-			s.ordinary, s.from = false, to
+			s.ordinary = false
+			s.from = to
 			s.production = s.restoreAs(to, to, &s.flags)
 		}
 	}
@@ -197,10 +204,12 @@ func (s *sequence) stored(stores ...int) (has, waived facts, latest disks) {
 		c, err := segment.List(s.t.Context(), s.stores[i])
 		testkit.Must(s.t, err)
 		for name := range s.memory[i].objects {
-			has, waived = has|s.content[name].has, waived|s.content[name].waived
+			has = has | s.content[name].has
+			waived = waived | s.content[name].waived
 		}
 		if d, p := s.state(segment.Window{Bases: c.Snapshots, Segments: c.Segments}, Request{}.Time); p.Time.After(at.Time) {
-			latest, at = d, p
+			latest = d
+			at = p
 		}
 	}
 	if !s.continuous { // the operator has to decide about the revocations
@@ -211,7 +220,8 @@ func (s *sequence) stored(stores ...int) (has, waived facts, latest disks) {
 
 // restoreAs restores with some flags, follows the advice of each refusal, and checks the result.
 func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
-	tree, chosen := s.read(from, to), false
+	tree := s.read(from, to)
+	chosen := false
 	has, waived, latest := s.stored(from, to)
 	if r.Copy {
 		has, waived, latest = s.stored(from)
@@ -224,7 +234,8 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 			s.fail("a dead end: %v", err)
 		case r.To != "" && (strings.Contains(err.Error(), "left over") || errors.Is(err, segment.ErrOutside)):
 			s.logf("leftover or unknown time: %v", err)
-			r.To, r.Time = "", Request{}.Time
+			r.To = ""
+			r.Time = Request{}.Time
 		case !ok:
 			s.fail("no remedy: %v", err)
 		case r.Selector != "":
@@ -240,7 +251,8 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 			}) {
 				s.fail("no candidate has the latest backup, of %s", latest.ID)
 			}
-			r.Selector, chosen = ambiguous.Selectors[s.r.IntN(len(ambiguous.Selectors))], true
+			r.Selector = ambiguous.Selectors[s.r.IntN(len(ambiguous.Selectors))]
+			chosen = true
 		}
 		d, claim, err = s.restored(tree, *r)
 	}

@@ -85,7 +85,7 @@ func TestTracker_recovery(t *testing.T) {
 		next := w.start(w.recovered(survivor), 0)
 		next.minute()
 		choice, err := w.read(0, 0).Choose(Request{})
-		if (err != nil) != behind || (next.finding.Conflict != "") != behind || !behind && choice.Head.ID != next.ID {
+		if (err != nil) != behind || (next.finding.Conflict != "") != behind || (!behind && choice.Head.ID != next.ID) {
 			t.Errorf("survivor behind: %t; %v; %+v", behind, err, next.finding)
 		}
 	}
@@ -206,7 +206,8 @@ func TestTracker_lockedDamage(t *testing.T) {
 	w := newWorld(t, true)
 	c := w.start(w.recovered(w.found(0).disks), 0)
 	c.minute()
-	w.memory[0].locked, w.memory[0].objects[recordName(c.ID, c.Record)] = true, nil
+	w.memory[0].locked = true
+	w.memory[0].objects[recordName(c.ID, c.Record)] = nil
 	wantConflict(t, c, "cannot tell", recordName(c.ID, c.Record))
 }
 

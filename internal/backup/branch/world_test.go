@@ -82,7 +82,8 @@ func (c *cluster) State() State                 { return c.disks.State }
 
 func (c *cluster) Start(_ context.Context, r Record, since State) error {
 	if since.Record == c.Record {
-		c.ID, c.Record = r.ID, r.String()
+		c.ID = r.ID
+		c.Record = r.String()
 	}
 	return nil
 }
@@ -97,7 +98,8 @@ func (c *cluster) examine() (due bool, err error) {
 }
 
 func (c *cluster) minute() {
-	c.tracker.aliveAt, c.tracker.foreignAt = time.Time{}, time.Time{}
+	c.tracker.aliveAt = time.Time{}
+	c.tracker.foreignAt = time.Time{}
 	due, err := c.examine()
 	if testkit.Must(c.t, err); due {
 		c.snapshot()
@@ -117,13 +119,16 @@ func (c *cluster) snapshot() {
 }
 
 func (c *cluster) store(name string) {
-	c.memory[c.to].objects[name], c.content[name] = nil, c.disks
+	c.memory[c.to].objects[name] = nil
+	c.content[name] = c.disks
 }
 
 // change commits a write or a revocation, which raises no revision, and ships it.
 func (c *cluster) change(revocation bool) {
-	fact, after := c.all+1, c.Revision
-	c.all, c.has = c.all|fact, c.has|fact
+	fact := c.all + 1
+	after := c.Revision
+	c.all = c.all | fact
+	c.has = c.has | fact
 	if c.Index++; revocation {
 		c.revocations |= fact
 	} else {
@@ -141,7 +146,8 @@ func (w *world) recovered(d disks) disks {
 	parent.ID = d.ID
 	first := d.Revision + Margin
 	d.origin = new(parent.Child(Recovery, d.cluster, Mark{d.Index, d.Revision, w.now()}, first))
-	d.State, d.cluster = State{ID: w.newID(), CanRecord: true, Index: 3, Revision: first}, uint64(w.ids+100)
+	d.State = State{ID: w.newID(), CanRecord: true, Index: 3, Revision: first}
+	d.cluster = uint64(w.ids + 100)
 	return d
 }
 
@@ -155,7 +161,8 @@ func (w *world) read(from, to int) *Tree {
 func (w *world) state(window segment.Window, target time.Time) (d disks, p segment.Point) {
 	consider := func(name string, q segment.Point) {
 		if !q.Time.Before(p.Time) && (target.IsZero() || !q.Time.After(target)) {
-			d, p = w.content[name], q
+			d = w.content[name]
+			p = q
 		}
 	}
 	for _, b := range window.Bases {

@@ -48,7 +48,9 @@ func TestAssess_pointAndProblems(t *testing.T) {
 	ships := func(c *continuous) change {
 		return each(func(r *report) {
 			if r.Backup.Continuous = (&continuous{MaxLossSeconds: 5}); TakesBackups(r) {
-				c.MaxLossSeconds, c.Shipping, r.Backup.Continuous = 5, true, c
+				c.MaxLossSeconds = 5
+				c.Shipping = true
+				r.Backup.Continuous = c
 			}
 		})
 	}

@@ -12,8 +12,10 @@ import (
 var schedules = flag.Int("schedules", 300, "number of seeded schedules of TestDecide_simulation")
 
 func TestDecide(t *testing.T) {
-	older, newer := Offer{Text: "older", Revision: 5}, Offer{Text: "newer", Revision: 9}
-	empty, absent := Status{Phase: Empty}, Status{Phase: Absent}
+	older := Offer{Text: "older", Revision: 5}
+	newer := Offer{Text: "newer", Revision: 9}
+	empty := Status{Phase: Empty}
+	absent := Status{Phase: Absent}
 	with := func(phase Phase, o Offer, state string) Status { return Status{Phase: phase, Offer: o, State: state} }
 	at := func(t int64) Status { return Status{Host: fmt.Sprint("m", t), Phase: Empty, Time: t} }
 	built := with(Empty, newer, "s")
@@ -111,7 +113,9 @@ func (s *simulation) step(h *simHost) {
 	others := slices.DeleteFunc(slices.Clone(s.hosts), func(o *simHost) bool { return o == h })
 	switch s.clock++; {
 	case !h.running:
-		h.running, h.answers, h.self = true, nil, Status{Phase: Empty, Time: s.clock, Relative: true} // as with "2 hours ago"
+		h.running = true
+		h.answers = nil
+		h.self = Status{Phase: Empty, Time: s.clock, Relative: true} // as with "2 hours ago"
 	case h.cluster != 0:
 	case h.disk != nil:
 		s.found(h)
@@ -135,11 +139,13 @@ func (s *simulation) act(h *simHost, next Decision) {
 	case Join, Fail: // joining needs the cluster's consent, and changes nothing that is checked here
 		h.running = false
 	case Retime:
-		h.self.Time, h.self.Offer, h.self.State = next.Time, Offer{}, ""
+		h.self.Time = next.Time
+		h.self.Offer = Offer{}
+		h.self.State = ""
 	case List:
 		revision := int64(1000*s.newest + 9)
 		stale := s.faults && s.rng.IntN(3) == 0
-		if s.named != 0 && s.named != s.newest || stale && s.newest > 1 && s.rng.IntN(2) == 0 { // refused because of a record
+		if (s.named != 0 && s.named != s.newest) || (stale && s.newest > 1 && s.rng.IntN(2) == 0) { // refused because of a record
 			h.self.Phase = Failed
 			return
 		}
@@ -147,7 +153,8 @@ func (s *simulation) act(h *simHost, next Decision) {
 			revision -= s.rng.Int64N(3)
 		}
 		if o := (Offer{Text: fmt.Sprint(revision, "@", h.self.Time), Revision: revision}); o != h.self.Offer && !o.Older(h.self.Offer) {
-			h.self.Offer, h.self.State = o, ""
+			h.self.Offer = o
+			h.self.State = ""
 		}
 	case Build:
 		h.self.State = h.self.Offer.Text
@@ -164,14 +171,15 @@ func (s *simulation) act(h *simHost, next Decision) {
 func (s *simulation) found(h *simHost) {
 	same := func(o *simHost) bool { return s.status(o).Phase == Restored && o.disk.State == h.disk.State }
 	n := s.count(same)
-	if !same(h) || n+s.count(func(o *simHost) bool { return s.status(o).Phase == Absent }) < len(s.hosts) || n <= len(s.hosts)/2 || s.named == 0 && n < len(s.hosts) {
+	needsAllHosts := s.named == 0 && n < len(s.hosts)
+	if !same(h) || n+s.count(func(o *simHost) bool { return s.status(o).Phase == Absent }) < len(s.hosts) || n <= len(s.hosts)/2 || needsAllHosts {
 		return
 	}
 	survivors := s.count(func(o *simHost) bool { return o.cluster == s.newest })
 	if source := int(h.disk.Offer.Revision / 1000); source != s.newest {
 		s.Fatalf("cluster %d was rewound to cluster %d", s.newest, source)
 	}
-	if survivors > len(s.hosts)/2 || s.named == 0 && survivors > 0 {
+	if survivors > len(s.hosts)/2 || (s.named == 0 && survivors > 0) {
 		s.Fatalf("a second cluster was formed beside %d members of the first", survivors)
 	}
 	s.newest++

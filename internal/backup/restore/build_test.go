@@ -23,7 +23,8 @@ func threeSegments(t *testing.T) (s *source, snapshot string) {
 	s.put(5, "a")
 	s.apply(5, fsm.KindUserAdd, &pb.AuthUserAddRequest{Name: "alice"})
 	s.ship()
-	snapshot, s.segments = s.snapshot(10), nil
+	snapshot = s.snapshot(10)
+	s.segments = nil
 	for i, key := range []string{"b", "c", "d"} {
 		s.put(20+10*i, key)
 		if key == "d" {

@@ -33,7 +33,8 @@ func TestCheck(t *testing.T) {
 			must(t, s.machine.Commit())
 			data, err := os.ReadFile(s.machine.Path())
 			must(t, err)
-			path, sum := filepath.Join(t.TempDir(), "db"), sha256.Sum256(data)
+			path := filepath.Join(t.TempDir(), "db")
+			sum := sha256.Sum256(data)
 			must(t, os.WriteFile(path, append(data, sum[:]...), 0o600))
 			s.put(2, "b")
 			s.put(3, "c")
@@ -45,7 +46,7 @@ func TestCheck(t *testing.T) {
 			c, err := segment.List(t.Context(), store)
 			must(t, err)
 			err = Check(t.Context(), path, segment.Reader{Store: store, KeyFile: s.key}, segment.Runs(c.Segments)[0], want)
-			if errors.Is(err, backup.ErrDiffers) != tc.differs || !tc.differs && err != nil {
+			if errors.Is(err, backup.ErrDiffers) != tc.differs || (!tc.differs && err != nil) {
 				t.Errorf("got %v", err)
 			}
 		})

@@ -18,7 +18,8 @@ func TestChoose_ownDirectory(t *testing.T) {
 		if newer {
 			s.put(30, "b")
 		}
-		own, snapshot := t.TempDir(), s.snapshot(40)
+		own := t.TempDir()
+		snapshot := s.snapshot(40)
 		must(t, os.Rename(snapshot, filepath.Join(own, filepath.Base(snapshot))))
 		plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}, {Store: storeAt(t, own), Name: own, Own: true}}})
 		if must(t, err); plan.Window.Last.Time.Equal(at(40)) != newer {

@@ -70,7 +70,8 @@ func TestBuild_unavailableStore(t *testing.T) {
 					must(t, err)
 					plan.From.Store = store
 					r, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db"))
-					if store.until.IsZero() || (err != nil) != (lasts == time.Hour) || err != nil && strings.Contains(err.Error(), "restorable") || r.Unknown != "" || len(r.Skipped) > 0 {
+					suggestsOlderState := err != nil && strings.Contains(err.Error(), "restorable")
+					if store.until.IsZero() || (err != nil) != (lasts == time.Hour) || suggestsOlderState || r.Unknown != "" || len(r.Skipped) > 0 {
 						t.Errorf("%s at %s for %v: %v; unknown: %q; skipped: %v", kind, store.object, lasts, err, r.Unknown, r.Skipped)
 					}
 				})

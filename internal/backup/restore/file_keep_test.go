@@ -21,7 +21,9 @@ func (s *source) rotate(dir, name string, second, want int) (kept []string) {
 }
 
 func TestProtect_lostCluster(t *testing.T) {
-	lost, empty, dir := newSource(t), newSourceOf(t, "b"), t.TempDir()
+	lost := newSource(t)
+	empty := newSourceOf(t, "b")
+	dir := t.TempDir()
 	lost.rotate(dir, "daily1.db", 1, 0)
 	lost.put(2, "a")
 	lost.rotate(dir, "daily2.db", 2, 0)
@@ -37,7 +39,8 @@ func TestProtect_lostCluster(t *testing.T) {
 }
 
 func TestProtect_rollback(t *testing.T) {
-	s, dir := newSource(t), t.TempDir()
+	s := newSource(t)
+	dir := t.TempDir()
 	s.put(1, "a")
 	s.rotate(dir, "daily.db", 1, 0)
 	newSource(t).rotate(dir, "daily.db", 2, 1)

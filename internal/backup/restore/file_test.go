@@ -50,7 +50,8 @@ func wantOutcome(t *testing.T, r Request, want string) {
 func target(path string) string { return fmt.Sprintf("Target: the snapshot %q", path) }
 
 func TestFile_directory(t *testing.T) {
-	s, dir := newSource(t), t.TempDir()
+	s := newSource(t)
+	dir := t.TempDir()
 	r := requestFor(t, dir)
 	wantOutcome(t, r, "no backups found")
 	wantOutcome(t, r, "named *.db")
@@ -78,7 +79,8 @@ func TestFile_directory(t *testing.T) {
 }
 
 func TestFile_hostsWithOtherFilesAgree(t *testing.T) {
-	s, dir := newSource(t), t.TempDir()
+	s := newSource(t)
+	dir := t.TempDir()
 	r := requestFor(t, dir)
 	r.File = s.save(dir, "weekly.db", 1)
 	alone, err := Choose(t.Context(), r)
@@ -93,7 +95,8 @@ func TestFile_hostsWithOtherFilesAgree(t *testing.T) {
 }
 
 func TestFile_verified(t *testing.T) {
-	s, dir := newSource(t), t.TempDir()
+	s := newSource(t)
+	dir := t.TempDir()
 	path := s.save(dir, "daily.db", 1)
 	content, err := os.ReadFile(path)
 	must(t, err)
@@ -139,7 +142,9 @@ func TestFile_besideBackups(t *testing.T) {
 }
 
 func TestFile_successor(t *testing.T) {
-	s, dir, destination := newSource(t), t.TempDir(), t.TempDir()
+	s := newSource(t)
+	dir := t.TempDir()
+	destination := t.TempDir()
 	path := s.save(dir, "daily.db", 1)
 	r := requestFor(t, dir, destination)
 	r.Former = &branch.Former{Incarnation: incarnation("b"), Ancestors: []string{incarnation("a")}}
@@ -170,7 +175,7 @@ func TestNewestFile_dates(t *testing.T) {
 		}
 		high := saved("a", 9, 1)
 		got, _, err := newestFile([]*file{saved(c.id, 1, c.second), high})
-		if (err != nil) != c.refuse || err == nil && got != high {
+		if (err != nil) != c.refuse || (err == nil && got != high) {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}

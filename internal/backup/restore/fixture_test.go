@@ -107,7 +107,9 @@ func (s *source) ship() {
 		}
 	})
 	must(s.t, err)
-	s.shipped, s.pending, s.segments = to, nil, append(s.segments, filepath.Join(s.dir, written.Name.String()))
+	s.shipped = to
+	s.pending = nil
+	s.segments = append(s.segments, filepath.Join(s.dir, written.Name.String()))
 	must(s.t, os.WriteFile(s.segments[len(s.segments)-1], out.Bytes(), 0o600))
 }
 

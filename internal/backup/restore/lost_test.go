@@ -69,7 +69,7 @@ func readable(t *testing.T, path string) (keys string) {
 		switch found, err := file.Range(&pb.RangeRequest{Key: []byte{byte(key)}}); {
 		case errors.Is(err, kv.ErrLost):
 			keys += strings.ToUpper(string(key))
-		case err != nil || len(found.Kvs) > 0 && string(found.Kvs[0].Value) != "v":
+		case err != nil || (len(found.Kvs) > 0 && string(found.Kvs[0].Value) != "v"):
 			t.Fatalf("key %c: %v, %v", key, found, err)
 		case len(found.Kvs) > 0:
 			keys += string(key)

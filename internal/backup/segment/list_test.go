@@ -25,7 +25,7 @@ func (p *paged) ListFrom(_ context.Context, prefix, after string, each func(stri
 	first, _ := slices.BinarySearch(p.names, max(prefix, after+"\x00"))
 	for i := first; ; i++ {
 		end := i == len(p.names) || !strings.HasPrefix(p.names[i], prefix)
-		if i == first || !end && (i-first)%page == 0 {
+		if i == first || (!end && (i-first)%page == 0) {
 			if p.pages++; p.pages > p.most {
 				return errors.New("too many requests")
 			}
@@ -40,10 +40,12 @@ func (p *paged) ListFrom(_ context.Context, prefix, after string, each func(stri
 // with the objects around them.
 func randomSeries(r *rand.Rand, series Series, n int) (store *paged, all []Stored) {
 	store = &paged{}
-	first, stride := 1+r.Uint64N(1<<r.IntN(30)), uint64(2)<<r.IntN(12)
+	first := 1 + r.Uint64N(1<<r.IntN(30))
+	stride := uint64(2) << r.IntN(12)
 	for i := range n {
 		name := Name{Cluster: series.Cluster, Incarnation: series.ID, First: first, Last: first + r.Uint64N(stride), From: epoch, To: epoch, Sum: uint64(i)}
-		all, store.names = append(all, Stored{name, 1}), append(store.names, name.String())
+		all = append(all, Stored{name, 1})
+		store.names = append(store.names, name.String())
 		if r.IntN(100) == 0 {
 			store.names = append(store.names, name.String()+".1234.part")
 		}
@@ -100,7 +102,8 @@ func TestContaining_random(t *testing.T) {
 		for range 5 {
 			index := all[r.IntN(len(all))].Last + r.Uint64N(2)
 			wrong := func(s Stored) bool { return s.First > index || s.Last < index || !usable(s.Name) }
-			store.pages, store.most = 0, bits.Len64(index)/2+1
+			store.pages = 0
+			store.most = bits.Len64(index)/2 + 1
 			found, err := series.Containing(t.Context(), store, index, usable)
 			if want := slices.DeleteFunc(slices.Clone(all), wrong); err != nil || (len(found) == 0) != (len(want) == 0) || slices.ContainsFunc(found, wrong) {
 				t.Errorf("seed %d: entry %d is in %v, but found %v, %v", seed, index, want, found, err)
@@ -116,7 +119,8 @@ func TestListSnapshots_random(t *testing.T) {
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		date := func() time.Time { return time.Date(years[r.IntN(len(years))], 1, 1, 0, 0, r.IntN(60), 0, time.UTC) }
-		now, store := date(), &paged{most: 2}
+		now := date()
+		store := &paged{most: 2}
 		var want Catalog
 		for i := range int64(20) {
 			name := backup.Name{Cluster: 1 + r.Uint64N(2), Time: date(), Revision: i, Incarnation: incarnation}

@@ -134,8 +134,11 @@ func newKey(t *testing.T) (file string, o backup.Options) {
 func TestEntries_encryptedAndMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		key, o := newKey(t)
-		m, h := memory{}, newHistory()
-		h.To, h.Keys, h.size = o.To, o.KeyIDs(), frameBytes/3
+		m := memory{}
+		h := newHistory()
+		h.To = o.To
+		h.Keys = o.KeyIDs()
+		h.size = frameBytes / 3
 		snapshot(m, 12, 12)
 		parts := []Name{h.put(t, m, 11, 20), h.put(t, m, 18, 25), h.put(t, m, 26, 26)}
 		w := windows(t, m)[0]
@@ -171,7 +174,8 @@ func reseal(frame []byte) {
 func TestEntries_badSegments(t *testing.T) {
 	replace := func(change func(*history)) func(*testing.T, memory, string, string) {
 		return func(t *testing.T, m memory, second, _ string) {
-			h, elsewhere := newHistory(), memory{}
+			h := newHistory()
+			elsewhere := memory{}
 			change(h)
 			name := h.put(t, elsewhere, 21, 30)
 			m[second] = elsewhere[name.String()]
@@ -193,10 +197,12 @@ func TestEntries_badSegments(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, h := memory{}, newHistory()
+				m := memory{}
+				h := newHistory()
 				snapshot(m, 10, 10)
 				h.put(t, m, 11, 20)
-				second, third := h.put(t, m, 21, 30), h.put(t, m, 31, 40)
+				second := h.put(t, m, 21, 30)
+				third := h.put(t, m, 31, 40)
 				w := windows(t, m)[0]
 				tt.spoil(t, m, second.String(), third.String())
 				at, err := h.replay(t, Reader{Store: m}, w)
@@ -214,7 +220,8 @@ func TestEntries_badSegments(t *testing.T) {
 
 // A segment that lost whole frames has only correct checksums.
 func TestVerify_truncatedBetweenFrames(t *testing.T) {
-	m, h := memory{}, newHistory()
+	m := memory{}
+	h := newHistory()
 	h.size = frameBytes
 	name := h.put(t, m, 11, 12)
 	f, _ := readFrame(bytes.NewReader(m[name.String()]), new(bytes.Buffer))
@@ -224,7 +231,8 @@ func TestVerify_truncatedBetweenFrames(t *testing.T) {
 }
 
 func TestFind(t *testing.T) {
-	m, h := memory{}, newHistory()
+	m := memory{}
+	h := newHistory()
 	snapshot(m, 2, 2) // a weekly one
 	snapshot(m, 10, 10)
 	snapshot(m, 15, 15)
@@ -241,7 +249,7 @@ func TestFind(t *testing.T) {
 		} else {
 			got = "base " + pointOf(w.BasesFor(target)[0]).String()
 		}
-		if !strings.Contains(got, want) || err != nil && !errors.Is(err, ErrOutside) {
+		if !strings.Contains(got, want) || (err != nil && !errors.Is(err, ErrOutside)) {
 			t.Errorf("%v: %s, want %s", target, got, want)
 		}
 	}
@@ -265,7 +273,8 @@ func TestFind(t *testing.T) {
 // and the name. Whatever is accepted has no gap.
 func FuzzSegment(tf *testing.F) {
 	f := testfuzz.New(tf, 600)
-	m, h := memory{}, newHistory()
+	m := memory{}
+	h := newHistory()
 	name := h.put(tf, m, 11, 13)
 	raw := m[name.String()]
 	first, _ := readFrame(bytes.NewReader(raw), new(bytes.Buffer))

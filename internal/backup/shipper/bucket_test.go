@@ -80,9 +80,11 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(s
 			i, _ := slices.BinarySearch(b.names, max(prefix, after+"\x00"))
 			matches := func() bool { return i < len(b.names) && strings.HasPrefix(b.names[i], prefix) }
 			for end := i + pageSize; i < end && matches(); i++ {
-				after, slow = b.names[i], slow || b.names[i] == b.slow
+				after = b.names[i]
+				slow = slow || b.names[i] == b.slow
 				if data, ok := b.data[after]; ok {
-					names, sizes = append(names, after), append(sizes, int64(len(data)))
+					names = append(names, after)
+					sizes = append(sizes, int64(len(data)))
 				}
 			}
 			more = matches()

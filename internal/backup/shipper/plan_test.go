@@ -35,7 +35,8 @@ func TestPlan_week(t *testing.T) {
 			var c segment.Catalog
 			var index uint64 = 1
 			var shipped, written int64
-			most, next := 0, begun
+			most := 0
+			next := begun
 			for now := begun; now.Sub(begun) < 8*day; now = now.Add(step) {
 				for ; next.Before(now); next, index, shipped = next.Add(tt.every), index+1, shipped+tt.size {
 					c.Segments = append(c.Segments, segment.Stored{Name: segment.Name{First: index + 1, Last: index + 1, From: next, To: next}, Size: tt.size})
@@ -72,8 +73,11 @@ func mergeAll(list *[]segment.Stored) (written int64) {
 			return written
 		}
 		for _, group := range groups {
-			merged, last := group[0], group.End()
-			merged.Last, merged.To, merged.Level = last.Last, last.To, level
+			merged := group[0]
+			last := group.End()
+			merged.Last = last.Last
+			merged.To = last.To
+			merged.Level = level
 			for _, s := range group[1:] {
 				merged.Size += s.Size
 			}

@@ -135,9 +135,13 @@ func TestRequests_perDay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			warmUp, span, slack := 3*time.Minute, 45*time.Minute, 1.2 // the span has one snapshot
+			warmUp := 3 * time.Minute
+			span := 45 * time.Minute
+			slack := 1.2 // the span has one snapshot
 			if *long {
-				warmUp, span, slack = day+time.Hour, day, 1
+				warmUp = day + time.Hour
+				span = day
+				slack = 1
 			}
 			r := tt.count(t, warmUp, span)
 			t.Logf("%d requests in %v: %+v", r.total(), span, r)
@@ -153,7 +157,8 @@ func TestRequests_perDay(t *testing.T) {
 func TestRequests_largeStore(t *testing.T) {
 	t.Parallel()
 	const span = 5 * time.Minute
-	small, big := workload{changes: 1}.count(t, 3*time.Minute, span), workload{changes: 1, objects: large()}.count(t, 3*time.Minute, span)
+	small := workload{changes: 1}.count(t, 3*time.Minute, span)
+	big := workload{changes: 1, objects: large()}.count(t, 3*time.Minute, span)
 	// Timers that fire at the same instant may run in any order.
 	if t.Logf("%+v, and in a large store %+v", small, big); big.List > small.List*21/20 || big.Get > small.Get*21/20 {
 		t.Error("a large store takes more requests")

@@ -57,7 +57,8 @@ func TestRestore_largeStore(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := idleWorld(t)
 				fill(p)
-				p.bucket.latency, p.bucket.slow = latency, p.bucket.names[large()/2]
+				p.bucket.latency = latency
+				p.bucket.slow = p.bucket.names[large()/2]
 				begun, heapBefore := usage()
 				plan, err := restore.Choose(t.Context(), restore.Request{Stores: []branch.Store{{Store: p.bucket}}})
 				if err != nil {
@@ -68,7 +69,8 @@ func TestRestore_largeStore(t *testing.T) {
 					t.Fatal(err)
 				}
 				read, _ := usage()
-				r, objects := p.bucket.taken(), len(p.bucket.data)
+				r := p.bucket.taken()
+				objects := len(p.bucket.data)
 				t.Logf("%+v; choosing took %v of CPU time and keeps %d MiB; reading took %v", r, chosen-begun, (heap-heapBefore)>>20, read-chosen)
 				if r.List > len(p.bucket.names)/pageSize+1 || r.Get > objects || heap-heapBefore > int64(objects)*1024 {
 					t.Errorf("too many requests or too much memory for %d objects", objects)
@@ -126,7 +128,10 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, defaultMaxLoss, func(w *world) {
 					fill(newPast(w))
-					w.bucket.latency, w.bucket.slow, w.bucket.locked, w.hang = latency, w.bucket.names[large()/2], true, true
+					w.bucket.latency = latency
+					w.bucket.slow = w.bucket.names[large()/2]
+					w.bucket.locked = true
+					w.hang = true
 				})
 				restart := func() {
 					for _, m := range w.members {
@@ -165,11 +170,13 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 					w.bucket.taken()
 					w.do(func() { w.log = append(w.log, nextChange(w.last())) })
 					w.elect(tt.leader)
-					elected, m := time.Now(), w.members[tt.leader]
+					elected := time.Now()
+					m := w.members[tt.leader]
 					for m.Stats().Revision < w.last().Revision && time.Since(elected) <= defaultMaxLoss {
 						time.Sleep(10 * time.Millisecond)
 					}
-					r, took := w.bucket.taken(), time.Since(elected)
+					r := w.bucket.taken()
+					took := time.Since(elected)
 					if t.Logf("after %s: %v, %+v", tt.after, took, r); took > defaultMaxLoss || r.List > tt.lists || r.Get > 1 || w.snapshots > 1 {
 						t.Errorf("too slow, too many requests, or %d snapshots: %+v", w.snapshots, m.Stats())
 					}
@@ -226,7 +233,7 @@ func TestShipper_auditsDuringSlowUpkeep(t *testing.T) {
 				}
 				w.bucket.taken()
 				w.pass(30*time.Second, 0)
-				if _, listed := w.members[0].known(w.members[0].series()); tt.busy == nil && listed || tt.busy != nil && tt.busy(w.bucket.taken()) < 10 {
+				if _, listed := w.members[0].known(w.members[0].series()); (tt.busy == nil && listed) || (tt.busy != nil && tt.busy(w.bucket.taken()) < 10) {
 					t.Error("the upkeep has ended too early for this test")
 				}
 				// Retention must keep the first snapshot, even if the listing has not ended.
@@ -249,7 +256,8 @@ func TestShipper_mergesBacklog(t *testing.T) {
 		})
 		w.pass(3*upkeepEvery, 0)
 		synctest.Wait()
-		r, most := w.bucket.taken(), large()*11/10
+		r := w.bucket.taken()
+		most := large() * 11 / 10
 		if _, err := w.restore(); err != nil || len(w.catalog().Segments) > maxLevel*fanIn || r.Get > most || r.Delete > most {
 			t.Errorf("%v; %d segments after %+v", err, len(w.catalog().Segments), r)
 		}

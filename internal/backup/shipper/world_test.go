@@ -112,7 +112,8 @@ func (w *world) kill(i int) { w.members[i].stop(); w.start(i) }
 func (w *world) elect(i int) {
 	w.do(func() {
 		close(w.changed)
-		w.leader, w.changed = i, make(chan struct{})
+		w.leader = i
+		w.changed = make(chan struct{})
 		last := w.last()
 		w.log = append(w.log, segment.Entry{Index: last.Index + 1, Term: last.Term + 1, Time: time.Now(), Revision: last.Revision})
 	})
@@ -125,7 +126,8 @@ func (w *world) last() segment.Entry { return w.log[len(w.log)-1] }
 func (w *world) pass(d time.Duration, changes int) {
 	for range d / time.Second {
 		time.Sleep(time.Second)
-		leader, keep := w.members[w.leader], uint64(1<<62)
+		leader := w.members[w.leader]
+		keep := uint64(1 << 62)
 		for _, m := range w.members {
 			keep = min(keep, m.Retain())
 		}
@@ -133,7 +135,9 @@ func (w *world) pass(d time.Duration, changes int) {
 		w.do(func() {
 			for i := range changes + 1 {
 				e := w.last()
-				e.Index, e.Time, e.Data = e.Index+1, time.Now(), nil
+				e.Index = e.Index + 1
+				e.Time = time.Now()
+				e.Data = nil
 				if i > 0 {
 					e.Revision++
 					e.Data = fmt.Append(nil, "change ", e.Revision)
@@ -152,7 +156,8 @@ func (w *world) pass(d time.Duration, changes int) {
 // snapshot stores one of the current state.
 func (w *world) snapshot() {
 	last := w.last()
-	w.base, w.snapshots = last.Index, w.snapshots+1
+	w.base = last.Index
+	w.snapshots = w.snapshots + 1
 	name := backup.Name{Cluster: 1, Incarnation: w.branch, Index: last.Index, Revision: last.Revision, Time: time.Now()}.String()
 	if w.bucket != nil {
 		w.bucket.set(name, []byte("db"))
@@ -183,7 +188,7 @@ func (w *world) replay(from segment.Reader, window segment.Window) error {
 		if err != nil {
 			return err
 		}
-		if at = w.log[at.Index+1]; e.ID() != at.ID() || !bytes.Equal(e.Data, at.Data) || e.Revision != 0 && e.Revision != at.Revision {
+		if at = w.log[at.Index+1]; e.ID() != at.ID() || !bytes.Equal(e.Data, at.Data) || (e.Revision != 0 && e.Revision != at.Revision) {
 			return fmt.Errorf("read %+v, want %+v", e, at)
 		}
 	}
@@ -224,7 +229,8 @@ func (m *simMember) Leads() (leads bool, changed <-chan struct{}) {
 
 func (m *simMember) Applied() (at segment.Position, id string) {
 	m.world.do(func() {
-		at, id = segment.Position{ID: m.world.last().ID(), Revision: m.world.last().Revision}, m.world.branch
+		at = segment.Position{ID: m.world.last().ID(), Revision: m.world.last().Revision}
+		id = m.world.branch
 	})
 	return at, id
 }
@@ -234,7 +240,8 @@ func (m *simMember) Fork(_ context.Context, id string) (err error) {
 		if m.world.lowLevel {
 			err = branch.ErrRolledBack
 		} else if id == m.world.branch {
-			m.world.branch, m.world.base = forked, 0
+			m.world.branch = forked
+			m.world.base = 0
 		}
 	})
 	return err
@@ -276,7 +283,8 @@ func (m *simMember) Replay(ctx context.Context, path string, from segment.Reader
 func (m *simMember) Entry(index uint64) (e segment.Entry, err error) {
 	m.world.do(func() {
 		if err = ErrTruncated; index >= m.world.first && index <= m.world.last().Index {
-			e, err = m.world.log[index], nil
+			e = m.world.log[index]
+			err = nil
 		}
 	})
 	return e, err
@@ -290,7 +298,7 @@ func (m *simMember) Exchange(ctx context.Context, p Progress) (all []Progress) {
 			if peer != nil && peer != m && !peer.dead && !m.dead && !m.world.apart {
 				peers = append(peers, peer)
 			}
-			hangs = hangs || m.world.hang && peer != nil && peer.dead
+			hangs = hangs || (m.world.hang && peer != nil && peer.dead)
 		}
 	})
 	for _, peer := range peers {

@@ -65,7 +65,8 @@ func TestHold_garbageCountsUntilItIsCollected(t *testing.T) {
 			}
 		},
 	} {
-		b, heap := New(512*mib), &fakeHeap{alive: 100 * mib}
+		b := New(512 * mib)
+		heap := &fakeHeap{alive: 100 * mib}
 		b.Manage(heap)
 
 		for range 3 {
@@ -82,7 +83,8 @@ func TestHold_garbageCountsUntilItIsCollected(t *testing.T) {
 
 func TestAwaitRoom_collectsOnlyIfItCanHelp(t *testing.T) {
 	for alive, want := range map[int64]int64{100: 0, 400: 1, 460: 1} {
-		b, heap := New(512*mib), &fakeHeap{alive: alive * mib, garbage: 60 * mib}
+		b := New(512 * mib)
+		heap := &fakeHeap{alive: alive * mib, garbage: 60 * mib}
 		b.Manage(heap)
 
 		admitFleet(t, b)
@@ -107,7 +109,8 @@ func TestRuntimeLimit_usualManifests(t *testing.T) {
 		"nearly the limit":          {500 * mib, 448, 500},
 		"a lower limit":             {300 * mib, 300, 300},
 	} {
-		b, configured := New(512*mib), configuredLimit(c.value, 512*mib)
+		b := New(512 * mib)
+		configured := configuredLimit(c.value, 512*mib)
 		for system, want := range map[int64]int64{512: c.want, 1024: c.resized} {
 			b.resize(system*mib, configured)
 			if got := b.RuntimeLimit() / mib; got != want {

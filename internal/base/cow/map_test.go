@@ -53,7 +53,8 @@ func TestMap_model(t *testing.T) {
 	var m Map[int]
 	want := map[string]int{}
 	for step := range 4000 {
-		snapshot, before := m, maps.Clone(want)
+		snapshot := m
+		before := maps.Clone(want)
 		growing := step/500%2 == 0
 		switch k, n := key(), random.IntN(100); {
 		case n == 0:
@@ -79,7 +80,8 @@ func TestMap_model(t *testing.T) {
 }
 
 func TestMap_getBytesDoesNotAllocate(t *testing.T) {
-	m, key := From(map[string]int{"a": 1}), make([]byte, 100)
+	m := From(map[string]int{"a": 1})
+	key := make([]byte, 100)
 	if n := testing.AllocsPerRun(10, func() { m.GetBytes(key) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}

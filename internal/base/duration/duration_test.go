@@ -30,7 +30,7 @@ func TestParse_errors(t *testing.T) {
 
 func TestCount_onlyWholeUnits(t *testing.T) {
 	for text, want := range map[string]int64{"5m": 300, "0s": 0, "1500ms": -1, "-1s": -1, "x": -1} {
-		if got, ok := Count(text, time.Second); ok != (want >= 0) || ok && got != want {
+		if got, ok := Count(text, time.Second); ok != (want >= 0) || (ok && got != want) {
 			t.Errorf("Count(%q) = %d, %v; want %d", text, got, ok, want)
 		}
 	}
@@ -38,7 +38,7 @@ func TestCount_onlyWholeUnits(t *testing.T) {
 
 func TestSeconds_roundsUp(t *testing.T) {
 	for text, want := range map[string]int64{"5m": 300, "1ms": 1, "1500ms": 2, "0s": 0, "-1s": 0, "x": 0} {
-		if got, ok := Seconds(text); ok != (want > 0) || ok && got != want {
+		if got, ok := Seconds(text); ok != (want > 0) || (ok && got != want) {
 			t.Errorf("Seconds(%q) = %d, %v; want %d", text, got, ok, want)
 		}
 	}

@@ -105,7 +105,8 @@ func TestSemaphore_costsNothing(t *testing.T) {
 	turn := Semaphore{Seats: 2}
 	turn.mu.Lock() // it would hang if it waited for others
 	defer turn.mu.Unlock()
-	ctx, c := t.Context(), flowOf(1)
+	ctx := t.Context()
+	c := flowOf(1)
 	n := testing.AllocsPerRun(100, func() {
 		if err := turn.Begin(ctx, c); err != nil {
 			t.Error(err)

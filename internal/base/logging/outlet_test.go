@@ -91,7 +91,8 @@ func TestOutput_writesBeforeItReturns(t *testing.T) {
 
 func TestOutput_stalledReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		stalled, other := &pipe{}, &pipe{}
+		stalled := &pipe{}
+		other := &pipe{}
 		out := outputTo(stalled, other)
 		log := New(zerolog.InfoLevel, JSON, out)
 		log.Info().Int("n", 0).Msg("")
@@ -127,10 +128,12 @@ func TestOutput_stalledReader(t *testing.T) {
 
 func TestOutput_readerGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, other := &pipe{}, &pipe{}
+		p := &pipe{}
+		other := &pipe{}
 		log := New(zerolog.InfoLevel, JSON, outputTo(p, other))
 		log.Info().Int("n", 0).Msg("")
-		p.gone, p.short = errors.New("broken pipe"), 5
+		p.gone = errors.New("broken pipe")
+		p.short = 5
 		log.Info().Int("n", 1).Msg("")
 		p.short = 0
 		log.Info().Int("n", 2).Msg("")

@@ -22,7 +22,7 @@ func TestOpenRotated_rejectsOtherFiles(t *testing.T) {
 		if err == nil {
 			err = f.Close()
 		}
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %v, want %q", content, err, want)
 		}
 	}

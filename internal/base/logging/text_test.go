@@ -15,7 +15,8 @@ import (
 )
 
 func namedLogger(format Format, known map[uint64]string) (zerolog.Logger, *bytes.Buffer) {
-	out, names := new(bytes.Buffer), new(Names)
+	out := new(bytes.Buffer)
+	names := new(Names)
 	names.Use(func(id uint64) string { return known[id] })
 	return NewWithNames(zerolog.InfoLevel, format, out, names), out
 }
@@ -69,9 +70,10 @@ func TestText_durationsHaveUnits(t *testing.T) {
 }
 
 func TestDurationKeys_complete(t *testing.T) {
-	call, found := regexp.MustCompile(`\bDur\("([^"]*)"`), 0
+	call := regexp.MustCompile(`\bDur\("([^"]*)"`)
+	found := 0
 	err := filepath.WalkDir("../../..", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && (d.Name() == "bin" || d.Name() != ".." && d.Name()[0] == '.') {
+		if err == nil && d.IsDir() && (d.Name() == "bin" || (d.Name() != ".." && d.Name()[0] == '.')) {
 			return fs.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

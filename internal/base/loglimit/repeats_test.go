@@ -12,7 +12,8 @@ func TestLines_everMoreRarely(t *testing.T) {
 		var r Lines
 		now := time.Now()
 		const day = 24 * 60 * 60
-		told, counted := 0, 0
+		told := 0
+		counted := 0
 		for range day {
 			now = now.Add(time.Second)
 			if missed, ok := r.Due("peer", burst, now); ok {

@@ -106,7 +106,9 @@ func TestConn_errorsOfPackageNet(t *testing.T) {
 
 func TestConn_allocatesNothing(t *testing.T) {
 	a, b := pair(t)
-	writer, reader, buf := Wrap(a), Wrap(b), make([]byte, 1)
+	writer := Wrap(a)
+	reader := Wrap(b)
+	buf := make([]byte, 1)
 	if n := testing.AllocsPerRun(100, func() {
 		_, _ = writer.Write(buf)
 		_, _ = reader.Read(buf)

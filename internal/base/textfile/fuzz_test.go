@@ -26,7 +26,7 @@ func FuzzText(tf *testing.F) {
 		if exact := strings.TrimRight(string(data), "\r\n"); exact != "" && Secrets(data)[0] != exact {
 			t.Errorf("secrets %q", Secrets(data))
 		}
-		if values, n := SecretLines(data); n > 0 && len(values) == 0 || slices.Contains(values, "") {
+		if values, n := SecretLines(data); (n > 0 && len(values) == 0) || slices.Contains(values, "") {
 			t.Errorf("%d secrets: %q", n, values)
 		}
 		if Explain(data, errors.New("rejected")) == nil {

@@ -9,7 +9,8 @@ import (
 
 func TestLineReader_encodings(t *testing.T) {
 	const text = "\n上 a\rb\r\n\nlast" // in UTF-16, 上 contains the byte of a newline
-	le, be := []byte{0xff, 0xfe}, []byte{0xfe, 0xff}
+	le := []byte{0xff, 0xfe}
+	be := []byte{0xfe, 0xff}
 	for name, content := range map[string][]byte{
 		"UTF-8":     []byte(text),
 		"UTF-8 BOM": []byte(byteOrderMark + text),

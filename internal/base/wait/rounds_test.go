@@ -9,7 +9,8 @@ import (
 func TestRounds_growToAllClients(t *testing.T) {
 	const clients = 100
 	var r Rounds
-	size, inVain := LargeRound, 0
+	size := LargeRound
+	inVain := 0
 	for range 200 {
 		wanted := r.Begin(size)
 		if wanted > clients {

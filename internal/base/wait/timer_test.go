@@ -63,7 +63,8 @@ func TestReceive_ends(t *testing.T) {
 			time.AfterFunc(c.value, func() { values <- 7 })
 			time.AfterFunc(c.cancel, cancel)
 			synctest.Wait()
-			ctx, began := &counting{Context: limited}, time.Now()
+			ctx := &counting{Context: limited}
+			began := time.Now()
 			v, ok := Receive(ctx, values, new(SharedTimer))
 			if took := time.Since(began); ok != c.ok || ok != (v == 7) || took != c.took || c.watched != (ctx.asked > 0) {
 				t.Errorf("%s: %d, %v after %v; asked %d times for the channel", name, v, ok, took, ctx.asked)

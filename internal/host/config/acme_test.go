@@ -31,7 +31,9 @@ func TestConfig_acme(t *testing.T) {
 			cfg.ClientTLS.ACME.Directory = "https://ca.example.com/directory"
 			c.edit(&cfg)
 			err := cfg.Validate()
-			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+			unexpectedError := c.want == "" && err != nil
+			missingError := c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))
+			if unexpectedError || missingError {
 				t.Fatalf("%v, want %q", err, c.want)
 			}
 		})

@@ -14,7 +14,9 @@ func TestConfig_autopilot(t *testing.T) {
 	}{
 		{func(*Config) {}, ""},
 		{func(c *Config) {
-			c.DiscoveryDNS, c.DiscoverySRVServer, c.Zone = name+":12380", "10.0.0.2:53", "eu-west-1a"
+			c.DiscoveryDNS = name + ":12380"
+			c.DiscoverySRVServer = "10.0.0.2:53"
+			c.Zone = "eu-west-1a"
 		}, ""},
 		{func(c *Config) { c.DiscoveryDNS, c.DiscoveryExec = "", "echo 10.0.0.1" }, ""},
 		{func(c *Config) { c.ClusterSize, c.InitialClusterState = 0, ClusterStateExisting }, ""},
@@ -39,10 +41,13 @@ func TestConfig_autopilot(t *testing.T) {
 		{func(c *Config) { c.DiscoveryExec = "list --token hunter2" }, `--discovery-exec "COMMAND"`},
 	} {
 		c := NewConfig()
-		c.DataDir, c.ClusterSecretFile = filepath.Join(t.TempDir(), "data"), "/secret"
-		c.Autopilot, c.ClusterSize, c.DiscoveryDNS = true, 3, name
+		c.DataDir = filepath.Join(t.TempDir(), "data")
+		c.ClusterSecretFile = "/secret"
+		c.Autopilot = true
+		c.ClusterSize = 3
+		c.DiscoveryDNS = name
 		tt.change(&c)
-		if err := c.Validate(); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if err := c.Validate(); (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("case %d: got %v, want %q", i, err, tt.want)
 		}
 	}

@@ -26,7 +26,8 @@ func TestConfig_autoTLS(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := NewConfig()
-			cfg.ClientTLS, cfg.PeerTLS = c.client, c.peer
+			cfg.ClientTLS = c.client
+			cfg.PeerTLS = c.peer
 			if c.scheme != "" {
 				cfg.ListenClientURLs = MustParseURLs(c.scheme + "://127.0.0.1:1")
 				cfg.AdvertiseClientURLs = cfg.ListenClientURLs
@@ -52,7 +53,8 @@ func TestConfig_autoTLS(t *testing.T) {
 
 func TestConfig_autoTLSBesideTheSecret(t *testing.T) {
 	cfg := NewConfig()
-	cfg.ClusterSecretFile, cfg.PeerTLS.AutoTLS = DefaultClusterSecretFile, true
+	cfg.ClusterSecretFile = DefaultClusterSecretFile
+	cfg.PeerTLS.AutoTLS = true
 	err := cfg.Validate()
 	if err == nil || !strings.Contains(err.Error(), DefaultClusterSecretFile+" (the default, used because the file exists) and --peer-auto-tls are mutually exclusive") {
 		t.Fatal(err)

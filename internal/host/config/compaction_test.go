@@ -34,12 +34,15 @@ func TestConfig_compaction(t *testing.T) {
 		{"weekly", "1", member.Compaction{}, `--auto-compaction-mode "weekly"`},
 	} {
 		c := NewConfig()
-		c.AutoCompactionMode, c.AutoCompactionRetention = e.mode, e.retention
+		c.AutoCompactionMode = e.mode
+		c.AutoCompactionRetention = e.retention
 		got, err := Compaction(c)
 		if valid := c.Validate(); (valid == nil) != (err == nil) {
 			t.Errorf("%s %s: Validate says %v, compaction %v", e.mode, e.retention, valid, err)
 		}
-		if e.refusal == "" && err != nil || e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal)) || got != e.want {
+		unexpectedError := e.refusal == "" && err != nil
+		missingError := e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal))
+		if unexpectedError || missingError || got != e.want {
 			t.Errorf("%s %q: %+v, %v", e.mode, e.retention, got, err)
 		}
 	}
@@ -50,7 +53,8 @@ func TestGHSApm3m32r37mfh_negativeRetention(t *testing.T) {
 	for mode, values := range map[string][]string{"periodic": {"-1", "-1h", "-1ns", "-9223372036854775808"}, "revision": {"-1", "-9223372036854775808"}} {
 		for _, value := range values {
 			c := NewConfig()
-			c.AutoCompactionMode, c.AutoCompactionRetention = mode, value
+			c.AutoCompactionMode = mode
+			c.AutoCompactionRetention = value
 			if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--auto-compaction-retention") {
 				t.Errorf("%s %s: %v", mode, value, err)
 			}

@@ -123,8 +123,10 @@ func TestConfig_defaultsOfPeerURLs(t *testing.T) {
 		{routed, "", "unix://localhost:1380", "", "unix://localhost:1380", "unix://localhost:1380", "a=unix://localhost:1380"},
 	} {
 		cfg := NewConfig()
-		cfg.Name, cfg.InitialCluster = "a", e.peers
-		cfg.ListenPeerURLs, cfg.AdvertisePeerURLs = MustParseURLs(e.listen), MustParseURLs(e.advertise)
+		cfg.Name = "a"
+		cfg.InitialCluster = e.peers
+		cfg.ListenPeerURLs = MustParseURLs(e.listen)
+		cfg.AdvertisePeerURLs = MustParseURLs(e.advertise)
 		if err := cfg.Validate(); err != nil {
 			t.Errorf("%+v: %v", e, err)
 		}
@@ -250,7 +252,8 @@ func https(port int) URLs {
 
 func TestConfig_sentinels(t *testing.T) {
 	cfg := NewConfig()
-	cfg.InitialCluster, cfg.DiscoverySRV = "a=http://10.0.0.1:2380", "example.com"
+	cfg.InitialCluster = "a=http://10.0.0.1:2380"
+	cfg.DiscoverySRV = "example.com"
 	if err := cfg.Validate(); !errors.Is(err, ErrPeerSources) {
 		t.Errorf("two sources: got %v", err)
 	}
@@ -304,13 +307,16 @@ func TestConfig_listeners(t *testing.T) {
 		{"unixs:///run/a", "", "TLS key/cert (--cert-file, --key-file) must be provided for url unixs:///run/a"},
 	} {
 		c := NewConfig()
-		c.ListenClientURLs, c.ListenMetricsURLs = MustParseURLs(e.clients), MustParseURLs(e.metrics)
+		c.ListenClientURLs = MustParseURLs(e.clients)
+		c.ListenMetricsURLs = MustParseURLs(e.metrics)
 		c.AdvertiseClientURLs = c.ListenClientURLs
 		if !strings.Contains(e.refusal, "TLS") {
 			c.ClusterSecretFile = "/s"
 		}
 		err := c.Validate()
-		if e.refusal == "" && err != nil || e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal)) {
+		unexpectedError := e.refusal == "" && err != nil
+		missingError := e.refusal != "" && (err == nil || !strings.Contains(err.Error(), e.refusal))
+		if unexpectedError || missingError {
 			t.Errorf("%s, %s: %v", e.clients, e.metrics, err)
 		}
 	}

@@ -9,7 +9,8 @@ import (
 func TestBindPorts_rewritesURLs(t *testing.T) {
 	cfg := NewConfig()
 	cfg.Name = "a"
-	cfg.ListenPeerURLs, cfg.AdvertisePeerURLs = MustParseURLs("http://127.0.0.1:0"), MustParseURLs("http://a.example.com:0")
+	cfg.ListenPeerURLs = MustParseURLs("http://127.0.0.1:0")
+	cfg.AdvertisePeerURLs = MustParseURLs("http://a.example.com:0")
 	cfg.ListenClientURLs = MustParseURLs("http://127.0.0.1:0,https://127.0.0.1:0,unix://socket:0")
 	cfg.AdvertiseClientURLs = MustParseURLs("http://proxy.example.com:80,https://a.example.com:0")
 	cfg.InitialCluster = "a=http://a.example.com:0,b=http://b.example.com:0"

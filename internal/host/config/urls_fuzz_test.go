@@ -20,7 +20,7 @@ func FuzzParseURLs(tf *testing.F) {
 			return
 		}
 		for _, u := range urls {
-			if u.User != nil || !IsSocket(u) && (u.Port() == "" || !strings.HasPrefix(u.Scheme, "http")) {
+			if u.User != nil || (!IsSocket(u) && (u.Port() == "" || !strings.HasPrefix(u.Scheme, "http"))) {
 				t.Errorf("accepted %q", &u)
 			}
 		}

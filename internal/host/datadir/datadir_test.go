@@ -36,7 +36,8 @@ func TestDataDir_lockFails(t *testing.T) {
 // stay.
 func TestDataDir_emptiesItsOwnAlone(t *testing.T) {
 	dir := t.TempDir()
-	path, wal := filepath.Join(dir, "data"), filepath.Join(dir, "wal")
+	path := filepath.Join(dir, "data")
+	wal := filepath.Join(dir, "wal")
 	d, err := Open(path, wal)
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +46,8 @@ func TestDataDir_emptiesItsOwnAlone(t *testing.T) {
 	if err := d.Save(Identity{Name: "m1"}); err != nil {
 		t.Fatal(err)
 	}
-	segment, others := filepath.Join(wal, "00000000000000000001-0000000000000000.wal"), filepath.Join(wal, "backup.db")
+	segment := filepath.Join(wal, "00000000000000000001-0000000000000000.wal")
+	others := filepath.Join(wal, "backup.db")
 	own := []string{segment, filepath.Join(wal, "log-meta"), d.StatePath(), d.ClaimsPath()}
 	for _, name := range append(own, others) {
 		if err := os.WriteFile(name, []byte("x"), 0o600); err != nil {
@@ -79,7 +81,8 @@ func TestDataDir_discard(t *testing.T) {
 		"with a state, empty log": {file: "member/snap/db"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			path, wal := t.TempDir(), ""
+			path := t.TempDir()
+			wal := ""
 			if c.wal {
 				wal = filepath.Join(path, "wal")
 			}

@@ -31,9 +31,11 @@ func TestDataDir_preparedByAnotherUser(t *testing.T) {
 		{"--wal-dir", func(path string) error { return os.WriteFile(path, nil, 0o600) }, true},
 	} {
 		open := dirOfMode(t, 0o777)
-		path, wal := open, ""
+		path := open
+		wal := ""
 		if c.flag == "--wal-dir" {
-			path, wal = t.TempDir(), open
+			path = t.TempDir()
+			wal = open
 		}
 		entry := filepath.Join(open, "entry")
 		if err := c.create(entry); err != nil {
@@ -53,7 +55,7 @@ func TestDataDir_preparedByAnotherUser(t *testing.T) {
 				_ = d.Close()
 			}
 		}
-		if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), c.flag) {
+		if (err != nil) != c.refused || (err != nil && !strings.Contains(err.Error(), c.flag)) {
 			t.Errorf("%s: %v, want refused: %t", c.flag, err, c.refused)
 		}
 	}
@@ -63,7 +65,8 @@ func TestDataDir_preparedByAnotherUser(t *testing.T) {
 // and creates its own with private modes.
 func TestCVE202015113_modesOfDirectories(t *testing.T) {
 	for mode, want := range map[os.FileMode]os.FileMode{0o777: 0o775, 0o777 | os.ModeSticky: 0o777 | os.ModeSticky} {
-		path, wal := dirOfMode(t, mode), dirOfMode(t, mode)
+		path := dirOfMode(t, mode)
+		wal := dirOfMode(t, mode)
 		var warnings []string
 		Protect(path, wal, func(text string) { warnings = append(warnings, text) })
 		d, err := Open(path, wal)

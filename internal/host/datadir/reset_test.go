@@ -75,7 +75,8 @@ func TestSetAside_keepsEarlierResets(t *testing.T) {
 
 func TestSetAside_crashes(t *testing.T) {
 	for crashAt := range 1 + len(movedData) + len(movedLog) {
-		d, steps := usedDir(t), 0
+		d := usedDir(t)
+		steps := 0
 		d.OnStep = func(step string) {
 			if steps++; steps > crashAt {
 				panic(step)

@@ -11,7 +11,8 @@ import (
 // The log in --wal-dir belongs to the original, and would add later writes to a copy of the data directory.
 func TestLogAhead_externalLog(t *testing.T) {
 	d := At(t.TempDir(), "")
-	renamed, link := filepath.Join(d.Path, "member.old"), filepath.Join(t.TempDir(), "link")
+	renamed := filepath.Join(d.Path, "member.old")
+	link := filepath.Join(t.TempDir(), "link")
 	state := filepath.Join(renamed, "snap", "db")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(d.StatePath()), 0o700), os.WriteFile(d.StatePath(), nil, 0o600),
 		d.Save(Identity{WALDir: t.TempDir()}), os.Rename(d.in(), renamed), os.Symlink(state, link)); err != nil {

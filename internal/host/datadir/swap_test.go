@@ -54,7 +54,8 @@ func TestSwap_memberComesLast(t *testing.T) {
 func TestResumeRecovery_logStagedInsideOldOne(t *testing.T) {
 	root := t.TempDir()
 	d := At(filepath.Join(root, "data"), filepath.Join(root, "wal"))
-	s, inside := d.recoverySwap("kept"), filepath.Join(d.WAL, ".recover")
+	s := d.recoverySwap("kept")
+	inside := filepath.Join(d.WAL, ".recover")
 	err := s.staged().Save(Identity{Format: Format, Recovered: &Succession{Kept: "kept"}})
 	if err := errors.Join(err, os.Mkdir(d.WAL, 0o700), os.Rename(s.externalWAL(), inside)); err != nil {
 		t.Fatal(err)

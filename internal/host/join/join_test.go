@@ -39,8 +39,11 @@ func newRig(t *testing.T, state string) *rig {
 	t.Cleanup(b.Close)
 
 	c := config.NewConfig()
-	c.Name, c.DataDir, c.AdvertisePeerURLs = "a", filepath.Join(t.TempDir(), "data"), config.MustParseURLs(urlA)
-	c.InitialCluster, c.InitialClusterState = "a="+urlA+",b="+urlB+",c="+urlC, state
+	c.Name = "a"
+	c.DataDir = filepath.Join(t.TempDir(), "data")
+	c.AdvertisePeerURLs = config.MustParseURLs(urlA)
+	c.InitialCluster = "a=" + urlA + ",b=" + urlB + ",c=" + urlC
+	c.InitialClusterState = state
 	c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if "http://"+addr != urlB || r.b.Load() == nil {
 			return nil, syscall.ECONNREFUSED

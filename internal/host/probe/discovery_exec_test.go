@@ -28,7 +28,9 @@ func TestDoctor_commandInheritsBackupVariables(t *testing.T) {
 		{cli, "", doctor.OK},
 	} {
 		cfg := config.NewConfig()
-		cfg.ClusterSize, cfg.DiscoveryExec, cfg.BackupTo = 1, c.command, c.backupTo
+		cfg.ClusterSize = 1
+		cfg.DiscoveryExec = c.command
+		cfg.BackupTo = c.backupTo
 		own := []string{"http://127.0.0.1:1"}
 		cfg.AdvertisePeerURLs, _ = config.ParseURLs(own[0])
 		results := []doctor.Result{diagnose(t, cfg, own, bootstrap.Member{ID: 1, Name: "m1", PeerURLs: own})["discovery-exec"]}

@@ -48,14 +48,16 @@ func closedPort(t *testing.T) []string { return []string{"http://" + testkit.Add
 func diagnose(t *testing.T, cfg config.Config, peerURLs []string, initial ...bootstrap.Member) map[string]doctor.Result {
 	t.Helper()
 	cfg.DataDir = t.TempDir()
-	cfg.ListenPeerURLs, cfg.ListenClientURLs = config.MustParseURLs("http://127.0.0.1:0"), config.MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenPeerURLs = config.MustParseURLs("http://127.0.0.1:0")
+	cfg.ListenClientURLs = config.MustParseURLs("http://127.0.0.1:0")
 	cfg.AdvertiseClientURLs = cfg.ListenClientURLs
 	id := datadir.Identity{Format: datadir.Format, ClusterID: clusterID, MemberID: 1, Name: "m1", PeerURLs: peerURLs, Members: initial, Started: true}
 	dir := datadir.At(cfg.DataDir, "")
 	if err := errors.Join(dir.Save(id), os.WriteFile(dir.StatePath(), []byte("x"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	e, results := Run(t.Context(), cfg, false), map[string]doctor.Result{}
+	e := Run(t.Context(), cfg, false)
+	results := map[string]doctor.Result{}
 	for _, r := range doctor.Run(t.Context(), doctor.Command, doctor.Patient{Host: e, Members: e.Members}) {
 		results[r.Check] = r
 	}
@@ -66,7 +68,8 @@ func diagnose(t *testing.T, cfg config.Config, peerURLs []string, initial ...boo
 // never started is no failure.
 func TestExamine_membersThatJoinedLater(t *testing.T) {
 	var c cluster
-	m1, m2 := c.add(t, "m1"), c.add(t, "m2")
+	m1 := c.add(t, "m1")
+	m2 := c.add(t, "m2")
 	c.add(t, "m3")
 	c.add(t, "")
 	removed := bootstrap.Member{ID: 9, Name: "removed", PeerURLs: closedPort(t)}

@@ -26,7 +26,8 @@ func TestConvertible_versions(t *testing.T) {
 
 func TestEtcdDirectory_listsAllObstacles(t *testing.T) {
 	cfg := config.NewConfig()
-	cfg.DataDir, cfg.WalDir = t.TempDir(), t.TempDir()
+	cfg.DataDir = t.TempDir()
+	cfg.WalDir = t.TempDir()
 	database := datadir.At(cfg.DataDir, "").StatePath()
 	err := errors.Join(
 		os.MkdirAll(filepath.Dir(database), 0o700),

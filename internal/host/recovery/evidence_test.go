@@ -32,7 +32,9 @@ func peer(t *testing.T, r start.Answer) string {
 func stopped(t *testing.T, listed string) stoppedMember {
 	t.Helper()
 	cfg := config.NewConfig()
-	cfg.DataDir, cfg.DiscoveryExec, cfg.InitialClusterState = t.TempDir(), "echo "+strings.TrimPrefix(listed, "http://"), config.ClusterStateExisting
+	cfg.DataDir = t.TempDir()
+	cfg.DiscoveryExec = "echo " + strings.TrimPrefix(listed, "http://")
+	cfg.InitialClusterState = config.ClusterStateExisting
 	h, err := host.New(cfg, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +44,8 @@ func stopped(t *testing.T, listed string) stoppedMember {
 }
 
 func TestSurvivors_candidatesAndDiscovery(t *testing.T) {
-	member, ours := formation.Status{Phase: formation.Member}, start.Cluster{ClusterID: 7}
+	member := formation.Status{Phase: formation.Member}
+	ours := start.Cluster{ClusterID: 7}
 	for name, c := range map[string]struct {
 		response start.Answer
 		running  bool // at the address of a known member
@@ -61,7 +64,9 @@ func TestSurvivors_candidatesAndDiscovery(t *testing.T) {
 			m := stopped(t, url)
 			gather := func(known ...bootstrap.Member) start.Evidence {
 				e := m.Evidence()
-				e.Recovery, e.Dir.Peers, e.Discovery = new(start.Recovery), known, m.LookUp(t.Context())
+				e.Recovery = new(start.Recovery)
+				e.Dir.Peers = known
+				e.Discovery = m.LookUp(t.Context())
 				if err := m.askPeers(t.Context(), &e); err != nil {
 					t.Fatal(err)
 				}

@@ -32,8 +32,10 @@ func nobody(t *testing.T) string {
 func lastOfThree(t *testing.T, wal string) config.Config {
 	t.Helper()
 	cfg := config.NewConfig()
-	cfg.DataDir, cfg.WalDir = filepath.Join(t.TempDir(), "m1"), wal
-	snapshot, own := filepath.Join(t.TempDir(), "etcd.db"), nobody(t)
+	cfg.DataDir = filepath.Join(t.TempDir(), "m1")
+	cfg.WalDir = wal
+	snapshot := filepath.Join(t.TempDir(), "etcd.db")
+	own := nobody(t)
 	unpackSnapshot(t, snapshot)
 	r, err := datadir.Restore(datadir.RestoreConfig{
 		Snapshot: snapshot, DataDir: cfg.DataDir, WalDir: wal, Name: "m1", Token: "t", PeerURLs: own, SkipHash: true,
@@ -132,7 +134,7 @@ func afterCrash(t *testing.T, cfg config.Config, again, decided bool) {
 		if decided && start.CauseOf(err) == start.OnlyVoter { // it was all done
 			err = nil
 		}
-		if err != nil || !decided && r.Finished {
+		if err != nil || (!decided && r.Finished) {
 			t.Fatalf("again: %+v, %v", r, err)
 		}
 	} else {
@@ -177,7 +179,9 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 	for name, wal := range map[string]string{"oneDirectory": "", "logElsewhere": filepath.Join(t.TempDir(), "wal")} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir, snapshot, own := t.TempDir(), filepath.Join(t.TempDir(), "etcd.db"), nobody(t)
+			dir := t.TempDir()
+			snapshot := filepath.Join(t.TempDir(), "etcd.db")
+			own := nobody(t)
 			if err := os.Chown(dir, user, user); err != nil {
 				t.Fatal(err)
 			}
@@ -190,7 +194,8 @@ func TestHandOver_toTheMembersUser(t *testing.T) {
 			}
 			allOf(t, user, dir, wal)
 			cfg := config.NewConfig()
-			cfg.DataDir, cfg.WalDir = dir, wal
+			cfg.DataDir = dir
+			cfg.WalDir = wal
 			if _, err := Recover(t.Context(), cfg, Options{}, zerolog.Nop()); err != nil {
 				t.Fatal(err)
 			}

@@ -11,7 +11,8 @@ import (
 )
 
 func TestRecover_foreignDatabase(t *testing.T) {
-	cfg, other := lastOfThree(t, ""), lastOfThree(t, "")
+	cfg := lastOfThree(t, "")
+	other := lastOfThree(t, "")
 	if err := os.Rename(datadir.At(other.DataDir, "").StatePath(), datadir.At(cfg.DataDir, "").StatePath()); err != nil {
 		t.Fatal(err)
 	}

@@ -74,7 +74,8 @@ func TestCheckStopped_filesInUse(t *testing.T) {
 }
 
 func TestRecordedClusterServes(t *testing.T) {
-	own, other := start.Cluster{Incarnation: "own"}, start.Cluster{Incarnation: "other"}
+	own := start.Cluster{Incarnation: "own"}
+	other := start.Cluster{Incarnation: "other"}
 	e := start.Evidence{Record: &start.Record{Cluster: own}}
 	for i, cluster := range []start.Cluster{own, other, own} {
 		answer := start.Answer{Cluster: cluster, Member: uint64(i + 1), Serving: true, Members: make([]bootstrap.Member, 3)}

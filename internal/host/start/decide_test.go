@@ -110,12 +110,14 @@ var blankDecisions = []decision{
 	{"a peer is taking over", blank, func(e *Evidence) { e.Peers[0].Reach, e.Peers[0].Failure = Mute, TakingOverText }, Wait, WrongData, OnlyJoin},
 	{"halfway back to etcd", blank, func(e *Evidence) { e.Dir.EtcdFiles = "member.etcd" }, Refuse, WrongData, FixSettings},
 	{"added, with etcd's files", blank, func(e *Evidence) {
-		e.Dir.EtcdFiles, e.Peers[0] = "member.etcd", seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9})
+		e.Dir.EtcdFiles = "member.etcd"
+		e.Peers[0] = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9})
 	}, Join, "", 0},
 	{"join token", blank, func(e *Evidence) { e.Settings.JoinToken = true }, Join, "", 0},
 	{"added", blank, func(e *Evidence) { e.Peers[0] = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9}) }, Join, "", 0},
 	{"added under a refused ID", blank, func(e *Evidence) {
-		e.Peers[0], e.RefusedID = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9}), 9
+		e.Peers[0] = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9})
+		e.RefusedID = 9
 	}, Wait, NoMember, 0},
 	{"added, with another list", blank, func(e *Evidence) {
 		e.Peers[0] = seated(serves(urlB, 2, ours), bootstrap.Member{ID: 9})
@@ -124,7 +126,9 @@ var blankDecisions = []decision{
 	{"not added", blank, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, ours) }, Wait, NotAdded, AddHost},
 	{"started before", blank, func(e *Evidence) { e.Peers[0] = seated(serves(urlB, 2, ours), abc[0]) }, Refuse, NotAdded, AddHost},
 	{"removed, and added to another cluster", member, func(e *Evidence) {
-		e.Dir.Content, e.Settings.Auto, e.Peers[0] = Removed, true, seated(serves(urlB, 2, theirs), bootstrap.Member{ID: 9})
+		e.Dir.Content = Removed
+		e.Settings.Auto = true
+		e.Peers[0] = seated(serves(urlB, 2, theirs), bootstrap.Member{ID: 9})
 	}, Refuse, OtherCluster, SetAside},
 	{"a member is loading", blank, func(e *Evidence) {
 		e.Peers[0] = serves(urlB, 2, ours)
@@ -132,56 +136,83 @@ var blankDecisions = []decision{
 	}, Wait, NoMember, 0},
 	{"existing, and silence", blank, func(e *Evidence) { e.Settings.Existing = true }, Wait, NoMember, AllowRestore},
 	{"existing, and all ports closed", blank, func(e *Evidence) {
-		e.Settings.Existing, e.Peers[0].Reach, e.Peers[1].Reach = true, Closed, Closed
+		e.Settings.Existing = true
+		e.Peers[0].Reach = Closed
+		e.Peers[1].Reach = Closed
 	}, Wait, NoPeer, StartHosts},
 	{"existing, and alone", blank, func(e *Evidence) { e.Settings.Existing, e.Peers = true, nil }, Refuse, WrongData, FixSettings},
 	{"existing, and rejected", blank, func(e *Evidence) { e.Settings.Existing, e.Peers[0].Reach = true, Rejects }, Wait, NoMember, FixSettings},
 	{"own record, and silence", blank, func(e *Evidence) { e.Record = &Record{Cluster: ours} }, Wait, SilentHosts, StartHosts},
 	{"a peer's record, and silence", blank, func(e *Evidence) {
-		e.Peers[0].Reach, e.Peers[0].Record = Answers, &Record{Cluster: ours}
+		e.Peers[0].Reach = Answers
+		e.Peers[0].Record = &Record{Cluster: ours}
 	}, Wait, SilentHosts, RestoreBackup},
 	{"record, and a mute host", blank, func(e *Evidence) { e.Record, e.Peers[0].Reach = &Record{Cluster: ours}, Mute }, Wait, SilentHosts, FixSettings},
 	{"record, and only IPv6 addresses are silent", blank, func(e *Evidence) {
 		const v6 = "https://[2001:db8::2]:2380"
-		e.Record, e.Peers[0].Reach, e.Peers[1].Reach = &Record{Cluster: ours}, Answers, Answers
-		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, v6), append(e.Peers, Peer{URL: v6})
+		e.Record = &Record{Cluster: ours}
+		e.Peers[0].Reach = Answers
+		e.Peers[1].Reach = Answers
+		e.Discovery.URLs = append(e.Discovery.URLs, v6)
+		e.Peers = append(e.Peers, Peer{URL: v6})
 	}, Found, "", 0},
 	{"restore, and silence", blank, func(e *Evidence) { e.Settings.Restore = true }, Wait, SilentHosts, UnlistHosts},
 	{"restore of a named incarnation", blank, func(e *Evidence) { e.Settings.Restore, e.Settings.RestoreIncarnation = true, true }, Restore, "", 0},
 	{"refused by the founders", blank, func(e *Evidence) { e.Refusal = "the lists differ" }, Refuse, Disagreement, 0},
 	{"only another cluster responds", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Record, e.Peers[0] = true, &Record{Cluster: ours}, serves(urlB, 2, theirs)
+		e.Settings.Consent = true
+		e.Record = &Record{Cluster: ours}
+		e.Peers[0] = serves(urlB, 2, theirs)
 	}, Wait, OtherCluster, UnlistHosts},
 	{"forgotten --data-dir", blank, func(e *Evidence) {
-		e.Peers[0].Reach, e.Peers[1].Reach, e.Peers[1].Record = Answers, Answers, &Record{Cluster: ours, Unused: "/data"}
+		e.Peers[0].Reach = Answers
+		e.Peers[1].Reach = Answers
+		e.Peers[1].Record = &Record{Cluster: ours, Unused: "/data"}
 	}, Wait, WrongData, FixSettings},
 	{"a restored copy responds, and listed peers are silent", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
-		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, urlD), append(e.Peers, restoredAtD())
+		e.Settings.Consent = true
+		e.Record = &Record{Cluster: ours, Peers: abc[1:]}
+		e.Discovery.URLs = append(e.Discovery.URLs, urlD)
+		e.Peers = append(e.Peers, restoredAtD())
 	}, Wait, OtherCluster, UnlistHosts},
 	{"a restored copy responds, and a peer has forgotten its --data-dir", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
-		e.Peers[0].Reach, e.Peers[1].Reach, e.Peers[1].Record = Answers, Answers, &Record{Cluster: ours, Unused: "/data"}
-		e.Discovery.URLs, e.Peers = append(e.Discovery.URLs, urlD), append(e.Peers, restoredAtD())
+		e.Settings.Consent = true
+		e.Record = &Record{Cluster: ours, Peers: abc[1:]}
+		e.Peers[0].Reach = Answers
+		e.Peers[1].Reach = Answers
+		e.Peers[1].Record = &Record{Cluster: ours, Unused: "/data"}
+		e.Discovery.URLs = append(e.Discovery.URLs, urlD)
+		e.Peers = append(e.Peers, restoredAtD())
 	}, Wait, OtherCluster, FixSettings},
 	{"a former peer was recovered, and another is silent", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Record, e.Peers[0] = true, &Record{Cluster: ours, Peers: abc[1:]}, successor()
+		e.Settings.Consent = true
+		e.Record = &Record{Cluster: ours, Peers: abc[1:]}
+		e.Peers[0] = successor()
 		e.Peers[0].Members = abc[1:2]
 	}, Wait, NotAdded, AddHost},
 	{"a former peer was recovered, and the cluster has had a quorum since", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Settings.Autopilot, e.Record, e.Peers = true, true, &Record{Cluster: ours, Peers: abc[1:]}, []Peer{successor(), serves(urlC, 3, ours)}
-		e.Peers[0].Members, e.Peers[1].Serving, e.Peers[1].QuorumAt = abc[1:2], false, recoveredAt.Add(time.Second)
+		e.Settings.Consent = true
+		e.Settings.Autopilot = true
+		e.Record = &Record{Cluster: ours, Peers: abc[1:]}
+		e.Peers = []Peer{successor(), serves(urlC, 3, ours)}
+		e.Peers[0].Members = abc[1:2]
+		e.Peers[1].Serving = false
+		e.Peers[1].QuorumAt = recoveredAt.Add(time.Second)
 	}, Wait, NotAdded, StartHosts},
 	{"a restored cluster responds, and the lost peers are unlisted", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Record = true, &Record{Cluster: ours, Peers: abc[1:]}
-		e.Discovery.URLs, e.Peers = []string{urlA, urlD}, append(e.Peers, restoredAtD())
+		e.Settings.Consent = true
+		e.Record = &Record{Cluster: ours, Peers: abc[1:]}
+		e.Discovery.URLs = []string{urlA, urlD}
+		e.Peers = append(e.Peers, restoredAtD())
 	}, Wait, NotAdded, AddHost},
 	{"its cluster runs, but only another is listed", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Record = true, &Record{Cluster: ours}
+		e.Settings.Consent = true
+		e.Record = &Record{Cluster: ours}
 		e.Peers = []Peer{serves(urlB, 2, theirs), serves(urlD, 4, ours)}
 	}, Wait, OtherCluster, ForgetCluster},
 	{"two clusters respond", blank, func(e *Evidence) {
-		e.Settings.Consent, e.Peers = true, []Peer{serves(urlB, 2, ours), serves(urlC, 3, theirs)}
+		e.Settings.Consent = true
+		e.Peers = []Peer{serves(urlB, 2, ours), serves(urlC, 3, theirs)}
 	}, Wait, OtherCluster, UnlistHosts},
 }
 
@@ -191,44 +222,64 @@ var memberDecisions = []decision{
 	{"its own certificate is rejected", leaderless, func(e *Evidence) { e.Settings.OwnCertificates, e.Peers[0].Reach = true, Rejects }, Wait, Rejected, FixSettings},
 	{"formed before discovery was set", member, func(e *Evidence) { e.Dir.LateSource, e.Dir.Peers = "discovery-srv", nil }, Resume, OtherCluster, StartOver},
 	{"formed before discovery was set, and rejected", leaderless, func(e *Evidence) {
-		e.Dir.LateSource, e.Dir.Peers, e.Peers[0].Reach = "discovery-srv", nil, Rejects
+		e.Dir.LateSource = "discovery-srv"
+		e.Dir.Peers = nil
+		e.Peers[0].Reach = Rejects
 	}, Resume, OtherCluster, StartOver},
 	{"recovered beside its cluster", member, func(e *Evidence) {
-		e.Dir.Cluster, e.Dir.Former, e.Discovery, e.Peers[1] = successor().Cluster, abc[1:], Discovery{}, serves(urlC, 3, ours)
+		e.Dir.Cluster = successor().Cluster
+		e.Dir.Former = abc[1:]
+		e.Discovery = Discovery{}
+		e.Peers[1] = serves(urlC, 3, ours)
 	}, Resume, OtherCluster, StopHosts},
 	{"restored for other members", member, func(e *Evidence) { e.Dir.Content, e.Discovery.Differs = Restored, true }, Refuse, WrongData, StartHosts},
 	{"restored beside its cluster", member, func(e *Evidence) {
-		e.Dir.Content, e.Discovery.Differs, e.Peers[0] = Restored, true, serves(urlB, 2, theirs)
+		e.Dir.Content = Restored
+		e.Discovery.Differs = true
+		e.Peers[0] = serves(urlB, 2, theirs)
 	}, Refuse, WrongData, SetAside},
 	{"rejected as a copy", leaderless, func(e *Evidence) {
 		e.Peers[0] = serves(urlB, 2, ours)
 		e.Peers[0].Copies = []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
 	}, Refuse, Copy, KeepStopped},
 	{"once rejected, and only a stale member responds", member, func(e *Evidence) {
-		e.Dir.RejectedAs, e.Peers[0] = "s1", serves(urlB, 2, ours)
+		e.Dir.RejectedAs = "s1"
+		e.Peers[0] = serves(urlB, 2, ours)
 		e.Peers[0].Serving = false
 	}, Refuse, Copy, StartHosts},
 	{"once rejected, and accepted since", member, func(e *Evidence) { e.Dir.RejectedAs, e.Peers[0] = "s1", serves(urlB, 2, ours) }, Resume, "", 0},
 	{"once rejected, and accepted by the only other member", member, func(e *Evidence) {
-		e.Dir.RejectedAs, e.Peers[0] = "s1", serves(urlB, 2, ours)
-		e.Peers[0].Serving, e.Peers[0].Members = false, abc[:2]
+		e.Dir.RejectedAs = "s1"
+		e.Peers[0] = serves(urlB, 2, ours)
+		e.Peers[0].Serving = false
+		e.Peers[0].Members = abc[:2]
 	}, Resume, "", 0},
 	{"a rejected copy calls the original a copy", leaderless, func(e *Evidence) {
-		e.Dir.Copies, e.Peers[0] = []copies.Rejection{{Member: 2, Copy: "x", Original: "y"}}, serves(urlB, 2, ours)
-		e.Peers[0].Starts, e.Peers[0].Removed, e.Peers[0].Copies = "x", true, []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
+		e.Dir.Copies = []copies.Rejection{{Member: 2, Copy: "x", Original: "y"}}
+		e.Peers[0] = serves(urlB, 2, ours)
+		e.Peers[0].Starts = "x"
+		e.Peers[0].Removed = true
+		e.Peers[0].Copies = []copies.Rejection{{Member: 1, Copy: "s1", Original: "s0"}}
 	}, Resume, "", 0},
 	{"a rejected copy of this member serves", leaderless, func(e *Evidence) {
-		e.Dir.Copies, e.Peers[0] = []copies.Rejection{{Member: 1, Copy: "x", Original: "s1"}}, serves(urlB, 1, ours)
-		e.Running.HasLeader, e.Peers[0].Starts = true, "x"
+		e.Dir.Copies = []copies.Rejection{{Member: 1, Copy: "x", Original: "s1"}}
+		e.Peers[0] = serves(urlB, 1, ours)
+		e.Running.HasLeader = true
+		e.Peers[0].Starts = "x"
 	}, Resume, Copy, StopHosts},
 	{"duplicate without a leader", leaderless, func(e *Evidence) { e.Running.Duplicate = "ID in use" }, Refuse, Copy, AcceptCopy},
 	{"another process answers at the member's name", leaderless, func(e *Evidence) {
 		e.Peers[0] = serves(urlA, 1, ours)
-		e.Peers[0].Starts, e.Peers[0].Serving, e.Peers[0].QuorumAt = "s2", false, time.Unix(1, 0)
+		e.Peers[0].Starts = "s2"
+		e.Peers[0].Serving = false
+		e.Peers[0].QuorumAt = time.Unix(1, 0)
 	}, Refuse, Copy, AcceptCopy},
 	{"the member's name was pointed to an old copy", leaderless, func(e *Evidence) {
 		e.Peers[0] = serves(urlA, 1, ours)
-		e.Peers[0].Starts, e.Peers[0].Serving, e.Peers[0].QuorumAt, e.Running.QuorumAt = "s2", false, time.Unix(1, 0), time.Unix(2, 0)
+		e.Peers[0].Starts = "s2"
+		e.Peers[0].Serving = false
+		e.Peers[0].QuorumAt = time.Unix(1, 0)
+		e.Running.QuorumAt = time.Unix(2, 0)
 	}, Resume, Copy, StopHosts},
 	{"duplicate with a leader", leaderless, func(e *Evidence) { e.Running.Duplicate, e.Running.HasLeader = "ID in use", true }, Resume, Copy, StopHosts},
 	{"removed meanwhile", leaderless, func(e *Evidence) {
@@ -238,10 +289,12 @@ var memberDecisions = []decision{
 	{"superseded", leaderless, func(e *Evidence) { e.Peers[0] = successor() }, Refuse, Superseded, SetAside},
 	{"superseded while it serves", leaderless, func(e *Evidence) { e.Running.Ready, e.Peers[0] = true, successor() }, Wait, Superseded, SetAside},
 	{"continued since the recovery", leaderless, func(e *Evidence) {
-		e.Running.QuorumAt, e.Peers[0] = recoveredAt.Add(time.Second), successor()
+		e.Running.QuorumAt = recoveredAt.Add(time.Second)
+		e.Peers[0] = successor()
 	}, Resume, Superseded, SetOthersAside},
 	{"superseded earlier, and old members serve", member, func(e *Evidence) {
-		e.Dir.Superseded, e.Peers[0] = "superseded", serves(urlB, 2, ours)
+		e.Dir.Superseded = "superseded"
+		e.Peers[0] = serves(urlB, 2, ours)
 	}, Refuse, Superseded, ForgetSuccessor},
 	{"recovering a member that was superseded", recovering, func(e *Evidence) { e.Dir.Superseded = "superseded" }, Refuse, Superseded, ForgetSuccessor},
 	{"all peers are foreign", leaderless, func(e *Evidence) { e.Running.Foreign = []string{"b", "c"} }, Refuse, OtherCluster, SetAside},
@@ -250,7 +303,9 @@ var memberDecisions = []decision{
 	{"discovery lists another cluster", leaderless, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, theirs) }, Resume, OtherCluster, UnlistHosts},
 	{"that cluster may have replaced this one", leaderless, func(e *Evidence) { e.Peers[0] = serves(urlB, 2, theirs) }, Resume, OtherCluster, SetAside},
 	{"the same cluster runs with other members", leaderless, func(e *Evidence) {
-		e.Running.HasLeader, e.Running.Voters, e.Discovery.URLs = true, abc, []string{urlB}
+		e.Running.HasLeader = true
+		e.Running.Voters = abc
+		e.Discovery.URLs = []string{urlB}
 		e.Peers[0] = serves(urlB, 4, ours)
 		e.Peers[0].Members = []bootstrap.Member{{ID: 4, PeerURLs: []string{urlB}}}
 	}, Resume, OtherCluster, StopHosts},
@@ -259,7 +314,8 @@ var memberDecisions = []decision{
 
 // withSurvivors makes the cluster one of five, so that two members are no quorum.
 func withSurvivors(e *Evidence, all ...Survivor) {
-	e.Recovery.Survivors, e.Recovery.Voters[0] = all, slices.Concat(abc, []bootstrap.Member{{ID: 4}, {ID: 5}})
+	e.Recovery.Survivors = all
+	e.Recovery.Voters[0] = slices.Concat(abc, []bootstrap.Member{{ID: 4}, {ID: 5}})
 }
 
 var recoveryDecisions = []decision{
@@ -353,7 +409,8 @@ func TestDecide_longSilenceSuggestsFirewall(t *testing.T) {
 	}{{Silent, time.Minute, true}, {Closed, time.Minute, true}, {Silent, time.Second, false}, {Unresolved, time.Minute, false}} {
 		e := blank()
 		e.Record = &Record{Cluster: ours}
-		e.Peers[0].Reach, e.Peers[0].SilentFor = c.reach, c.silent
+		e.Peers[0].Reach = c.reach
+		e.Peers[0].SilentFor = c.silent
 		if text := Decide(e).Problem.Error(); strings.Contains(text, "firewall") != c.want {
 			t.Errorf("%+v: %s", c, text)
 		}

@@ -29,7 +29,8 @@ var hostEvents = []event{
 	}},
 	{"lose the database and the log of", func(_ *world, h *host) {
 		if h.disk.content == start.Member {
-			h.disk.content, h.mistake = start.Lost, 0
+			h.disk.content = start.Lost
+			h.mistake = 0
 			h.restart()
 		}
 	}},
@@ -96,7 +97,11 @@ func (w *world) clone(h *host) {
 	}
 	if c := w.addHost(w.unusedAddress()); c != nil {
 		w.clones++
-		c.existing, c.restore, c.disk, c.record, c.ticket = h.existing, h.restore, h.disk, h.record, h.ticket
+		c.existing = h.existing
+		c.restore = h.restore
+		c.disk = h.disk
+		c.record = h.record
+		c.ticket = h.ticket
 		c.snapshot = h.snapshot
 		if !h.disk.rejected { // otherwise it inherits the start ID that the cluster has rejected
 			c.disk.clone = w.clones

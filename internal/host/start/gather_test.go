@@ -49,8 +49,10 @@ func (w *world) local(h *host) start.Evidence {
 	if d.content == start.Empty {
 		return e
 	}
-	e.Dir.Cluster, e.Dir.Member = w.identity(d.cluster, d.log.complete), uint64(d.member)
-	e.Dir.Starts, e.Dir.Copies = text(d.clone), d.log.copies()
+	e.Dir.Cluster = w.identity(d.cluster, d.log.complete)
+	e.Dir.Member = uint64(d.member)
+	e.Dir.Starts = text(d.clone)
+	e.Dir.Copies = d.log.copies()
 	e.Dir.Peers = slices.DeleteFunc(d.log.members(), func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
 	if d.successor != 0 {
 		e.Dir.Superseded = "superseded"
@@ -66,12 +68,14 @@ func (w *world) local(h *host) start.Evidence {
 
 // inspect is host.Host.Inspect.
 func (w *world) inspect(h *host) start.Evidence {
-	e, d := w.local(h), h.disk
+	e := w.local(h)
+	d := h.disk
 	e.Record = w.recordOf(h)
 	if d.content == start.Empty {
 		return e
 	}
-	e.Settings.Named, e.Dir.Name = true, d.addr.name()
+	e.Settings.Named = true
+	e.Dir.Name = d.addr.name()
 	e.Dir.History = start.History{
 		Absolute: text(d.path), Instance: instanceOf(d.cluster, d.member), StartCount: uint64(d.starts), Joined: d.member > maxAddress,
 	}
@@ -89,8 +93,11 @@ func (w *world) inspect(h *host) start.Evidence {
 // asCandidate is join.Candidate.round.
 func (w *world) asCandidate(h *host) start.Evidence {
 	e := w.local(h)
-	e.Dir.Peers, e.Dir.MovedFrom = nil, nil
-	e.Record, e.Discovery, e.Ticket = w.recordOf(h), w.discovery(), w.status(h)
+	e.Dir.Peers = nil
+	e.Dir.MovedFrom = nil
+	e.Record = w.recordOf(h)
+	e.Discovery = w.discovery()
+	e.Ticket = w.status(h)
 	e.Discovery.Plan = bootstrap.Plan{Self: uint64(h.addr), ClusterID: uint64(w.listed)}
 	// The answers of one round add to the targets of the next.
 	for w.survey(&e, 0); len(e.Targets()) > len(e.Peers); {
@@ -108,7 +115,8 @@ func (w *world) asCandidate(h *host) start.Evidence {
 func (w *world) asResuming(h *host, e start.Evidence) start.Evidence {
 	switch {
 	case e.MayHeal():
-		e.Discovery, e.Rollback.Committed = w.discovery(), &start.Commit{Index: uint64(h.disk.log.index)}
+		e.Discovery = w.discovery()
+		e.Rollback.Committed = &start.Commit{Index: uint64(h.disk.log.index)}
 	case h.mistake == restoredAlone:
 		e.Discovery = w.discovery()
 		e.Discovery.Differs = true
@@ -181,19 +189,23 @@ func (w *world) survey(e *start.Evidence, asker uint8) {
 	e.Peers = make([]start.Peer, len(urls))
 	for i, u := range urls {
 		p := &e.Peers[i]
-		p.URL, p.SilentFor = u, time.Hour
+		p.URL = u
+		p.SilentFor = time.Hour
 		switch h := w.at(addressOf(u)); {
 		case h == nil || h.phase == off:
 		case h.phase == running:
-			p.Reach, p.Answer = start.Answers, w.memberAnswer(h)
+			p.Reach = start.Answers
+			p.Answer = w.memberAnswer(h)
 			p.Removed = h.disk.log.removed(asker) && (e.Dir.Cluster.Incarnation == "" || e.Dir.Cluster.Incarnation == p.Incarnation)
 			if c := e.Rollback.Committed; c != nil && h.hasLeader {
 				p.Leader = w.leaderView(h, asker, *c)
 			}
 		case h.phase == founding:
-			p.Reach, p.Answer = start.Answers, w.founderAnswer(h)
+			p.Reach = start.Answers
+			p.Answer = w.founderAnswer(h)
 		case h.listens:
-			p.Reach, p.Answer = start.Answers, start.Answer{Status: w.status(h), Record: w.recordOf(h)}
+			p.Reach = start.Answers
+			p.Answer = start.Answer{Status: w.status(h), Record: w.recordOf(h)}
 		default:
 			p.Reach = start.Closed
 		}
@@ -208,7 +220,8 @@ func (w *world) memberAnswer(h *host) start.Answer {
 		HasRun: true, Serving: h.hasLeader, QuorumAt: d.quorumAt.createdAt().Add(time.Second), Starts: text(d.clone), Copies: d.log.copies(),
 	}
 	for _, c := range w.clusters[d.cluster].recovered.addresses() {
-		a.Recovered.From, a.Recovered.At = append(a.Recovered.From, uint64(w.clusters[c].id)), d.cluster.createdAt().Format(time.RFC3339)
+		a.Recovered.From = append(a.Recovered.From, uint64(w.clusters[c].id))
+		a.Recovered.At = d.cluster.createdAt().Format(time.RFC3339)
 	}
 	return a
 }
@@ -249,7 +262,9 @@ func (w *world) recordOf(h *host) *start.Record {
 		return nil
 	}
 	r := &start.Record{Cluster: w.identity(h.record.cluster, h.record.complete), Path: "membership.json"}
-	r.DataDir, r.Instance, r.StartCount = text(h.record.path), instanceOf(h.record.cluster, h.record.member), uint64(h.record.starts)
+	r.DataDir = text(h.record.path)
+	r.Instance = instanceOf(h.record.cluster, h.record.member)
+	r.StartCount = uint64(h.record.starts)
 	if h.record.knowsSnapshot {
 		r.Former = []string{instanceOf(h.snapshot.cluster, h.snapshot.member)}
 	}

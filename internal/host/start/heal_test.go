@@ -12,7 +12,8 @@ import (
 // healable returns the evidence of a rolled-back member that meets all conditions. The first peer is the leader.
 func healable() Evidence {
 	e := member()
-	e.Settings.Autopilot, e.Settings.Rejoins = true, true
+	e.Settings.Autopilot = true
+	e.Settings.Rejoins = true
 	e.Dir.History = History{Absolute: "/data", Instance: "first", StartCount: 1}
 	e.Record = &Record{Cluster: ours, DataDir: "/data", Instance: "first", StartCount: 2}
 	e.Rollback.Committed = &Commit{Index: 10, Term: 2}
@@ -24,7 +25,8 @@ func healable() Evidence {
 func healing(name string, action Action, change func(*Evidence)) decision {
 	d := decision{name: "rolled back: " + name, base: healable, change: change, action: action}
 	if action == Wait || action == Refuse {
-		d.cause, d.fix = WrongData, ForgetCluster
+		d.cause = WrongData
+		d.fix = ForgetCluster
 	}
 	return d
 }
@@ -32,7 +34,9 @@ func healing(name string, action Action, change func(*Evidence)) decision {
 var healingDecisions = []decision{
 	healing("all conditions hold", Heal, func(*Evidence) {}),
 	healing("to a former member", Heal, func(e *Evidence) {
-		e.Record.Instance, e.Record.Former, e.Peers[0].Removed = "second", []string{"first"}, true
+		e.Record.Instance = "second"
+		e.Record.Former = []string{"first"}
+		e.Peers[0].Removed = true
 	}),
 	healing("only the leader responds", Heal, func(e *Evidence) { e.Peers[1] = Peer{URL: urlC} }),
 	healing("for the third time", Heal, func(e *Evidence) { e.Rollback.Healings = 2 }),

@@ -151,7 +151,9 @@ func (w *world) seekCluster(h *host) {
 		if h.existing {
 			w.violate(createdByJoiner)
 		}
-		h.phase, h.needsAll, h.founders = founding, step.All || step.Action == start.Restore, w.listed
+		h.phase = founding
+		h.needsAll = step.All || step.Action == start.Restore
+		h.founders = w.listed
 		if w.autopilot {
 			h.founders = 0
 			for _, t := range h.ticket.consent {
@@ -189,7 +191,10 @@ func (w *world) loadTicket(h *host) {
 func (h *host) applyFormation(d formation.Decision) {
 	t := &h.ticket
 	r, _ := formation.Record{Ticket: t.real(), Consent: t.consent.real(), Joining: t.joining}.Apply(d)
-	t.round, t.consent, t.joining, h.proposal = uint8(r.Round), planOf(r.Consent), r.Joining, planOf(d.Plan)
+	t.round = uint8(r.Round)
+	t.consent = planOf(r.Consent)
+	t.joining = r.Joining
+	h.proposal = planOf(d.Plan)
 }
 
 // firstLog returns the state of a new cluster. A founder's member ID follows from its address.
@@ -209,7 +214,8 @@ func (w *world) firstStart(h *host) {
 	for p := range w.all() {
 		switch {
 		case p.phase == running && !p.disk.log.complete && set(w.clusters[p.disk.cluster].id) == h.founders:
-			agreed, begun = append(agreed, p), p // if it has moved, it dials this host
+			agreed = append(agreed, p)
+			begun = p // if it has moved, it dials this host
 		case !h.founders.has(p.addr):
 		case p.phase == founding && p.founders == h.founders && p.restore == h.restore:
 			agreed = append(agreed, p)
@@ -233,10 +239,13 @@ func (w *world) firstStart(h *host) {
 
 // create forms or restores a cluster. The other founders confirm their decisions first.
 func (w *world) create(h *host, agreed []*host) {
-	c, log := cluster{id: uint16(h.founders)}, firstLog(h.founders)
+	c := cluster{id: uint16(h.founders)}
+	log := firstLog(h.founders)
 	for _, p := range agreed {
 		action := start.Decide(w.asCandidate(p)).Action
-		if action != start.Found && action != start.Restore || p.needsAll && len(agreed) < h.founders.size() {
+		declines := action != start.Found && action != start.Restore
+		lacksFounders := p.needsAll && len(agreed) < h.founders.size()
+		if declines || lacksFounders {
 			return
 		}
 		if r := p.record; r.cluster != 0 {
@@ -366,7 +375,8 @@ func (w *world) follower(leader *host, s seat) *host {
 
 // campaign makes a member the leader if a majority votes for it. It then updates the members' addresses.
 func (w *world) campaign(leader *host) {
-	c, log := leader.disk.cluster, leader.disk.log
+	c := leader.disk.cluster
+	log := leader.disk.log
 	if log.seatOf(leader.disk.member) == nil || !log.majority(func(s seat) bool {
 		p := w.follower(leader, s)
 		return p != nil && p.disk.log.index <= log.index && !p.disk.log.rejects(leader.disk)
@@ -375,7 +385,10 @@ func (w *world) campaign(leader *host) {
 	}
 	for i, s := range log.seats {
 		if p := w.follower(leader, s); p != nil {
-			p.hasLeader, p.ready, p.disk.addr, p.disk.quorumAt = true, true, p.addr, w.newest
+			p.hasLeader = true
+			p.ready = true
+			p.disk.addr = p.addr
+			p.disk.quorumAt = w.newest
 			log.seats[i] = seat{member: s.member, addr: p.addr, voter: true, started: true}
 		}
 	}

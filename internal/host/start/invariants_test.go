@@ -89,7 +89,8 @@ func (w *world) exempt(e exemption) {
 
 // checkCreation is called before hosts form or restore a cluster.
 func (w *world) checkCreation(founders []*host, restore bool) {
-	required, hasRecord := w.listed, false
+	required := w.listed
+	hasRecord := false
 	for _, h := range founders {
 		if hasRecord = hasRecord || h.record.cluster != 0; !restore {
 			required |= h.record.peers
@@ -140,7 +141,8 @@ func (w *world) checkFiles(h *host) {
 
 // checkHealing is called before a host sets its data aside without an operator.
 func (w *world) checkHealing(h *host) {
-	d, leader := h.disk, w.serving(h.disk.cluster)
+	d := h.disk
+	leader := w.serving(h.disk.cluster)
 	eligible := w.autopilot && d.outdated && d.successor == 0
 	dispensable := leader != nil && leader.disk.log.index >= d.log.index && !leader.disk.log.rejects(d)
 	hasTwin := w.any(func(p *host) bool { return p.hasLeader && p.disk.cluster == d.cluster && p.disk.member == d.member })
@@ -161,7 +163,7 @@ func (w *world) checkExit(h *host, p start.Problem) {
 
 // sees reports whether a member has another host's address, from its membership or from discovery.
 func (w *world) sees(h, other *host) bool {
-	return h.disk.peers().has(other.addr) || w.autopilot && w.listed.has(other.addr)
+	return h.disk.peers().has(other.addr) || (w.autopilot && w.listed.has(other.addr))
 }
 
 // checkRecovery is called before a member is recovered.
@@ -170,7 +172,7 @@ func (w *world) checkRecovery(h *host) {
 	serves := func(p *host) bool { return p.hasLeader && w.descends(p.disk.cluster, c) }
 	hasQuorum := h.disk.log.majority(func(s seat) bool {
 		p := w.at(s.addr)
-		return s.member == h.disk.member || p != nil && p.runs(c) && p.disk.member == s.member
+		return s.member == h.disk.member || (p != nil && p.runs(c) && p.disk.member == s.member)
 	})
 	switch {
 	case hasQuorum, w.any(func(p *host) bool { return serves(p) && w.sees(h, p) }):
@@ -182,7 +184,8 @@ func (w *world) checkRecovery(h *host) {
 
 // checkSettled is called when the hosts have nothing left to do.
 func (w *world) checkSettled() {
-	split, seen := false, false
+	split := false
+	seen := false
 	for h := range w.all() {
 		if h.phase == running && h.disk.successor != 0 {
 			w.violate(supersededResumes)
@@ -195,7 +198,8 @@ func (w *world) checkSettled() {
 			twoClusters := h.hasLeader && w.hasData(h) && w.hasData(p) && h.disk.cluster != p.disk.cluster
 			ownQuorum := h != p && h.runs(p.disk.cluster) && h.disk.member == p.disk.member && h.disk.peers() == 0
 			if p.hasLeader && (twoClusters || ownQuorum) {
-				split, seen = true, seen || w.sees(h, p)
+				split = true
+				seen = seen || w.sees(h, p)
 			}
 		}
 	}
@@ -206,7 +210,8 @@ func (w *world) checkSettled() {
 
 // checkPair checks a running member against a serving one whose address it has.
 func (w *world) checkPair(h, p *host) {
-	c, other := h.disk.cluster, p.disk.cluster
+	c := h.disk.cluster
+	other := p.disk.cluster
 	succeeded := w.clusters[other].recovered&setOf(c) != 0
 	continued := w.any(func(q *host) bool { return q.runs(c) && q.disk.quorumAt >= other })
 	reported := func() bool {
@@ -217,7 +222,7 @@ func (w *world) checkPair(h, p *host) {
 		w.violate(copyRuns)
 	case succeeded && !continued:
 		w.violate(supersededRuns)
-	case c != other && h.hasLeader && (succeeded || w.autopilot && w.listed.has(p.addr)) && !reported():
+	case c != other && h.hasLeader && (succeeded || (w.autopilot && w.listed.has(p.addr))) && !reported():
 		w.violate(conflictUnreported)
 	}
 }

@@ -25,7 +25,8 @@ var tasks = []task{
 	{onAllHosts("move all directories", (*world).moveDirectory), 0, 0},
 	{event{"reset all hosts with --forget-cluster", func(w *world, _ *host) { w.startOver() }}, 0, 0},
 	{onAllHosts("reset all hosts and restore", func(_ *world, h *host) {
-		h.existing, h.restore = false, true
+		h.existing = false
+		h.restore = true
 		h.wipeData()
 		h.snapshot = disk{} // the volumes of the former cluster are no longer legitimate
 	}), 0, 0},
@@ -61,8 +62,10 @@ func onAllHosts(name string, do func(*world, *host)) event {
 
 // checkTasks runs all sequences of tasks up to a length, on the first and the last host.
 func checkTasks(t *testing.T, s scenario, length int) {
-	x, first := newExplorer(), s.firstState()
-	histories, level := map[world]string{first: ""}, []world{first}
+	x := newExplorer()
+	first := s.firstState()
+	histories := map[world]string{first: ""}
+	level := []world{first}
 	for range length {
 		var next []world
 		for _, from := range level {
@@ -74,7 +77,8 @@ func checkTasks(t *testing.T, s scenario, length int) {
 						t.Fatalf("%s (exemption %d), after: %s\n%s", w.violation, w.exemption, history, &w)
 					}
 					if _, seen := histories[w]; !seen {
-						histories[w], next = history, append(next, w)
+						histories[w] = history
+						next = append(next, w)
 					}
 				}
 			}

@@ -11,7 +11,8 @@ import (
 // inspected returns the evidence of a stopped member whose files and record agree.
 func inspected() Evidence {
 	e := member()
-	e.Settings.Named, e.Dir.Name = true, "a"
+	e.Settings.Named = true
+	e.Dir.Name = "a"
 	e.Dir.History = History{Absolute: "/data", Instance: "x", StartCount: 2}
 	e.Dir.Database = Database{Known: true, Incarnation: "ours", ListsMember: true, NeedsIncarnation: true}
 	e.Dir.Log = Log{Owner: "x"}
@@ -22,14 +23,16 @@ func inspected() Evidence {
 // ranElsewhere is inspected after the member has started once more, from a copy in /new.
 func ranElsewhere() Evidence {
 	e := inspected()
-	e.Record.DataDir, e.Record.StartCount = "/new", 3
+	e.Record.DataDir = "/new"
+	e.Record.StartCount = 3
 	return e
 }
 
 // restoredElsewhere is inspected after the host has run a restored member in /new.
 func restoredElsewhere() Evidence {
 	e := ranElsewhere()
-	e.Record.Cluster, e.Record.Instance = successor().Cluster, "y"
+	e.Record.Cluster = successor().Cluster
+	e.Record.Instance = "y"
 	return e
 }
 
@@ -58,7 +61,8 @@ var fileDecisions = []decision{
 	resumes("exchanged addresses", inspected, moveToB),
 	resumes("a default name follows the address", inspected, func(e *Evidence) {
 		moveToB(e)
-		e.Settings.Name, e.Settings.Named = "b", false
+		e.Settings.Name = "b"
+		e.Settings.Named = false
 	}),
 	resumes("renamed", inspected, func(e *Evidence) { e.Settings.Name = "b" }),
 	resumes("renamed after a move", inspected, func(e *Evidence) { e.Settings.Name, e.Settings.PeerURLs = "b", []string{urlB} }),
@@ -84,7 +88,8 @@ var recordDecisions = []decision{
 	refuses("the directory from before a restore", restoredElsewhere, FixSettings, func(*Evidence) {}),
 	refuses("the same on another port", restoredElsewhere, FixSettings, moveToB),
 	refuses("the first of two restores", restoredElsewhere, FixSettings, func(e *Evidence) {
-		e.Dir.Cluster, e.Dir.Database = Cluster{ClusterID: 4, Incarnation: "first", Ancestors: []string{"ours"}}, Database{}
+		e.Dir.Cluster = Cluster{ClusterID: 4, Incarnation: "first", Ancestors: []string{"ours"}}
+		e.Dir.Database = Database{}
 	}),
 	refuses("a recovery that was undone", restoredElsewhere, FixSettings, func(e *Evidence) { e.Dir.Kept, e.Dir.Unstarted = "/new", true }),
 	resumes("a move", ranElsewhere, func(e *Evidence) { e.Dir.StartCount = 3 }),

@@ -239,7 +239,7 @@ func (x *explorer) remedy(w world) (next world, action string) {
 		return next, ""
 	}
 	next.elect()
-	if next.settle(forward, x.idle); w.any(w.hasData) && (next.exemption != 0 && next.exemption != joinedBlindly || !next.any(next.hasData)) {
+	if next.settle(forward, x.idle); w.any(w.hasData) && ((next.exemption != 0 && next.exemption != joinedBlindly) || !next.any(next.hasData)) {
 		next.violation = dataAbandoned
 	}
 	return next, action

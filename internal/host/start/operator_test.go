@@ -106,7 +106,8 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 		w.fixFiles(h, fix)
 		return
 	}
-	named, allLost := addressesOf(p.URLs), !w.any(w.hasData)
+	named := addressesOf(p.URLs)
+	allLost := !w.any(w.hasData)
 	switch fix {
 	case start.StartHosts:
 		w.startHosts(named, p.Cause == start.SilentHosts)
@@ -162,7 +163,7 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 // startHosts starts the named hosts, and the members of the cluster.
 func (w *world) startHosts(named set, list bool) {
 	for h := range w.all() {
-		if !named.has(h.addr) && !w.hasData(h) || w.isForeign(h) {
+		if (!named.has(h.addr) && !w.hasData(h)) || w.isForeign(h) {
 			continue
 		}
 		if h.phase == off {
@@ -231,7 +232,8 @@ func (w *world) add(h *host) {
 	if leader == nil {
 		return
 	}
-	c, log := leader.disk.cluster, leader.disk.log
+	c := leader.disk.cluster
+	log := leader.disk.log
 	s := log.seatAt(h.addr)
 	if s == nil {
 		s = log.seat(func(s seat) bool { return !w.hasDisk(c, s.member) && (s.started || w.at(s.addr) == nil) })
@@ -257,7 +259,7 @@ func (w *world) hasDisk(c clusterRef, member uint8) bool {
 func (w *world) recoverSurvivor(anyway bool) {
 	var best *host
 	for h := range w.all() {
-		if w.hasData(h) && (best == nil || h.disk.cluster > best.disk.cluster || h.disk.cluster == best.disk.cluster && h.disk.log.index > best.disk.log.index) {
+		if w.hasData(h) && (best == nil || h.disk.cluster > best.disk.cluster || (h.disk.cluster == best.disk.cluster && h.disk.log.index > best.disk.log.index)) {
 			best = h
 		}
 	}
@@ -286,7 +288,8 @@ func (w *world) restoreAll(at *host, named set, fix start.Fix) {
 		before := *h
 		onlyJoins := (h == at || named.has(h.addr)) && (h.existing || h.ticket.joining)
 		if fix == start.AllowRestore && h.disk.content == start.Empty && (onlyJoins || h.ticket.consent != plan{}) {
-			h.existing, h.ticket = false, ticket{}
+			h.existing = false
+			h.ticket = ticket{}
 		}
 		if h.restore = !w.isForeign(h); *h != before {
 			h.restart()
@@ -297,7 +300,8 @@ func (w *world) restoreAll(at *host, named set, fix start.Fix) {
 func (w *world) startOver() {
 	for h := range w.all() {
 		if !w.isForeign(h) {
-			h.existing, h.restore = false, false
+			h.existing = false
+			h.restore = false
 			h.forgetCluster()
 			h.wipeData()
 		}

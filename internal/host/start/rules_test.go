@@ -25,7 +25,9 @@ type witness struct {
 
 func (w witness) explore() map[violation]*failure {
 	s := w.from
-	s.volumes, s.events, s.script = true, len(w.script), w.script
+	s.volumes = true
+	s.events = len(w.script)
+	s.script = w.script
 	return explore(s).failures
 }
 

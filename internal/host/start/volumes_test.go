@@ -54,11 +54,14 @@ func (w *world) applyMistake(h *host, e *start.Evidence) {
 	d := &e.Dir
 	switch h.mistake {
 	case oldDirectory:
-		d.Absolute, d.StartCount = text(h.disk.path-1), d.StartCount-1
+		d.Absolute = text(h.disk.path - 1)
+		d.StartCount = d.StartCount - 1
 	case swappedDirectory:
-		owner, own := d.Peers[0], seat{member: h.disk.member, addr: h.addr, started: true}
+		owner := d.Peers[0]
+		own := seat{member: h.disk.member, addr: h.addr, started: true}
 		d.Member, d.Name, d.MovedFrom, d.Peers[0] = owner.ID, "other", owner.PeerURLs, own.asMember()
-		d.Instance, d.Log.Owner = "other", "other"
+		d.Instance = "other"
+		d.Log.Owner = "other"
 	case wrongDatabase:
 		d.Database.Incarnation = "other"
 	case wrongLog:
@@ -69,7 +72,8 @@ func (w *world) applyMistake(h *host, e *start.Evidence) {
 			History: start.History{Absolute: "restored", Instance: "restored", Unstarted: true},
 		}
 		if h.mistake == restoredWithoutLog {
-			d.Log.External, d.Log.Elsewhere = true, "restored/member/wal"
+			d.Log.External = true
+			d.Log.Elsewhere = "restored/member/wal"
 		}
 	}
 }
@@ -83,7 +87,8 @@ func (w *world) hasCurrentData(h *host) bool {
 // snapshotVolume copies a volume from before the member's last start. No record can reveal a later copy.
 func (w *world) snapshotVolume(h *host) {
 	if w.hasCurrentData(h) {
-		h.snapshot, h.record.knowsSnapshot = h.disk, false
+		h.snapshot = h.disk
+		h.record.knowsSnapshot = false
 		h.disk.starts++
 		w.saveRecord(h)
 	}
@@ -97,7 +102,8 @@ func (w *world) rollBack(h *host) {
 	if h.snapshot == (disk{}) {
 		w.snapshotVolume(h)
 	}
-	h.disk, h.ticket = h.snapshot, ticket{}
+	h.disk = h.snapshot
+	h.ticket = ticket{}
 	h.disk.outdated = true
 	h.restart()
 }
@@ -114,7 +120,9 @@ func (w *world) moveDirectory(h *host) {
 
 // forgetCluster removes a host record. Nothing can reveal its old copies then, so the model drops them.
 func (h *host) forgetCluster() {
-	h.record, h.snapshot, h.disk.outdated = record{}, disk{}, false
+	h.record = record{}
+	h.snapshot = disk{}
+	h.disk.outdated = false
 	if h.mistake == oldDirectory {
 		h.mistake = 0
 	}
@@ -145,12 +153,14 @@ func (w *world) shareHost(h *host) {
 		return
 	}
 	e := w.local(&host{addr: maxAddress})
-	e.Settings.Consent, e.Discovery.URLs = false, e.Settings.PeerURLs
+	e.Settings.Consent = false
+	e.Discovery.URLs = e.Settings.PeerURLs
 	if start.Decide(e).Action != start.Found {
 		w.violate(needlessStep)
 	}
 	e.Record = w.recordOf(h)
-	e.Record.Unused, e.Record.InUse = e.Record.DataDir, h.phase == running
+	e.Record.Unused = e.Record.DataDir
+	e.Record.InUse = h.phase == running
 	p := start.Decide(e).Problem
 	if p.Cause != start.WrongData || p.Remedies[0].Fix != start.FixSettings {
 		w.violate(sharedRecord)
@@ -170,7 +180,8 @@ func (w *world) saveRecord(h *host) {
 			knowsSnapshot: slices.Contains(next.Former, instanceOf(h.snapshot.cluster, h.snapshot.member)),
 		}
 	}
-	h.record.complete, h.record.peers = d.log.complete, d.peers()
+	h.record.complete = d.log.complete
+	h.record.peers = d.peers()
 }
 
 func (r record) describes(d disk) bool {
@@ -201,7 +212,7 @@ func (w *world) fixFiles(h *host, fix start.Fix) {
 	switch {
 	case h.mistake != 0:
 		// Setting a restored directory aside leaves the host with its own.
-		if fix == start.FixSettings || fix == start.SetAside && h.mistake == restoredAlone {
+		if fix == start.FixSettings || (fix == start.SetAside && h.mistake == restoredAlone) {
 			h.mistake = 0
 		}
 	case fix == start.SetAside && w.leader() != nil:

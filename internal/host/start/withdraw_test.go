@@ -18,9 +18,11 @@ func withdrawn() Evidence {
 		return r.Status(len(plan), nil)
 	}
 	e := blank()
-	e.Settings.Consent, e.Ticket = true, status(0)
+	e.Settings.Consent = true
+	e.Ticket = status(0)
 	for i := range e.Peers {
-		e.Peers[i].Reach, e.Peers[i].Status = Answers, status(i+1)
+		e.Peers[i].Reach = Answers
+		e.Peers[i].Status = status(i + 1)
 	}
 	return e
 }

@@ -226,7 +226,9 @@ func (h *host) restart() {
 }
 
 func (h *host) wipeData() {
-	h.disk, h.ticket, h.mistake = disk{path: h.disk.path}, ticket{}, 0
+	h.disk = disk{path: h.disk.path}
+	h.ticket = ticket{}
+	h.mistake = 0
 	h.restart()
 }
 

@@ -54,7 +54,8 @@ func (w world) committed() uint64 {
 func (w world) reports() (all []Report) {
 	for i, d := range w {
 		r := at(uint64(i+1), d.applied)
-		r.Members, r.Position.LastWrite = voters(len(w)), d.commit
+		r.Members = voters(len(w))
+		r.Position.LastWrite = d.commit
 		if d.stale {
 			r.Position.Pending = []etcdwal.Entry{{Index: d.last + 1, Term: 2}}
 		} else if d.last > d.commit {

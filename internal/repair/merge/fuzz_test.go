@@ -20,7 +20,8 @@ import (
 // Any page can be parsed without guard. It yields only records that were written.
 func FuzzPage(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
-	img, written := build(f, plan{entries: 2}), map[string][]byte{}
+	img := build(f, plan{entries: 2})
+	written := map[string][]byte{}
 	layout := img.layout(f)
 	for _, page := range layout.leafPages("key") {
 		data := img.data[page*testPage:]
@@ -37,7 +38,7 @@ func FuzzPage(tf *testing.F) {
 			}
 		}
 		intact := n.records(func(id, stored []byte) {
-			if want := written[string(id)]; want == nil || kv.VerifyRecord(id, stored) == nil && !bytes.Equal(stored, want) {
+			if want := written[string(id)]; want == nil || (kv.VerifyRecord(id, stored) == nil && !bytes.Equal(stored, want)) {
 				t.Errorf("record %x was never written as %x", id, stored)
 			}
 		})
@@ -51,7 +52,8 @@ func FuzzPage(tf *testing.F) {
 func FuzzMerge_damagedFile(tf *testing.F) {
 	f := testfuzz.New(tf, 20)
 	f.MaxAlloc = 256 << 20
-	img, dir := build(f, plan{entries: 2}), f.TempDir()
+	img := build(f, plan{entries: 2})
+	dir := f.TempDir()
 	f.Add([]byte{5, 0, 10, 1, 9, 0, 24, 0x80, 13, 0, 20, 4})
 	f.Add([]byte{17, 0, 8, 3, 21, 0, 28, 0x10, 25, 0, 90, 1, 29, 0, 16, 1})
 	f.Fuzz(func(t *testing.T, edits []byte) {
@@ -64,7 +66,8 @@ func FuzzMerge_damagedFile(tf *testing.F) {
 
 // servePeer returns a wire to member 1, which has an image.
 func servePeer(t testing.TB, img image) *wire {
-	path, w := filepath.Join(t.TempDir(), "db"), &wire{handlers: map[uint64]mesh.Handler{}, next: 1}
+	path := filepath.Join(t.TempDir(), "db")
+	w := &wire{handlers: map[uint64]mesh.Handler{}, next: 1}
 	check(os.WriteFile(path, img.data, 0o600))
 	r := NewReader(path, path+".damaged")
 	t.Cleanup(r.Close)
@@ -77,19 +80,23 @@ func servePeer(t testing.TB, img image) *wire {
 func FuzzMerge_damagedResponses(tf *testing.F) {
 	f := testfuzz.New(tf, 20)
 	f.MaxAlloc = 256 << 20
-	img, dir := build(f, plan{entries: 2}), f.TempDir()
-	peer, layout := servePeer(f, img), img.layout(f)
+	img := build(f, plan{entries: 2})
+	dir := f.TempDir()
+	peer := servePeer(f, img)
+	layout := img.layout(f)
 	o := Options{State: filepath.Join(dir, "db"), Aside: filepath.Join(dir, "none"), Out: filepath.Join(dir, "out"), Peers: []uint64{1}}
 	check(os.WriteFile(o.State, img.without(f, layout.leafPages("key")[0], layout.leafPages("still")[0]), 0o600))
 	f.Add([]byte{0, 0, 20, 0}, uint8(0))
 	f.Add([]byte{0, 0, 60, 1}, uint8(255))
 	f.Add([]byte{0, 0, 90, 2, 0, 1, 30, 1}, uint8(5))
 	f.Fuzz(func(t *testing.T, edits []byte, which uint8) {
-		calls, damaged := 0, false
+		calls := 0
+		damaged := false
 		o.Mesh = &wire{handlers: map[uint64]mesh.Handler{1: func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
 			raw, err := peer.Call(ctx, 1, kindMerge, request)
 			if calls++; which>>(calls%8)&1 == 1 && len(raw) > 100 && calls < 100 {
-				raw, damaged = testfuzz.Edit(raw, len(raw), edits), true
+				raw = testfuzz.Edit(raw, len(raw), edits)
+				damaged = true
 			}
 			return raw, err
 		}}}
@@ -122,11 +129,13 @@ func FuzzServe_query(tf *testing.F) {
 		}
 		var resp response
 		check(json.Unmarshal(must(w.Call(t.Context(), 1, kindMerge, must(json.Marshal(q)))), &resp))
-		if !slices.IsSortedFunc(resp.Items, byKey) || len(resp.Items) > 2000/itemOverhead+1 || resp.More && len(resp.Items) == 0 {
+		noProgress := resp.More && len(resp.Items) == 0
+		if !slices.IsSortedFunc(resp.Items, byKey) || len(resp.Items) > 2000/itemOverhead+1 || noProgress {
 			t.Errorf("response %+v", resp)
 		}
 		for _, it := range resp.Items {
-			if bytes.Compare(it.Key, after) <= 0 || bucket == "" && len(id) > 0 && !bytes.Equal(it.Key, id) {
+			otherRecord := bucket == "" && len(id) > 0 && !bytes.Equal(it.Key, id)
+			if bytes.Compare(it.Key, after) <= 0 || otherRecord {
 				t.Errorf("key %q was not requested", it.Key)
 			}
 		}

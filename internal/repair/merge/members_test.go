@@ -134,7 +134,8 @@ func dump(db *bbolt.DB) string {
 		return kv.WalkRecords(tx, nil, func(id, stored []byte) (bool, error) {
 			plain, err := records.Plain(id, stored, nil)
 			if d := repair.ValueDamage(err); d != nil && d.Kind != kv.DamagedValue {
-				plain, err = []byte(strings.ToUpper(d.Kind.String())), nil
+				plain = []byte(strings.ToUpper(d.Kind.String()))
+				err = nil
 			}
 			fmt.Fprintf(&out, "%x %x\n", id, plain)
 			return true, err
@@ -167,12 +168,16 @@ func restore(t *testing.T, dir string, o Options, files ...[]byte) (string, erro
 		if i > 0 {
 			r := NewReader(path, path+".damaged")
 			defer r.Close()
-			w.next, r.limit = uint64(i), 2000
+			w.next = uint64(i)
+			r.limit = 2000
 			r.Serve(w)
 			o.Peers = append(o.Peers, w.next)
 		}
 	}
-	o.State, o.Aside, o.Out, o.Mesh = filepath.Join(dir, "0"), filepath.Join(dir, "0.damaged"), filepath.Join(dir, "out"), w
+	o.State = filepath.Join(dir, "0")
+	o.Aside = filepath.Join(dir, "0.damaged")
+	o.Out = filepath.Join(dir, "out")
+	o.Mesh = w
 	o.txBytes = 30 << 10
 	if err := Run(t.Context(), o); err != nil {
 		if _, statErr := os.Stat(o.Out); statErr == nil {
@@ -192,7 +197,7 @@ func (img image) had(state string) bool {
 	return slices.ContainsFunc(img.states, func(s string) bool {
 		return slices.EqualFunc(strings.Split(s, "\n"), got, func(want, got string) bool {
 			id, missing := strings.CutSuffix(got, missingText)
-			return want == got || missing && strings.HasPrefix(want, id)
+			return want == got || (missing && strings.HasPrefix(want, id))
 		})
 	})
 }

@@ -52,8 +52,10 @@ func TestMerge_seededFaults(t *testing.T) {
 		"compacting": {{33, 30, false}, {compactAt - 1, 0, false}, {31, 0, true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, images := t.TempDir(), []image{build(t, plans[0]), build(t, plans[1]), build(t, plans[2])}
-			members, clusters := 0, 0
+			dir := t.TempDir()
+			images := []image{build(t, plans[0]), build(t, plans[1]), build(t, plans[2])}
+			members := 0
+			clusters := 0
 			for seed := range *seeds {
 				r := rand.New(rand.NewPCG(uint64(seed), 1))
 				var files [][]byte
@@ -95,11 +97,15 @@ func expect(t *testing.T, what, want string, files ...[]byte) {
 // A flip in the structure of the file leaves all data on the disk, even without free pages.
 func TestMerge_aloneAfterAFlipInAHeader(t *testing.T) {
 	img := build(t, plan{24, 0, false})
-	f, clean, r := img.layout(t), img.without(t), rand.New(rand.NewPCG(1, 1))
+	f := img.layout(t)
+	clean := img.without(t)
+	r := rand.New(rand.NewPCG(1, 1))
 	for _, bucket := range []string{"key", "still"} {
 		for _, page := range []int{f.leafPages(bucket)[1], int(boltfile.BucketRoot(f.versions[0].buckets[bucket]))} {
 			for range *seeds / 2 {
-				data, at, bit := bytes.Clone(clean), r.IntN(boltfile.ElementAt(2)), r.IntN(8)
+				data := bytes.Clone(clean)
+				at := r.IntN(boltfile.ElementAt(2))
+				bit := r.IntN(8)
 				pageOf(data, page)[at] ^= 1 << bit
 				expect(t, fmt.Sprintf("%s, page %d, byte %d, bit %d", bucket, page, at, bit), img.newest(), data)
 			}
@@ -123,7 +129,8 @@ func TestRecords_positionLeadsToAnotherPage(t *testing.T) {
 
 func TestMerge_alone(t *testing.T) {
 	img := build(t, plan{24, 0, true})
-	f, dir := img.layout(t), t.TempDir()
+	f := img.layout(t)
+	dir := t.TempDir()
 	root := func(bucket string) int { return int(boltfile.BucketRoot(f.versions[0].buckets[bucket])) }
 	expect(t, "the branch of the keys", img.newest(), img.without(t, root("key")))
 	expect(t, "the branch of another bucket", img.newest(), img.without(t, root("still")))
@@ -138,7 +145,8 @@ func TestMerge_alone(t *testing.T) {
 	}
 
 	// The newest records are gone, but the log has them.
-	data, keys := bytes.Clone(img.data), f.leafPages("key")
+	data = bytes.Clone(img.data)
+	keys := f.leafPages("key")
 	clear(pageOf(data, keys[len(keys)-1]))
 	expect(t, "the last leaf", img.states[len(img.states)-2], data)
 	if _, err := restore(t, dir, Options{MinIndex: 24}, data); err == nil {
@@ -184,7 +192,8 @@ func TestMerge_damageSideBySide(t *testing.T) {
 }
 
 func TestMerge_dictionaryAndChangingBucket(t *testing.T) {
-	own, peer := build(t, plan{20, 0, true}), build(t, plan{21, 0, true})
+	own := build(t, plan{20, 0, true})
+	peer := build(t, plan{21, 0, true})
 	f := own.layout(t)
 	data := own.without(t, f.leafPages("conclave_dictionaries")[0], f.leafPages("busy")[1])
 	if _, err := restore(t, t.TempDir(), Options{}, own.without(t, f.leafPages("conclave_dictionaries")[0])); err == nil {
@@ -225,7 +234,9 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 
 func TestMerge_valueThatNobodyHas(t *testing.T) {
 	img := build(t, plan{5, 0, false})
-	f, data, dir := img.layout(t), img.without(t), t.TempDir()
+	f := img.layout(t)
+	data := img.without(t)
+	dir := t.TempDir()
 	copies := f.block(0)
 	victim := copies[slices.IndexFunc(copies, func(s stored) bool { return len(s.record) > 300 })]
 	data[bytes.Index(data, victim.record)+200] ^= 1

@@ -37,7 +37,8 @@ func checkDecisions(t *testing.T, cases map[string]decision) {
 }
 
 func TestDecide_keepsChecksums(t *testing.T) {
-	legacy, converted := healthy(2, 30), leading(healthy(3, 20))
+	legacy := healthy(2, 30)
+	converted := leading(healthy(3, 20))
 	converted.Checksums = true
 	cases := map[string]decision{
 		"a member with checksums": {facts{peers: []peer{legacy, converted}}, action{verb: pull, peer: 3}},
@@ -47,7 +48,8 @@ func TestDecide_keepsChecksums(t *testing.T) {
 	}
 	for _, entry := range []*entryFacts{nil, {}} {
 		for name, c := range cases {
-			c.facts.checksums, c.facts.entry = true, entry
+			c.facts.checksums = true
+			c.facts.entry = entry
 			cases[name] = c
 		}
 		checkDecisions(t, cases)
@@ -56,7 +58,8 @@ func TestDecide_keepsChecksums(t *testing.T) {
 
 func TestDecide_stateFile(t *testing.T) {
 	with := func(f facts, peers ...peer) facts { f.peers = peers; return f }
-	early, late := facts{needs: 10, certain: true}, facts{needs: 10, certain: true, settled: true}
+	early := facts{needs: 10, certain: true}
+	late := facts{needs: 10, certain: true, settled: true}
 	complete := facts{replayable: true, certain: true}
 	mergeable := facts{needs: 10, certain: true, mayMerge: true}
 	from := func(id uint64) action { return action{verb: pull, peer: id, atLeast: 10} }

@@ -20,7 +20,8 @@ import (
 
 // smallPages returns a file with a branch, an overflow page, an inline bucket and a freelist.
 func smallPages(t testing.TB) []byte {
-	path, size := filepath.Join(t.TempDir(), "db"), int64(0)
+	path := filepath.Join(t.TempDir(), "db")
+	size := int64(0)
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{PageSize: minPageSize, NoSync: true})
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +75,8 @@ func rewriteAll(tx *bbolt.Tx) error {
 // bbolt can read and write each file that passes the check of its pages, and the result passes too.
 func FuzzCheckPages(tf *testing.F) {
 	f := testfuzz.New(tf, 200)
-	good, path := smallPages(f), filepath.Join(f.TempDir(), "db")
+	good := smallPages(f)
+	path := filepath.Join(f.TempDir(), "db")
 	f.Add([]byte{})
 	f.Add([]byte{0, 0, 24, 1})    // a page size that only bbolt accepts
 	f.Add([]byte{0, 0, 25, 0x0c}) // two different page sizes
@@ -158,7 +160,8 @@ func TestCheck_skip(t *testing.T) {
 
 func TestImage_leafOf(t *testing.T) {
 	db, err := OpenReadOnly(fragmented(t), func(tx *bbolt.Tx) error {
-		w, keys := imageOf(tx), tx.Bucket([]byte("key"))
+		w := imageOf(tx)
+		keys := tx.Bucket([]byte("key"))
 		root := uint64(keys.Root())
 		height := w.height(root)
 		if height < 2 {

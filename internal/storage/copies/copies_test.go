@@ -16,7 +16,7 @@ func TestFind(t *testing.T) {
 		"a,x":     false, // of another member
 		"":        false,
 	} {
-		if r, got := Find(all, 1, starts); got != want || got && r != all[1] {
+		if r, got := Find(all, 1, starts); got != want || (got && r != all[1]) {
 			t.Errorf("%q: %+v, %v", starts, r, got)
 		}
 	}

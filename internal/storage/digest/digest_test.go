@@ -50,7 +50,8 @@ func TestVerify_afterRandomWrites(t *testing.T) {
 	inFile(t, func(tx *bbolt.Tx) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		for range 2000 {
-			bucket, key := [][]byte{bucketA, bucketB}[rng.IntN(2)], fmt.Append(nil, rng.IntN(10))
+			bucket := [][]byte{bucketA, bucketB}[rng.IntN(2)]
+			key := fmt.Append(nil, rng.IntN(10))
 			testkit.Must(t, create(tx, bucket))
 			switch n := rng.IntN(50); {
 			case n == 0:

@@ -33,7 +33,9 @@ type member struct {
 }
 
 func newMember(t *testing.T, o fsm.Options) *member {
-	o.Path, o.Quota, o.Log = filepath.Join(t.TempDir(), "db"), 16<<20, zerolog.Nop()
+	o.Path = filepath.Join(t.TempDir(), "db")
+	o.Quota = 16 << 20
+	o.Log = zerolog.Nop()
 	m := &member{t: t, options: o}
 	m.open()
 	t.Cleanup(func() { _ = m.Close() })

@@ -186,7 +186,8 @@ func (m *model) randomWatch() kv.Watch {
 	w.Start = max(1, m.reference.Revision()-m.rng.Int64N(35))
 	switch m.rng.IntN(6) {
 	case 0, 1:
-		w.Key, w.End = w.Key[:1], []byte{w.Key[0] + 1}
+		w.Key = w.Key[:1]
+		w.End = []byte{w.Key[0] + 1}
 	case 2:
 		w.End = m.key()
 		if string(w.End) <= string(w.Key) {

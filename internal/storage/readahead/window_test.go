@@ -19,7 +19,9 @@ func TestWindow_follows(t *testing.T) {
 		{"at random", func(i int) int { return order[i] }, records, records * least * 3 / 2},
 	} {
 		var w Window
-		asked, waits, bytes := map[uintptr]bool{}, 0, 0
+		asked := map[uintptr]bool{}
+		waits := 0
+		bytes := 0
 		for i := range records {
 			at := uintptr(base + tt.nth(i)*record)
 			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {

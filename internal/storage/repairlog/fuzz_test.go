@@ -26,10 +26,11 @@ func FuzzLoad(tf *testing.F) {
 			t.Fatal(err)
 		}
 		c, err := load(path)
-		if damaged && err == nil || err != nil && len(c.Totals)+len(c.Incidents)+len(c.Unaudited) > 0 {
+		if (damaged && err == nil) || (err != nil && len(c.Totals)+len(c.Incidents)+len(c.Unaudited) > 0) {
 			t.Fatalf("loaded %+v, error %v", c, err)
 		}
-		h, before := &History{data: c}, c.Totals[Values]
+		h := &History{data: c}
+		before := c.Totals[Values]
 		if h.Record(Repair{Kind: Values}); h.data.Totals[Values] != before+1 {
 			t.Errorf("%d repairs became %d", before, h.data.Totals[Values])
 		}

@@ -48,7 +48,7 @@ func TestState_candidates(t *testing.T) {
 		{-1, 0, 0}, {7, 0, 0}, {7, 7, 0}, {7, 8, 1}, {-1, 10, 10}, {7, 500, maxCandidates}, {7, math.MaxInt64, maxCandidates},
 	} {
 		got := State{Leader: true, Used: 900, Quota: 1000, Compacted: c.compacted, Limit: c.limit}.Candidates()
-		inRange := len(got) == 0 || got[0] > c.compacted && got[len(got)-1] == c.limit
+		inRange := len(got) == 0 || (got[0] > c.compacted && got[len(got)-1] == c.limit)
 		if len(got) != c.want || !inRange || !slices.IsSorted(got) {
 			t.Errorf("from %d to %d: %v", c.compacted, c.limit, got)
 		}

@@ -37,7 +37,8 @@ func (h *history) current() int64 { return int64(len(h.real)) + 1 }
 func (h *history) write(count int, interval, offset int64) *history {
 	for range count {
 		h.now += interval
-		h.real, h.wrong = append(h.real, h.now), append(h.wrong, offset != 0)
+		h.real = append(h.real, h.now)
+		h.wrong = append(h.wrong, offset != 0)
 		h.index = h.index.Add(h.current(), h.now+offset)
 	}
 	return h
@@ -135,7 +136,8 @@ func TestLookup_smallStepBackKeepsTimes(t *testing.T) {
 
 func TestLookup_neverDecreases(t *testing.T) {
 	for seed := range uint64(300) {
-		rng, h := rand.New(rand.NewPCG(seed, 0)), newHistory()
+		rng := rand.New(rand.NewPCG(seed, 0))
+		h := newHistory()
 		for range 12 {
 			h.write(1+rng.IntN(5), rng.Int64N(100), []int64{0, 0, 5, -5, 200, -200, year, -year, -2 * epoch}[rng.IntN(9)])
 		}
@@ -188,7 +190,9 @@ func (r records) write(key, value []byte) error {
 // keep the time of the compacted revision.
 func TestIndex_records(t *testing.T) {
 	for _, every := range []int{1, 7, 1000} {
-		h, written, stored := newHistory(), new(Index), records{}
+		h := newHistory()
+		written := new(Index)
+		stored := records{}
 		var compacted int64
 		for i := 1; i <= 7000; i++ {
 			if h.write(1, 1, 0); i%600 == 0 {
@@ -202,7 +206,8 @@ func TestIndex_records(t *testing.T) {
 				written = h.index
 			}
 		}
-		loaded, size := new(Index), 0
+		loaded := new(Index)
+		size := 0
 		for _, key := range slices.Sorted(maps.Keys(stored)) {
 			if err := loaded.Load([]byte(key), stored[key]); err != nil {
 				t.Fatal(err)
@@ -226,7 +231,8 @@ func FuzzLoad(tf *testing.F) {
 		return nil
 	})
 	f.Fuzz(func(t *testing.T, key, value []byte) {
-		x, again := new(Index), new(Index)
+		x := new(Index)
+		again := new(Index)
 		if x.Load(key, value) != nil {
 			return
 		}

@@ -10,7 +10,8 @@ import (
 
 // The expected times are those that GNU date prints.
 func TestLoadZone(t *testing.T) {
-	winter, summer := time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC), time.Date(2026, 7, 15, 12, 0, 0, 0, time.UTC)
+	winter := time.Date(2026, 1, 15, 12, 0, 0, 0, time.UTC)
+	summer := time.Date(2026, 7, 15, 12, 0, 0, 0, time.UTC)
 	for tz, want := range map[string]string{
 		"Asia/Tokyo":                   "21:00 JST, 21:00 JST",
 		"JST-9":                        "21:00 JST, 21:00 JST",

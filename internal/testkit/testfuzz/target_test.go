@@ -45,7 +45,8 @@ func TestFuzz_findsPlantedBugs(t *testing.T) {
 
 func TestMutate_isRepeatableAndKeepsTheSeeds(t *testing.T) {
 	seed := func() []any { return []any{[]byte("one\ntwo\n"), "text", true, int64(-1), uint8(7)} }
-	seeds, changed := [][]any{seed()}, make([]bool, len(seed()))
+	seeds := [][]any{seed()}
+	changed := make([]bool, len(seed()))
 	mutation := func(n uint64) (values []any) {
 		var args []reflect.Value
 		for _, v := range seeds[0] {
